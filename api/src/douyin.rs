@@ -20,6 +20,10 @@ mod wire;
 
 use std::sync::Arc;
 
+use api_common::http::error::ApiError;
+use api_common::http::response::JSON;
+use api_common::http::route::RouteClass::{Login, Read, Upload, Write};
+use api_common::http::route::{PUBLIC, READ, Route, Row, Tag, UPLOAD, WRITE, row};
 use axum::body::Body;
 use axum::response::Response;
 use http::Method;
@@ -27,10 +31,6 @@ use http::header::CONTENT_TYPE;
 
 use self::feed_cache::FirstPages;
 use self::seconds::LeaderTime;
-use crate::http::error::ApiError;
-use crate::http::response::JSON;
-use crate::http::route::RouteClass::{Login, Read, Upload, Write};
-use crate::http::route::{PUBLIC, READ, Route, Row, Tag, UPLOAD, WRITE, row};
 use crate::service::app::App;
 
 /// The state of this API's handlers.

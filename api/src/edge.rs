@@ -16,6 +16,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
+use api_common::http::address::{ConnectionInfo, Origin};
+use api_common::http::base_url::BaseUrl;
 use http::Extensions;
 use model::id::NodeId;
 use parking_lot::{Mutex, RwLock};
@@ -25,8 +27,6 @@ use self::estimate::Estimate;
 use self::hint::{ClientHints, MARGIN};
 use self::measurements::{Measurement, Measurements};
 use self::nodes::NodeMap;
-use crate::http::address::{ConnectionInfo, Origin};
-use crate::http::base_url::BaseUrl;
 
 /// How many new measurements wait for [`Edge::take_measurements`]. Further ones stay on this node.
 const PENDING_MAX: usize = 4_096;

@@ -1,14 +1,18 @@
 //! ActivityPub, with which people on other servers follow the users of this site.
 //!
 //! `inbox` receives activities: it gets keys through `fetch`, and `translate` turns an activity into a command.
-//! [`documents`] renders what leaves the site. The crate `activitypub` has the formats and signatures, and
+//! [`documents`] renders what leaves the site: `routes` serves it, and the jobs in [`outgoing`] deliver it.
+//! [`status`] reports their progress. The crate `activitypub` has the formats and signatures, and
 //! `model::federation` has the rules.
 pub mod client;
 mod context;
 pub mod documents;
 mod fetch;
 pub(crate) mod inbox;
+pub mod outgoing;
 pub mod refetch;
+pub(crate) mod routes;
+pub mod status;
 mod translate;
 pub mod urls;
 

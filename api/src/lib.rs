@@ -4,84 +4,59 @@
 //! queries.
 //!
 //! Start with the route table in `v1` and one resource, such as `v1::user`. Then read `service::call`
-//! (what a handler can do), `server::middleware` (what happens around every handler) and `http::error`.
-mod captions;
-mod delivery;
+//! (what a handler can do), `server::middleware` (what happens around every handler) and `background` (the jobs).
+pub mod background;
 mod douyin;
 pub mod edge;
 pub mod federation;
-mod http;
-mod limits;
-mod mail;
 pub mod metric_table;
-mod options;
-pub mod push;
-pub mod runtime;
+mod notify;
+mod pages;
 mod server;
 mod service;
-pub mod traces;
-mod upload;
 mod v1;
-pub mod words;
 
+use api_common::options::{InvalidSetting, Options};
 use axum::Router;
 pub use index::feed::SETTINGS as FEED_SETTINGS;
 
-pub use crate::delivery::cache::{CacheOptions, CacheStats, MediaCache};
-pub use crate::delivery::maintenance::CacheKeeper;
-pub use crate::delivery::slice_server::SliceServer;
-pub use crate::delivery::zone::ZoneNetwork;
-pub use crate::http::error::Code;
-pub use crate::http::outgoing::PublicResolver;
-pub use crate::http::recent_requests::{MinuteCount, RecentRequests};
-pub use crate::limits::rejections::{RejectedClient, Rejections};
-pub use crate::mail::{MailOptions, MailTls, Mailer};
-pub use crate::options::{
-    InvalidSetting, Options, PasswordOptions, Rate, RateLimits, UploadOptions, WordAction,
-    WordOptions,
-};
+pub use crate::notify::mail::{MailOptions, MailTls, Mailer};
+pub use crate::pages::page::app_file;
 pub use crate::server::certificate::acme::AcmeCertificate;
 pub use crate::server::certificate::{HttpsFiles, UnusableCertificate};
 pub use crate::server::https::Https;
-pub use crate::server::page::app_file;
 pub use crate::server::serve::{Bounds, bbr_advice, serve, track_requests};
 pub use crate::server::starting::starting;
-pub use crate::server::tuner::Tuner;
-pub use crate::service::app::{Load, NodeParts};
+pub use crate::service::app::{App, Load, NodeParts};
 pub use crate::service::health::{Health, Readiness, ReadyFor, knows_lag, staleness};
+pub use crate::service::login::attempts as login_attempts;
 pub use crate::service::login::oidc::provider::{OidcOptions, OidcProvider};
 pub use crate::service::login::settings::LoginSupport;
 pub use crate::service::role::service_token;
-pub use crate::service::views::ViewRecorder;
-pub use crate::service::{codes, import, logins, names, operator, processing, search};
-pub use crate::upload::{UploadSpace, sweeper};
+pub use crate::service::{codes, import, names, operator, search, views};
 
-/// Returns the router for all HTTP requests of a node; serve it with [`serve`].
+/// Returns the router for all HTTP requests of a node, and its state. Serve the router with [`serve`].
 ///
 /// # Errors
 /// [`InvalidSetting`] when a setting is not valid.
-pub fn router(options: Options, parts: NodeParts) -> Result<Router, InvalidSetting> {
-    tunable_router(options, parts).map(|(router, _)| router)
+pub fn router(options: Options, parts: NodeParts) -> Result<(Router, App), InvalidSetting> {
+    let app = App::new(options, parts, server::routes::all())?;
+    Ok((server::routes::router(&app), app))
 }
 
-/// Returns the same, and a handle that replaces the options later.
+/// Validates the settings.
 ///
 /// # Errors
-/// [`InvalidSetting`] when a setting is not valid.
-pub fn tunable_router(
-    options: Options,
-    parts: NodeParts,
-) -> Result<(Router, Tuner), InvalidSetting> {
-    let app = service::app::App::new(options, parts, server::routes::all())?;
-    let router = server::routes::router(&app);
-    Ok((router, Tuner(app)))
+/// [`InvalidSetting`] names the first invalid setting.
+pub fn check_options(options: &Options) -> Result<(), InvalidSetting> {
+    service::live_options::parse(options, server::routes::all()).map(drop)
 }
 
 /// Returns the path patterns of all `GET` routes, such as `/v1/videos/{id}`, for tests that must cover each one.
 pub fn read_routes() -> impl Iterator<Item = &'static str> {
     let routes = server::routes::all().iter();
     routes
-        .filter(|route| route.method == ::http::Method::GET)
+        .filter(|route| route.method == http::Method::GET)
         .map(|route| route.path)
 }
 
@@ -92,4 +67,47 @@ pub fn route_scopes() -> impl Iterator<Item = (&'static str, &'static str, &'sta
     let routes = routes
         .filter(|it| it.is_endpoint() && (v1::owns(it.path) || it.path.starts_with("/douyin/")));
     routes.map(|it| (it.method.as_str(), it.path, it.access.name()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn defaults_make_sense_and_survive_their_own_text() {
+        let options = Options::default();
+        check_options(&options).unwrap();
+        let text = serde_json::to_string(&options).unwrap();
+        assert_eq!(serde_json::from_str::<Options>(&text).unwrap(), options);
+        assert_eq!(serde_json::from_str::<Options>("{}").unwrap(), options);
+    }
+
+    #[test]
+    fn nonsense_is_named() {
+        let rejected = |text: &str| {
+            serde_json::from_str::<Options>(text)
+                .map_err(|error| error.to_string())
+                .and_then(|options| check_options(&options).map_err(|error| error.to_string()))
+                .unwrap_err()
+        };
+        assert!(rejected(r#"{"time_zone":"Mars/Olympus"}"#).contains("api.time_zone"));
+        assert!(rejected(r#"{"public_url":"yin.example"}"#).contains("api.public_url"));
+        assert!(rejected(r#"{"trusted_proxies":["10.0.0.0/33"]}"#).contains("trusted_proxies"));
+        assert!(rejected(r#"{"push_trusted_origins":["http://a/"]}"#).contains("not an origin"));
+        assert!(rejected(r#"{"requests_max":0}"#).contains("api.requests_max"));
+        assert!(rejected(r#"{"password":{"memory_kib":1}}"#).contains("api.password"));
+        assert!(rejected(r#"{"colour":"red"}"#).contains("colour"));
+        for wrong in [
+            "/douyin/feed",
+            "/douyin/feed=1",
+            "/healthz=1/2",
+            "/nothing=1/2",
+        ] {
+            let options = format!(r#"{{"limits":{{"per_route":"{wrong}"}}}}"#);
+            assert!(
+                rejected(&options).contains("api.limits.per_route"),
+                "{wrong}"
+            );
+        }
+    }
 }

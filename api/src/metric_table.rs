@@ -1,15 +1,16 @@
-//! This crate's metrics: type, name, unit and description. The descriptions appear in `/metrics` and in
+//! The metrics of this crate and of `api_common`: type, name, unit and description. The descriptions appear in `/metrics` and in
 //! `docs/reference/metrics.md`.
-use metrics::{Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge};
-
-use crate::http::error::Code;
-use crate::http::route::{Route, RouteClass, method_label};
-use crate::limits::queue::{LISTS, PASSWORDS, QUEUES, UPLOADS};
-use crate::limits::rate_limit::LimitScope;
-use crate::limits::rejections::{
+use api_common::http::error::Code;
+use api_common::http::route::{Route, RouteClass, method_label};
+use api_common::limits::queue::{LISTS, PASSWORDS, QUEUES, UPLOADS};
+use api_common::limits::rate_limit::LimitScope;
+use api_common::limits::rejections::{
     BODIES, CONNECTIONS, FEDERATION_ACCOUNTS, FEDERATION_FETCHES, FEDERATION_INBOX,
     FEDERATION_WRITES, MAILS, OVERLOAD, REQUESTS_MAX, STREAMS, WRONG_PASSWORDS,
 };
+use metrics::{Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge};
+use model::moderation::outbox::Hook;
+
 use crate::server::routes;
 use crate::service::indexes;
 use crate::{federation, v1};
@@ -84,7 +85,8 @@ pub fn describe() {
          steady rise means that trace.sample_one_in is too small"
     );
     describe_https();
-    describe_delivery();
+    describe_notifications();
+    describe_deliveries();
     describe_indexes();
     describe_federation();
     begin();
@@ -122,7 +124,7 @@ fn describe_indexes() {
     }
 }
 
-fn describe_delivery() {
+fn describe_notifications() {
     describe_gauge!(
         "yin_event_streams",
         Unit::Count,
@@ -130,56 +132,56 @@ fn describe_delivery() {
     );
     gauge!("yin_event_streams").increment(0);
     describe_counter!(
-        "yin_media_sent_bytes_total",
-        Unit::Bytes,
-        "Bytes of videos and images that were sent, by result: miss if the response had to request them from the \
-         bucket or a peer, otherwise hit"
-    );
-    describe_counter!(
-        "yin_media_fetched_bytes_total",
-        Unit::Bytes,
-        "Bytes that were read from the bucket for viewers, including read-ahead and warming: the difference to the \
-         sent bytes is the traffic saved"
-    );
-    describe_gauge!(
-        "yin_media_cache_bytes",
-        Unit::Bytes,
-        "Size of the disk cache of videos and covers"
-    );
-    describe_gauge!(
-        "yin_media_cache_limit_bytes",
-        Unit::Bytes,
-        "Size that the media cache may reach: storage.media_cache_bytes, or less while disk space is short"
-    );
-    describe_counter!(
-        "yin_media_cache_errors_total",
+        "yin_push_messages_total",
         Unit::Count,
-        "Reads and writes of the media cache that failed, timed out or found corruption: the bucket is used \
-         instead, and the log has the cause"
+        "Web Push messages of this node, by result (ok, failed, or gone for a dead subscription)"
     );
-    for result in ["hit", "miss"] {
-        counter!("yin_media_sent_bytes_total", "result" => result).absolute(0);
+    for result in ["ok", "failed", "gone"] {
+        counter!("yin_push_messages_total", "result" => result).absolute(0);
     }
-    counter!("yin_media_fetched_bytes_total").absolute(0);
-    counter!("yin_media_cache_errors_total").absolute(0);
-    describe_zone();
+    describe_counter!(
+        "yin_webhook_requests_total",
+        Unit::Count,
+        "Delivery attempts of this node, by hook and result (ok or failed)"
+    );
+    for hook in Hook::ALL.map(Hook::name) {
+        for result in ["ok", "failed"] {
+            counter!("yin_webhook_requests_total", "hook" => hook, "result" => result).absolute(0);
+        }
+    }
 }
 
-fn describe_zone() {
-    describe_counter!(
-        "yin_media_peer_bytes_total",
-        Unit::Bytes,
-        "Bytes of videos and covers that were read from other nodes of the zone instead of the bucket"
-    );
-    describe_counter!(
-        "yin_media_peer_reads_total",
+fn describe_deliveries() {
+    describe_gauge!(
+        "yin_federation_queued_changes",
         Unit::Count,
-        "Slices that were requested from another node of the zone, by result: ok, declined if it could not get or keep \
-         the slice, or failed if it was too slow or did not respond"
+        "Changes in the cluster's queue for other servers"
     );
-    counter!("yin_media_peer_bytes_total").absolute(0);
-    for result in ["ok", "declined", "failed"] {
-        counter!("yin_media_peer_reads_total", "result" => result).absolute(0);
+    describe_gauge!(
+        "yin_federation_undelivered_deletions",
+        Unit::Count,
+        "Deletions among the queued changes"
+    );
+    describe_gauge!(
+        "yin_federation_failing_hosts",
+        Unit::Count,
+        "Servers for which a delivery awaits a retry"
+    );
+    describe_counter!(
+        "yin_federation_deliveries_total",
+        Unit::Count,
+        "Delivery attempts of this node, by result (ok, failed, or rejected permanently)"
+    );
+    describe_counter!(
+        "yin_federation_abandoned_total",
+        Unit::Count,
+        "Deliveries that this node abandoned because of their age, by kind (deletion or other)"
+    );
+    for result in ["ok", "failed", "rejected"] {
+        counter!("yin_federation_deliveries_total", "result" => result).absolute(0);
+    }
+    for kind in ["deletion", "other"] {
+        counter!("yin_federation_abandoned_total", "kind" => kind).absolute(0);
     }
 }
 

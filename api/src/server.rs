@@ -1,22 +1,15 @@
-//! The HTTP server: listener, TLS, router and middleware, and the routes outside of the two APIs: the web app,
-//! media files, health checks and `/edge`.
+//! The HTTP server: listener, TLS, router and middleware, and the routes outside of the two APIs: media files,
+//! health checks and `/edge`.
 pub(crate) mod certificate;
 pub(crate) mod cors;
-pub(crate) mod embed;
-pub(crate) mod federation;
 pub(crate) mod files;
 pub(crate) mod health;
 pub(crate) mod https;
-pub(crate) mod lists;
 pub(crate) mod middleware;
 pub(crate) mod nearest;
-pub(crate) mod page;
 pub(crate) mod probe;
 pub(crate) mod routes;
 pub(crate) mod serve;
-pub(crate) mod share;
-pub(crate) mod site;
 pub(crate) mod starting;
 pub(crate) mod streamed;
 pub(crate) mod tls_socket;
-pub(crate) mod tuner;

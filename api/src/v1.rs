@@ -44,17 +44,19 @@ mod video_edit;
 use std::net::IpAddr;
 use std::sync::{Arc, LazyLock, OnceLock};
 
+use api_common::http::route::RouteClass::{File, Login, Read, Upload, Write};
+use api_common::http::route::{
+    MODERATE, PUBLIC, READ, RECENT, Row, SESSION, Tag, UPLOAD, WRITE, row,
+};
+use api_common::limits::fair_share::Pool;
+use api_common::limits::rate_limit::LimitKey;
+use api_common::limits::rejections::REPORTS;
+use api_common::limits::slow_limit::SlowLimit;
 use http::Method;
 use utoipa_axum::routes;
 
 use self::openapi::Auth::{Admin, Moderator, Optional, Public, Required};
 use self::openapi::{Endpoint, endpoint, handler};
-use crate::http::route::RouteClass::{File, Login, Read, Upload, Write};
-use crate::http::route::{MODERATE, PUBLIC, READ, RECENT, Row, SESSION, Tag, UPLOAD, WRITE, row};
-use crate::limits::fair_share::Pool;
-use crate::limits::rate_limit::LimitKey;
-use crate::limits::rejections::REPORTS;
-use crate::limits::slow_limit::SlowLimit;
 use crate::service::app::App;
 
 /// The state of this API's handlers.

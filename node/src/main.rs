@@ -1,13 +1,13 @@
 //! The `yin` binary: sets up logging and the async runtime, runs a command, and exits or restarts.
+mod acme;
 mod admin;
-mod backup;
 mod cli;
 mod config;
-mod data;
 mod import;
 mod membership;
-mod random;
+mod rpc;
 mod serve;
+mod settings;
 mod telemetry;
 mod version;
 
@@ -17,9 +17,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use yin_data::permissions;
 
 use crate::cli::{Cli, CliCommand, InternalCommand, Next};
-use crate::data::permissions;
 use crate::telemetry::pprof::sampler;
 
 #[cfg(feature = "jemalloc")]

@@ -28,7 +28,7 @@ for patch in tests/mutants/*.patch; do
 done
 cd "$new"
 sed -i 's/^version = "\(.*\)"$/version = "\1-mutants"/' Cargo.toml
-sed -i 's/^\[dependencies\]$/&\nmutants.workspace = true/' {api,node,node/jobs,raft,storage,storage/model,tests/sim}/Cargo.toml
+sed -i 's/^\[dependencies\]$/&\nmutants.workspace = true/' {api,api/video,node/data,raft,storage,storage/model,tests/sim}/Cargo.toml
 
 # A file that is the same as last time keeps its time stamp, so cargo does not compile it again.
 if [ -d "$tree" ]; then

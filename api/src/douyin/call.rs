@@ -1,6 +1,8 @@
 //! A request to the Douyin API: a [`Call`] with parameters, and the ways to respond to it.
 use std::ops::Deref;
 
+use api_common::http::error::{ApiError, Code, HandlerResult};
+use api_common::http::response::json;
 use axum::extract::{FromRequest, Request};
 use bytes::Bytes;
 use http::request;
@@ -14,8 +16,6 @@ use crate::douyin::Douyin;
 use crate::douyin::json::Json;
 use crate::douyin::params::Params;
 use crate::douyin::wire::{self, RenderContext, Shape};
-use crate::http::error::{ApiError, Code, HandlerResult};
-use crate::http::response::json;
 use crate::service::call::{Call, Credential};
 use crate::service::media_access::MediaUrls;
 use crate::service::session::Caller;

@@ -1,4 +1,5 @@
 //! `/douyin/comment/…`: comments under videos.
+use api_common::http::error::{Code, HandlerResult};
 use model::engine::command::Operation;
 use model::error::Fault;
 use model::id::{CommentId, UserId, VideoId};
@@ -10,7 +11,6 @@ use storage::state::SharedView;
 use crate::douyin::call::DouyinCall;
 use crate::douyin::list::{self, Listing};
 use crate::douyin::wire::Shape;
-use crate::http::error::{Code, HandlerResult};
 use crate::service;
 use crate::service::session::Caller;
 

@@ -1,4 +1,5 @@
 //! `/douyin/favorite/…`: likes of videos.
+use api_common::http::error::{Code, HandlerResult};
 use model::account::user;
 use model::error::Fault;
 use model::id::{UserId, VideoId};
@@ -9,7 +10,6 @@ use storage::state::SharedView;
 
 use crate::douyin::call::DouyinCall;
 use crate::douyin::list::{self, Listing};
-use crate::http::error::{Code, HandlerResult};
 
 /// `POST /douyin/favorite/action/`: 1 likes, 2 unlikes; either may be repeated.
 pub(crate) async fn action(call: DouyinCall) -> HandlerResult {

@@ -1,6 +1,8 @@
 //! `/douyin/feed/`: the videos of all users, newest first.
 use std::sync::Arc;
 
+use api_common::http::error::{ApiError, HandlerResult};
+use api_common::http::response::json;
 use bytes::Bytes;
 use model::error::Fault;
 use model::id::UserId;
@@ -13,8 +15,6 @@ use crate::douyin::feed_cache::FirstPage;
 use crate::douyin::json::Json;
 use crate::douyin::number::Moment;
 use crate::douyin::wire;
-use crate::http::error::{ApiError, HandlerResult};
-use crate::http::response::json;
 use crate::service::session::Reader;
 
 const VIDEOS_MAX: usize = 30;

@@ -16,6 +16,7 @@
 //!                            Berta, at 43          page 43 from the cache, with her flags
 //! ```
 
+use api_common::http::base_url::BaseUrl;
 use bytes::Bytes;
 use model::engine::view::View;
 use model::error::Fault;
@@ -26,7 +27,6 @@ use model::video::VideoItem;
 
 use crate::douyin::json::Json;
 use crate::douyin::wire::{self, RenderContext};
-use crate::http::base_url::BaseUrl;
 use crate::service::feed::{PageCache, SharedVideos};
 
 /// The length of `false`, the longer value of a flag.
@@ -103,8 +103,7 @@ mod tests {
     use model::id::VideoId;
     use model::social::favorite::Like;
     use model::social::relation::Follow;
-    use model::video::feed;
-    use model::video::{BlobRef, Publish};
+    use model::video::{BlobRef, Publish, feed};
 
     use super::*;
     use crate::service::media_access::MediaUrls;

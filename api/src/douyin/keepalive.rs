@@ -3,6 +3,10 @@
 use std::convert::Infallible;
 use std::time::Duration;
 
+use api_common::http::error::{ApiError, HandlerResult};
+use api_common::http::response::{Unbuffered, json};
+use api_common::http::route::Route;
+use api_common::http::trace::RequestTrace;
 use axum::body::Body;
 use bytes::Bytes;
 use futures_util::stream;
@@ -10,10 +14,6 @@ use http::{HeaderName, HeaderValue};
 use tokio::time;
 
 use crate::douyin::wire;
-use crate::http::error::{ApiError, HandlerResult};
-use crate::http::response::{Unbuffered, json};
-use crate::http::route::Route;
-use crate::http::trace::RequestTrace;
 
 /// httpx gives up after 5 s, `OkHttp` after 10 s.
 const SPACE_EVERY: Duration = Duration::from_secs(3);
@@ -66,12 +66,12 @@ fn late_error(error: &ApiError, route: Option<&'static Route>) -> Bytes {
 
 #[cfg(test)]
 mod tests {
+    use api_common::http::error::Code;
+    use api_common::traces::TraceOrigin;
     use http::StatusCode;
     use http_body_util::BodyExt;
 
     use super::*;
-    use crate::http::error::Code;
-    use crate::traces::TraceOrigin;
 
     async fn text(body: Result<Bytes, ApiError>, after_s: u64) -> String {
         let body = async move {

@@ -9,6 +9,12 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api_common::http::error::{ApiError, Code, HandlerResult};
+use api_common::http::response::json;
+use api_common::limits::fair_share::Share;
+use api_common::limits::queue::{LISTS, QueueTimer};
+use api_common::limits::scheduler::Permit;
+use api_common::runtime;
 use axum::body::Body;
 use bytes::Bytes;
 use futures_util::stream;
@@ -23,12 +29,6 @@ use tokio::time;
 use crate::douyin::call::DouyinCall;
 use crate::douyin::json::Json;
 use crate::douyin::wire::{self, RenderContext, Shape};
-use crate::http::error::{ApiError, Code, HandlerResult};
-use crate::http::response::json;
-use crate::limits::fair_share::Share;
-use crate::limits::queue::{LISTS, QueueTimer};
-use crate::limits::scheduler::Permit;
-use crate::runtime;
 use crate::service::app::App;
 use crate::service::media_access::MediaUrls;
 

@@ -1,6 +1,9 @@
 //! `/douyin/message/…`: chat between two users.
 use std::time::Duration;
 
+use api_common::http::error::{ApiError, Code, HandlerResult};
+use api_common::http::response::json;
+use api_common::runtime;
 use model::id::{MessageId, UserId};
 use model::social::message::{self, ChatMessage, Part};
 use tokio::time::Instant;
@@ -10,9 +13,6 @@ use crate::douyin::keepalive::with_keepalive;
 use crate::douyin::list;
 use crate::douyin::number::Moment;
 use crate::douyin::seconds::{MESSAGES_PER_SECOND, WholeSeconds};
-use crate::http::error::{ApiError, Code, HandlerResult};
-use crate::http::response::json;
-use crate::runtime;
 use crate::service;
 use crate::service::session::{Caller, Reader};
 

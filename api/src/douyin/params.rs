@@ -1,18 +1,21 @@
 //! Request parameters: from the query string first, then from a form body, regardless of the method.
 use std::net::IpAddr;
 
+use api_common::http::body::{
+    Drain, REPEATED_CHARACTERS_MAX, compression, content_type, describe_body,
+};
+use api_common::http::error::{ApiError, Code};
+use api_common::http::form::Field;
+use api_common::http::multipart::Multipart;
+use api_common::http::part::{PartHead, TextEncoding};
+use api_common::http::{form, multipart};
+use api_common::limits::fair_share::Share;
 use axum::body::{Body, HttpBody};
 use bytes::Bytes;
 use futures_util::stream;
 use http::HeaderMap;
 
 use crate::douyin::number::{self, Moment};
-use crate::http::body::{Drain, REPEATED_CHARACTERS_MAX, compression, content_type, describe_body};
-use crate::http::error::{ApiError, Code};
-use crate::http::form::{self, Field};
-use crate::http::multipart::{self, Multipart};
-use crate::http::part::{PartHead, TextEncoding};
-use crate::limits::fair_share::Share;
 use crate::service::text::Input;
 
 #[derive(Debug, Default)]
@@ -202,10 +205,10 @@ fn is_urlencoded(headers: &HeaderMap) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use api_common::limits::fair_share::Pool;
     use http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 
     use super::*;
-    use crate::limits::fair_share::Pool;
 
     fn share() -> Share<IpAddr> {
         Pool::new(1_000_000).share(None)

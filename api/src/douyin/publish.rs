@@ -1,4 +1,6 @@
 //! `/douyin/publish/…`: uploads, and videos by author.
+use api_common::http::error::{ApiError, Code, HandlerResult};
+use api_common::http::part::PartHead;
 use axum::extract::{Request, State};
 use bytes::Bytes;
 use model::account::user;
@@ -11,8 +13,6 @@ use storage::state::SharedView;
 use crate::douyin::Douyin;
 use crate::douyin::call::{DouyinCall, NoFields, respond};
 use crate::douyin::list::{self, Listing};
-use crate::http::error::{ApiError, Code, HandlerResult};
-use crate::http::part::PartHead;
 use crate::service::call::Call;
 use crate::service::video::form::UploadForm;
 use crate::service::video::publish;

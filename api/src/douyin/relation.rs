@@ -1,4 +1,7 @@
 //! `/douyin/relation/…`: follows, followers and friends.
+use api_common::http::error::{Code, HandlerResult};
+use api_common::http::response::json;
+use api_common::runtime;
 use model::account::user::{self, Profile};
 use model::engine::command::Operation;
 use model::error::Fault;
@@ -9,9 +12,6 @@ use storage::state::SharedView;
 
 use crate::douyin::call::DouyinCall;
 use crate::douyin::list::{self, Listing};
-use crate::http::error::{Code, HandlerResult};
-use crate::http::response::json;
-use crate::runtime;
 
 /// `POST /douyin/relation/action/`: 1 follows, 2 unfollows; either may be repeated.
 pub(crate) async fn action(call: DouyinCall) -> HandlerResult {

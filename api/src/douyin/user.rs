@@ -1,11 +1,11 @@
 //! `/douyin/user/…`: accounts and profiles.
+use api_common::http::error::{Code, HandlerResult};
 use model::account::user;
 use model::id::UserId;
 use serde::Serialize;
 
 use crate::douyin::call::{DouyinCall, respond};
 use crate::douyin::wire::Shape;
-use crate::http::error::{Code, HandlerResult};
 use crate::service;
 use crate::service::user::{FirstMethod, NewSession};
 

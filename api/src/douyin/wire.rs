@@ -1,4 +1,7 @@
 //! The JSON of responses. It is frozen: clients depend on its names, units and quirks.
+use api_common::http::base_url::BaseUrl;
+use api_common::http::error::Code;
+use api_video::delivery::url;
 use bytes::{BufMut, Bytes, BytesMut};
 use jiff::tz::TimeZone;
 use model::account::user::Profile;
@@ -9,10 +12,7 @@ use model::time::Timestamp;
 use model::video::VideoItem;
 use serde::Serialize;
 
-use crate::delivery::url;
 use crate::douyin::json::Json;
-use crate::http::base_url::BaseUrl;
-use crate::http::error::Code;
 use crate::service::media_access::MediaUrls;
 
 #[cfg(test)]

@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use api_common::http::base_url::BaseUrl;
 use model::id::NodeId;
 use url::Url;
-
-use crate::http::base_url::BaseUrl;
 
 const LOCALHOST: &str = "localhost";
 

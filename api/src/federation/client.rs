@@ -3,6 +3,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use activitypub::MAX_DOCUMENT_BYTES;
+use api_common::http::outgoing::{PublicResolver, describe};
 use futures_util::future::BoxFuture;
 use http::HeaderName;
 use http::header::{CONTENT_TYPE, LOCATION, RETRY_AFTER};
@@ -13,8 +14,6 @@ use model::engine::view::View;
 use model::error::Fault;
 use reqwest::{Client, redirect};
 use url::Url;
-
-use crate::http::outgoing::{PublicResolver, describe};
 
 pub static ALLOW_PRIVATE: SettingSpec = SettingSpec {
     name: "federation.allow_private_addresses",

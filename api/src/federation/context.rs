@@ -1,5 +1,6 @@
 //! The site's identity and its rules for other servers, as one view has them.
 use activitypub::address::{authority, same_origin};
+use api_common::http::error::{ApiError, Code};
 use model::error::Fault;
 use model::federation::policy::Policy;
 use model::federation::site::{self, SigningKey};
@@ -8,7 +9,6 @@ use url::Url;
 
 use crate::federation::client::{allows_private, parse_url};
 use crate::federation::urls::Urls;
-use crate::http::error::{ApiError, Code};
 use crate::service::app::App;
 
 /// Exists only while federation is on. Every fetch needs one.

@@ -3,6 +3,7 @@
 //! Change records hold only ids, so text that has been edited or withdrawn is never sent late.
 use activitypub::key::PrivateKey;
 use activitypub::outgoing::{self, Actor, Note, Tag, Video};
+use api_video::delivery::url;
 use model::account::user;
 use model::engine::view::View;
 use model::error::Fault;
@@ -16,7 +17,6 @@ use model::video::{self, VideoItem, details};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 
-use crate::delivery::url;
 use crate::federation::urls::{Local, Urls};
 use crate::service::identity::Identity;
 use crate::service::media_access::MediaUrls;

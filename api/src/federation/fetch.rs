@@ -11,6 +11,12 @@ use activitypub::actor::{Actor, parse_key};
 use activitypub::address::{host, registrable_domain, same_origin};
 use activitypub::key::PrivateKey;
 use activitypub::{is_media_type, signature};
+use api_common::http::error::{ApiError, Code};
+use api_common::limits::fair_share::{Pool, Share};
+use api_common::limits::keyed_semaphore::KeyedSemaphore;
+use api_common::limits::rejections::FEDERATION_FETCHES;
+use api_common::limits::slow_limit::SlowLimit;
+use api_common::runtime::GivenUp;
 use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
@@ -19,12 +25,6 @@ use url::Url;
 use crate::federation::client::{Request, SendError};
 use crate::federation::context::Context;
 use crate::federation::urls::Local;
-use crate::http::error::{ApiError, Code};
-use crate::limits::fair_share::{Pool, Share};
-use crate::limits::keyed_semaphore::KeyedSemaphore;
-use crate::limits::rejections::FEDERATION_FETCHES;
-use crate::limits::slow_limit::SlowLimit;
-use crate::runtime::GivenUp;
 
 /// The time for one document with its redirects. Mastodon waits 10 s for the response of an inbox.
 const TIMEOUT: Duration = Duration::from_secs(8);

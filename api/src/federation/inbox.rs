@@ -10,6 +10,13 @@ use activitypub::address::{authority, host, registrable_domain, same_origin};
 use activitypub::incoming::{self, Action, Note};
 use activitypub::key::PublicKey;
 use activitypub::signature::{self, Signature};
+use api_common::http::error::{ApiError, Code};
+use api_common::limits::fair_share::Pool;
+use api_common::limits::keyed_semaphore::KeyedSemaphore;
+use api_common::limits::rejections::{
+    FEDERATION_ACCOUNTS, FEDERATION_INBOX, FEDERATION_WRITES, REPORTS,
+};
+use api_common::limits::slow_limit::SlowLimit;
 use axum::extract::{Request, State};
 use http::StatusCode;
 use http::request::Parts;
@@ -22,13 +29,6 @@ use url::Url;
 use crate::federation::context::Context;
 use crate::federation::fetch::{self, Failure};
 use crate::federation::translate;
-use crate::http::error::{ApiError, Code};
-use crate::limits::fair_share::Pool;
-use crate::limits::keyed_semaphore::KeyedSemaphore;
-use crate::limits::rejections::{
-    FEDERATION_ACCOUNTS, FEDERATION_INBOX, FEDERATION_WRITES, REPORTS,
-};
-use crate::limits::slow_limit::SlowLimit;
 use crate::service::app::App;
 use crate::service::call::Call;
 
@@ -115,7 +115,8 @@ async fn receive(app: &App, request: Request) -> Result<Outcome, ApiError> {
     // With a stale view, this node would drop the `Undo` of an activity that another node has accepted.
     let view = call.read_behind_barrier().await?.view;
     let mut context = Context::read(app, view)?.ok_or_else(off)?;
-    let incoming::Activity { actor, action } = incoming::Activity::parse(&body)?;
+    let incoming::Activity { actor, action } =
+        incoming::Activity::parse(&body).map_err(rejection)?;
     context.check_server(&actor)?;
     let turn = limits.arrivals.acquire((client, actor.clone())).await;
     let _turn = turn.ok_or_else(busy)?;
@@ -163,7 +164,7 @@ fn parse_signature(context: &Context, head: &Parts, body: &[u8]) -> Result<Signa
         headers: &head.headers,
         body,
     };
-    Ok(Signature::parse(&request, context.app.parts.clock.now().0)?)
+    Signature::parse(&request, context.app.parts.clock.now().0).map_err(rejection)
 }
 
 /// Rejects the first account of a host whose domain has too many. It reads all known hosts in that case.
@@ -235,7 +236,7 @@ impl Received {
             let reason = "the actor has no RSA key with this keyId";
             return Err(ApiError::new(Code::SignatureInvalid, reason));
         };
-        self.signature.verify(key)?;
+        self.signature.verify(key).map_err(rejection)?;
         // Otherwise an actor that alternates between two keys would cause a write each time.
         let listed = Url::parse(&stored.key_id)
             .ok()
@@ -255,9 +256,13 @@ impl Received {
         let fetched = fetch::object(&self.context, self.call.origin.client, &url).await?;
         let body = fetched.map_err(|it| it.into_error("object", Code::ActivityInvalid))?;
         if url == self.actor {
-            return Ok(Action::UpdateActor(Box::new(Actor::parse(&body, &url)?)));
+            return Ok(Action::UpdateActor(Box::new(
+                Actor::parse(&body, &url).map_err(rejection)?,
+            )));
         }
-        let own = Note::parse(&body, &url)?.filter(|it| it.author == self.actor);
+        let own = Note::parse(&body, &url)
+            .map_err(rejection)?
+            .filter(|it| it.author == self.actor);
         let make = if is_update {
             Action::Update
         } else {
@@ -332,15 +337,13 @@ impl Limits {
     }
 }
 
-impl From<activitypub::Error> for ApiError {
-    fn from(error: activitypub::Error) -> Self {
-        let code = match error {
-            activitypub::Error::Malformed(_) => Code::ActivityInvalid,
-            activitypub::Error::Signature(_) => Code::SignatureInvalid,
-            activitypub::Error::Forbidden(_) => Code::ActivityForbidden,
-        };
-        Self::new(code, error.to_string())
-    }
+fn rejection(error: activitypub::Error) -> ApiError {
+    let code = match error {
+        activitypub::Error::Malformed(_) => Code::ActivityInvalid,
+        activitypub::Error::Signature(_) => Code::SignatureInvalid,
+        activitypub::Error::Forbidden(_) => Code::ActivityForbidden,
+    };
+    ApiError::new(code, error.to_string())
 }
 
 fn off() -> ApiError {

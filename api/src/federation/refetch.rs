@@ -1,9 +1,11 @@
 //! Fetches remote comments again, because some servers announce neither deletions nor edits.
-use std::sync::Arc;
 use std::time::Duration;
 
 use activitypub::incoming::Note;
+use api_common::http::error::ApiError;
+use futures_util::future::BoxFuture;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use jobs::{Job, Progress, Spec};
 use model::engine::command::{Operation, Reply};
 use model::federation::note::{self, CheckNotes};
 use model::federation::receive::{Activity, Effect, Receive};
@@ -14,8 +16,7 @@ use url::Url;
 
 use crate::federation::context::Context;
 use crate::federation::fetch::{self, Failure, Server};
-use crate::federation::translate;
-use crate::http::error::ApiError;
+use crate::federation::{outgoing, translate};
 use crate::service::app::App;
 
 /// Comments per step, and concurrent fetches. A step takes less than a minute even if every server hangs.
@@ -27,32 +28,41 @@ const SLOW_FETCHES_MAX: usize = 16;
 const SLOW: Duration = Duration::from_secs(2);
 const WINDOW: Duration = Duration::from_mins(2);
 
-/// Checks remote comments for the leader's job.
-#[derive(Clone)]
-pub struct Refetcher {
+struct Refetcher {
     app: App,
     /// When each recent slow fetch ended, as the time since boot.
-    slow: Arc<Mutex<Vec<(Duration, Server)>>>,
+    slow: Mutex<Vec<(Duration, Server)>>,
+}
+
+/// Returns the leader's job. Each step checks up to 50 comments that are due. It deletes those that their servers
+/// report as missing or no longer public, and keeps those that cannot be fetched. It does nothing while
+/// federation is off.
+#[must_use]
+pub fn job(app: &App) -> Box<dyn Job> {
+    Box::new(Refetcher {
+        app: app.clone(),
+        slow: Mutex::default(),
+    })
+}
+
+impl Job for Refetcher {
+    fn spec(&self) -> Spec {
+        outgoing::spec("federation-refetch", Duration::from_secs(5))
+    }
+
+    fn work(&mut self) -> BoxFuture<'_, anyhow::Result<Progress>> {
+        Box::pin(async move {
+            match self.check_due().await {
+                Ok(true) => Ok(Progress::More),
+                Ok(false) => Ok(Progress::Done),
+                Err(error) => Err(anyhow::Error::msg(error.message)),
+            }
+        })
+    }
 }
 
 impl Refetcher {
-    pub(crate) fn new(app: App) -> Self {
-        Self {
-            app,
-            slow: Arc::default(),
-        }
-    }
-
-    /// Checks up to 50 comments that are due, and returns whether more may be. It deletes those that their servers
-    /// report as missing or no longer public, and keeps those that cannot be fetched. It does nothing while
-    /// federation is off.
-    ///
-    /// # Errors
-    /// The reason, if the state cannot be read or written.
-    pub async fn step(&self) -> Result<bool, String> {
-        self.check_due().await.map_err(|error| error.message)
-    }
-
+    /// Returns whether more comments may be due.
     async fn check_due(&self) -> Result<bool, ApiError> {
         let due = match self.context().await? {
             Some(context) => note::due(&context.view, BATCH)?,

@@ -1,6 +1,8 @@
 //! Converts parsed activities into the model's command. Remote texts get the limits and the word filter of local ones.
 use activitypub::actor::Actor;
 use activitypub::incoming::{self, Action};
+use api_common::http::error::{ApiError, Code};
+use api_common::options::{WordAction, WordOptions};
 use model::error::Fault;
 use model::federation::note::Note;
 use model::federation::post;
@@ -13,8 +15,6 @@ use url::Url;
 
 use crate::federation::context::Context;
 use crate::federation::urls::{Local, Urls};
-use crate::http::error::{ApiError, Code};
-use crate::options::{WordAction, WordOptions};
 use crate::service::app::App;
 use crate::service::comment::TEXT_CHARACTERS_MAX;
 use crate::service::profile::{BIO_CHARACTERS_MAX, DISPLAY_NAME_CHARACTERS_MAX};

@@ -1,11 +1,10 @@
 //! The ids of this site's actors and objects. Other servers store them, so their form is permanent.
+use api_common::http::base_url::BaseUrl;
 use model::engine::view::View;
 use model::error::Fault;
 use model::federation::post::Post;
 use model::federation::site;
 use model::id::{CommentId, ID_MAX, UserId, VideoId};
-
-use crate::http::base_url::BaseUrl;
 
 /// Makes and parses the ids below the site's origin.
 #[derive(Clone, Debug)]

@@ -49,9 +49,10 @@ pub(crate) fn allow_any_origin(headers: &mut HeaderMap) {
 
 #[cfg(test)]
 mod tests {
+    use api_common::limits::rate_limit::{ALLOWANCE_HEADER, POLICY_HEADER};
+
     use super::EXPOSED;
     use crate::edge::hint::NEAREST_HEADER;
-    use crate::limits::rate_limit::{ALLOWANCE_HEADER, POLICY_HEADER};
     use crate::server::middleware::{
         NODE_HEADER, OUTCOME_HEADER, REQUEST_ID_HEADER, STALENESS_HEADER,
     };

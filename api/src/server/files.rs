@@ -6,6 +6,15 @@ mod hls;
 use std::ops::Range;
 use std::time::Duration;
 
+use api_common::http::address::{ConnectionInfo, Origin};
+use api_common::http::error::{ApiError, Code, HandlerResult};
+use api_common::http::log_throttle::is_new_cause;
+use api_common::http::trace::RequestTrace;
+use api_video::captions;
+use api_video::delivery::player::{Player, Viewer};
+use api_video::delivery::range::RequestedBytes;
+use api_video::delivery::slice::MediaFile;
+use api_video::delivery::{outage, url};
 use axum::body::Body;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{FromRequestParts, Path, State};
@@ -28,16 +37,6 @@ use storage::blob;
 use storage::breaker::OUTAGE_AFTER;
 use storage::state::SharedView;
 
-use crate::captions;
-use crate::delivery::outage;
-use crate::delivery::player::{Player, Viewer};
-use crate::delivery::range::RequestedBytes;
-use crate::delivery::slice::MediaFile;
-use crate::delivery::url;
-use crate::http::address::{ConnectionInfo, Origin};
-use crate::http::error::{ApiError, Code, HandlerResult};
-use crate::http::log_throttle::is_new_cause;
-use crate::http::trace::RequestTrace;
 use crate::service::app::{App, RequestSlot};
 use crate::service::media_access::Grant;
 

@@ -1,10 +1,10 @@
 //! `/healthz` and `/readyz`, for supervisors and load balancers.
+use api_common::http::response::json;
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse, Response};
 use http::header::CACHE_CONTROL;
 use http::{HeaderValue, StatusCode};
 
-use crate::http::response::json;
 use crate::service::app::App;
 use crate::service::health::ReadyFor;
 

@@ -5,6 +5,9 @@
 use std::io;
 use std::sync::Arc;
 
+use api_common::http::address::{ConnectionInfo, Networks, Origin};
+use api_common::http::base_url::BaseUrl;
+use api_common::http::body::Drain;
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::middleware::{self, Next};
@@ -18,9 +21,6 @@ use rustls::server::ResolvesServerCert;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 
-use crate::http::address::{ConnectionInfo, Networks, Origin};
-use crate::http::base_url::BaseUrl;
-use crate::http::body::Drain;
 use crate::server::certificate::acme::AcmeCertificate;
 use crate::server::certificate::{HttpsFiles, UnusableCertificate, UsedCertificate};
 use crate::server::health;
@@ -235,12 +235,12 @@ impl PlainRequests {
 mod tests {
     use std::net::SocketAddr;
 
+    use api_common::limits::connections::Usage;
     use axum::body::Body;
     use tokio::time::Instant;
     use tower::ServiceExt as _;
 
     use super::*;
-    use crate::limits::connections::Usage;
 
     /// Asks from `peer` without TLS. Returns the status and where the response leads.
     async fn plain_get(peer: &str, url: &str, host: Option<&str>) -> (u16, String) {

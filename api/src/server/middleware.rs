@@ -9,6 +9,14 @@ use std::pin::pin;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
+use api_common::http::address::{ConnectionInfo, Origin, subnet};
+use api_common::http::body::GuardedBody;
+use api_common::http::error::{ApiError, Code};
+use api_common::http::route::{Route, RouteClass, Tag, method_label};
+use api_common::http::trace::{RequestTrace, TracedSteps, WriteStatus};
+use api_common::limits::rate_limit::{Allowance, LimitKey};
+use api_common::traces::FinishedRequest;
+use api_common::{runtime, traces};
 use axum::body::{Body, HttpBody as _};
 use axum::extract::{MatchedPath, Request};
 use axum::response::{IntoResponse, Response};
@@ -21,18 +29,10 @@ use tower::Service;
 use tracing::Level;
 
 use crate::edge::hint;
-use crate::http::address::{ConnectionInfo, Origin, subnet};
-use crate::http::body::GuardedBody;
-use crate::http::error::{ApiError, Code};
-use crate::http::route::{Route, RouteClass, Tag, method_label};
-use crate::http::trace::{RequestTrace, TracedSteps, WriteStatus};
-use crate::limits::rate_limit::{Allowance, LimitKey};
-use crate::runtime;
 use crate::server::streamed::{StreamedBody, StreamedRequest};
 use crate::server::{cors, nearest, routes};
 use crate::service::app::App;
 use crate::service::session::POSITION_HEADER;
-use crate::traces::{self, FinishedRequest};
 use crate::{federation, v1};
 
 pub(crate) const NODE_HEADER: HeaderName = HeaderName::from_static("x-yin-node");

@@ -2,6 +2,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use api_common::http::address::Origin;
+use api_common::http::base_url::BaseUrl;
+use api_common::http::error::{ApiError, Code, HandlerResult};
+use api_common::http::route::Route;
+use api_common::options::READY_LAG_ENTRIES_MAX;
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use http::header::{CACHE_CONTROL, LOCATION};
@@ -15,11 +20,6 @@ use crate::douyin::params::Params;
 use crate::edge::ClientLocation;
 use crate::edge::estimate::{Estimate, EstimateSource};
 use crate::edge::nodes::{Availability, ServingNode};
-use crate::http::address::Origin;
-use crate::http::base_url::BaseUrl;
-use crate::http::error::{ApiError, Code, HandlerResult};
-use crate::http::route::Route;
-use crate::options::READY_LAG_ENTRIES_MAX;
 use crate::service::app::App;
 use crate::service::call::Call;
 
@@ -177,7 +177,7 @@ pub(crate) fn redirect(
         return None;
     }
     // Other servers accept an object only from the origin of its id.
-    if super::federation::wants_object(request.headers()) {
+    if crate::federation::routes::wants_object(request.headers()) {
         return None;
     }
     let nearest = nearest.to_str().ok()?;

@@ -2,6 +2,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use api_common::http::address::Origin;
+use api_common::http::error::{ApiError, Code, HandlerResult};
+use api_common::limits::rate_limit::LimitScope;
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use http::{HeaderName, HeaderValue, StatusCode};
@@ -10,9 +13,6 @@ use model::id::NodeId;
 use crate::douyin::call::{NoFields, respond};
 use crate::edge::measurements::ROUND_TRIP_MAX;
 use crate::edge::nodes::NodeMap;
-use crate::http::address::Origin;
-use crate::http::error::{ApiError, Code, HandlerResult};
-use crate::limits::rate_limit::LimitScope;
 use crate::service::app::App;
 use crate::service::call::Call;
 

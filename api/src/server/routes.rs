@@ -1,6 +1,12 @@
 //! Combines the route tables into one router, and renders errors in the format of the API that was called.
 use std::sync::LazyLock;
 
+use api_common::http::error::{ApiError, Code};
+use api_common::http::response::Unbuffered;
+use api_common::http::route;
+use api_common::http::route::RouteClass::{File, Health, Read, Write};
+use api_common::http::route::{Route, Row, Tag, row};
+use api_video::delivery::playlist;
 use axum::Router;
 use axum::handler::Handler;
 use axum::response::Response;
@@ -10,14 +16,10 @@ use tower::ServiceBuilder;
 use tower_http::compression::predicate::{Predicate, SizeAbove};
 use tower_http::compression::{CompressionLayer, CompressionLevel};
 
-use crate::delivery::playlist;
 use crate::federation::inbox;
-use crate::http::error::{ApiError, Code};
-use crate::http::response::Unbuffered;
-use crate::http::route::RouteClass::{File, Health, Read, Write};
-use crate::http::route::{self, Route, Row, Tag, row};
+use crate::pages::{embed, lists, page, share, site};
 use crate::server::middleware::Middleware;
-use crate::server::{embed, files, health, lists, nearest, page, probe, share, site};
+use crate::server::{files, health, nearest, probe};
 use crate::service::app::App;
 use crate::{douyin, v1};
 
@@ -69,7 +71,7 @@ pub(crate) fn all() -> &'static [Route] {
     static ALL: LazyLock<Vec<Route>> = LazyLock::new(|| {
         let all = routes(douyin::routes()).chain(routes(v1::routes()));
         all.chain(routes(own_routes()))
-            .chain(routes(super::federation::routes()))
+            .chain(routes(crate::federation::routes::routes()))
             .chain(routes(health_routes()))
             .collect()
     });
@@ -88,7 +90,10 @@ pub(crate) fn router(app: &App) -> Router {
     route::router(douyin::routes(), douyin::state(app.clone()))
         .merge(route::router(v1::routes(), v1::state(app.clone())))
         .merge(route::router(own_routes(), app.clone()))
-        .merge(route::router(super::federation::routes(), app.clone()))
+        .merge(route::router(
+            crate::federation::routes::routes(),
+            app.clone(),
+        ))
         .fallback(async || ApiError::from(Code::PathUnknown))
         .method_not_allowed_fallback(async || ApiError::from(Code::MethodUnknown))
         .merge(route::router(health_routes(), app.clone()))

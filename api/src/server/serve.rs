@@ -7,6 +7,13 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use api_common::http::address::{ConnectionInfo, Networks};
+use api_common::http::body::{GuardedBody, TrackedBody};
+use api_common::http::log_throttle::is_new_cause;
+use api_common::http::sendfile::{FileSlot, PlainSocket};
+use api_common::limits::connections::{ConnectionLimit, ConnectionSlot, ConnectionSlots, Usage};
+use api_common::limits::rejections::Rejections;
+use api_common::options::{InvalidSetting, Options};
 use axum::body::{Body, Bytes, HttpBody};
 use axum::middleware::{self, Next};
 use axum::response::Response;
@@ -26,15 +33,9 @@ use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 use tower::{Service, ServiceExt, service_fn};
 
 use crate::edge::handshake;
-use crate::http::address::{ConnectionInfo, Networks};
-use crate::http::body::{GuardedBody, TrackedBody};
-use crate::http::log_throttle::is_new_cause;
-use crate::http::sendfile::{FileSlot, PlainSocket};
-use crate::limits::connections::{ConnectionLimit, ConnectionSlot, ConnectionSlots, Usage};
-use crate::limits::rejections::Rejections;
-use crate::options::{InvalidSetting, Options};
 use crate::server::https::{Https, Opened};
-use crate::server::tuner::Tuner;
+use crate::service::app::App;
+use crate::service::live_options;
 
 /// How long a new connection may take until the head of its first request has arrived. Trusted proxies may
 /// open connections in advance.
@@ -102,7 +103,7 @@ impl Bounds {
             },
             grace,
             idle_max: Duration::from_millis(options.idle_timeout_ms),
-            proxies: options.proxies()?,
+            proxies: live_options::proxies(options)?,
             https: None,
         })
     }
@@ -114,11 +115,11 @@ impl Bounds {
         Self { https, ..self }
     }
 
-    /// Lets `tuner` change the connection limit later, and report the clients that exceed it.
+    /// Lets `app` change the connection limit later, and report the clients that exceed it.
     #[must_use]
-    pub fn tuned_by(mut self, tuner: &Tuner) -> Self {
-        self.connections.wanted = Arc::clone(&tuner.0.connections_max);
-        self.connections.rejections = tuner.rejections();
+    pub fn tuned_by(mut self, app: &App) -> Self {
+        self.connections.wanted = Arc::clone(&app.connections_max);
+        self.connections.rejections = app.rejections.clone();
         self
     }
 }
@@ -441,4 +442,52 @@ where
             response
         })
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::File;
+    use std::os::unix::fs::FileExt as _;
+
+    use api_common::http::sendfile::{MAPPED_BYTES_MAX, MappedSlice};
+    use axum::extract::Request;
+    use axum::routing;
+    use bytes::Bytes;
+
+    use super::*;
+
+    fn file_of(byte: u8) -> File {
+        let file = tempfile::tempfile().unwrap();
+        file.write_all_at(&vec![byte; MAPPED_BYTES_MAX], 0).unwrap();
+        file
+    }
+
+    #[tokio::test]
+    async fn the_server_sends_the_file_and_never_reads_the_mapping() {
+        let respond = async |request: Request| {
+            let connection = request.extensions().get::<ConnectionInfo>().unwrap();
+            let Some(slot) = &connection.file_slot else {
+                return Bytes::from("no slot");
+            };
+            let slice = MappedSlice::with_unreadable_mapping(file_of(1), file_of(2)).unwrap();
+            slot.frame(slice.into(), 7..MAPPED_BYTES_MAX)
+        };
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}/", listener.local_addr().unwrap());
+        let bounds = Bounds::new(&Options::default(), 9, Duration::ZERO).unwrap();
+        let router = Router::new().route("/", routing::get(respond));
+        let never = std::future::pending();
+        tokio::spawn(serve(listener, router, never, bounds));
+        harness::client::provide_tls();
+        let get = async |client: &reqwest::Client| {
+            let response = client.get(&url).send().await.unwrap();
+            response.bytes().await.unwrap()
+        };
+        let client = reqwest::Client::new();
+        for _ in 0..3 {
+            assert!(get(&client).await == vec![2; MAPPED_BYTES_MAX - 7]);
+        }
+        let http2 = reqwest::Client::builder().http2_prior_knowledge();
+        assert_eq!(get(&http2.build().unwrap()).await, "no slot");
+    }
 }

@@ -1,4 +1,6 @@
 //! The router of a node that is still starting: alive, but not ready.
+use api_common::http::error::{ApiError, Code};
+use api_common::http::route::Route;
 use axum::Router;
 use axum::extract::Request;
 use axum::middleware::{Next, from_fn};
@@ -7,12 +9,7 @@ use axum::routing::get;
 use http::header::CACHE_CONTROL;
 use http::{HeaderValue, Method, Uri};
 
-use crate::http::error::{ApiError, Code};
-use crate::http::route::Route;
-use crate::server::cors;
-use crate::server::health;
-use crate::server::middleware;
-use crate::server::routes;
+use crate::server::{cors, health, middleware, routes};
 use crate::v1;
 
 /// Returns the router of a node that is still starting. Only operators learn what the node waits

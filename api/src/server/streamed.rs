@@ -4,14 +4,14 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use api_common::http::error::Code;
+use api_common::http::route::{Route, Tag};
 use axum::body::{Body, HttpBody};
 use bytes::Bytes;
 use http::{HeaderValue, StatusCode};
 use http_body::{Frame, SizeHint};
 use tokio::time::Instant;
 
-use crate::http::error::Code;
-use crate::http::route::{Route, Tag};
 use crate::service::app::App;
 
 /// A player that disconnects after it has waited this long for the bucket has given up.

@@ -101,6 +101,7 @@ impl AsyncRead for TlsSocket {
 mod tests {
     use std::time::Duration;
 
+    use api_common::options::Options;
     use axum::body::Body;
     use axum::extract::Path;
     use axum::{Router, routing};
@@ -108,7 +109,7 @@ mod tests {
 
     use super::*;
     use crate::server::certificate::HttpsFiles;
-    use crate::{Bounds, Https, Options};
+    use crate::{Bounds, Https};
 
     #[tokio::test]
     async fn frames_are_sent_although_no_other_follows() {

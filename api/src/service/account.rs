@@ -1,26 +1,26 @@
 //! Password changes, recovery codes, the email address, and password resets.
 //!
 //! Every password check here counts against the same limit as logins for that name.
+use api_common::http::error::{ApiError, Code};
 use lettre::Address;
 use model::account::{
     self, ChangePassword, CodeHash, IssueResetCode, Recovery, ResetPassword, SecureAccount,
-    SetEmail, SetRecoveryCodes, VerifyEmail,
+    SetEmail, SetRecoveryCodes, VerifyEmail, profile, provider, user,
 };
-use model::account::{profile, provider, user};
 use model::engine::command::Reply;
 use model::id::UserId;
 use model::privacy::deletion::DeleteAccount;
 use model::time::Timestamp;
 use raft::interface::{Consistency, Written};
 
-use crate::http::error::{ApiError, Code};
-use crate::mail::texts::Language;
-use crate::mail::{MailKind, Mailer};
+use crate::notify::mail::texts::Language;
+use crate::notify::mail::{MailKind, Mailer};
 use crate::service::app::App;
 use crate::service::call::Call;
 use crate::service::codes;
 use crate::service::identity::Identity;
-use crate::service::logins::{self, PendingLogin};
+use crate::service::login::attempts;
+use crate::service::login::attempts::PendingLogin;
 use crate::service::session::Caller;
 use crate::service::text::Input;
 use crate::service::user::{
@@ -215,7 +215,7 @@ pub(crate) async fn reset_password(
     };
     call.write(None, reset.into()).await?;
     // The user has probably just tried many wrong passwords, and must not wait because of them.
-    logins::registered(&call.app, name.trim(), call.origin.address);
+    attempts::registered(&call.app, name.trim(), call.origin.address);
     tracing::info!(target: "audit", user = user.0, "a password was reset with a code");
     Ok(())
 }

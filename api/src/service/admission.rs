@@ -1,9 +1,10 @@
 //! Admission control: checks the node's load first, then the rate limits.
-use crate::http::address::subnet;
-use crate::http::error::{ApiError, Code};
-use crate::http::route::{Route, RouteClass, Tag};
-use crate::limits::rate_limit::{Allowance, LimitKey, LimitScope};
-use crate::limits::rejections::OVERLOAD;
+use api_common::http::address::subnet;
+use api_common::http::error::{ApiError, Code};
+use api_common::http::route::{Route, RouteClass, Tag};
+use api_common::limits::rate_limit::{Allowance, LimitKey, LimitScope};
+use api_common::limits::rejections::OVERLOAD;
+
 use crate::service::call::Call;
 use crate::service::session::Caller;
 

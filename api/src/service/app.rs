@@ -5,6 +5,27 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
+use api_common::http::address::Origin;
+use api_common::http::base_url::BaseUrl;
+use api_common::http::body::{BODIES_BYTES_MAX, Drain};
+use api_common::http::error::{ApiError, Code};
+use api_common::http::log_throttle::LogThrottle;
+use api_common::http::meter::Meters;
+use api_common::http::proxy_hints::ProxyHints;
+use api_common::http::recent_requests::RecentRequests;
+use api_common::http::route::{Route, RouteClass};
+use api_common::limits::fair_share::{Pool, Share};
+use api_common::limits::overload::OverloadDetector;
+use api_common::limits::rejections::{REQUESTS_MAX, Rejections};
+use api_common::limits::scheduler::{FairScheduler, parallel};
+use api_common::options::{Current, InvalidSetting, Options, WordAction, WordOptions};
+use api_common::runtime::{BlockingExecutor, Random};
+use api_common::traces::Traces;
+use api_video::delivery::cache::MediaCache;
+use api_video::delivery::fetch::Fetcher;
+use api_video::delivery::playlist::SegmentCache;
+use api_video::upload::picture::Pictures;
+use api_video::upload::{UploadParts, UploadSpace, Uploads};
 use arc_swap::{ArcSwap, Guard};
 use axum::extract::Request;
 use http::HeaderValue;
@@ -15,41 +36,21 @@ use raft::replica::Replica;
 use storage::blob::Blobs;
 use tokio::sync::watch;
 
-use crate::delivery::cache::MediaCache;
-use crate::delivery::fetch::Fetcher;
-use crate::delivery::playlist::SegmentCache;
 use crate::edge::Edge;
 use crate::federation::Federation;
 use crate::federation::client::HttpClient;
-use crate::http::address::Origin;
-use crate::http::base_url::BaseUrl;
-use crate::http::body::{BODIES_BYTES_MAX, Drain};
-use crate::http::error::{ApiError, Code};
-use crate::http::log_throttle::LogThrottle;
-use crate::http::meter::Meters;
-use crate::http::proxy_hints::ProxyHints;
-use crate::http::recent_requests::RecentRequests;
-use crate::http::route::{Route, RouteClass};
-use crate::limits::fair_share::{Pool, Share};
-use crate::limits::overload::OverloadDetector;
-use crate::limits::rejections::{REQUESTS_MAX, Rejections};
-use crate::limits::scheduler::{FairScheduler, parallel};
-use crate::mail::Mailer;
-use crate::options::{InvalidSetting, Options, WordAction, WordOptions};
-use crate::runtime::{BlockingExecutor, Random};
+use crate::notify::mail::Mailer;
 use crate::service::feed::NewestVideos;
 use crate::service::health::Health;
 use crate::service::listeners::Listeners;
+use crate::service::live_options;
 use crate::service::live_options::{LiveOptions, ParsedOptions};
+use crate::service::login::attempts::Logins;
 use crate::service::login::oidc::provider::OidcProvider;
-use crate::service::logins::Logins;
 use crate::service::operator::Operator;
 use crate::service::password::Hasher;
 use crate::service::search::Searcher;
 use crate::service::views::Views;
-use crate::traces::Traces;
-use crate::upload::picture::Pictures;
-use crate::upload::{UploadParts, Uploads};
 
 /// The parts of the node that the API uses.
 #[derive(Clone)]
@@ -81,7 +82,7 @@ pub struct NodeParts {
     /// A directory only for uploads in progress. Its contents are deleted at startup.
     pub spool: PathBuf,
     /// Measures the disk of the spool, and of local videos.
-    pub space: Arc<dyn Fn() -> crate::upload::UploadSpace + Send + Sync>,
+    pub space: Arc<dyn Fn() -> UploadSpace + Send + Sync>,
     /// Called with the key of a blob that turned out to be missing, truncated or corrupt.
     pub on_bad_blob: Arc<dyn Fn(&str) + Send + Sync>,
     /// False while the bucket is known to be unusable. [`Health`] reports this, but the node stays
@@ -134,11 +135,12 @@ pub(crate) struct RequestSlot {
     _of_kind: Share<RouteClass>,
 }
 
-/// The shared state of all handlers.
+/// A running API: the shared state of all handlers. Clones belong to the same API.
 #[derive(Clone)]
-pub(crate) struct App(Arc<AppState>);
+pub struct App(Arc<AppState>);
 
-pub(crate) struct AppState {
+/// The contents of an [`App`].
+pub struct AppState {
     live: ArcSwap<LiveOptions>,
     /// All routes of this node.
     pub(crate) routes: &'static [Route],
@@ -155,9 +157,9 @@ pub(crate) struct AppState {
     /// for reads.
     kinds: Pool<RouteClass>,
     /// How long requests wait for a thread.
-    pub(crate) waits: OverloadDetector,
-    pub(crate) rejections: Rejections,
-    pub(crate) recent_requests: RecentRequests,
+    pub waits: OverloadDetector,
+    pub rejections: Rejections,
+    pub recent_requests: RecentRequests,
     /// Long lists that are being sent.
     pub(crate) list_slots: Pool<IpAddr>,
     /// Limits the pages of long lists that are read concurrently to half of the CPUs.
@@ -168,15 +170,15 @@ pub(crate) struct AppState {
     pub(crate) poll_slots: Pool<IpAddr>,
     pub(crate) drain: Drain,
     pub(crate) pictures: Arc<Pictures>,
-    pub(crate) fetcher: Fetcher,
+    pub fetcher: Fetcher,
     pub(crate) segments: SegmentCache,
-    pub(crate) uploads: Arc<Uploads>,
+    pub uploads: Arc<Uploads>,
     pub(crate) newest_videos: NewestVideos,
     pub(crate) views: Views,
-    pub(crate) search: Arc<Searcher>,
+    pub search: Arc<Searcher>,
     pub(crate) federation: Federation,
     pub(crate) meters: Meters,
-    pub(crate) health: Health,
+    pub health: Health,
     pub(crate) listeners: Listeners,
     pub(crate) failures: LogThrottle,
     /// Weak, because it refers to this API.
@@ -190,7 +192,7 @@ impl App {
         parts: NodeParts,
         routes: &'static [Route],
     ) -> Result<Self, InvalidSetting> {
-        let parsed = options.parse(routes)?;
+        let parsed = live_options::parse(&options, routes)?;
         let hasher = Hasher::new(
             &options.password,
             Arc::clone(&parts.hashing),
@@ -253,9 +255,27 @@ impl App {
         self.live.load()
     }
 
-    /// Replaces the options for all further requests.
-    pub(crate) fn set_options(&self, options: Options) -> Result<(), InvalidSetting> {
-        let cdn = options.parse(self.routes)?.cdn;
+    /// Enables the admin area for as long as the caller keeps `operator`. Only the first call has an effect.
+    pub fn set_operator(&self, operator: &Arc<dyn Operator>) {
+        self.operator.get_or_init(|| Arc::downgrade(operator));
+    }
+
+    /// Returns a function that reads a value from the options in force.
+    pub(crate) fn current<T: 'static>(&self, read: fn(&Options) -> T) -> Current<T> {
+        let app = self.clone();
+        Arc::new(move || read(&app.options()))
+    }
+
+    /// Applies `options` to all later requests. These keep their startup values:
+    /// `request_timeout_ms`, `idle_timeout_ms`, `trusted_proxies`, `time_zone`, `public_url`,
+    /// `password`, the readiness checks, and the concurrency limits for uploads and covers.
+    ///
+    /// A new list of sensitive words blocks the thread until it is read.
+    ///
+    /// # Errors
+    /// [`InvalidSetting`] when one is not valid. Then the old ones stay.
+    pub fn set_options(&self, options: Options) -> Result<(), InvalidSetting> {
+        let cdn = live_options::parse(&options, self.routes)?.cdn;
         let connections_max = options.connections_max;
         self.connections_max
             .store(connections_max, Ordering::Relaxed);

@@ -1,7 +1,7 @@
 //! The error for the upload of a barred file.
+use api_common::http::error::{ApiError, Code};
 use model::moderation::{FileHash, bar};
 
-use crate::http::error::{ApiError, Code};
 use crate::service::call::Call;
 
 /// Rejects a barred file. The error names the video by which moderators find the bar; the web app shows that number.

@@ -2,33 +2,32 @@
 use std::net::IpAddr;
 use std::time::Instant;
 
-use http::request;
+use api_common::http::address::{ConnectionInfo, Origin};
+use api_common::http::base_url::BaseUrl;
+use api_common::http::error::{ApiError, Code};
+use api_common::http::route::RouteClass;
+use api_common::http::trace::{RequestTrace, WriteStatus};
+use api_common::limits::fair_share::Share;
+use api_common::limits::rate_limit::LimitScope;
+use api_common::runtime;
+use api_common::traces::{TimedStep, WrittenEntry};
+use http::request::Parts;
 use model::account::token::TokenHash;
 use model::engine::command::{Operation, Reply, RequestId};
 use model::engine::idempotency::{IdempotencyKey, Idempotent};
 use model::engine::level;
 use model::error::Fault;
 use model::id::UserId;
-use raft::interface::Error as ReplicaError;
-use raft::interface::{Consistency, Proposal, Reading, Written};
+use raft::interface::{Consistency, Error as ReplicaError, Proposal, Reading, Written};
 use raft::position::Position;
 use storage::state::SharedView;
 
-use crate::http::address::{ConnectionInfo, Origin};
-use crate::http::base_url::BaseUrl;
-use crate::http::error::{ApiError, Code};
-use crate::http::route::RouteClass;
-use crate::http::trace::{RequestTrace, WriteStatus};
-use crate::limits::fair_share::Share;
-use crate::limits::rate_limit::LimitScope;
-use crate::runtime;
 use crate::service::app::{App, RequestSlot};
 use crate::service::idempotency::idempotency_key;
 use crate::service::role::check_scope;
 use crate::service::session::{
     self, Caller, ConsistencyLevel, POSITION_HEADER, Reader, UnverifiedToken,
 };
-use crate::traces::{TimedStep, WrittenEntry};
 
 /// A request that has passed the rate limits for its address.
 pub(crate) struct Call {
@@ -74,7 +73,7 @@ impl Credential {
 
 impl Call {
     /// Parses the headers, and checks the limits that do not depend on the user.
-    pub(crate) fn of_head(app: &App, head: &request::Parts) -> Result<Self, ApiError> {
+    pub(crate) fn of_head(app: &App, head: &Parts) -> Result<Self, ApiError> {
         let origin = Origin::of(&head.extensions, &head.headers, &app.parsed.proxies);
         let own = BaseUrl::of_request(&head.uri, &head.headers, &origin);
         // A proxy's clients cannot use the address that it reached.
@@ -482,4 +481,11 @@ impl Call {
             caller: None,
         }
     }
+}
+
+/// Begins the call of a request without a body, and takes its slot.
+pub(crate) fn admit(app: &App, head: &Parts) -> Result<Call, ApiError> {
+    let mut call = Call::of_head(app, head)?;
+    call.take_slot()?;
+    Ok(call)
 }

@@ -2,11 +2,13 @@
 //!
 //! A code is 80 random bits in Crockford's base 32, such as `7K3M-Q9ZD-04XW-HB2R`. That is too many to guess,
 //! even offline, so the state stores a plain SHA-256.
+use api_common::runtime;
+use api_common::runtime::Random;
 use model::account::CodeHash;
 use sha2::{Digest, Sha256};
 
-use crate::mail::{self, MailKind};
-use crate::runtime::{self, Random};
+use crate::notify::mail;
+use crate::notify::mail::MailKind;
 
 const ALPHABET: &[u8; 32] = b"0123456789ABCDEFGHJKMNPQRSTVWXYZ";
 /// The number of recovery codes in a set.

@@ -1,4 +1,5 @@
 //! Comments on videos.
+use api_common::http::error::{ApiError, Code};
 use model::engine::command::{Operation, Reply};
 use model::engine::idempotency::fingerprint;
 use model::id::CommentId;
@@ -7,7 +8,6 @@ use model::social::comment::change::EditComment;
 use model::social::comment::{self, AddComment, AddReply, CommentItem};
 use raft::interface::Written;
 
-use crate::http::error::{ApiError, Code};
 use crate::service::call::Call;
 use crate::service::session::Caller;
 use crate::service::text::{self, Input};

@@ -1,4 +1,5 @@
 //! Validates the times of imported and scheduled videos.
+use api_common::http::error::{ApiError, Code};
 use model::engine::level;
 use model::id::VideoId;
 use model::privacy::Sharing;
@@ -7,7 +8,6 @@ use model::time::Timestamp;
 use model::video::import::Source;
 use serde::Serialize;
 
-use crate::http::error::{ApiError, Code};
 use crate::service::call::Call;
 use crate::service::session::Caller;
 use crate::service::text::check_line;

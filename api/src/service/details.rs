@@ -1,13 +1,13 @@
 //! Validates a video's description and captions. The word filter treats both like titles.
+use api_common::http::error::ApiError;
+use api_common::options::WordAction;
+use api_video::captions;
+use api_video::upload::video::ReceivedVideo;
 use model::video::details::{Captions, Changes};
 use model::video::media::Trim;
 
-use crate::captions;
-use crate::http::error::ApiError;
-use crate::options::WordAction;
 use crate::service::app::App;
 use crate::service::text::lines;
-use crate::upload::video::ReceivedVideo;
 
 const DESCRIPTION_CHARACTERS_MAX: usize = 2_200;
 

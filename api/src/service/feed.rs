@@ -1,6 +1,7 @@
 //! What feeds share: muted words, and caches of the ids of the newest videos and of rendered first pages.
 use std::sync::Arc;
 
+use api_video::delivery::fetch::Fetcher;
 use index::search::MutedWords;
 use model::engine::view::View;
 use model::error::Fault;
@@ -13,8 +14,6 @@ use model::video::{VideoItem, details, viewing};
 use parking_lot::RwLock;
 use raft::position::Position;
 use storage::state::SharedView;
-
-use crate::delivery::fetch::Fetcher;
 
 /// How many ids are cached. Older pages need a scan.
 const NEWEST_MAX: usize = 1_024;

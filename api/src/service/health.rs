@@ -2,6 +2,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use api_common::options::{Options, READY_LAG_ENTRIES_MAX};
 use model::cluster::setting;
 use model::id::NodeId;
 use raft::interface::{Consistency, Error, Reading, Role, Status};
@@ -10,8 +11,6 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-use crate::options::Options;
-use crate::options::READY_LAG_ENTRIES_MAX;
 use crate::service::app::NodeParts;
 
 /// Twice the interval at which an idle node confirms its state.

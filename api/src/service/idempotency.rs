@@ -2,6 +2,8 @@
 //!
 //! Keys are stored in the replicated state, so the retry may go to any node. A retry is recognised by what the
 //! client sent, so it gets the first reply even if a setting would now change or reject the request.
+use api_common::http::error::{ApiError, Code};
+use api_common::http::trace::WriteStatus;
 use http::{HeaderMap, HeaderName};
 use model::engine::command::Operation;
 use model::engine::idempotency::{IdempotencyKey, KeyedReply};
@@ -11,8 +13,6 @@ use model::error::Rejection;
 use raft::interface::Written;
 use sha2::{Digest, Sha256};
 
-use crate::http::error::{ApiError, Code};
-use crate::http::trace::WriteStatus;
 use crate::service::call::Call;
 use crate::service::session::Caller;
 

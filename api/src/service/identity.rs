@@ -1,4 +1,5 @@
 //! The site's name, description, colour and icon.
+use api_common::http::error::ApiError;
 use model::cluster::site;
 use model::engine::key;
 use model::engine::read::Read as _;
@@ -6,7 +7,6 @@ use model::engine::view::View;
 use model::error::Fault;
 use raft::interface::Consistency;
 
-use crate::http::error::ApiError;
 use crate::service::app::App;
 
 /// How the site presents itself to visitors.

@@ -2,17 +2,17 @@
 use std::fmt::Display;
 use std::net::{IpAddr, Ipv4Addr};
 
+use api_common::http::error::ApiError;
+use api_common::http::trace::RequestTrace;
+use api_common::limits::scheduler::parallel;
+use api_video::upload::video::IncomingVideo;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use model::video::BlobRef;
 use model::video::media::Trim;
 
-use crate::http::error::ApiError;
-use crate::http::trace::RequestTrace;
-use crate::limits::scheduler::parallel;
 use crate::service::app::App;
 use crate::service::password::imported;
-use crate::upload::video::IncomingVideo;
 
 /// Hashes are scheduled by client address. All imports count as one client.
 const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -39,7 +39,8 @@ pub fn goyin_digest(password: &str, salt: &str) -> String {
 }
 
 impl Importer {
-    pub(crate) fn new(app: App) -> Self {
+    #[must_use]
+    pub fn new(app: App) -> Self {
         Self(app)
     }
 

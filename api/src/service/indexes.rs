@@ -7,6 +7,8 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api_common::runtime;
+use api_common::runtime::BlockingExecutor;
 use index::Index;
 use model::engine::event::Event;
 use model::error::Fault;
@@ -15,8 +17,6 @@ use raft::subscriber::{Subscriber, Update};
 use storage::state::SharedView;
 use tokio::sync::{RwLock, watch};
 use tokio::time::{self, Instant};
-
-use crate::runtime::{self, BlockingExecutor};
 
 /// The values of the metrics' label `index`.
 pub(crate) const NAMES: [&str; 2] = ["feed", "search"];

@@ -4,15 +4,15 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
+use api_common::http::address::Networks;
+use api_common::http::base_url::BaseUrl;
+use api_common::http::route::Route;
+use api_common::limits::rate_limit::{Limiter, route_limits};
+use api_common::options::{InvalidSetting, Options, WordAction};
+use api_common::words::WordFilter;
 use jiff::tz::TimeZone;
 
-use crate::http::address::Networks;
-use crate::http::base_url::BaseUrl;
-use crate::http::route::Route;
-use crate::limits::rate_limit::{Limiter, route_limits};
-use crate::options::{InvalidSetting, Options, WordAction};
 use crate::service::password::Hasher;
-use crate::words::WordFilter;
 
 /// The current options, and what is derived from them.
 pub(crate) struct LiveOptions {
@@ -83,66 +83,63 @@ pub(crate) struct ParsedOptions {
     pub(crate) proxies: Networks,
 }
 
-impl Options {
-    /// Validates the settings. `routes` are all routes of the node.
-    pub(crate) fn parse(&self, routes: &[Route]) -> Result<ParsedOptions, InvalidSetting> {
-        for (name, is_set) in [
-            ("requests_max", self.requests_max > 0),
-            ("lists_max", self.lists_max > 0),
-            ("idle_timeout_ms", self.idle_timeout_ms > 0),
-            ("body_bytes_max", self.body_bytes_max > 0),
-            ("list_items_max", self.list_items_max > 0),
-            ("friends_max", self.friends_max > 0),
-            ("chat_messages_max", self.chat_messages_max > 0),
-            ("upload.parallel_max", self.upload.parallel_max > 0),
-        ] {
-            if !is_set {
-                return Err(InvalidSetting {
-                    name,
-                    reason: "must be at least 1".to_owned(),
-                });
-            }
-        }
-        Hasher::check(&self.password)?;
-        route_limits(&self.limits, routes).map_err(|reason| InvalidSetting {
-            name: "limits.per_route",
-            reason,
-        })?;
-        for text in &self.push_trusted_origins {
-            let origin = url::Url::parse(text).map(|it| it.origin().ascii_serialization());
-            if origin.as_ref() != Ok(text) {
-                return Err(InvalidSetting {
-                    name: "push_trusted_origins",
-                    reason: format!(
-                        "{text} is not an origin: write it like http://host:8080, without a path or default port"
-                    ),
-                });
-            }
-        }
-        if self.words.names == WordAction::Mask {
+/// Validates the settings. `routes` are all routes of the node.
+pub(crate) fn parse(options: &Options, routes: &[Route]) -> Result<ParsedOptions, InvalidSetting> {
+    for (name, is_set) in [
+        ("requests_max", options.requests_max > 0),
+        ("lists_max", options.lists_max > 0),
+        ("idle_timeout_ms", options.idle_timeout_ms > 0),
+        ("body_bytes_max", options.body_bytes_max > 0),
+        ("list_items_max", options.list_items_max > 0),
+        ("friends_max", options.friends_max > 0),
+        ("chat_messages_max", options.chat_messages_max > 0),
+        ("upload.parallel_max", options.upload.parallel_max > 0),
+    ] {
+        if !is_set {
             return Err(InvalidSetting {
-                name: "words.names",
-                reason: "must be pass or reject: a user with a masked name could not log in"
-                    .to_owned(),
+                name,
+                reason: "must be at least 1".to_owned(),
             });
         }
-        Ok(ParsedOptions {
-            public: base("public_url", self.public_url.as_deref())?,
-            cdn: base("cdn_url", self.cdn_url.as_deref())?,
-            zone: TimeZone::get(&self.time_zone).map_err(|error| InvalidSetting {
-                name: "time_zone",
-                reason: error.to_string(),
-            })?,
-            proxies: self.proxies()?,
-        })
     }
+    Hasher::check(&options.password)?;
+    route_limits(&options.limits, routes).map_err(|reason| InvalidSetting {
+        name: "limits.per_route",
+        reason,
+    })?;
+    for text in &options.push_trusted_origins {
+        let origin = url::Url::parse(text).map(|it| it.origin().ascii_serialization());
+        if origin.as_ref() != Ok(text) {
+            return Err(InvalidSetting {
+                name: "push_trusted_origins",
+                reason: format!(
+                    "{text} is not an origin: write it like http://host:8080, without a path or default port"
+                ),
+            });
+        }
+    }
+    if options.words.names == WordAction::Mask {
+        return Err(InvalidSetting {
+            name: "words.names",
+            reason: "must be pass or reject: a user with a masked name could not log in".to_owned(),
+        });
+    }
+    Ok(ParsedOptions {
+        public: base("public_url", options.public_url.as_deref())?,
+        cdn: base("cdn_url", options.cdn_url.as_deref())?,
+        zone: TimeZone::get(&options.time_zone).map_err(|error| InvalidSetting {
+            name: "time_zone",
+            reason: error.to_string(),
+        })?,
+        proxies: proxies(options)?,
+    })
+}
 
-    pub(crate) fn proxies(&self) -> Result<Networks, InvalidSetting> {
-        Networks::parse(&self.trusted_proxies).map_err(|reason| InvalidSetting {
-            name: "trusted_proxies",
-            reason,
-        })
-    }
+pub(crate) fn proxies(options: &Options) -> Result<Networks, InvalidSetting> {
+    Networks::parse(&options.trusted_proxies).map_err(|reason| InvalidSetting {
+        name: "trusted_proxies",
+        reason,
+    })
 }
 
 fn base(name: &'static str, url: Option<&str>) -> Result<Option<BaseUrl>, InvalidSetting> {

@@ -5,11 +5,15 @@
 //!
 //! The signing key is in the state, so a signature proves nothing about a user. What does is a *ticket*: a ceremony
 //! whose hash is stored instead. See decision 0087.
+pub mod attempts;
 pub(crate) mod oidc;
 pub(crate) mod passkey;
 pub(crate) mod settings;
 pub(crate) mod totp;
 
+use api_common::http::error::{ApiError, Code};
+use api_common::runtime;
+use api_common::signing::SigningKey;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use model::account::login::{Challenge, Proof, SecondFactor};
@@ -27,13 +31,10 @@ use sha2::{Digest as _, Sha256};
 use storage::state::SharedView;
 use url::Url;
 
-use crate::http::error::{ApiError, Code};
-use crate::runtime;
 use crate::service::call::Call;
 use crate::service::codes;
-use crate::service::logins::PendingLogin;
+use crate::service::login::attempts::PendingLogin;
 use crate::service::session::{Caller, NewToken};
-use crate::service::signing::SigningKey;
 use crate::service::text::Input;
 use crate::service::user::{NewSession, user_agent};
 

@@ -3,6 +3,10 @@
 //! A `<video>` element sends no token, so the URLs of such files are signed: `?viewer=…&expires=…&signature=…`.
 //! The signature only proves who the viewer is, and that the viewer had the video's current link. The visibility
 //! rule is applied to that viewer on every request, so a URL stops working as soon as its viewer loses access.
+use api_common::http::base_url::BaseUrl;
+use api_common::http::error::ApiError;
+use api_common::signing::SigningKey;
+use api_video::delivery::{playlist, url};
 use model::cluster::secrets;
 use model::engine::view::View;
 use model::engine::{level, record};
@@ -13,11 +17,7 @@ use model::time::Timestamp;
 use model::video::details::Track;
 use model::video::{self, BlobRef, VideoItem};
 
-use crate::delivery::{playlist, url};
-use crate::http::base_url::BaseUrl;
-use crate::http::error::ApiError;
 use crate::service::call::Call;
-use crate::service::signing::SigningKey;
 
 const PURPOSE: &str = "media";
 /// A URL expires at the end of the next period. It does not change within a period, so browsers can cache its file.

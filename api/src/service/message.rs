@@ -1,11 +1,11 @@
 //! Chat messages.
+use api_common::http::error::ApiError;
 use model::engine::idempotency::fingerprint;
 use model::id::UserId;
 use model::privacy::visibility::VideoRef;
 use model::social::message::SendMessage;
 use raft::interface::Written;
 
-use crate::http::error::ApiError;
 use crate::service::call::Call;
 use crate::service::session::Caller;
 use crate::service::text::{self, Input};

@@ -2,18 +2,61 @@
 //!
 //! Skeletons also equate `1`, `I` and `l`, and `rn` and `m`. Programs generate such names, so by default two
 //! names conflict only if at least one has a character outside ASCII.
-use model::account::registration::NameForms;
+use std::time::Duration;
+
+use anyhow::bail;
+use futures_util::future::BoxFuture;
+use jobs::{Job, Progress, Spec};
+use model::account::registration::{self, IndexNames, NameForms};
 use model::account::user::canonical_name;
 use model::cluster::site;
+use model::engine::command::Reply;
 use model::engine::view::View;
 use model::error::Fault;
+use raft::interface::Consistency;
+use raft::replica::Replica;
 use sha2::{Digest, Sha256};
 use unicode_normalization::UnicodeNormalization;
 use unicode_security::skeleton;
 
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// The number of names in one command.
+const NAMES_MAX: usize = 500;
+
+/// The leader's job that extends look-alike protection to imported names.
+pub struct NameIndexer {
+    pub replica: Replica,
+}
+
+impl Job for NameIndexer {
+    fn spec(&self) -> Spec {
+        Spec::leader("index-names").every(Duration::from_secs(5))
+    }
+
+    fn work(&mut self) -> BoxFuture<'_, anyhow::Result<Progress>> {
+        Box::pin(async move {
+            let view = self.replica.read(Consistency::Local, TIMEOUT).await?.view;
+            let names = registration::unindexed_names(&view, NAMES_MAX)?;
+            let Some(&(last, _)) = names.last() else {
+                return Ok(Progress::Done);
+            };
+            let forms = names.iter().flat_map(|it| own_forms(&it.1)).collect();
+            drop(view);
+            match self
+                .replica
+                .propose(IndexNames { last, forms }.into(), TIMEOUT)
+                .await?
+            {
+                Reply::Rejected(rejection) => bail!(rejection),
+                _ => Ok(Progress::More),
+            }
+        })
+    }
+}
+
 /// Returns the forms that an existing name takes; see [`model::account::registration`].
 #[must_use]
-pub fn own_forms(name: &str) -> Vec<u64> {
+pub(crate) fn own_forms(name: &str) -> Vec<u64> {
     hashes(name, name.is_ascii())
 }
 

@@ -1,11 +1,11 @@
 //! What the admin area needs from the node that runs this API.
 use std::sync::Arc;
 
+use api_common::http::error::{ApiError, Code};
 use futures_util::future::BoxFuture;
 use model::cluster::setting::SettingSpec;
 use model::time::Timestamp;
 
-use crate::http::error::{ApiError, Code};
 use crate::service::app::App;
 
 /// The node's knowledge about its cluster.

@@ -5,15 +5,15 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api_common::http::error::{ApiError, Code};
+use api_common::limits::queue::{PASSWORDS, QueueTimer};
+use api_common::limits::scheduler::{FairScheduler, parallel};
+use api_common::options::{InvalidSetting, PasswordOptions};
+use api_common::runtime;
+use api_common::runtime::{BlockingExecutor, Random};
 use argon2::password_hash::phc::{Output, PasswordHash, Salt};
 use argon2::{Algorithm, Argon2, Block, Params, Version, password_hash};
 use parking_lot::Mutex;
-
-use crate::http::error::{ApiError, Code};
-use crate::limits::queue::{PASSWORDS, QueueTimer};
-use crate::limits::scheduler::{FairScheduler, parallel};
-use crate::options::{InvalidSetting, PasswordOptions};
-use crate::runtime::{self, BlockingExecutor, Random};
 
 /// The maximum number of requests that wait for a hash.
 const WAITING_MAX: usize = 256;
@@ -244,8 +244,9 @@ impl Argon {
 
 #[cfg(test)]
 mod tests {
+    use api_common::runtime::{SystemRandom, ThreadPool};
+
     use super::*;
-    use crate::runtime::{SystemRandom, ThreadPool};
 
     const HERE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
 

@@ -1,10 +1,10 @@
 //! Checks that precede expensive work, such as hashing a password or receiving a video. The command repeats them.
 use std::sync::atomic::Ordering::Relaxed;
 
+use api_common::http::error::ApiError;
 use model::account::quota;
-use model::engine::key;
-use model::engine::level;
 use model::engine::read::Read as _;
+use model::engine::{key, level};
 use model::error::{Error, Fault};
 use model::time;
 use model::time::{Timestamp, log_time};
@@ -12,7 +12,6 @@ use model::video::import::{self, Source};
 use model::video::job;
 use storage::state::SharedView;
 
-use crate::http::error::ApiError;
 use crate::service::call::Call;
 use crate::service::session::Caller;
 

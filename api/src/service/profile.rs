@@ -1,9 +1,9 @@
 //! Editing the caller's profile: display name, bio and avatar.
+use api_common::http::error::ApiError;
 use model::account::profile::{EditProfile, SetAvatar};
 use model::engine::idempotency::fingerprint;
 use raft::interface::Written;
 
-use crate::http::error::ApiError;
 use crate::service::call::Call;
 use crate::service::session::Caller;
 use crate::service::text::{self, Input};

@@ -2,6 +2,7 @@
 use std::cell::Cell;
 use std::collections::VecDeque;
 
+use api_common::runtime;
 use index::feed::{CANDIDATES_MIN, FeedIndex, Reason, Request, SOURCES_MAX, VideoSet, Viewer};
 use model::engine::key;
 use model::engine::read::Read as _;
@@ -10,12 +11,10 @@ use model::id::{UserId, VideoId};
 use model::page::SKIPPED_MAX;
 use model::social::marks;
 use model::time::Timestamp;
-use model::video::VideoItem;
 use model::video::media::Status;
-use model::video::{feed, viewing};
+use model::video::{VideoItem, feed, viewing};
 use storage::state::SharedView;
 
-use crate::runtime;
 use crate::service::app::App;
 use crate::service::feed::Muted;
 use crate::service::session::Reader;

@@ -4,25 +4,23 @@
 //! only disposable copies between requests, so any node can continue any upload.
 use std::time::Duration;
 
+use api_common::http::body::too_large;
+use api_common::http::error::{ApiError, Code};
+use api_common::http::trace::WriteStatus;
+use api_video::upload::body::{UploadBody, UploadBodyError};
+use api_video::upload::picture::{SNIFF_BYTES, sniff};
+use api_video::upload::pieces::Pieces;
+use api_video::upload::video::{IncomingVideo, ReceivedVideo};
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use model::video::import::Source;
 use model::video::upload::{self, AppendUpload, EndUpload, Piece, Upload};
-use raft::interface::Consistency;
 use storage::blob::buffer::Buffer;
 use storage::state::SharedView;
 use tokio::time;
 
-use crate::http::body::too_large;
-use crate::http::error::{ApiError, Code};
-use crate::http::trace::WriteStatus;
-use crate::service::app::App;
 use crate::service::call::Call;
 use crate::service::session::Caller;
-use crate::upload::body::{UploadBody, UploadBodyError};
-use crate::upload::picture::{SNIFF_BYTES, sniff};
-use crate::upload::pieces::{self, Pieces};
-use crate::upload::video::{IncomingVideo, ReceivedVideo};
 
 /// Received bytes are stored when there are this many. It bounds a request's memory, and the loss if its node dies.
 const PIECE_BYTES: usize = 4 << 20;
@@ -264,30 +262,4 @@ impl<'a> Resumable<'a> {
         self.end().await?;
         Err(Code::UploadNotFound.into())
     }
-}
-
-/// Deletes this node's copies of pieces whose upload has ended, or that exceed a limit.
-pub(crate) async fn trim_copies(app: &App) -> Result<(), ApiError> {
-    let (cache, timeout) = (&app.uploads.piece_cache, app.options().read_timeout());
-    // Before the view is taken, so that it has the upload of each key.
-    let keys = cache.keys();
-    if keys.is_empty() {
-        return Ok(());
-    }
-    cache.trim((app.parts.space)());
-    let view = app
-        .parts
-        .replica
-        .read(Consistency::Local, timeout)
-        .await?
-        .view;
-    let now = model::time::log_time(&view)?;
-    for key in keys {
-        if let Some((user, id)) = pieces::owner(&key)
-            && !upload::get(&view, user, id, now)?.is_some_and(|it| it.is_unfinished())
-        {
-            cache.remove(&key);
-        }
-    }
-    Ok(())
 }

@@ -1,4 +1,8 @@
 //! Authorisation by role, scope and the age of the login, and tokens for service accounts.
+use api_common::http::error::{ApiError, Code};
+use api_common::http::route::{Access, MODERATE, RECENT, SESSION};
+use api_common::limits::rate_limit::LimitScope;
+use api_common::runtime::Random;
 use model::account::api_token::Scope;
 use model::account::login;
 use model::engine::level;
@@ -6,10 +10,6 @@ use model::moderation::{IssueServiceToken, role};
 use model::privacy::visibility::{self, Role, VideoRef};
 use storage::state::SharedView;
 
-use crate::http::error::{ApiError, Code};
-use crate::http::route::{Access, MODERATE, RECENT, SESSION};
-use crate::limits::rate_limit::LimitScope;
-use crate::runtime::Random;
 use crate::service::call::Call;
 use crate::service::session::{Caller, NewToken, Reader};
 use crate::service::user::unusable_hash;

@@ -1,6 +1,9 @@
 //! Session tokens, the log position that a client has seen, and the consistency level that it requests.
 use std::time::Duration;
 
+use api_common::http::error::{ApiError, Code};
+use api_common::runtime;
+use api_common::runtime::Random;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use http::header::AUTHORIZATION;
@@ -12,9 +15,6 @@ use raft::interface::Consistency;
 use raft::position::Position;
 use sha2::{Digest, Sha256};
 use storage::state::SharedView;
-
-use crate::http::error::{ApiError, Code};
-use crate::runtime::{self, Random};
 
 /// Carries a position, both ways.
 pub(crate) const POSITION_HEADER: HeaderName = HeaderName::from_static("x-yin-session");

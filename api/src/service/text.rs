@@ -1,7 +1,6 @@
 //! Validates user-supplied text: names, passwords, titles, comments and messages.
+use api_common::http::error::{ApiError, Code};
 use model::text::is_visible;
-
-use crate::http::error::{ApiError, Code};
 
 /// The maximum length of a report's text, a reason and an appeal.
 pub(crate) const REPORT_CHARACTERS_MAX: usize = 1000;

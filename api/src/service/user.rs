@@ -1,4 +1,7 @@
 //! Registration and login.
+use api_common::http::error::{ApiError, Code};
+use api_common::runtime;
+use api_common::runtime::Random;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use model::account::login::{Challenge, Proof};
@@ -13,11 +16,9 @@ use model::federation::member;
 use model::id::UserId;
 use raft::interface::Written;
 
-use crate::http::error::{ApiError, Code};
-use crate::runtime::{self, Random};
 use crate::service::call::Call;
-use crate::service::login::{self, Verified, totp};
-use crate::service::logins::{self, PendingLogin};
+use crate::service::login::attempts::PendingLogin;
+use crate::service::login::{self, Verified, attempts, totp};
 use crate::service::session::NewToken;
 use crate::service::text::{Input, check_direction, check_line, check_password};
 use crate::service::{codes, names};
@@ -129,7 +130,7 @@ pub(crate) async fn register(
     let Reply::Registered { user } = written.reply else {
         return Err(call.unexpected(&written.reply));
     };
-    logins::registered(app, name, call.origin.address);
+    attempts::registered(app, name, call.origin.address);
     let token = token.text(written.position);
     Ok(NewSession {
         user,

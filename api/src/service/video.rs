@@ -6,6 +6,19 @@ use std::convert::Infallible;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use api_common::http::address::ConnectionInfo;
+use api_common::http::body::{compression, declared, too_large};
+use api_common::http::error::{ApiError, Code};
+use api_common::http::multipart;
+use api_common::http::multipart::Multipart;
+use api_common::limits::fair_share::Share;
+use api_common::limits::rate_limit::LimitScope;
+use api_common::options::UploadOptions;
+use api_common::runtime;
+use api_video::delivery::outage;
+use api_video::upload::body::UploadBody;
+use api_video::upload::pieces;
+use api_video::upload::video::{IncomingVideo, ReceivedVideo, StoredVideo};
 use axum::extract::Request;
 use bytes::BytesMut;
 use http::request;
@@ -24,14 +37,6 @@ use tokio::time;
 
 use self::commit::{earlier_import, earlier_reply, write};
 use self::form::{UploadForm, body_error, not_a_form};
-use crate::delivery::outage;
-use crate::http::address::ConnectionInfo;
-use crate::http::body::{compression, declared, too_large};
-use crate::http::error::{ApiError, Code};
-use crate::http::multipart::{self, Multipart};
-use crate::limits::fair_share::Share;
-use crate::limits::rate_limit::LimitScope;
-use crate::runtime;
 use crate::service::app::App;
 use crate::service::bar::check_bar;
 use crate::service::call::Call;
@@ -41,9 +46,6 @@ use crate::service::idempotency::fingerprint_of;
 use crate::service::resumable::Resumable;
 use crate::service::session::Caller;
 use crate::service::text::check_line;
-use crate::upload::body::UploadBody;
-use crate::upload::pieces;
-use crate::upload::video::{IncomingVideo, ReceivedVideo, StoredVideo};
 
 const TITLE_CHARACTERS_MAX: usize = 100;
 /// The maximum size of a text field. A description may have 2,200 characters of four bytes.
@@ -99,7 +101,7 @@ pub(crate) async fn publish<F: UploadForm>(
         .is_ok_and(|it| it.call().idempotency_key.is_some());
     if may_be_retry {
         // The limit may have been lowered since the first request.
-        bytes_max = bytes_max.max(crate::options::UploadOptions::default().bytes_max);
+        bytes_max = bytes_max.max(UploadOptions::default().bytes_max);
     }
     let body = UploadBody::of(&head.headers, body, bytes_max, &options, &app.drain);
     let mut upload = Upload {

@@ -3,7 +3,11 @@ use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasher as _, RandomState};
 use std::time::Duration;
 
+use api_common::http::error::{ApiError, Code};
+use api_common::limits::rate_limit::LimitKey;
+use futures_util::future::BoxFuture;
 use index::feed::FeedIndex;
+use jobs::{Job, Progress, Spec};
 use model::engine::level;
 use model::error::Fault;
 use model::id::{UserId, VideoId};
@@ -15,8 +19,6 @@ use raft::interface::{Consistency, Error, Reading};
 use storage::state::SharedView;
 use tokio::sync::Notify;
 
-use crate::http::error::{ApiError, Code};
-use crate::limits::rate_limit::LimitKey;
 use crate::service::app::{App, NodeParts};
 use crate::service::call::Call;
 use crate::service::indexes::Followed;
@@ -63,10 +65,6 @@ struct Buffer {
     is_unconfirmed: bool,
     plays: BTreeMap<VideoId, Plays>,
 }
-
-/// The work of the background jobs for views.
-#[derive(Clone)]
-pub struct ViewRecorder(pub(crate) App);
 
 impl Views {
     pub(crate) fn new(parts: &NodeParts) -> Self {
@@ -167,75 +165,117 @@ impl Call {
     }
 }
 
-impl ViewRecorder {
-    /// Commits the gathered signals, without the repeats that the index knows. Calls must not overlap.
-    ///
-    /// # Errors
-    /// If the log is unavailable. The next call sends the same signals again, which cannot count them twice.
-    /// Plays could, so those of a failed call are lost.
-    pub async fn flush(&self) -> Result<(), Error> {
-        let (views, replica) = (&self.0.views, self.0.parts.replica.for_node());
-        let plays = std::mem::take(&mut views.buffer.lock().plays);
-        let mut plays = (!plays.is_empty()).then(|| PlayList(Vec::from_iter(plays)));
-        let mut groups: Vec<Group> = {
-            let buffer = &mut *views.buffer.lock();
-            if !buffer.is_unconfirmed {
-                (buffer.sent, buffer.size) = (std::mem::take(&mut buffer.waiting), 0);
+struct Record {
+    app: App,
+    interval: Duration,
+}
+
+/// Returns both jobs: each node commits a batch every `interval`, or earlier if it is full, and the leader counts them.
+#[must_use]
+pub fn jobs(app: App, interval: Duration) -> [Box<dyn Job>; 2] {
+    let record = Box::new(Record {
+        app: app.clone(),
+        interval,
+    });
+    let counter = Spec::leader("count-views")
+        .every(2 * interval)
+        .run(move || {
+            let app = app.clone();
+            async move { Ok(count(&app).await?) }
+        });
+    [record, counter]
+}
+
+impl Job for Record {
+    fn spec(&self) -> Spec {
+        Spec::every_node("record-views").every(self.interval)
+    }
+
+    fn work(&mut self) -> BoxFuture<'_, anyhow::Result<Progress>> {
+        Box::pin(async move { Ok(flush(&self.app).await.map(|()| Progress::Done)?) })
+    }
+
+    fn wait(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.app.views.filled.notified().await;
+        })
+    }
+
+    fn finish(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            // The first flush may only repeat one that the shutdown has cancelled.
+            let both = async { flush(&self.app).await.and(flush(&self.app).await) };
+            if !matches!(
+                tokio::time::timeout(2 * self.interval, both).await,
+                Ok(Ok(()))
+            ) {
+                tracing::warn!("the latest views could not be stored before the shutdown");
             }
-            buffer.is_unconfirmed = !buffer.sent.is_empty();
-            buffer.sent.values().cloned().collect()
+        })
+    }
+}
+
+/// Commits the gathered signals, without the repeats that the index knows. Calls must not overlap.
+///
+/// # Errors
+/// If the log is unavailable. The next call sends the same signals again, which cannot count them twice.
+/// Plays could, so those of a failed call are lost.
+pub async fn flush(app: &App) -> Result<(), Error> {
+    let (views, replica) = (&app.views, app.parts.replica.for_node());
+    let plays = std::mem::take(&mut views.buffer.lock().plays);
+    let mut plays = (!plays.is_empty()).then(|| PlayList(Vec::from_iter(plays)));
+    let mut groups: Vec<Group> = {
+        let buffer = &mut *views.buffer.lock();
+        if !buffer.is_unconfirmed {
+            (buffer.sent, buffer.size) = (std::mem::take(&mut buffer.waiting), 0);
+        }
+        buffer.is_unconfirmed = !buffer.sent.is_empty();
+        buffer.sent.values().cloned().collect()
+    };
+    if groups.is_empty() && plays.is_none() {
+        return Ok(());
+    }
+    let Reading { view, position, .. } = replica.read(Consistency::Local, TIMEOUT).await?;
+    let level = level::of(&view).map_err(|Fault(reason)| Error::Stopped { reason })?;
+    drop(view);
+    let filter = |index: &FeedIndex| groups.iter_mut().for_each(|it| index.retain_new(it));
+    views.index.read(position, filter).await;
+    groups.retain(|it| !it.signals.is_empty());
+    if level < level::V0_11 {
+        for (_, signal) in groups.iter_mut().flat_map(|it| &mut it.signals) {
+            *signal = signal.before_v0_11();
+        }
+    }
+    while !groups.is_empty() || plays.is_some() {
+        let mut size = 0;
+        let fits = |it: &&Group| {
+            size += it.signals.len();
+            size <= BATCH_MAX
         };
-        if groups.is_empty() && plays.is_none() {
-            return Ok(());
-        }
+        let groups = groups
+            .drain(..groups.iter().take_while(fits).count())
+            .collect();
+        let batch = RecordViews {
+            groups,
+            plays: plays.take(),
+        };
+        replica.propose(batch.into(), TIMEOUT).await?;
+    }
+    views.buffer.lock().is_unconfirmed = false;
+    Ok(())
+}
+
+/// Adds the stored views to the counts of their videos, as far as that is due.
+pub async fn count(app: &App) -> Result<(), Error> {
+    let (index, replica) = (&app.views.index, app.parts.replica.for_node());
+    for _ in 0..COUNTS_MAX {
         let Reading { view, position, .. } = replica.read(Consistency::Local, TIMEOUT).await?;
-        let level = level::of(&view).map_err(|Fault(reason)| Error::Stopped { reason })?;
-        drop(view);
-        let filter = |index: &FeedIndex| groups.iter_mut().for_each(|it| index.retain_new(it));
-        views.index.read(position, filter).await;
-        groups.retain(|it| !it.signals.is_empty());
-        if level < level::V0_11 {
-            for (_, signal) in groups.iter_mut().flat_map(|it| &mut it.signals) {
-                *signal = signal.before_v0_11();
-            }
-        }
-        while !groups.is_empty() || plays.is_some() {
-            let mut size = 0;
-            let fits = |it: &&Group| {
-                size += it.signals.len();
-                size <= BATCH_MAX
-            };
-            let groups = groups
-                .drain(..groups.iter().take_while(fits).count())
-                .collect();
-            let batch = RecordViews {
-                groups,
-                plays: plays.take(),
-            };
-            replica.propose(batch.into(), TIMEOUT).await?;
-        }
-        views.buffer.lock().is_unconfirmed = false;
-        Ok(())
+        let now = time::request_time(&view).map_err(|Fault(reason)| Error::Stopped { reason })?;
+        let Some(Some(counts)) = index.read(position, |it| it.due_counts(now)).await else {
+            break;
+        };
+        // A rejection means that another leader has counted them.
+        replica.propose(counts.into(), TIMEOUT).await?;
     }
-
-    /// Returns once a full batch is waiting. Cancel safe.
-    pub async fn filled(&self) {
-        self.0.views.filled.notified().await;
-    }
-
-    /// Adds the stored views to the counts of their videos, as far as that is due.
-    pub async fn count(&self) -> Result<(), Error> {
-        let (index, replica) = (&self.0.views.index, self.0.parts.replica.for_node());
-        for _ in 0..COUNTS_MAX {
-            let Reading { view, position, .. } = replica.read(Consistency::Local, TIMEOUT).await?;
-            let now =
-                time::request_time(&view).map_err(|Fault(reason)| Error::Stopped { reason })?;
-            let Some(Some(counts)) = index.read(position, |it| it.due_counts(now)).await else {
-                break;
-            };
-            // A rejection means that another leader has counted them.
-            replica.propose(counts.into(), TIMEOUT).await?;
-        }
-        Ok(())
-    }
+    Ok(())
 }

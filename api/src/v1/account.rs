@@ -1,11 +1,11 @@
 //! Credentials: registration, passwords, recovery codes and the email address.
+use api_common::http::error::HandlerResult;
 use axum::response::IntoResponse;
 use http::{HeaderMap, StatusCode};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::http::error::HandlerResult;
-use crate::mail::texts::Language;
+use crate::notify::mail::texts::Language;
 use crate::service::text::Input;
 use crate::service::user::FirstMethod;
 use crate::service::{self, account, codes};

@@ -1,4 +1,5 @@
 //! Moderators' actions: the audit log, the notices of the affected user, appeals, and roles.
+use api_common::http::error::{ApiError, Code, HandlerResult};
 use axum::response::IntoResponse;
 use http::StatusCode;
 use model::engine::command::{Operation, Reply};
@@ -10,7 +11,6 @@ use model::privacy::visibility::{Labels, Role};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::service::session::{Caller, Reader};
 use crate::service::text;
 use crate::v1::call::{V1Call, created, ok};

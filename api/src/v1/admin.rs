@@ -1,4 +1,5 @@
 //! The admin area: health, community settings, the site's icon, and password reset links.
+use api_common::http::error::{ApiError, Code, HandlerResult};
 use axum::extract::{Request, State};
 use model::account::{CODE_LIFETIME_MS, user};
 use model::cluster::setting::{self, SettingKind};
@@ -16,7 +17,6 @@ use model::video::{job, ladder};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::service::codes;
 use crate::service::login::settings::LoginSupport;
 use crate::service::operator::CommunitySetting;

@@ -1,11 +1,11 @@
 //! The caller's API tokens.
+use api_common::http::error::{ApiError, Code, HandlerResult};
 use model::account::api_token::{CreateApiToken, NEVER, Scope};
 use model::account::token::{self, SessionId, SessionItem};
 use model::privacy::visibility::Role;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::service::account::confirm_password;
 use crate::service::session::NewToken;
 use crate::service::text::Input;

@@ -1,6 +1,11 @@
 //! A request to `/v1`: a [`Call`] with path parameters, a query and a body. Parse errors name their field.
 use std::ops::Deref;
 
+use api_common::http::error::{ApiError, Code, HandlerResult};
+use api_common::http::form;
+use api_common::http::form::Field;
+use api_common::http::response::json;
+use api_video::delivery::url;
 use axum::extract::{FromRequest, FromRequestParts, RawPathParams, Request};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
@@ -15,10 +20,6 @@ use storage::state::SharedView;
 use utoipa::IntoParams;
 use utoipa::openapi::path::{Parameter, ParameterIn};
 
-use crate::delivery::url;
-use crate::http::error::{ApiError, Code, HandlerResult};
-use crate::http::form::{self, Field};
-use crate::http::response::json;
 use crate::service::call::Call;
 use crate::service::session::{Caller, Reader};
 use crate::v1::V1;

@@ -1,4 +1,6 @@
 //! A video's captions.
+use api_common::http::error::{ApiError, Code, HandlerResult};
+use api_video::captions;
 use axum::extract::{Request, State};
 use axum::response::IntoResponse;
 use http::StatusCode;
@@ -8,8 +10,6 @@ use model::video::details::{Captions, Cues, SetCaptions};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::captions;
-use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::service::details;
 use crate::v1::V1;
 use crate::v1::call::V1Call;
@@ -54,8 +54,8 @@ pub(super) async fn set_captions(State(api): State<V1>, request: Request) -> Han
     let caller = call.authenticate_writer().await?;
     let (video, language) = target(&call)?;
     let file = call.body.clone();
-    let cues =
-        crate::runtime::run(&call.app.parts.blocking, move || captions::parse(&file)).await??;
+    let cues = api_common::runtime::run(&call.app.parts.blocking, move || captions::parse(&file))
+        .await??;
     let found = call.find(Code::VideoNotFound, |view, viewer| {
         model::video::item(view, viewer, video)
     });

@@ -1,4 +1,5 @@
 //! Comments, with one level of replies.
+use api_common::http::error::{Code, HandlerResult};
 use model::engine::command::Operation;
 use model::engine::view::View;
 use model::error::Fault;
@@ -10,7 +11,6 @@ use model::social::comment::{self, CommentItem, Continuation, DeleteComment};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::http::error::{Code, HandlerResult};
 use crate::service;
 use crate::service::call::Call;
 use crate::service::session::Reader;

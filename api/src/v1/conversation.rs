@@ -1,4 +1,6 @@
 //! Conversations between two users, and their messages.
+use api_common::http::error::{ApiError, Code, HandlerResult};
+use api_video::delivery::url;
 use model::engine::command::Reply;
 use model::id::{MessageId, UserId, VideoId};
 use model::page::Page;
@@ -9,8 +11,6 @@ use model::video;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::delivery::url;
-use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::service;
 use crate::service::call::Call;
 use crate::service::session::Reader;

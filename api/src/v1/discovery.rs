@@ -1,6 +1,10 @@
 //! Views, the feeds that depend on views or follows, and the user's history and feed preferences.
 use std::collections::BTreeMap;
 
+use api_common::http::address::subnet;
+use api_common::http::error::{ApiError, Code, HandlerResult};
+use api_common::limits::rate_limit::{LimitKey, LimitScope};
+use api_video::delivery::url;
 use axum::response::IntoResponse;
 use http::StatusCode;
 use index::feed::{FeedIndex, Reason, Tuning, VideoSet};
@@ -18,10 +22,6 @@ use model::video::viewing::{self, MuteWords, Signal, TuneFeed};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::delivery::url;
-use crate::http::address::subnet;
-use crate::http::error::{ApiError, Code, HandlerResult};
-use crate::limits::rate_limit::{LimitKey, LimitScope};
 use crate::service::feed::Muted;
 use crate::service::ranking::{self, Walk};
 use crate::service::session::Reader;

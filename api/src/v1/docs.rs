@@ -2,11 +2,11 @@
 use std::fmt::{self, Write as _};
 use std::sync::LazyLock;
 
+use api_common::http::response::escape_html;
 use axum::response::{Html, IntoResponse, Response};
 use http::header::CONTENT_SECURITY_POLICY;
 use serde_json::Value;
 
-use crate::http::response::escape_html;
 use crate::v1::openapi::DOCUMENT;
 
 const POLICY: &str =

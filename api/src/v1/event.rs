@@ -8,6 +8,11 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api_common::http::address::ConnectionInfo;
+use api_common::http::error::{ApiError, Code, HandlerResult};
+use api_common::http::response::Unbuffered;
+use api_common::limits::connections::Usage;
+use api_common::limits::rejections::STREAMS;
 use axum::Extension;
 use axum::body::Body;
 use axum::extract::{FromRequest as _, Request, State};
@@ -22,11 +27,6 @@ use tokio::time::{self, Instant};
 
 pub(super) use self::cursor::Event;
 use self::cursor::{Cursor, EventId};
-use crate::http::address::ConnectionInfo;
-use crate::http::error::{ApiError, Code, HandlerResult};
-use crate::http::response::Unbuffered;
-use crate::limits::connections::Usage;
-use crate::limits::rejections::STREAMS;
 use crate::service::call::Call;
 use crate::service::listeners::Listener;
 use crate::service::session::{Caller, Reader};

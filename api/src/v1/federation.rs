@@ -1,6 +1,8 @@
 //! A member's opt-in to federation, and the state of deliveries.
 use std::collections::BTreeSet;
 
+use api_common::http::error::{ApiError, Code, HandlerResult};
+use api_common::http::response::variant_name;
 use model::account::registration::NameForms;
 use model::account::user;
 use model::engine::view::View;
@@ -12,8 +14,6 @@ use model::privacy::visibility::Role;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::http::error::{ApiError, Code, HandlerResult};
-use crate::http::response::variant_name;
 use crate::service::names;
 use crate::v1::call::{V1Call, ok};
 use crate::v1::scalar::Time;

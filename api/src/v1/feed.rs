@@ -3,6 +3,9 @@ use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
 
+use api_common::http::base_url::BaseUrl;
+use api_common::http::error::{ApiError, HandlerResult};
+use api_common::http::response::json;
 use bytes::Bytes;
 use model::engine::level;
 use model::error::Fault;
@@ -17,9 +20,6 @@ use parking_lot::RwLock;
 use serde::Serialize;
 use storage::state::SharedView;
 
-use crate::http::base_url::BaseUrl;
-use crate::http::error::{ApiError, HandlerResult};
-use crate::http::response::json;
 use crate::service::call::Call;
 use crate::service::feed::{PageCache, SharedVideos};
 use crate::service::media_access::MediaUrls;

@@ -1,10 +1,10 @@
 //! `/v1/invites`: invitations, for sites where registration needs one.
+use api_common::http::error::{ApiError, Code, HandlerResult};
 use model::account::registration::{self, CreateInvitation, Invitation, WithdrawInvitation};
 use model::privacy::visibility::Role;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::service::codes;
 use crate::service::text::check_line;
 use crate::v1::call::{V1Call, created, ok};

@@ -1,11 +1,11 @@
 //! The caller's second factors: an authenticator app and passkeys.
+use api_common::http::error::{ApiError, Code, HandlerResult};
 use axum::response::{IntoResponse, NoContent};
 use model::account::methods::{self, MethodChange};
 use qrcodegen::{QrCode, QrCodeEcc};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::service::login::{self, passkey, totp};
 use crate::service::session::Caller;
 use crate::service::text::{Input, check_line};

@@ -1,4 +1,6 @@
 //! The caller's own profile.
+use api_common::http::error::{Code, HandlerResult};
+use api_video::captions;
 use axum::extract::{Request, State};
 use model::account;
 use model::account::profile::{SetAvatar, SetLanguage};
@@ -10,8 +12,6 @@ use raft::interface::Written;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::captions;
-use crate::http::error::{Code, HandlerResult};
 use crate::service::profile::{self, AVATAR_BYTES_MAX};
 use crate::service::session::{Caller, Reader};
 use crate::service::text::Input;

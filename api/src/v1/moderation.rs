@@ -2,6 +2,8 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use api_common::http::error::{ApiError, Code, HandlerResult};
+use api_common::runtime;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use futures_util::TryStreamExt as _;
@@ -19,8 +21,6 @@ use storage::blob::ByteRange;
 use storage::state::SharedView;
 use utoipa::ToSchema;
 
-use crate::http::error::{ApiError, Code, HandlerResult};
-use crate::runtime;
 use crate::service::session::Reader;
 use crate::v1::action::Action;
 use crate::v1::call::{V1Call, ok};

@@ -1,4 +1,5 @@
 //! Notifications, their settings, and unread counts.
+use api_common::http::error::{ApiError, HandlerResult};
 use model::account::alert::Alert;
 use model::engine::view::View;
 use model::error::Fault;
@@ -12,7 +13,6 @@ use model::social::notification::{
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::http::error::{ApiError, HandlerResult};
 use crate::service::call::Call;
 use crate::service::session::Reader;
 use crate::v1::call::{V1Call, ok};

@@ -1,4 +1,5 @@
 //! Login with OpenID Connect. All routes need a site with `oidc_provider`.
+use api_common::http::error::HandlerResult;
 use axum::extract::RawQuery;
 use axum::response::{IntoResponse, NoContent, Redirect, Response};
 use http::header::{CACHE_CONTROL, REFERRER_POLICY};
@@ -6,7 +7,6 @@ use model::account::methods::MethodChange;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::http::error::HandlerResult;
 use crate::service::account::confirm_password;
 use crate::service::login::{self, oidc};
 use crate::service::text::Input;

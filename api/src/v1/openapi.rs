@@ -4,6 +4,9 @@
 //! authentication and the error response are added here.
 use std::sync::LazyLock;
 
+use api_common::http::error::HandlerResult;
+use api_common::http::response::json;
+use api_common::http::route::{Access, Route, RouteClass, Row, Tag};
 use axum::response::Response;
 use axum::routing::MethodRouter;
 use futures_util::future::BoxFuture;
@@ -14,9 +17,6 @@ use utoipa::openapi::{self, Content, Info, OpenApi, Ref, RefOr, Required, Schema
 use utoipa::{PartialSchema, ToSchema};
 use utoipa_axum::router::UtoipaMethodRouter;
 
-use crate::http::error::HandlerResult;
-use crate::http::response::json;
-use crate::http::route::{Access, Route, RouteClass, Row, Tag};
 use crate::v1::call::V1Call;
 use crate::v1::event::Event;
 use crate::v1::problem::{self, Problem};

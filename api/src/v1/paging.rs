@@ -3,6 +3,7 @@
 //! A cursor contains the sort key of the last item, and the log index at which its page was read. The next page is
 //! read at that index or later, so a lagging node cannot skip items. A checksum binds the cursor to its list. It
 //! detects mistakes but not forgery, which is harmless: a cursor grants no access.
+use api_common::http::error::{ApiError, Code};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use sha2::{Digest, Sha256};
@@ -10,7 +11,6 @@ use utoipa::IntoParams;
 use utoipa::openapi::path::{Parameter, ParameterIn};
 use utoipa::openapi::{KnownFormat, ObjectBuilder, SchemaFormat, Type};
 
-use crate::http::error::{ApiError, Code};
 use crate::service::session::Reader;
 use crate::v1::call::V1Call;
 use crate::v1::openapi::parameter;

@@ -1,4 +1,5 @@
 //! Privacy settings, blocks, mutes and follow requests.
+use api_common::http::error::HandlerResult;
 use model::privacy::SetPrivacy;
 use model::privacy::block::{self, Barrier, SetBlock, SetMute};
 use model::privacy::reach::LimitReach;
@@ -7,7 +8,6 @@ use model::social::relation::{self, AcceptFollower, RemoveFollower};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::http::error::HandlerResult;
 use crate::v1::call::{V1Call, ok};
 use crate::v1::paging::Paging;
 use crate::v1::scalar::Names;

@@ -1,12 +1,12 @@
 //! Renders errors as problem details (RFC 9457).
+use api_common::http::error::{ApiError, Code};
+use api_common::http::route::Route;
 use axum::body::Body;
 use axum::response::Response;
 use http::{HeaderValue, StatusCode, header};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::http::error::{ApiError, Code};
-use crate::http::route::Route;
 use crate::v1::upload;
 
 pub(super) const CONTENT_TYPE: &str = "application/problem+json";

@@ -1,6 +1,10 @@
 //! `POST /v1/videos`: publishes the file in a form, or a resumable upload.
 use std::collections::BTreeMap;
 
+use api_common::http::address::ConnectionInfo;
+use api_common::http::body::content_type;
+use api_common::http::error::{ApiError, Code, HandlerResult};
+use api_common::http::part::PartHead;
 use axum::extract::{Request, State};
 use bytes::Bytes;
 use model::engine::command::Reply;
@@ -13,10 +17,6 @@ use raft::interface::Written;
 use serde::Deserialize;
 use utoipa::ToSchema;
 
-use crate::http::address::ConnectionInfo;
-use crate::http::body::content_type;
-use crate::http::error::{ApiError, Code, HandlerResult};
-use crate::http::part::PartHead;
 use crate::service::call::Call;
 use crate::service::dates::{self, Dates};
 use crate::service::session::Caller;

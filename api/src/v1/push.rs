@@ -1,4 +1,5 @@
 //! Subscriptions to Web Push.
+use api_common::http::error::{ApiError, Code, HandlerResult};
 use axum::response::IntoResponse as _;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -8,8 +9,7 @@ use serde::Deserialize;
 use storage::state::SharedView;
 use utoipa::ToSchema;
 
-use crate::http::error::{ApiError, Code, HandlerResult};
-use crate::push::{ENDPOINT_BYTES_MAX, Endpoint, VapidKey};
+use crate::notify::push::{ENDPOINT_BYTES_MAX, Endpoint, VapidKey};
 use crate::v1::call::V1Call;
 
 /// The site's URL may come from the `Host` header, whose length the client chooses.

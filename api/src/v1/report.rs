@@ -1,6 +1,11 @@
 //! Reports, by users and guests.
 use std::time::Duration;
 
+use api_common::http::address::subnet;
+use api_common::http::error::{ApiError, Code, HandlerResult};
+use api_common::limits::rate_limit::LimitKey;
+use api_common::signing::SigningKey;
+use api_video::delivery::url;
 use model::engine::command::Reply;
 use model::id::{CommentId, MessageId, UserId, VideoId};
 use model::moderation::report::{self, Category, ReportItem};
@@ -8,12 +13,7 @@ use model::moderation::{self, FileReport, Subject};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::delivery::url;
-use crate::http::address::subnet;
-use crate::http::error::{ApiError, Code, HandlerResult};
-use crate::limits::rate_limit::LimitKey;
 use crate::service::session::Reader;
-use crate::service::signing::SigningKey;
 use crate::service::text;
 use crate::v1::call::{V1Call, created, ok};
 use crate::v1::paging::{Paging, page};

@@ -1,8 +1,8 @@
 //! Bookmarks and reposts.
+use api_common::http::error::HandlerResult;
 use model::privacy::visibility::VideoRef;
 use model::social::saved::{self, Collection, SetSaved};
 
-use crate::http::error::HandlerResult;
 use crate::service::video::with_link;
 use crate::v1::call::{Link, V1Call};
 use crate::v1::paging::Paging;

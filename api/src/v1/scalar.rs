@@ -1,9 +1,8 @@
 //! Ids, times and enumerations in JSON. Declare ids and times with `#[schema(value_type = String)]`.
+use api_common::http::error::{ApiError, Code};
 use model::id::ID_MAX;
 use model::time::Timestamp;
 use serde::{Serialize, Serializer};
-
-use crate::http::error::{ApiError, Code};
 
 /// An id, serialized as a string.
 #[derive(Clone, Copy, Debug)]

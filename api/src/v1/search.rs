@@ -1,4 +1,5 @@
 //! Search, and the videos of a hashtag.
+use api_common::http::error::{ApiError, Code, HandlerResult};
 use index::search::Query;
 use model::account::user;
 use model::error::Fault;
@@ -8,7 +9,6 @@ use model::video::feed;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::service::search::{Candidates, SearchRequest, Target};
 use crate::service::session::Reader;
 use crate::v1::call::{V1Call, ok};
@@ -120,7 +120,7 @@ async fn videos(call: &V1Call, parameter: (&str, Option<&str>), target: Target) 
                     .map(|(id, title)| query.find_cue(&view, *id, title)),
             )
         };
-        let cues = crate::runtime::run(&call.app.parts.blocking, find).await??;
+        let cues = api_common::runtime::run(&call.app.parts.blocking, find).await??;
         for (item, cue) in items.iter_mut().zip(cues) {
             item.spoken = cue.map(|(language, cue)| SpokenMatch {
                 start_ms: cue.start_ms,

@@ -1,4 +1,5 @@
 //! Logging in and out, and the list of the caller's sessions.
+use api_common::http::error::{ApiError, Code, HandlerResult};
 use model::account::login::{self, ConfirmSession};
 use model::account::token::{self, EndSession, SessionId, SessionItem};
 use model::account::user::Logout;
@@ -6,7 +7,6 @@ use model::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::service;
 use crate::service::session::{Caller, UnverifiedToken};
 use crate::service::text::Input;

@@ -1,4 +1,5 @@
 //! `/v1/site`: what a client needs to know about this service.
+use api_common::http::error::HandlerResult;
 use model::account::quota::{self, Daily, DailyUse};
 use model::cluster::site;
 use model::engine::level;
@@ -9,7 +10,6 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::federation::urls::Urls;
-use crate::http::error::HandlerResult;
 use crate::service::identity::Identity;
 use crate::service::user::PASSWORD_CHARACTERS_MIN;
 use crate::v1::call::{V1Call, ok};

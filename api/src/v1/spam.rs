@@ -1,4 +1,6 @@
 //! The moderators' tools against a wave of spam.
+use api_common::http::error::{ApiError, Code, HandlerResult};
+use api_common::runtime;
 use model::account::user;
 use model::id::{CommentId, UserId};
 use model::moderation::spam::{self, AccountFilter, AccountItem, RemoveSpam, USERS_MAX};
@@ -6,8 +8,6 @@ use model::privacy::visibility::Role;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::http::error::{ApiError, Code, HandlerResult};
-use crate::runtime;
 use crate::service::text;
 use crate::v1::call::{V1Call, ok};
 use crate::v1::comment::Comment;

@@ -1,4 +1,5 @@
 //! A video's statistics, for its author.
+use api_common::http::error::{Code, HandlerResult};
 use model::engine::view::View;
 use model::error::Fault;
 use model::id::VideoId;
@@ -8,7 +9,6 @@ use model::video::{self, VideoItem};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::http::error::{Code, HandlerResult};
 use crate::v1::call::{V1Call, ok};
 
 /// Sums that may lag by a minute. They do not tell who has watched.

@@ -2,6 +2,12 @@
 //! these routes; `docs/guides/resumable-uploads.md` describes them.
 use std::time::Duration;
 
+use api_common::http::body::{content_type, declared, too_large};
+use api_common::http::error::{ApiError, Code, HandlerResult};
+use api_common::http::route::{Route, RouteClass, Row, Tag, UPLOAD, row};
+use api_common::limits::rate_limit::LimitScope;
+use api_common::runtime;
+use api_video::upload::body::UploadBody;
 use axum::extract::{Request, State};
 use axum::response::{AppendHeaders, IntoResponse, NoContent, Response};
 use http::{HeaderMap, HeaderValue, Method, StatusCode, request};
@@ -12,16 +18,10 @@ use model::time::Timestamp;
 use model::video::upload::{CreateUpload, Upload, expected_bytes};
 use tokio::time;
 
-use crate::http::body::{content_type, declared, too_large};
-use crate::http::error::{ApiError, Code, HandlerResult};
-use crate::http::route::{Route, RouteClass, Row, Tag, UPLOAD, row};
-use crate::limits::rate_limit::LimitScope;
-use crate::runtime;
 use crate::service::app::App;
 use crate::service::call::Call;
 use crate::service::resumable::Resumable;
 use crate::service::session::Caller;
-use crate::upload::body::UploadBody;
 use crate::v1::V1;
 use crate::v1::call::V1Call;
 use crate::v1::scalar::parse_id;

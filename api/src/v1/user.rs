@@ -1,4 +1,6 @@
 //! Users and follows.
+use api_common::http::error::{ApiError, Code, HandlerResult};
+use api_video::delivery::url;
 use model::account::user::{self, Profile};
 use model::error::Fault;
 use model::id::UserId;
@@ -8,9 +10,7 @@ use model::social::relation::{self, Follow, Unfollow};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::delivery::url;
 use crate::federation::documents;
-use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::service;
 use crate::service::call::Call;
 use crate::service::session::Reader;

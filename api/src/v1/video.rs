@@ -1,4 +1,6 @@
 //! Videos and likes.
+use api_common::http::error::{ApiError, Code, HandlerResult};
+use api_video::delivery::url;
 use model::account::user::mentioned_name;
 use model::engine::view::View;
 use model::error::Fault;
@@ -16,8 +18,6 @@ use raft::interface::Written;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::delivery::url;
-use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::service::call::Call;
 use crate::service::media_access::MediaUrls;
 use crate::service::session::{Caller, Reader};

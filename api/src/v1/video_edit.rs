@@ -1,4 +1,5 @@
 //! Editing and deleting videos.
+use api_common::http::error::{ApiError, Code, HandlerResult};
 use axum::response::IntoResponse;
 use http::StatusCode;
 use model::engine::command::Operation;
@@ -17,7 +18,6 @@ use model::video::schedule::PublishAt;
 use serde::{Deserialize, Deserializer};
 use utoipa::ToSchema;
 
-use crate::http::error::{ApiError, Code, HandlerResult};
 use crate::service::dates::{self, Dates};
 use crate::service::details::checked;
 use crate::service::video::{checked_title, new_link};

@@ -3,6 +3,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use api::edge::nodes::{Availability, EdgeNode, NodeMap, UrlSource};
+use api_common::options::Options;
 use model::id::NodeId;
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -180,7 +181,7 @@ async fn a_response_names_a_clearly_nearer_node() {
 #[tokio::test]
 async fn pages_and_videos_are_redirected_if_the_operator_wants_it() {
     for is_wanted in [false, true] {
-        let options = api::Options {
+        let options = Options {
             redirect_to_nearest: is_wanted,
             ..options()
         };

@@ -3,6 +3,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use api_common::options::Options;
 use axum::Router;
 use axum::routing::get;
 use reqwest::redirect::Policy;
@@ -29,7 +30,7 @@ struct Server {
 }
 
 impl Server {
-    async fn start(router: Router, options: &api::Options, connections_max: usize) -> Self {
+    async fn start(router: Router, options: &Options, connections_max: usize) -> Self {
         let made = rcgen::generate_simple_self_signed(["yin.example".to_owned()]).unwrap();
         let file = tempfile::NamedTempFile::new().unwrap();
         let both = made.cert.pem() + &made.signing_key.serialize_pem();

@@ -1,5 +1,5 @@
 //! A write with an `Idempotency-Key` is applied once, whichever node receives the retry.
-use api::WordAction;
+use api_common::options::{WordAction, WordOptions};
 use model::engine::command::Operation;
 use model::engine::level;
 use reqwest::multipart::{Form, Part};
@@ -147,7 +147,7 @@ async fn a_retry_is_recognised_whatever_the_settings_are_by_then() {
     let video = client.publish(&anna, "one").await;
     let configure = |action, bytes_max| {
         let mut options = options();
-        options.words = api::WordOptions {
+        options.words = WordOptions {
             list: Some("spam,scam".to_owned()),
             titles: action,
             comments: action,
@@ -155,7 +155,7 @@ async fn a_retry_is_recognised_whatever_the_settings_are_by_then() {
             ..options.words
         };
         options.upload.bytes_max = bytes_max;
-        cluster.first().tuner.set(options).unwrap();
+        cluster.first().app.set_options(options).unwrap();
     };
     let send_all = async |key: &str| {
         message(&client, &anna, &format!("m{key}"), berta.id, "spam")

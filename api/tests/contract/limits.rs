@@ -1,5 +1,5 @@
 //! Rate limits and concurrency limits.
-use api::{Rate, RateLimits};
+use api_common::options::{Rate, RateLimits};
 use reqwest::Method;
 use reqwest::multipart::{Form, Part};
 

@@ -1,6 +1,7 @@
 //! Graceful shutdown, and a connection limit that idle clients cannot exhaust.
 use std::time::{Duration, Instant};
 
+use api_common::options::Options;
 use reqwest::multipart::{Form, Part};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -61,7 +62,7 @@ async fn a_stop_finishes_what_is_in_flight() {
 /// earlier would break off requests.
 #[tokio::test]
 async fn a_connection_may_be_idle_for_a_time_that_can_be_set() {
-    assert!(api::Options::default().idle_timeout_ms > 600_000);
+    assert!(Options::default().idle_timeout_ms > 600_000);
     let mut options = options();
     options.idle_timeout_ms = 700;
     let cluster = Cluster::with(1, options).await;

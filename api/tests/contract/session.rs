@@ -284,7 +284,7 @@ async fn every_response_reports_how_old_it_can_be() {
     );
 
     options.read_timeout_ms = 1_000;
-    cluster.first().tuner.set(options).unwrap();
+    cluster.first().app.set_options(options).unwrap();
     cluster.cut(1, 2);
     let rejected = async { while send("bounded;ms=500").await.status == 200 {} };
     tokio::time::timeout(crate::support::node::TIMEOUT, rejected)
@@ -331,7 +331,7 @@ async fn without_a_quorum_nothing_is_promised() {
 
     options.read_timeout_ms = 1_000;
     options.write_timeout_ms = 1_500;
-    cluster.first().tuner.set(options).unwrap();
+    cluster.first().app.set_options(options).unwrap();
     // What needs a quorum fails clearly. For a moment, the node still holds the client's session.
     let is_held = async { while client.get(&path).await.status == 200 {} };
     tokio::time::timeout(crate::support::node::TIMEOUT, is_held)
@@ -373,7 +373,7 @@ async fn a_replica_that_stopped_reports_it() {
     let client = cluster.client();
     let user = client.register("anna").await;
     options.write_timeout_ms = 3_000;
-    cluster.first().tuner.set(options).unwrap();
+    cluster.first().app.set_options(options).unwrap();
     cluster.first().log.fail("the disk is gone");
     let write = client.follow(&user, 1, 1).await;
     assert_eq!(write.status, 503, "{}", write.text);

@@ -1,5 +1,5 @@
 //! Sensitive words: each kind of text is masked or rejected, as configured.
-use api::{WordAction, WordOptions};
+use api_common::options::{WordAction, WordOptions};
 
 use crate::support::node::{Cluster, options};
 

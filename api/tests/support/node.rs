@@ -5,8 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use api::logins::Tally;
-use api::runtime::{SystemRandom, ThreadPool};
+use api::login_attempts::Tally;
+use api_common::options::{Options, PasswordOptions, UploadOptions};
+use api_common::runtime::{Random, SystemRandom, ThreadPool};
+use api_common::traces::Traces;
+use api_video::upload::UploadSpace;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use media::worker::CoverWorker;
@@ -43,25 +46,25 @@ const GRACE: Duration = Duration::from_secs(10);
 
 /// Settings for tests: cheap hashes, and timeouts that a machine which stalls for some seconds does not use
 /// up. Tests that wait for a timeout set a shorter one.
-pub(crate) fn options() -> api::Options {
-    api::Options {
-        password: api::PasswordOptions {
+pub(crate) fn options() -> Options {
+    Options {
+        password: PasswordOptions {
             memory_kib: 8,
             passes: 1,
             wait_ms: 25_000,
-            ..api::PasswordOptions::default()
+            ..PasswordOptions::default()
         },
         overload_wait_ms: 10_000,
         read_timeout_ms: 25_000,
         write_timeout_ms: 25_000,
         request_timeout_ms: 60_000,
         ready_timeout_ms: 10_000,
-        upload: api::UploadOptions {
+        upload: UploadOptions {
             bucket_wait_ms: 300,
             wait_ms: 25_000,
-            ..api::UploadOptions::default()
+            ..UploadOptions::default()
         },
-        ..api::Options::default()
+        ..Options::default()
     }
 }
 
@@ -83,8 +86,7 @@ pub(crate) struct Node {
     pub(crate) load: api::Load,
     pub(crate) edge: api::edge::Edge,
     pub(crate) health: api::Health,
-    pub(crate) tuner: api::Tuner,
-    pub(crate) views: api::ViewRecorder,
+    pub(crate) app: api::App,
     pub(crate) draining: watch::Sender<bool>,
     pub(crate) has_capacity: Arc<AtomicBool>,
     pub(crate) has_bucket: Arc<AtomicBool>,
@@ -99,7 +101,7 @@ impl Cluster {
     }
 
     /// Starts a cluster of `count` voters.
-    pub(crate) async fn with(count: u64, options: api::Options) -> Self {
+    pub(crate) async fn with(count: u64, options: Options) -> Self {
         Self::start(
             count,
             options,
@@ -117,7 +119,7 @@ impl Cluster {
 
     pub(crate) async fn start(
         count: u64,
-        options: api::Options,
+        options: Options,
         level: u32,
         clock: Arc<dyn Clock>,
         oidc: Option<Arc<api::OidcProvider>>,
@@ -189,7 +191,7 @@ impl Cluster {
                 .unwrap()
         };
         let mut request = [0; 16];
-        api::runtime::Random::fill(&SystemRandom, &mut request);
+        Random::fill(&SystemRandom, &mut request);
         let proposal = Proposal {
             request: RequestId(request),
             issued: None,
@@ -208,7 +210,7 @@ impl Node {
     async fn start(
         id: u64,
         cluster: &Cluster,
-        options: api::Options,
+        options: Options,
         level: u32,
         clock: &Arc<dyn Clock>,
         oidc: Option<Arc<api::OidcProvider>>,
@@ -242,8 +244,8 @@ impl Node {
             cover_worker: CoverWorker::new(env!("CARGO_BIN_EXE_api-cover-child"), None::<&str>),
             spool: spool.path().to_owned(),
             space: Arc::new(move || match capacity.load(Ordering::Relaxed) {
-                true => api::UploadSpace::UNLIMITED,
-                false => api::UploadSpace {
+                true => UploadSpace::UNLIMITED,
+                false => UploadSpace {
                     spare_bytes: 0,
                     is_short: true,
                 },
@@ -255,9 +257,9 @@ impl Node {
             follows: Arc::new(|_| false),
             draining: is_draining,
             load: load.clone(),
-            traces: api::traces::Traces::default(),
+            traces: Traces::default(),
         };
-        let (router, tuner) = api::tunable_router(options, parts).unwrap();
+        let (router, app) = api::router(options, parts).unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let (stop, stopped) = oneshot::channel();
@@ -272,9 +274,8 @@ impl Node {
             spool,
             load,
             edge,
-            health: tuner.health(),
-            tuner: tuner.clone(),
-            views: tuner.views(),
+            health: app.health.clone(),
+            app: app.clone(),
             draining,
             has_capacity,
             has_bucket,

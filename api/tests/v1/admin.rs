@@ -38,7 +38,7 @@ pub(super) fn operator() -> Arc<dyn Operator> {
 async fn start_with_admin() -> (Cluster, Api, Arc<dyn Operator>) {
     let (cluster, guest) = start(1).await;
     let node = operator();
-    cluster.first().tuner.set_operator(&node);
+    cluster.first().app.set_operator(&node);
     let admin = guest.register_as(&cluster, "ada", Role::Admin).await;
     (cluster, admin, node)
 }

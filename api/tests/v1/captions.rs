@@ -1,5 +1,5 @@
 //! Descriptions and captions. The formats are tested in `src/captions`, and who may fetch them in `visibility`.
-use api::{WordAction, WordOptions};
+use api_common::options::{WordAction, WordOptions};
 use model::engine::level;
 use model::id::VideoId;
 use model::video::details::{Captions, Cue, Cues, SetCaptions};

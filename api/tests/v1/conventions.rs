@@ -1,5 +1,6 @@
 //! Tests the conventions that every operation must follow. The OpenAPI document supplies the
 //! operations and their inputs.
+use api_common::options::Rate;
 use model::privacy::visibility::Role;
 use serde_json::{Value, json};
 
@@ -248,7 +249,7 @@ async fn tokens_are_needed_as_documented() {
 #[tokio::test]
 async fn errors_outside_of_handlers_are_problems() {
     let mut options = options();
-    options.limits.write_per_address = api::Rate {
+    options.limits.write_per_address = Rate {
         per_second: 1,
         burst: 1,
     };
@@ -326,7 +327,7 @@ async fn a_cursor_belongs_to_its_list_and_is_never_read_from_older_data() {
     assert_eq!(third.get(&path).await, json!({"items": []}));
     let mut impatient = options();
     impatient.read_timeout_ms = 1_000;
-    cluster.nodes[2].tuner.set(impatient).unwrap();
+    cluster.nodes[2].app.set_options(impatient).unwrap();
     third.call(&next).await.problem(503, "unavailable", "");
     for other in [
         next.replace("followers", "following"),

@@ -19,11 +19,11 @@ impl Api {
 /// Commits and counts the views of all nodes.
 pub(super) async fn settle(cluster: &Cluster) {
     for node in cluster.nodes.iter().rev() {
-        node.views.flush().await.unwrap();
+        api::views::flush(&node.app).await.unwrap();
     }
     // The first node has applied all batches once it has applied this.
     cluster.propose(model::engine::level::raise(0)).await;
-    cluster.first().views.count().await.unwrap();
+    api::views::count(&cluster.first().app).await.unwrap();
 }
 
 #[tokio::test]

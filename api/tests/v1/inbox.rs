@@ -1,8 +1,9 @@
 //! Activities from other servers: their effects, their costs, and forgeries.
 use activitypub::key::PrivateKey;
-use api::WordAction;
+use api_common::options::WordAction;
 use futures_util::future::join_all;
 use harness::wait;
+use jobs::Progress;
 use model::privacy::visibility::Role;
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -267,7 +268,7 @@ async fn a_hanging_server_leaves_slots_to_others() {
     wait::until("the requests to arrive", TIMEOUT, || async {
         let node = site.cluster.first();
         // On a slow machine, the first ones may time out before the last ones arrive.
-        (node.load.in_flight() >= 80 || !node.tuner.rejections().most(1).is_empty()).then_some(())
+        (node.load.in_flight() >= 80 || !node.app.rejections.most(1).is_empty()).then_some(())
     })
     .await;
     site.remote("a.example", "ann")
@@ -319,14 +320,14 @@ async fn a_node_that_is_cut_off_does_not_drop_an_undo() {
     let mut ann = site.remote("a.example", "ann");
     let (lagging, mut impatient) = (&site.cluster.nodes[2], options());
     impatient.read_timeout_ms = 100;
-    lagging.tuner.set(impatient).unwrap();
+    lagging.app.set_options(impatient).unwrap();
     site.cluster.cut(1, 3);
     site.cluster.cut(2, 3);
     deliver(&ann, "Like", &json!(site.note)).await;
     ann.client = lagging.client();
     let like = ann.activity("Like", &*site.note);
     ann.gets(503, "Undo", like.clone()).await;
-    lagging.tuner.set(options()).unwrap();
+    lagging.app.set_options(options()).unwrap();
     site.cluster.hub.heal();
     deliver(&ann, "Undo", &like).await;
     assert_eq!(site.counts().await, [0, 0, 0]);
@@ -347,7 +348,11 @@ async fn the_word_filter_applies() {
     options.words.list = Some("spam".to_owned());
     for (number, action) in [(1, WordAction::Mask), (2, WordAction::Reject)] {
         options.words.comments = action;
-        site.cluster.first().tuner.set(options.clone()).unwrap();
+        site.cluster
+            .first()
+            .app
+            .set_options(options.clone())
+            .unwrap();
         ann.gets(
             202,
             "Create",
@@ -374,10 +379,10 @@ async fn unannounced_deletions_and_edits_are_found_unless_federation_is_off() {
     }
     set(&site.cluster, "erasure.deadline_s", "10").await;
     site.skip_seconds(3);
-    let refetcher = site.cluster.first().tuner.refetcher();
+    let mut refetcher = api::federation::refetch::job(&site.cluster.first().app);
     for (mode, requests) in [("off", 0), ("allowlist", 0), ("open", 5)] {
         set(&site.cluster, "federation.mode", mode).await;
-        assert_eq!(refetcher.step().await, Ok(false));
+        assert_eq!(refetcher.work().await.unwrap(), Progress::Done);
         assert_eq!(internet.requests("/notes/"), requests);
         site.skip_seconds(3);
     }
@@ -394,15 +399,15 @@ async fn a_slow_server_gets_a_limited_number_of_checks() {
     }
     site.skip_seconds(3);
     set(&site.cluster, "erasure.deadline_s", "10").await;
-    let refetcher = site.cluster.first().tuner.refetcher();
-    let mut step = Box::pin(refetcher.step());
+    let mut refetcher = api::federation::refetch::job(&site.cluster.first().app);
+    let mut step = refetcher.work();
     // Two seconds pass during each request.
     let slowed = std::future::poll_fn(|context| {
         let (before, result) = (internet.requests(""), step.as_mut().poll(context));
         site.skip_seconds(2 * u64::from(internet.requests("") > before));
         result
     });
-    assert_eq!(slowed.await, Ok(false));
+    assert_eq!(slowed.await.unwrap(), Progress::Done);
     let fetched = internet.requests("/notes/") as u64;
     assert!((16..24).contains(&fetched), "{fetched}");
     assert_eq!(site.counts().await, [0, 0, 30 - fetched]);
@@ -436,7 +441,7 @@ async fn a_hanging_server_causes_no_server_error() {
     let (site, mut options) = (Site::start(1).await, options());
     // The inbox gives up a tenth earlier, and that margin must outlast a pause of this process.
     options.request_timeout_ms = 5_000;
-    site.cluster.first().tuner.set(options).unwrap();
+    site.cluster.first().app.set_options(options).unwrap();
     let eve = site.remote("hangs.example", "eve");
     eve.gets(429, "Like", &*site.note).await;
 }

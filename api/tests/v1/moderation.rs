@@ -1,4 +1,5 @@
 //! Reports, actions, appeals and review, and every privileged route with every role.
+use api_common::runtime::SystemRandom;
 use model::cluster::setting::{ChangeSettings, SettingEdit};
 use model::id::UserId;
 use model::moderation::action::Measure;
@@ -45,7 +46,7 @@ impl Api {
     }
 
     async fn service(&self, cluster: &Cluster) -> Self {
-        let (issue, token) = api::service_token("robot".to_owned(), &api::runtime::SystemRandom);
+        let (issue, token) = api::service_token("robot".to_owned(), &SystemRandom);
         let token = token(cluster.propose(issue.into()).await.position.index);
         let user = Some(User { id: 0, token });
         Self {
@@ -257,7 +258,7 @@ async fn slow_privileged_routes_need_their_role() {
     suspended.decide(&cluster, Measure::Suspend(None)).await;
     let robot = guest.service(&cluster).await;
     let node = super::admin::operator();
-    cluster.nodes[1].tuner.set_operator(&node);
+    cluster.nodes[1].app.set_operator(&node);
     let video = user.publish("t").await;
 
     let (document, mut routes) = (guest.get("/openapi.json").await, 0);

@@ -130,9 +130,7 @@ impl Site for Nodes {
             let body = json!({"views": Value::from_iter(plays.iter().map(view))});
             assert_eq!(api.send("POST /views", body).await.status, 202);
         }
-        self.cluster.nodes[self.current]
-            .views
-            .flush()
+        api::views::flush(&self.cluster.nodes[self.current].app)
             .await
             .unwrap();
     }

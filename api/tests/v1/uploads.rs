@@ -3,7 +3,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use api::sweeper::SweepScope;
+use api_video::upload::piece_cache;
+use api_video::upload::sweeper::SweepScope;
 use futures_util::StreamExt as _;
 use model::engine::level;
 use model::time::{AdvanceClock, Timestamp};
@@ -17,7 +18,7 @@ use super::{Api, start};
 use crate::contract::sweep::sweeper;
 use crate::support::client::{TestResponse, now_ms};
 use crate::support::clip::H264;
-use crate::support::node::{Cluster, TIMEOUT};
+use crate::support::node::{Cluster, Node, TIMEOUT};
 
 const USUAL: &str = "Tus-Resumable: 1.0.0; Content-Type: application/offset+octet-stream";
 
@@ -174,7 +175,7 @@ async fn a_node_does_not_download_what_it_has_received() {
     let tus = Tus::begin(H264.len(), &H264[..9_000]).await;
     tus.0.blobs.delete(&tus.pieces()[0]).await.unwrap();
     tus.patch(0, 9_000, &H264[9_000..]).await.is(204);
-    tus.0.first().tuner.trim_upload_copies().await.unwrap();
+    trim_copies(tus.0.first()).await;
     assert_eq!(tus.0.first().spooled(), 1);
     tus.0.blobs.delete(&tus.pieces()[0]).await.unwrap();
     tus.publish(0).await.is(201);
@@ -191,7 +192,7 @@ async fn a_corrupt_copy_is_ignored_and_copies_end_with_their_upload() {
     tus.send(1, "DELETE /uploads/ID", "", b"").await.is(204);
     assert_eq!(tus.send(0, "HEAD /uploads/ID", "", b"").await.status, 404);
     assert_eq!(node.spooled(), 1);
-    node.tuner.trim_upload_copies().await.unwrap();
+    trim_copies(node).await;
     assert_eq!(node.spooled(), 0);
 }
 
@@ -245,4 +246,9 @@ async fn an_upload_does_not_expire_by_a_wrong_clock() {
     let tus = Tus::begin_in(cluster, 5, b"abc").await;
     clock.0.store(584 * 24 * 3_600_000, Ordering::Relaxed);
     tus.patch(0, 3, b"de").await.is(204);
+}
+
+async fn trim_copies(node: &Node) {
+    let mut job = piece_cache::job(node.app.uploads.clone(), node.replica.clone());
+    job.work().await.unwrap();
 }

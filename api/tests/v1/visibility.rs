@@ -2,6 +2,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use api_common::options::Options;
 use model::engine::level;
 use model::privacy::visibility::Role;
 use reqwest::Method;
@@ -502,7 +503,7 @@ async fn links_and_signed_urls_work_on_every_node_until_access_ends() {
 
 #[tokio::test]
 async fn slow_a_node_that_is_cut_off_stops_serving_media_after_the_limit() {
-    let options = api::Options {
+    let options = Options {
         media_stale_s_max: 5,
         // The node that is cut off responds when this has passed.
         read_timeout_ms: 10_000,

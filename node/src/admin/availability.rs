@@ -129,7 +129,8 @@ pub(crate) async fn setting_warnings(
         .read(Consistency::Local, WARNINGS_TIMEOUT)
         .await?;
     let mut stored = model::cluster::setting::stored(&reading.view)?;
-    let of_federation = super::federation::warning(&reading.view, admin.public_url.as_deref())?;
+    let of_federation =
+        api::federation::status::warning(&reading.view, admin.public_url.as_deref())?;
     drop(reading);
     stored.retain(|_, setting| !setting.value.is_empty());
     if stored.is_empty() {

@@ -7,13 +7,14 @@ use model::cluster::setting::{self, SettingEdit};
 use model::id::NodeId;
 use serde::{Deserialize, Serialize};
 use transport::network::PeerId;
+use yin_backup::create::BackupParams;
+use yin_backup::listing::ListedBackup;
+use yin_backup::progress::BackupProgress;
+use yin_backup::retention::Retention;
+use yin_backup::{listing, peer};
+use yin_data::backup_location::BackupLocation;
 
 use crate::admin::context::{AdminContext, ReadyNode, failure, unavailable};
-use crate::backup::create::{BackupParams, BackupProgress};
-use crate::backup::listing::{self, ListedBackup};
-use crate::backup::peer;
-use crate::backup::retention::Retention;
-use crate::config::backup_location::BackupLocation;
 
 /// A request for a backup.
 #[derive(Clone, Debug, Serialize, Deserialize)]

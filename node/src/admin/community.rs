@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use api::codes;
-use api::runtime::SystemRandom;
+use api_common::runtime::SystemRandom;
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::Response;
@@ -101,7 +101,7 @@ pub(crate) async fn change_webhook(
                 return Err(failure(StatusCode::BAD_REQUEST, reason));
             }
             let kept = old.target.filter(|_| !new_secret).map(|it| it.secret);
-            let secret = kept.unwrap_or_else(crate::random::bytes);
+            let secret = kept.unwrap_or_else(yin_data::random::bytes);
             shown = kept.is_none().then_some(secret);
             let target = Some(Target { url, secret });
             (SetWebhook { hook, target }.into(), "set")

@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::SignedDuration;
 use model::cluster::setting;
 use serde::{Deserialize, Serialize};
-
-use crate::config::backups::BackupOptions;
+use yin_backup::options::BackupOptions;
 
 /// The prefix of a rollback's stored reason, followed by the revision. Later rollbacks parse it, so it must not
 /// change.

@@ -5,7 +5,10 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use api::import::Importer;
-use api::sweeper::Sweeper;
+use api_common::http::recent_requests::RecentRequests;
+use api_common::limits::rejections::Rejections;
+use api_video::delivery::cache::MediaCache;
+use api_video::upload::sweeper::Sweeper;
 use axum::Json;
 use axum::extract::FromRequestParts;
 use axum::http::StatusCode;
@@ -22,15 +25,15 @@ use storage::free_space::Reserve;
 use storage::state::SharedView;
 use tokio::sync::{Mutex, RwLock, watch};
 use transport::network::{Network, PeerId};
+use yin_backup::job::Backups;
+use yin_backup::scrub::Scrub;
+use yin_data::bucket::MonitoredBucket;
+use yin_data::directory::DataDirectory;
+use yin_data::disk_space::UploadDisks;
 
 use crate::admin::protocol::{ErrorResponse, PageInfo};
-use crate::backup::job::Backups;
-use crate::backup::scrub::Scrub;
-use crate::data::bucket::MonitoredBucket;
-use crate::data::cluster_settings::ClusterSettings;
-use crate::data::directory::DataDirectory;
-use crate::data::disk_space::UploadDisks;
 use crate::membership::observer::Observer;
+use crate::settings::ClusterSettings;
 use crate::telemetry::logs::tally::LogTally;
 use crate::telemetry::traces::cluster::ClusterTraces;
 
@@ -67,7 +70,7 @@ pub(crate) struct AdminContext {
     pub(crate) scrub: Scrub,
     pub(crate) disks: UploadDisks,
     /// `None` if it could not be opened.
-    pub(crate) cache: Option<api::MediaCache>,
+    pub(crate) cache: Option<MediaCache>,
     pub(crate) reserve: Arc<Reserve>,
     pub(crate) ca_certificate: Vec<u8>,
     pub(crate) address: String,
@@ -140,8 +143,8 @@ pub(crate) fn unavailable(error: impl std::fmt::Display) -> Response {
 /// What the API gives operators while it serves clients.
 struct ServingApi {
     health: api::Health,
-    rejections: api::Rejections,
-    recent_requests: api::RecentRequests,
+    rejections: Rejections,
+    recent_requests: RecentRequests,
     importer: Importer,
 }
 
@@ -191,13 +194,13 @@ impl AdminState {
     }
 
     /// Records that the node now serves clients.
-    pub(crate) fn set_serving(&self, tuner: &api::Tuner) {
+    pub(crate) fn set_serving(&self, app: &api::App) {
         // This happens only once, too.
         let _ = self.serving.set(ServingApi {
-            health: tuner.health(),
-            rejections: tuner.rejections(),
-            recent_requests: tuner.recent_requests(),
-            importer: tuner.importer(),
+            health: app.health.clone(),
+            rejections: app.rejections.clone(),
+            recent_requests: app.recent_requests.clone(),
+            importer: Importer::new(app.clone()),
         });
     }
 
@@ -233,12 +236,12 @@ impl AdminState {
     }
 
     /// Returns the count of rejected requests; `None` while clients are not served yet.
-    pub(crate) fn rejections(&self) -> Option<&api::Rejections> {
+    pub(crate) fn rejections(&self) -> Option<&Rejections> {
         self.serving.get().map(|it| &it.rejections)
     }
 
     /// Returns the counts of all requests; `None` while clients are not served yet.
-    pub(crate) fn recent_requests(&self) -> Option<&api::RecentRequests> {
+    pub(crate) fn recent_requests(&self) -> Option<&RecentRequests> {
         self.serving.get().map(|it| &it.recent_requests)
     }
 

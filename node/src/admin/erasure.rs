@@ -13,7 +13,7 @@ use model::{cluster, time};
 use raft::interface::Consistency;
 use raft::replica::Replica;
 
-use crate::data::cluster_settings::ClusterSettings;
+use crate::settings::ClusterSettings;
 
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 

@@ -2,9 +2,9 @@
 use metrics::gauge;
 use model::id::NodeId;
 use transport::network::PeerId;
+use yin_data::disk_space;
 
 use crate::admin::context::AdminContext;
-use crate::data::disk_space;
 
 impl AdminContext {
     /// Updates the gauges of the replica, the members and the disk.

@@ -1,9 +1,9 @@
 //! The status of this node's background jobs: `yin jobs`, and the warnings in `yin status`.
+use api_common::calendar::time;
 use axum::Json;
 use jobs::JobStatus;
 
 use crate::admin::context::ReadyNode;
-use crate::backup::manifest::calendar_time;
 
 pub(crate) async fn list(ReadyNode(admin): ReadyNode) -> Json<Vec<JobStatus>> {
     Json(admin.jobs.statuses())
@@ -19,11 +19,6 @@ pub(crate) fn warnings(statuses: &[JobStatus]) -> impl Iterator<Item = String> {
             job.name, job.consecutive_failures, error.message
         ))
     })
-}
-
-/// Formats milliseconds since the Unix epoch as RFC 3339, in UTC and whole seconds.
-pub(crate) fn time(ms: u64) -> String {
-    format!("{:.0}", calendar_time(ms))
 }
 
 #[cfg(test)]

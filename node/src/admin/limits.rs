@@ -3,7 +3,7 @@
 //! An overloaded node may be unable to reach a quorum, so its limits can be tightened without changing a cluster
 //! setting.
 use anyhow::Result;
-use api::RejectedClient;
+use api_common::limits::rejections::RejectedClient;
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;

@@ -1,18 +1,16 @@
-//! The cluster's media jobs: `yin jobs --backlog`, its metrics, and `yin backup forget`.
+//! The cluster's media jobs: `yin jobs --backlog` and `yin backup forget`.
 use std::time::Duration;
 
 use anyhow::Result;
+use api_video::transcode::backlog::{Queue, queue};
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::Response;
-use jobs::{Job, Spec};
-use metrics::gauge;
 use model::engine::command::Reply;
 use model::engine::key;
 use model::engine::read::Read as _;
 use model::error::Fault;
-use model::id::{UserId, VideoId};
-use model::video::import::is_import;
+use model::id::VideoId;
 use model::video::job::{self, Task};
 use model::video::ladder::{self, QueueJobs};
 use model::video::replaced::{self, HoldBlobs};
@@ -26,8 +24,6 @@ use crate::admin::context::{ReadyNode, failure, unavailable};
 use crate::admin::deletion::{self, Purges};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// The metrics count at most this many jobs of each task, because they are updated often.
-const MEASURED_MAX: usize = 10_000;
 
 /// The media work of the whole cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -56,15 +52,6 @@ pub(crate) struct Failure {
     pub(crate) video: u64,
     pub(crate) task: String,
     pub(crate) reason: String,
-}
-
-/// The unfinished jobs of one task.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Queue {
-    pub(crate) task: String,
-    pub(crate) waiting: u64,
-    pub(crate) running: u64,
-    pub(crate) oldest_age_s: u64,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -138,15 +125,6 @@ pub(crate) async fn forget(
     Ok(Json(()))
 }
 
-/// Returns the job that updates the metrics of the backlog.
-pub(crate) fn metrics_job(replica: Replica) -> Box<dyn Job> {
-    let spec = Spec::every_node("media-metrics").every(Duration::from_secs(10));
-    spec.run(move || {
-        let replica = replica.clone();
-        async move { query(&replica, measure).await }
-    })
-}
-
 /// Runs a query that may scan many records.
 async fn query<T: Send + 'static>(
     replica: &Replica,
@@ -154,38 +132,6 @@ async fn query<T: Send + 'static>(
 ) -> Result<T> {
     let view = replica.read(Consistency::Local, TIMEOUT).await?.view;
     Ok(tokio::task::spawn_blocking(move || query(&view)).await??)
-}
-
-fn measure(view: &SharedView) -> Result<(), Fault> {
-    let transcoders = job::transcoders(view, time::request_time(view)?)?;
-    gauge!("yin_media_transcoders").set(transcoders.0.len() as f64);
-    for task in Task::ALL {
-        let (queue, task) = (queue(view, task, MEASURED_MAX)?, task.name());
-        gauge!("yin_media_jobs", "task" => task).set((queue.waiting + queue.running) as f64);
-        gauge!("yin_media_job_age_seconds", "task" => task).set(queue.oldest_age_s as f64);
-    }
-    Ok(())
-}
-
-fn queue(view: &SharedView, task: Task, limit: usize) -> Result<Queue, Fault> {
-    let now = time::request_time(view)?;
-    let mut queue = Queue {
-        task: task.name().to_owned(),
-        ..Queue::default()
-    };
-    for entry in job::list(view, task, UserId(0)).take(limit) {
-        let (id, job) = entry?;
-        match job.valid_lease(now) {
-            Some(_) => queue.running += 1,
-            None => queue.waiting += 1,
-        }
-        let age_s = now.0.saturating_sub(job.queued.0) / 1_000;
-        // Imports may wait for hours, which is no reason for an alert.
-        if age_s > queue.oldest_age_s && !(task == Task::Transcode && is_import(view, id.video)?) {
-            queue.oldest_age_s = age_s;
-        }
-    }
-    Ok(queue)
 }
 
 fn count(view: &SharedView) -> Result<Backlog, Fault> {

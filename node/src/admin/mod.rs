@@ -14,7 +14,6 @@ pub(crate) mod context;
 pub(crate) mod deletion;
 pub(crate) mod drain;
 pub(crate) mod erasure;
-pub(crate) mod federation;
 pub(crate) mod gauges;
 pub(crate) mod health;
 pub(crate) mod imports;

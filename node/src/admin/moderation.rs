@@ -1,5 +1,5 @@
 //! The handlers behind the moderation commands of `yin user` and `yin video`. They need no admin account.
-use api::runtime::SystemRandom;
+use api_common::runtime::SystemRandom;
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::Response;

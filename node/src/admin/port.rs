@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use api_common::options::Options;
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::http::header::{AUTHORIZATION, CACHE_CONTROL, WWW_AUTHENTICATE};
@@ -18,11 +19,10 @@ use base64::engine::general_purpose::STANDARD;
 use ring::hmac;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
+use yin_data::{random, secrets};
 
 use crate::config::host_port::{HostPort, with_remedy};
 use crate::config::operators::CONNECTIONS_MAX;
-use crate::config::secrets;
-use crate::random;
 
 /// The grace period for requests in flight at shutdown.
 const GRACE: Duration = Duration::from_secs(1);
@@ -75,12 +75,7 @@ impl OperatorPort {
     }
 
     /// Serves `router` until `stop`.
-    pub(crate) async fn serve(
-        self,
-        router: Router,
-        options: api::Options,
-        stop: CancellationToken,
-    ) {
+    pub(crate) async fn serve(self, router: Router, options: Options, stop: CancellationToken) {
         let Self {
             listener, token, ..
         } = self;

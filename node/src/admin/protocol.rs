@@ -1,10 +1,10 @@
 //! The JSON types that several admin routes share. `--output json` prints responses unchanged.
 use std::collections::BTreeMap;
 
+use api::federation::status::FederationStatus;
+use api_video::delivery::cache::CacheStats;
 use serde::{Deserialize, Serialize};
-
-use crate::admin::federation::FederationStatus;
-use crate::backup::health::{BackupRecord, Restorable};
+use yin_backup::health::{BackupRecord, Restorable};
 
 /// The state of a node and its cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -39,7 +39,7 @@ pub(crate) struct StatusResponse {
     pub(crate) is_disk_low: bool,
     /// `None` if the cache could not be opened.
     #[serde(default)]
-    pub(crate) media_cache: Option<api::CacheStats>,
+    pub(crate) media_cache: Option<CacheStats>,
     /// Why this node cannot store or fetch videos, and which setting to change.
     pub(crate) bucket_problem: Option<String>,
     /// The state of each circuit breaker: `closed`, `half-open` or `open`. Requests through an open one fail

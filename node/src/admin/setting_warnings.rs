@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anyhow::Result;
-use api::WordAction;
+use api_common::options::WordAction;
 use model::cluster::setting;
 use model::engine::record::Setting;
 use model::id::NodeId;
@@ -154,7 +154,7 @@ fn of_words(name: &str, value: &str, used: &ClusterOptions) -> Option<String> {
         "api.words.list" => used.words.of_list.clone(),
         // That is reported as a problem already.
         "api.words.file" if used.awaited_file.is_some() => None,
-        "api.words.file" => match api::words::file_checksum(value) {
+        "api.words.file" => match api_common::words::file_checksum(value) {
             Err(reason) => Some(format!(
                 "its words will be lost at the next restart: {reason}"
             )),
@@ -227,7 +227,7 @@ pub(super) fn of_membership(
 
 #[cfg(test)]
 mod tests {
-    use api::words::WordReview;
+    use api_common::words::WordReview;
 
     use super::*;
     use crate::config::cluster_options::tests::read;
@@ -285,7 +285,7 @@ mod tests {
             ),
             ("log.filter info,audit=off", "audit=off"),
             (
-                "log.filter api::words=debug,yin=warn,acess=debug",
+                "log.filter api_common::words=debug,yin=warn,acess=debug",
                 "acess=debug",
             ),
             ("log.filter access=debug,node=debug", "node=debug"),

@@ -21,7 +21,7 @@ use crate::admin::status::if_readable;
 use crate::admin::{availability, backups};
 use crate::config::cluster_options::{self, ClusterOptions};
 use crate::config::cluster_settings::{self, SETTINGS};
-use crate::data::cluster_settings::UsedSettings;
+use crate::settings::UsedSettings;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout for a linearizable read, after which this node's local state is used.

@@ -1,6 +1,8 @@
 //! The handlers for `yin status` and `yin members`, and the warnings that they report.
 use std::collections::{BTreeMap, BTreeSet};
 
+use api::federation::status::FederationStatus;
+use api_video::delivery::cache::MediaCache;
 use axum::Json;
 use axum::extract::State;
 use gossip::members::{MemberList, MemberView, NodeReport};
@@ -8,13 +10,12 @@ use model::id::NodeId;
 use raft::role_reason;
 use storage::breaker::BreakerStatus;
 use transport::network::PeerId;
+use yin_data::directory::repair_advice;
+use yin_data::disk_space;
 
 use crate::admin::context::{AdminContext, AdminState, ReadyNode};
-use crate::admin::federation::FederationStatus;
 use crate::admin::protocol::{MemberInfo, StatusResponse};
 use crate::admin::{availability, blobs, clocks, community, erasure};
-use crate::data::directory::repair_advice;
-use crate::data::disk_space;
 use crate::membership::observer::role_name;
 
 /// Returns the members and the nodes in gossip, except `retired` ones that are down. Gossip forgets a dead node
@@ -88,7 +89,7 @@ pub(crate) async fn show(
         failures_left: alive - majority,
         disk_free_bytes: disk.free_bytes,
         is_disk_low: disk.is_low,
-        media_cache: admin.cache.as_ref().map(api::MediaCache::stats),
+        media_cache: admin.cache.as_ref().map(MediaCache::stats),
         bucket_problem: admin.bucket.problem(),
         breakers: admin
             .breakers()

@@ -1,7 +1,7 @@
 //! The handlers behind `yin user`.
 
 use api::codes;
-use api::runtime::SystemRandom;
+use api_common::runtime::SystemRandom;
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::Response;

@@ -4,17 +4,18 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use api_common::calendar::calendar_time;
 use clap::{Args, ValueEnum};
+use yin_backup::encryption::BackupKey;
+use yin_backup::listing;
+use yin_backup::listing::ListedBackup;
+use yin_backup::progress::BackupProgress;
+use yin_backup::store::BackupAccess;
+use yin_data::backup_location::BackupLocation;
 
 use crate::admin::backups::BackupRequest;
-use crate::backup::create::BackupProgress;
-use crate::backup::encryption::BackupKey;
-use crate::backup::listing::{self, ListedBackup};
-use crate::backup::manifest::calendar_time;
-use crate::backup::store::BackupAccess;
 use crate::cli::client::{self, AdminArgs};
 use crate::cli::output::{self, Output, table};
-use crate::config::backup_location::BackupLocation;
 use crate::config::settings::Config;
 
 const REQUEST_EVERY: Duration = Duration::from_millis(100);
@@ -98,7 +99,8 @@ impl AccessArgs {
 
     /// Returns the settings in the configuration file, overridden by the flags.
     pub(crate) fn read(&self) -> Result<BackupAccess> {
-        let mut access = BackupAccess::of(&self.bucket.read()?);
+        let config = self.bucket.read()?;
+        let mut access = BackupAccess::of(&config.s3, &config.backup);
         access.backup.key_file = self.key_file.clone().or(access.backup.key_file);
         Ok(access)
     }

@@ -9,9 +9,9 @@ use anyhow::{Context, Result, bail, ensure};
 use clap::Args;
 use comfy_table::{Table, presets};
 use load::{Api, Node, Pace, Plan, Progress, Scenario, Sizes, Stats, Until, World, drive};
+use yin_data::random;
 
 use crate::cli::output::Output;
-use crate::random;
 
 /// Connections for registering users and publishing videos.
 const LOAD_CONNECTIONS: usize = 8;
@@ -240,9 +240,10 @@ fn is_behind(stats: &Stats) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use clap::Parser as _;
+
     use super::*;
     use crate::cli::{Cli, CliCommand};
-    use clap::Parser as _;
 
     fn flags(more: &[&str]) -> BenchArgs {
         let words = ["yin", "bench", "--node", "http://127.0.0.1:1"];

@@ -4,13 +4,14 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 use clap::Subcommand;
 use indicatif::{HumanBytes, ProgressBar, ProgressStyle};
+use yin_data::bucket::local;
+use yin_data::bucket::local::{Destination, MoveProgress};
+use yin_data::directory::is_there;
 
 use crate::admin::blobs::BlobsResponse;
 use crate::cli::backup::BucketArgs;
 use crate::cli::client::{self, AdminArgs};
 use crate::cli::output;
-use crate::data::bucket::local::{self, Destination, MoveProgress};
-use crate::data::directory::is_there;
 
 const POLL_EVERY: Duration = Duration::from_millis(200);
 

@@ -6,17 +6,16 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
+use api_common::calendar::calendar_time;
 use clap::{Args, Subcommand, ValueEnum};
 use model::cluster::{setting, site};
 
-use crate::admin::config_changes::RevisionInfo;
-use crate::admin::config_changes::{self, Differences, differences};
+use crate::admin::config_changes::{self, Differences, RevisionInfo, differences};
 use crate::admin::protocol::StatusResponse;
 use crate::admin::settings::{
     ChangeRequest, EditRequest, HistoryRequest, NodeSettingsInfo, RolloutResponse, SettingInfo,
     SettingOrigin, SettingsResponse,
 };
-use crate::backup::manifest::calendar_time;
 use crate::cli::client::{self, AdminArgs};
 use crate::cli::output::{self, Output, table};
 use crate::config::cluster_settings::{self, PUBLIC_PRESET};

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
+use yin_data::secrets;
 
-use crate::config::secrets;
 use crate::serve::signals;
 
 #[derive(Debug, Subcommand)]

@@ -3,11 +3,11 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use clap::Args;
+use yin_data::directory::UNARCHIVED;
 
 use crate::admin::protocol::StatusResponse;
 use crate::admin::socket;
 use crate::cli::client::{self, AdminArgs};
-use crate::data::directory::UNARCHIVED;
 
 /// How often the command checks whether the node has exited.
 const CHECK_EVERY: Duration = Duration::from_millis(200);

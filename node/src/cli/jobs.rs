@@ -1,9 +1,9 @@
 //! `yin jobs`: lists the background jobs of one node, and the cluster's backlog of media jobs.
 use anyhow::Result;
+use api_common::calendar::time;
 use clap::Args;
 use jobs::{JobState, JobStatus, Placement};
 
-use crate::admin::jobs::time;
 use crate::admin::media::Backlog;
 use crate::cli::client::{self, AdminArgs};
 use crate::cli::output::{self, Output, table};

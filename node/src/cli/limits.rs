@@ -1,6 +1,6 @@
 //! `yin limits`: lists the most rate-limited clients, and tightens the limits of one node.
 use anyhow::{Context as _, Result};
-use api::RejectedClient;
+use api_common::limits::rejections::RejectedClient;
 use clap::Args;
 
 use crate::cli::client::{self, AdminArgs};

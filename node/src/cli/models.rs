@@ -7,8 +7,7 @@ use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use ring::digest;
 use tempfile::NamedTempFile;
-
-use crate::data::directory::MODELS;
+use yin_data::directory::MODELS;
 
 /// The first bytes of a model in whisper.cpp's format.
 const MAGIC: [u8; 4] = *b"lmgg";

@@ -5,8 +5,8 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use clap::Args;
+use yin_backup::repair::{BackupSearch, Repair};
 
-use crate::backup::repair::{BackupSearch, Repair};
 use crate::cli::backup::AccessArgs;
 use crate::cli::output;
 

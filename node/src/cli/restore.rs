@@ -3,25 +3,25 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context as _, Result, ensure};
+use api_common::calendar::calendar_time;
 use clap::Args;
 use model::cluster::timeline::TimelineId;
 use model::time::{JUMP_MS_MAX, Timestamp};
 use raft::rebootstrap::ReplayTarget;
+use yin_backup::latest::Repeat;
+use yin_backup::new_cluster::Restored;
+use yin_backup::plan::Selection;
+use yin_backup::restore::{RestoreParams, RestoreSource, Videos, restore};
+use yin_backup::{drill, manifest};
+use yin_data::backup_location::BackupLocation;
+use yin_data::bucket::local;
+use yin_data::directory::is_there;
 
 use crate::admin::protocol::StatusResponse;
 use crate::admin::settings::SettingsResponse;
-use crate::backup::drill;
-use crate::backup::latest::Repeat;
-use crate::backup::manifest::{self, calendar_time};
-use crate::backup::new_cluster::Restored;
-use crate::backup::plan::Selection;
-use crate::backup::restore::{RestoreParams, RestoreSource, Videos, restore};
 use crate::cli::backup::AccessArgs;
 use crate::cli::{client, output};
-use crate::config::backup_location::BackupLocation;
 use crate::config::settings::Config;
-use crate::data::bucket::local;
-use crate::data::directory::is_there;
 
 #[derive(Debug, Args)]
 pub(crate) struct RestoreArgs {

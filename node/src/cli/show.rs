@@ -1,11 +1,11 @@
 //! `yin show`: prints a stored user, video or conversation, or records by key.
 use anyhow::Result;
+use api_common::calendar::calendar_time;
 use clap::{Args, Subcommand};
 
 use crate::admin::show::{
     BlobInfo, ConversationInfo, FoundRecord, ShowRequest, ShowResponse, ShowSubject,
 };
-use crate::backup::manifest::calendar_time;
 use crate::cli::client::{self, AdminArgs};
 use crate::cli::output::{self, table};
 

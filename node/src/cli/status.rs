@@ -3,9 +3,9 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use clap::Args;
+use yin_backup::health::{BackupRecord, Restorable};
 
 use crate::admin::protocol::{ReadinessResponse, StatusResponse};
-use crate::backup::health::{BackupRecord, Restorable};
 use crate::cli::client::{self, AdminArgs};
 use crate::cli::output::{self, gib, table};
 

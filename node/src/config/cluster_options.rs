@@ -1,17 +1,17 @@
 //! The effective options of a node: its own configuration, overridden by cluster settings of the same name.
 use std::collections::BTreeMap;
 
-use api::words::WordReview;
+use api_common::options::Options;
+use api_common::words::WordReview;
 use model::cluster::setting::{self, SettingKind};
 use model::engine::view::View;
 use model::error::Fault;
 use model::id::NodeId;
+use yin_backup::options::BackupOptions;
 
-use crate::config::backups::BackupOptions;
 use crate::config::breakers::BreakerOptions;
 use crate::config::cluster_settings::{Effect, SETTINGS, SettingRow, specs, unknown};
-use crate::config::log_filter;
-use crate::config::named_option;
+use crate::config::{log_filter, named_option};
 
 /// Limits of a single node, such as `20/2000`, by the name of their setting.
 pub(crate) type OwnLimits = BTreeMap<String, String>;
@@ -29,7 +29,7 @@ const USUAL_LOG_FILTER: &str = "info";
 pub(crate) struct ClusterOptions {
     /// The revision of the cluster settings; `None` until the node has read them.
     pub(crate) revision: Option<u64>,
-    pub(crate) api: api::Options,
+    pub(crate) api: Options,
     pub(crate) backup: BackupOptions,
     pub(crate) breakers: BreakerOptions,
     /// `None`: the process's own filter.
@@ -48,7 +48,7 @@ pub(crate) struct ClusterOptions {
 
 impl ClusterOptions {
     /// Returns the options without any cluster settings.
-    pub(crate) fn new(own: api::Options) -> Self {
+    pub(crate) fn new(own: Options) -> Self {
         Self {
             revision: None,
             api: own,
@@ -67,12 +67,12 @@ impl ClusterOptions {
     pub(crate) fn of_program() -> Self {
         Self {
             log_filter: Some(USUAL_LOG_FILTER.to_owned()),
-            ..Self::new(api::Options::default())
+            ..Self::new(Options::default())
         }
     }
 
     /// Returns what node `me` uses with the settings in `view`.
-    pub(crate) fn read(own: &api::Options, me: NodeId, view: &impl View) -> Result<Self, Fault> {
+    pub(crate) fn read(own: &Options, me: NodeId, view: &impl View) -> Result<Self, Fault> {
         let mut options = Self::new(own.clone());
         options.revision = Some(setting::revision(view)?);
         let mut stored = setting::stored(view)?;
@@ -153,12 +153,12 @@ impl ClusterOptions {
         let checked = kind.check(value);
         let value = checked.ok_or_else(|| format!("it must be {}", kind.range()))?;
         if row.spec.name == WORDS_FILE {
-            api::words::check_file(&value)?;
+            api_common::words::check_file(&value)?;
         }
         match row.effect {
             Effect::ApiOption => {
                 let changed = named_option::with(&self.api, path(row), kind, value)?;
-                changed.check().map_err(|error| error.to_string())?;
+                api::check_options(&changed).map_err(|error| error.to_string())?;
                 self.api = changed;
             }
             Effect::Backup => {
@@ -186,7 +186,7 @@ pub(crate) fn check(name: &str, value: &str) -> Result<String, String> {
         return Err(format!("{name} must be {}, not {value:?}", kind.range()));
     };
     if let Some(row) = SETTINGS.iter().find(|row| row.spec.name == name) {
-        let tried = ClusterOptions::new(api::Options::default()).set(row, &normal);
+        let tried = ClusterOptions::new(Options::default()).set(row, &normal);
         tried.map_err(|reason| format!("{name} cannot be {value:?}: {reason}"))?;
     }
     Ok(normal)
@@ -279,7 +279,7 @@ pub(crate) mod tests {
     }
 
     pub(crate) fn read(values: &[(&str, &str)]) -> ClusterOptions {
-        let own = api::Options::default();
+        let own = Options::default();
         ClusterOptions::read(&own, NodeId(2), &state(values)).unwrap()
     }
 
@@ -302,7 +302,7 @@ pub(crate) mod tests {
                     _ => "warn".to_owned(),
                 },
             };
-            let mut options = ClusterOptions::new(api::Options::default());
+            let mut options = ClusterOptions::new(Options::default());
             assert_ne!(options.value(row), value, "{}", row.spec.name);
             options.set(row, &value).unwrap();
             assert_eq!(options.value(row), value, "{}", row.spec.name);
@@ -372,7 +372,7 @@ pub(crate) mod tests {
         assert_eq!(options.api.friends_max, 50);
         assert_eq!(options.problems.len(), 1);
         let options = read(&[(name, "50"), (name, ""), (name, "many")]);
-        assert_eq!(options.api, api::Options::default());
+        assert_eq!(options.api, Options::default());
     }
 
     #[test]
@@ -384,9 +384,9 @@ pub(crate) mod tests {
             ("later.setting", "1"),
             ("feed.trend_weight", "5"),
         ]);
-        let expected = api::Options {
+        let expected = Options {
             chat_messages_max: 10,
-            ..api::Options::default()
+            ..Options::default()
         };
         assert_eq!(options.api, expected);
         let names: Vec<_> = options.problems.keys().map(String::as_str).collect();

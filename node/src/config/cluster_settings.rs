@@ -50,9 +50,9 @@ pub(crate) struct SettingRow {
 #[derive(Clone, Copy)]
 pub(crate) enum Effect {
     /// It replaces the option of the API with the same name. Only for options that each request reads: see
-    /// [`api::Tuner::set`].
+    /// [`api::App::set_options`].
     ApiOption,
-    /// It replaces the field of [`BackupOptions`](crate::config::backups::BackupOptions) with the same name.
+    /// It replaces the field of [`BackupOptions`](yin_backup::options::BackupOptions) with the same name.
     Backup,
     /// It replaces the rule of a circuit breaker with the same name.
     BreakerRule,

@@ -1,6 +1,4 @@
 //! Configuration: a node's own settings (file, environment and flags), and the replicated cluster settings.
-pub(crate) mod backup_location;
-pub(crate) mod backups;
 pub(crate) mod breakers;
 pub(crate) mod cluster_options;
 pub(crate) mod cluster_settings;
@@ -12,5 +10,4 @@ pub(crate) mod named_option;
 mod obsolete;
 pub(crate) mod operators;
 pub(crate) mod profile;
-pub(crate) mod secrets;
 pub(crate) mod settings;

@@ -4,30 +4,21 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
-use parking_lot::Mutex;
+use api_common::options::Options;
 use raft::options::{Limits, Timing};
 use serde::Deserialize;
-use storage::blob::credentials::Keys;
+use yin_backup::config::BackupConfig;
+use yin_data::config::{S3Config, StorageConfig};
+use yin_data::secrets::{environment_secret, secret};
 
 use crate::config::flags::ServeArgs;
 use crate::config::host_port::HostPort;
 use crate::config::https::HttpsConfig;
 use crate::config::operators::{AdminConfig, PprofConfig, TraceConfig};
 use crate::config::profile::Profile;
-use crate::config::secrets::{environment_secret, secret};
 
 /// The longest `http.drain_s`: an hour.
 const DRAIN_S_MAX: u64 = 3_600;
-
-/// Keys from `videos.json`. They can be replaced while clients use them.
-#[derive(Clone, Default)]
-pub(crate) struct SavedKeys(pub(crate) Arc<Mutex<Option<Keys>>>);
-
-impl std::fmt::Debug for SavedKeys {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("SavedKeys")
-    }
-}
 
 /// The complete configuration of a node. Only `data` has no default.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -51,8 +42,8 @@ pub(crate) struct Config {
     pub(crate) admin: AdminConfig,
     pub(crate) trace: TraceConfig,
     pub(crate) pprof: PprofConfig,
-    /// Limits of the HTTP API; see `api::Options`.
-    pub(crate) api: api::Options,
+    /// Limits of the HTTP API; see `api_common::options::Options`.
+    pub(crate) api: Options,
     /// Whether the command is `yin up`.
     #[serde(skip)]
     pub(crate) is_up: bool,
@@ -96,38 +87,6 @@ pub(crate) struct ClusterConfig {
     pub(crate) replace_after_s: u64,
 }
 
-#[derive(Clone, Debug, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct S3Config {
-    pub(crate) endpoint: Option<String>,
-    pub(crate) bucket: String,
-    pub(crate) region: String,
-    pub(crate) path_style: bool,
-    pub(crate) access_key_file: Option<PathBuf>,
-    pub(crate) secret_key_file: Option<PathBuf>,
-    /// Only for temporary keys.
-    pub(crate) session_token_file: Option<PathBuf>,
-    /// The timeout for the start of a response. The request is then retried, up to four times.
-    #[serde(alias = "answer_timeout_ms")]
-    pub(crate) response_timeout_ms: u64,
-    /// Set for `[backup.s3]`, whose credentials are in other environment variables.
-    #[serde(skip)]
-    pub(crate) is_for_backups: bool,
-    /// The keys that `yin bucket move` stored. They override all others.
-    #[serde(skip)]
-    pub(crate) saved_keys: SavedKeys,
-}
-
-/// The secrets of backups. Unlike the cluster's settings `backup.…`, they are never replicated.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct BackupConfig {
-    /// File with the key that encrypts backups. `None`: they are not encrypted.
-    pub(crate) key_file: Option<PathBuf>,
-    /// The server for `s3://` locations, which name the bucket themselves. `None`: the server of the videos.
-    pub(crate) s3: Option<S3Config>,
-}
-
 /// Timing of elections, and how much of the log is kept. A failover takes about `election_max_ms` plus
 /// `election_min_ms`. The defaults of the times follow from
 /// `cluster.profile`.
@@ -141,27 +100,6 @@ pub(crate) struct RaftConfig {
     pub(crate) snapshot_entries: u64,
     /// Entries kept after a snapshot, so that followers that were away can catch up from the log.
     pub(crate) keep_entries: u64,
-}
-
-#[derive(Clone, Debug, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct StorageConfig {
-    /// With less free space than this, the node transfers leadership and rejects writes.
-    pub(crate) disk_reserve_bytes: u64,
-    /// With less free space than this, uploads are rejected, because they are spooled on this disk.
-    pub(crate) spool_reserve_bytes: u64,
-    /// Size of one preallocated log segment.
-    pub(crate) log_segment_bytes: u64,
-    /// RocksDB's block cache.
-    pub(crate) block_cache_bytes: u64,
-    /// The cache of single values in front of RocksDB; 0 turns it off.
-    pub(crate) value_cache_bytes: u64,
-    /// Maximum size of the disk cache of videos and covers; 0 disables it.
-    pub(crate) media_cache_bytes: u64,
-    /// Bandwidth for fetching the beginnings of the videos in feed responses; 0 disables that.
-    pub(crate) media_warm_bytes_per_second: u64,
-    /// Maximum size of the log files in `logs`; 0 disables them.
-    pub(crate) logs_bytes_max: u64,
 }
 
 /// External tools for processing uploaded videos.
@@ -204,39 +142,6 @@ impl Default for ClusterConfig {
     }
 }
 
-impl S3Config {
-    /// Returns whether the operator has named a server or a bucket.
-    pub(crate) fn is_named(&self) -> bool {
-        self.endpoint.is_some() || self.bucket != Self::default().bucket
-    }
-
-    /// Returns the prefix of its environment variables, and its section in the configuration file.
-    pub(crate) fn names(&self) -> (&'static str, &'static str) {
-        if self.is_for_backups {
-            ("YIN_BACKUP_S3", "[backup.s3]")
-        } else {
-            ("YIN_S3", "[s3]")
-        }
-    }
-}
-
-impl Default for S3Config {
-    fn default() -> Self {
-        Self {
-            endpoint: None,
-            bucket: "yin".into(),
-            region: "us-east-1".into(),
-            path_style: false,
-            access_key_file: None,
-            secret_key_file: None,
-            session_token_file: None,
-            response_timeout_ms: 4_000,
-            is_for_backups: false,
-            saved_keys: SavedKeys::default(),
-        }
-    }
-}
-
 impl Default for RaftConfig {
     fn default() -> Self {
         let limits = Limits::default();
@@ -246,21 +151,6 @@ impl Default for RaftConfig {
             election_max_ms: None,
             snapshot_entries: limits.snapshot_entries,
             keep_entries: limits.keep_entries,
-        }
-    }
-}
-
-impl Default for StorageConfig {
-    fn default() -> Self {
-        Self {
-            disk_reserve_bytes: 512 << 20,
-            spool_reserve_bytes: 1 << 30,
-            log_segment_bytes: 64 << 20,
-            block_cache_bytes: 64 << 20,
-            value_cache_bytes: 64 << 20,
-            media_cache_bytes: 10 << 30,
-            media_warm_bytes_per_second: 8 << 20,
-            logs_bytes_max: 64 << 20,
         }
     }
 }
@@ -412,7 +302,7 @@ impl Config {
             }
         }
         // Validate everything before joining. A node that failed afterwards would remain as a dead member.
-        self.api.check()?;
+        api::check_options(&self.api)?;
         self.https.check()?;
         self.mailer()?;
         self.oidc_provider()?;

@@ -11,8 +11,7 @@ use storage::blob::config::BucketConfig;
 use storage::blob::{self, Blobs as _, ByteRange};
 use tokio::fs::File;
 use tokio_util::io::ReaderStream;
-
-use crate::config::secrets::environment_secret;
+use yin_data::secrets::environment_secret;
 
 const ACCESS_KEY: &str = "GOYIN_S3_ACCESS_KEY";
 const SECRET_KEY: &str = "GOYIN_S3_SECRET_KEY";

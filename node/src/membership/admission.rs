@@ -28,9 +28,9 @@ use transport::join::{Admission, JoinGrant, JoinRequest, default_if_absent};
 use transport::network::{
     Handler, HandlerError, HandlerFuture, Network, PeerId, Service, TrafficClass,
 };
+use yin_data::bucket::MonitoredBucket;
+use yin_data::directory::DataDirectory;
 
-use crate::data::bucket::MonitoredBucket;
-use crate::data::directory::DataDirectory;
 use crate::membership::certificates;
 
 /// Asks a node to admit a new or replaced node.

@@ -11,8 +11,7 @@ use model::error::Rejection;
 use model::time::Timestamp;
 use raft::interface::{Consistency, Proposal};
 use raft::replica::Replica;
-
-use crate::data::directory::{DataDirectory, PendingBootstrap, StoredIdentity, array};
+use yin_data::directory::{DataDirectory, PendingBootstrap, StoredIdentity, array};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 

@@ -31,8 +31,8 @@ use transport::identity::{self, CertificateRequest};
 use transport::issuer::{Credential, IssuerKey};
 use transport::network::{Handler, HandlerError, HandlerFuture, PeerId, Service, TrafficClass};
 use transport::proof::{self, Proof};
+use yin_data::directory::{Base64, PendingRenewal, StoredIdentity};
 
-use crate::data::directory::{Base64, PendingRenewal, StoredIdentity};
 use crate::membership::admission::{ADMIT, ClusterAdmission, HELLO, RETIRED, reject};
 
 /// Asks a voter for this node's next certificate.

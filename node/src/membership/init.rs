@@ -6,9 +6,9 @@ use anyhow::{Context, Result, bail};
 use transport::identity::{Authority, CertificateRequest, SealKey};
 use transport::network::PeerId;
 use transport::token::PlainJoinToken;
-
-use crate::data::directory::{Base64, DataDirectory, PendingBootstrap, StoredIdentity};
-use crate::random;
+use yin_data::directory::{Base64, DataDirectory, PendingBootstrap, StoredIdentity};
+use yin_data::random;
+use yin_data::random::new_cluster_id;
 
 /// The first node's id. The log counts the later ones.
 pub(crate) const FIRST_NODE: u64 = 1;
@@ -63,10 +63,4 @@ pub(crate) fn create_cluster(
         generation: 0,
     })?;
     Ok((cluster_id, token))
-}
-
-/// Returns a random id: 32 hexadecimal digits.
-pub(crate) fn new_cluster_id() -> String {
-    let bytes = random::bytes::<16>();
-    hex::encode(bytes)
 }

@@ -11,13 +11,13 @@ use transport::identity::CertificateRequest;
 use transport::join::{JoinError, JoinGrant, JoinRequest};
 use transport::network::{Network as _, PeerId};
 use transport::token::PlainJoinToken;
-
-use crate::config::settings::Config;
-use crate::data::directory::{
+use yin_data::directory::{
     Base64, DataDirectory, PendingJoin, StoredIdentity, array, repair_advice,
 };
+use yin_data::random;
+
+use crate::config::settings::Config;
 use crate::membership::admission::{ADMIT, AdmissionRequest, ReplaceRequest};
-use crate::random;
 use crate::telemetry::logs::line;
 
 /// How long a node tries to join before it gives up.
@@ -204,26 +204,6 @@ async fn request_admission(
             TIMEOUT.as_secs(),
             directory.state().join("damaged").display()
         ),
-    }
-}
-
-impl DataDirectory {
-    /// Gives this directory to a new identity, and returns where the old data was moved. After a crash,
-    /// [`DataDirectory::finish_superseding`] completes it.
-    fn supersede(&self, identity: &StoredIdentity) -> Result<PathBuf> {
-        self.save_next_identity(identity)?;
-        let kept = self.finish_superseding()?;
-        kept.context("the new identity is gone: another process uses this directory")
-    }
-
-    /// Completes a change of identity after a crash. Returns where the old data was moved.
-    pub(crate) fn finish_superseding(&self) -> Result<Option<PathBuf>> {
-        if self.next_identity()?.is_none() {
-            return Ok(None);
-        }
-        let aside = self.set_aside()?;
-        self.promote_next_identity()?;
-        Ok(Some(aside))
     }
 }
 

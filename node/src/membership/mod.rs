@@ -3,7 +3,12 @@ pub(crate) mod admission;
 pub(crate) mod bootstrap;
 pub(crate) mod certificates;
 pub(crate) mod init;
+pub(crate) mod jobs;
 pub(crate) mod join;
+pub(crate) mod leadership;
 pub(crate) mod observer;
 pub(crate) mod recover;
 pub(crate) mod seal;
+
+#[cfg(test)]
+mod tests;

@@ -13,9 +13,9 @@ use raft::plan::{self, MemberLiveness, Standing};
 use raft::replica::Replica;
 use raft::round_trips::RoundTrips;
 use tokio::sync::watch;
+use yin_data::directory::StoredIdentity;
 
 use crate::config::settings::Config;
-use crate::data::directory::StoredIdentity;
 
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 /// A node must be continuously alive for this long before it replaces a voter of another zone. A shorter

@@ -10,9 +10,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use futures_util::future::join_all;
-use model::cluster::RetireNode;
 use model::cluster::timeline::{self, Cause, StartTimeline};
-use model::cluster::{backup, secrets};
+use model::cluster::{RetireNode, backup, secrets};
 use model::engine::command::{Operation, RequestId};
 use model::engine::level;
 use model::id::NodeId;
@@ -23,18 +22,18 @@ use storage::log::LogStore as _;
 use storage::state::StateStore;
 use transport::endpoint::{Endpoint, Options};
 use transport::network::{Network as _, PeerId};
+use yin_backup::catalog::{Catalog, Moment};
+use yin_backup::latest::LOST_REVOCATIONS;
+use yin_backup::store::BackupAccess;
+use yin_backup::{archive, ownership, peer, plan};
+use yin_data::backup_location::BackupLocation;
+use yin_data::directory::{DataDirectory, StoredIdentity};
+use yin_data::log_and_state::{LogAndState, OpenResult};
+use yin_data::open_files::OpenFiles;
+use yin_data::{log_and_state, random};
 
-use crate::backup::catalog::{Catalog, Moment};
-use crate::backup::latest::LOST_REVOCATIONS;
-use crate::backup::store::BackupAccess;
-use crate::backup::{archive, ownership, peer, plan};
-use crate::config::backup_location::BackupLocation;
 use crate::config::settings::Config;
-use crate::data::directory::{DataDirectory, StoredIdentity};
-use crate::data::log_and_state::{self, LogAndState, OpenResult};
-use crate::data::open_files::OpenFiles;
 use crate::membership::certificates;
-use crate::random;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -122,7 +121,12 @@ fn open(options: &RecoverOptions) -> Result<(DataDirectory, StoredIdentity, LogA
         );
     }
     let config = Config::default();
-    match log_and_state::open(&config, OpenFiles::claim(0), &directory, &mut identity)? {
+    match log_and_state::open(
+        &config.storage,
+        OpenFiles::claim(0),
+        &directory,
+        &mut identity,
+    )? {
         OpenResult::Ready(stores) => Ok((directory, identity, stores)),
         OpenResult::Corrupt(what) => {
             let advice = identity.corruption_advice(&options.data, "choose another node");

@@ -12,9 +12,9 @@ use model::id::NodeId;
 use raft::interface::Consistency;
 use transport::identity::SealKey;
 use transport::network::{Handler, HandlerFuture, PeerId, Service, TrafficClass};
+use yin_data::random;
 
 use crate::membership::admission::{ClusterAdmission, reject};
-use crate::random;
 
 /// Carries a seal key from a voter. With an empty body, a voter asks to be sent the current one.
 pub(crate) const SEAL: Service = Service {

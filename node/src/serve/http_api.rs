@@ -7,9 +7,10 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use api::edge::Edge;
 use api::edge::nodes::UrlSource;
-use api::runtime::{LowPriorityThreads, SystemRandom, ThreadPool};
-use api::traces::Traces;
-use api::{Health, Load, Tuner};
+use api::{App, Health, Load};
+use api_common::runtime::{LowPriorityThreads, SystemRandom, ThreadPool};
+use api_common::traces::Traces;
+use api_video::delivery::cache::MediaCache;
 use axum::Router;
 use futures_util::future::BoxFuture;
 use gossip::members::MemberList;
@@ -20,13 +21,13 @@ use model::id::NodeId;
 use raft::clock::Clock;
 use raft::replica::Replica;
 use tokio::sync::watch;
+use yin_data::bucket::MonitoredBucket;
+use yin_data::directory::MODELS;
+use yin_data::disk_space::UploadDisks;
 
 use crate::config::settings::Config;
-use crate::data::bucket::MonitoredBucket;
-use crate::data::directory::MODELS;
-use crate::data::disk_space::UploadDisks;
 use crate::membership::observer;
-use crate::serve::logins::ClusterLogins;
+use crate::rpc::logins::ClusterLogins;
 use crate::telemetry::traffic::cities::CityData;
 use crate::telemetry::traffic::counter::FeedCounter;
 
@@ -36,7 +37,7 @@ pub(crate) struct ApiDependencies {
     pub(crate) cluster_id: String,
     pub(crate) config: Config,
     pub(crate) bucket: MonitoredBucket,
-    pub(crate) cache: Option<api::MediaCache>,
+    pub(crate) cache: Option<MediaCache>,
     pub(crate) data: PathBuf,
     pub(crate) replica: Replica,
     pub(crate) oidc: Option<Arc<api::OidcProvider>>,
@@ -55,8 +56,7 @@ pub(crate) struct HttpApi {
     pub(crate) load: Load,
     pub(crate) health: Health,
     pub(crate) feeds: Arc<FeedCounter>,
-    /// Replaces the options that requests read.
-    pub(crate) tuner: Tuner,
+    pub(crate) app: App,
 }
 
 /// Updates the metric `yin_ready`.
@@ -126,18 +126,18 @@ pub(crate) fn build(parts: ApiDependencies) -> Result<HttpApi> {
         load: load.clone(),
         traces: parts.traces,
     };
-    let (router, tuner) = api::tunable_router(options, parts)?;
-    let health = tuner.health();
+    let (router, app) = api::router(options, parts)?;
+    let health = app.health.clone();
     // Until it has read them, clients are not sent here.
     health.set_settings_revision(None);
-    // It ends with the API.
-    tokio::spawn(tuner.measure_waits());
+    // Load shedding needs this. It ends with the API.
+    tokio::spawn(app.waits.measure());
     Ok(HttpApi {
         router,
         load,
         health,
         feeds,
-        tuner,
+        app,
     })
 }
 

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use api::sweeper::Sweeper;
+use api_video::delivery::cache::MediaCache;
+use api_video::upload::sweeper::Sweeper;
 use gossip::Gossip;
 use jobs::Runner;
 use model::id::NodeId;
@@ -23,30 +24,30 @@ use tokio_util::task::TaskTracker;
 use transport::endpoint::Endpoint;
 use transport::network::{Handler, Network, Service};
 use transport::relay::RelayNetwork;
+use yin_backup::job::Backups;
+use yin_backup::peer;
+use yin_backup::store::BackupAccess;
+use yin_data::bucket::MonitoredBucket;
+use yin_data::directory::{DataDirectory, StoredIdentity};
+use yin_data::log_and_state::LogAndState;
+use yin_data::open_files::OpenFiles;
+use yin_data::{disk_space, media_cache, random};
 
-use crate::admin::context::AdminState;
-use crate::admin::context::Departure;
+use crate::acme;
+use crate::admin::context::{AdminState, Departure};
 use crate::admin::page::report;
 use crate::admin::{availability, drain};
-use crate::backup::job::Backups;
-use crate::backup::peer;
-use crate::backup::store::BackupAccess;
 use crate::config::host_port::with_remedy;
+use crate::config::operators;
 use crate::config::settings::Config;
-use crate::data::bucket::MonitoredBucket;
-use crate::data::directory::{DataDirectory, StoredIdentity};
-use crate::data::disk_space;
-use crate::data::log_and_state::LogAndState;
-use crate::data::open_files::OpenFiles;
 use crate::membership::admission::ClusterAdmission;
 use crate::membership::observer::Observer;
-use crate::membership::{bootstrap, recover};
-use crate::random;
+use crate::membership::{bootstrap, leadership, recover};
 use crate::serve::peers::{self, open_endpoint, replica_options, start_gossip};
 use crate::serve::run_count::RunCount;
 use crate::serve::services::ClusterServices;
 use crate::serve::startup::Startup;
-use crate::serve::{acme, http_api, leadership, operator_ports, prepare, signals, site};
+use crate::serve::{http_api, operator_ports, prepare, signals, site};
 use crate::telemetry::{self, log_writer};
 
 /// How long a stopping node waits for running requests.
@@ -72,7 +73,7 @@ pub(crate) async fn run(config: Config) -> Result<ExitReason> {
     let operator_ports = [config.admin.port(), config.pprof.port()];
     let redirects = usize::from(config.https.redirect_listen.is_some()) * acme::REDIRECT_SHARES;
     let operator_ports = operator_ports.into_iter().flatten().count() + redirects;
-    let files = OpenFiles::claim(operator_ports as u64);
+    let files = OpenFiles::claim((operator_ports * operators::CONNECTIONS_MAX) as u64);
     let directory = Arc::new(DataDirectory::lock(&config.data)?);
     let run_count = RunCount::begin(&directory);
     let (https, acme) = acme::open(&config, &directory)?;
@@ -84,7 +85,7 @@ pub(crate) async fn run(config: Config) -> Result<ExitReason> {
     let startup = Startup::begin(listener, &config.api, files.connections, https.clone())?;
     let bounds = api::Bounds::new(&config.api, files.connections, DRAIN_MAX)?;
     let mut tasks = NodeTasks {
-        backups: Backups::new(BackupAccess::of(&config)),
+        backups: Backups::new(BackupAccess::of(&config.s3, &config.backup)),
         acme,
         ..NodeTasks::default()
     };
@@ -167,7 +168,7 @@ struct RunningNode {
     directory: Arc<DataDirectory>,
     bucket: MonitoredBucket,
     sweeper: Sweeper,
-    cache: Option<api::MediaCache>,
+    cache: Option<MediaCache>,
     cover_worker: media::worker::CoverWorker,
     runner: Runner,
     stores: LogAndState,
@@ -240,7 +241,7 @@ impl RunningNode {
         endpoint.set_admission(Arc::new(services.admission.clone()));
         recover::retire_former(&directory, &replica, NodeId(identity.node)).await?;
         Ok(Self {
-            cache: super::media_cache::open(directory.path(), &config.storage, files.media).await,
+            cache: media_cache::open(directory.path(), &config.storage, files.media).await,
             identity,
             directory,
             bucket,
@@ -275,16 +276,16 @@ impl RunningNode {
             site::welcome(config, directory, &self.replica, http_address, is_local).await?;
         }
         let http_api = http_api::build(self.api_dependencies(config))?;
-        self.connect_to_peers(&http_api.tuner);
+        self.connect_to_peers(&http_api.app);
         self.spawn_jobs(config, http_address, &http_api, &http.admin_state);
         let http_stop = CancellationToken::new();
         let mut serving = self.tasks.tracker.spawn(api::serve(
             http.listener,
             http_api.router,
             http_stop.clone().cancelled_owned(),
-            http.bounds.tuned_by(&http_api.tuner),
+            http.bounds.tuned_by(&http_api.app),
         ));
-        http.admin_state.set_serving(&http_api.tuner);
+        http.admin_state.set_serving(&http_api.app);
         tracing::info!(
             http = %http_address,
             cluster = %self.address,

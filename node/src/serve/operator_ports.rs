@@ -7,15 +7,13 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use metrics_exporter_prometheus::PrometheusHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+use yin_data::directory::{DataDirectory, is_there};
+use yin_data::random;
 
-use crate::admin::context::AdminState;
-use crate::admin::context::NodeLimits;
+use crate::admin::context::{AdminState, NodeLimits};
 use crate::admin::port::OperatorPort;
-use crate::admin::server;
-use crate::admin::socket;
+use crate::admin::{server, socket};
 use crate::config::settings::Config;
-use crate::data::directory::{DataDirectory, is_there};
-use crate::random;
 use crate::serve::startup::Startup;
 use crate::telemetry::pprof;
 

@@ -14,11 +14,11 @@ use storage::state::StateStore as _;
 use transport::endpoint::{BindError, Endpoint, Options as EndpointOptions};
 use transport::network::{Network, PeerId};
 use transport::relay::RelayNetwork;
+use yin_data::directory::{DataDirectory, StoredIdentity};
+use yin_data::log_and_state::LogAndState;
 
 use crate::config::host_port::with_remedy;
 use crate::config::settings::Config;
-use crate::data::directory::{DataDirectory, StoredIdentity};
-use crate::data::log_and_state::LogAndState;
 use crate::membership::certificates;
 
 /// How long the cluster port may be in use at the start, and the pause between two tries.

@@ -5,14 +5,14 @@ use anyhow::Result;
 use model::error::Fault;
 use storage::log::{LogOpenError, salvage};
 use storage::state::StateOpenError;
+use yin_data::bucket::MonitoredBucket;
+use yin_data::directory::{DataDirectory, REJOIN, StoredIdentity};
+use yin_data::log_and_state::{LogAndState, OpenResult};
+use yin_data::open_files::OpenFiles;
+use yin_data::{log_and_state, media_cache};
 
 use crate::config::settings::Config;
-use crate::data::bucket::MonitoredBucket;
-use crate::data::directory::{DataDirectory, REJOIN, StoredIdentity};
-use crate::data::log_and_state::{self, LogAndState, OpenResult};
-use crate::data::open_files::OpenFiles;
 use crate::membership::join;
-use crate::serve::media_cache;
 use crate::serve::startup::Startup;
 use crate::telemetry;
 use crate::telemetry::logs::disk::DiskOptions;
@@ -69,7 +69,7 @@ pub(crate) async fn node(
         line::set_node(identity.node);
         startup.wait_for_clock(&identity).await?;
         startup.report("opening its log and state");
-        let open = || log_and_state::open(config, files, directory, &mut identity);
+        let open = || log_and_state::open(&config.storage, files, directory, &mut identity);
         let opened = startup.when_disk_has_space(directory.path(), open).await;
         let advice = identity.corruption_advice(directory.path(), REJOIN);
         match opened.map_err(|error| with_advice(error, &advice))? {

@@ -5,8 +5,8 @@
 use std::sync::Arc;
 
 use anyhow::Result;
+use yin_data::directory::DataDirectory;
 
-use crate::data::directory::DataDirectory;
 use crate::serve::node::ExitReason;
 
 /// This run of the node.

@@ -5,19 +5,19 @@ use std::sync::Arc;
 use anyhow::Result;
 use transport::endpoint::Endpoint;
 use transport::network::{Handler, Handlers, Service};
+use yin_data::bucket::MonitoredBucket;
 
+use crate::acme::{HTTPS_KEY, KeyHandler};
 use crate::admin::logs::{LOGS, LogHandler};
 use crate::config::settings::Config;
-use crate::data::bucket::MonitoredBucket;
-use crate::data::cluster_settings::ClusterSettings;
 use crate::membership::admission::{ADMIT, ClusterAdmission, HELLO, HelloHandler};
 use crate::membership::certificates::{RENEW, RenewalHandler};
 use crate::membership::seal::{SEAL, SealExchange};
-use crate::serve::acme::{HTTPS_KEY, KeyHandler};
-use crate::serve::edge::{ClusterEdge, ROUND_TRIPS};
-use crate::serve::logins::{ClusterLogins, LOGINS};
-use crate::serve::search::{SEARCH, SearchHandler};
-use crate::serve::slices::{SLICES, SliceHandler};
+use crate::rpc::edge::{ClusterEdge, ROUND_TRIPS};
+use crate::rpc::logins::{ClusterLogins, LOGINS};
+use crate::rpc::search::{SEARCH, SearchHandler};
+use crate::rpc::slices::{SLICES, SliceHandler};
+use crate::settings::ClusterSettings;
 use crate::telemetry::logs::disk;
 use crate::telemetry::traces::cluster::ClusterTraces;
 

@@ -13,11 +13,12 @@ use model::engine::command::{Operation, Reply};
 use raft::interface::Consistency;
 use raft::replica::Replica;
 use ring::hmac;
+use yin_data::bucket::local;
+use yin_data::bucket::local::VideoPlace;
+use yin_data::directory::{DataDirectory, is_there, repair_advice};
 
 use crate::config::cluster_settings::PUBLIC_PRESET;
 use crate::config::settings::Config;
-use crate::data::bucket::local::{self, VideoPlace};
-use crate::data::directory::{DataDirectory, is_there, repair_advice};
 use crate::membership::init;
 
 const TIMEOUT: Duration = Duration::from_secs(30);

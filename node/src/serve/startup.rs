@@ -5,15 +5,15 @@ use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context, Result};
 use api::Https;
+use api_common::options::Options;
 use sd_notify::NotifyState;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
+use yin_data::directory::StoredIdentity;
+use yin_data::{disk_space, media_cache};
 
-use crate::data::directory::StoredIdentity;
-use crate::data::disk_space;
-use crate::serve::media_cache;
 use crate::serve::signals::notify;
 
 /// A node does not start with less free disk space than this, because it could not open its stores.
@@ -41,7 +41,7 @@ impl Startup {
     /// Responds with "not ready" at `listener`.
     pub(crate) fn begin(
         listener: TcpListener,
-        options: &api::Options,
+        options: &Options,
         connections_max: usize,
         https: Option<Https>,
     ) -> Result<Self> {

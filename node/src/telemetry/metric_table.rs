@@ -8,11 +8,12 @@ use crate::telemetry::process_metrics;
 /// see the first events of a counter that appears with them.
 pub(crate) fn describe_all() {
     api::metric_table::describe();
+    api_video::metric_table::describe();
+    yin_backup::metric_table::describe();
     describe();
     raft::metric_table::describe();
     transport::metric_table::describe();
     storage::metric_table::describe();
-    jobs::metric_table::describe();
 }
 
 fn describe() {
@@ -45,13 +46,9 @@ fn describe() {
     );
     describe_feeds();
     describe_cluster();
-    describe_media();
     describe_webhooks();
-    describe_push();
-    describe_federation();
     describe_machine();
     counter!("yin_leader_moves_total").absolute(0);
-    counter!("yin_backup_failures_total").absolute(0);
     counter!("yin_log_lines_lost_total", "output" => "stderr").absolute(0);
     counter!("yin_log_lines_lost_total", "output" => "disk").absolute(0);
     counter!("yin_traces_sent_total").absolute(0);
@@ -102,7 +99,11 @@ fn describe_cluster() {
         Unit::Count,
         "Revision of the cluster settings that this node has applied. It should be the same on all nodes"
     );
-    describe_backups();
+    describe_gauge!(
+        "yin_erasure_warnings",
+        Unit::Count,
+        "Warnings in yin status that deleted data may outlast the erasure deadline; the same on all nodes"
+    );
     describe_counter!(
         "yin_leader_moves_total",
         Unit::Count,
@@ -128,53 +129,6 @@ fn describe_cluster() {
     );
 }
 
-fn describe_backups() {
-    describe_gauge!(
-        "yin_backup_time_seconds",
-        Unit::Seconds,
-        "Unix time at which the latest complete backup was made, by any node; 0 if there is none"
-    );
-    describe_gauge!(
-        "yin_backup_restorable_time_seconds",
-        Unit::Seconds,
-        "Unix time of the latest moment that can be restored from backup.to; 0 if there is none"
-    );
-    describe_gauge!(
-        "yin_backup_warnings",
-        Unit::Count,
-        "Warnings about backups in yin status; the same on all nodes"
-    );
-    describe_gauge!(
-        "yin_erasure_warnings",
-        Unit::Count,
-        "Warnings in yin status that deleted data may outlast the erasure deadline; the same on all nodes"
-    );
-    describe_counter!(
-        "yin_backup_failures_total",
-        Unit::Count,
-        "Backups, test restores and log archiving runs that failed on this node. yin status gives the reason"
-    );
-}
-
-fn describe_media() {
-    describe_gauge!(
-        "yin_media_transcoders",
-        Unit::Count,
-        "Nodes of the cluster that transcode. With 0, videos are published as uploaded"
-    );
-    describe_gauge!(
-        "yin_media_jobs",
-        Unit::Count,
-        "Unfinished media jobs of the cluster, by task, counted up to 10,000 each"
-    );
-    describe_gauge!(
-        "yin_media_job_age_seconds",
-        Unit::Seconds,
-        "Age of the cluster's oldest unfinished media job, by task. For transcode, this is how long an uploader \
-         has been waiting; imports do not count"
-    );
-}
-
 fn describe_webhooks() {
     describe_gauge!(
         "yin_webhook_events",
@@ -191,46 +145,9 @@ fn describe_webhooks() {
         Unit::Count,
         "Events that the cluster lost because a queue was full, by hook"
     );
-    describe_counter!(
-        "yin_webhook_requests_total",
-        Unit::Count,
-        "Delivery attempts of this node, by hook and result (ok or failed)"
-    );
     for hook in model::moderation::outbox::Hook::ALL.map(model::moderation::outbox::Hook::name) {
         counter!("yin_webhook_events_dropped_total", "hook" => hook).absolute(0);
-        for result in ["ok", "failed"] {
-            counter!("yin_webhook_requests_total", "hook" => hook, "result" => result).absolute(0);
-        }
     }
-}
-
-fn describe_push() {
-    describe_counter!(
-        "yin_push_messages_total",
-        Unit::Count,
-        "Web Push messages of this node, by result (ok, failed, or gone for a dead subscription)"
-    );
-    for result in ["ok", "failed", "gone"] {
-        counter!("yin_push_messages_total", "result" => result).absolute(0);
-    }
-}
-
-fn describe_federation() {
-    describe_gauge!(
-        "yin_federation_queued_changes",
-        Unit::Count,
-        "Changes in the cluster's queue for other servers"
-    );
-    describe_gauge!(
-        "yin_federation_undelivered_deletions",
-        Unit::Count,
-        "Deletions among the queued changes"
-    );
-    describe_gauge!(
-        "yin_federation_failing_hosts",
-        Unit::Count,
-        "Servers for which a delivery awaits a retry"
-    );
 }
 
 fn describe_machine() {

@@ -85,7 +85,7 @@ pub(crate) fn logs() -> std::io::Result<LogOutputs> {
     let lines = LineLayer {
         stderr: format.is_json.then(|| outputs.stderr.clone()),
         disk: outputs.disk.clone(),
-        trace: api::traces::current,
+        trace: api_common::traces::current,
     };
     let lines: Box<dyn Layer<Registry> + Send + Sync> = if format.is_json {
         Box::new(lines)

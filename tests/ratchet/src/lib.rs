@@ -7,8 +7,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::logins::Tally;
-use api::runtime::{Random as _, SystemRandom, ThreadPool};
+use api::login_attempts::Tally;
+use api_common::options::Options;
+use api_common::runtime::{Random as _, SystemRandom, ThreadPool};
+use api_common::traces::Traces;
+use api_video::upload::UploadSpace;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::ConnectInfo;
@@ -384,7 +387,7 @@ fn router(replica: &Replica, dir: &std::path::Path) -> Router {
         cover_worker: CoverWorker::new("none", None::<&str>),
         federation: Arc::new(api::federation::client::PublicClient::default()),
         spool: dir.join("spool"),
-        space: Arc::new(|| api::UploadSpace::UNLIMITED),
+        space: Arc::new(|| UploadSpace::UNLIMITED),
         on_bad_blob: Arc::new(|_| {}),
         is_bucket_usable: Arc::new(|| true),
         edge: api::edge::Edge::default(),
@@ -392,9 +395,11 @@ fn router(replica: &Replica, dir: &std::path::Path) -> Router {
         follows: Arc::new(|_| false),
         draining: watch::channel(false).1,
         load: api::Load::default(),
-        traces: api::traces::Traces::default(),
+        traces: Traces::default(),
     };
-    api::router(api::Options::default(), parts).expect("the settings make sense")
+    api::router(Options::default(), parts)
+        .expect("the settings make sense")
+        .0
 }
 
 fn publish(number: usize) -> Operation {

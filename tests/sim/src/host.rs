@@ -8,15 +8,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use activitypub::key::PrivateKey;
-use api::logins::Tally;
-use api::sweeper::Sweeper;
+use api::federation::outgoing::Federation;
+use api::login_attempts::Tally;
+use api_common::traces::Traces;
+use api_video::transcode::jobs::MediaJobs;
+use api_video::upload::UploadSpace;
+use api_video::upload::sweeper::Sweeper;
+use api_video::upload::sweeper::job::{BlobSweep, BucketStatus};
 use bytes::Bytes;
 use http::{HeaderMap, Request, StatusCode};
 use http_body_util::{BodyExt, Full};
-use jobs::federation::Federation;
-use jobs::media::MediaJobs;
 use jobs::purge::Purger;
-use jobs::sweeps::{BlobSweep, BucketStatus, ExpirySweep};
+use jobs::sweeps::ExpirySweep;
 use jobs::{Job, Runner};
 use media::worker::CoverWorker;
 use model::id::NodeId;
@@ -310,13 +313,13 @@ impl Boot {
             ..Trust::default()
         });
         network.serve(handlers);
-        let (front, tuner) = self.front(&replica)?;
-        self.spawn_jobs(&replica, &tuner);
+        let (front, app) = self.front(&replica)?;
+        self.spawn_jobs(&replica, &app);
         Ok(Running { replica, front })
     }
 
     /// Starts the production sweeps, purges and media jobs, with short intervals. They end with the runtime.
-    fn spawn_jobs(&self, replica: &Replica, tuner: &api::Tuner) {
+    fn spawn_jobs(&self, replica: &Replica, app: &api::App) {
         let purpose = format!("jobs {} {}", self.id, self.life);
         let random = Arc::new(Seeded::new(self.environment.seed, &purpose));
         let media = MediaJobs {
@@ -359,8 +362,8 @@ impl Boot {
             }),
         ];
         jobs.extend(media.all(1));
-        jobs.extend(jobs::views::jobs(tuner.views(), Duration::from_millis(250)));
-        let name_index = jobs::name_index::NameIndexer {
+        jobs.extend(api::views::jobs(app.clone(), Duration::from_millis(250)));
+        let name_index = api::names::NameIndexer {
             replica: replica.clone(),
         };
         jobs.push(Box::new(name_index));
@@ -372,7 +375,7 @@ impl Boot {
             )),
         }));
         if let Some(federation) = self.federation(replica) {
-            jobs.extend(federation.jobs(tuner.refetcher()));
+            jobs.extend(federation.jobs(app));
         }
         let runner = Runner::new(replica.clone(), self.clock.clone());
         runner.spawn(jobs, &TaskTracker::new(), &CancellationToken::new());
@@ -393,10 +396,10 @@ impl Boot {
         })
     }
 
-    fn front(&self, replica: &Replica) -> Result<(HttpService, api::Tuner), String> {
+    fn front(&self, replica: &Replica) -> Result<(HttpService, api::App), String> {
         let environment = &self.environment;
         let purpose = format!("random {} {}", self.id, self.life);
-        let (router, tuner) = api::tunable_router(
+        let (router, app) = api::router(
             environment.run_config.api(),
             api::NodeParts {
                 cache: None,
@@ -414,7 +417,7 @@ impl Boot {
                 cover_worker: CoverWorker::new("/nonexistent", None::<&str>),
                 federation: Arc::new(api::federation::client::PublicClient::default()),
                 spool: environment.spool.clone(),
-                space: Arc::new(|| api::UploadSpace::UNLIMITED),
+                space: Arc::new(|| UploadSpace::UNLIMITED),
                 on_bad_blob: Arc::new(|_| {}),
                 is_bucket_usable: Arc::new(|| true),
                 edge: api::edge::Edge::default(),
@@ -422,7 +425,7 @@ impl Boot {
                 follows: Arc::new(|_| false),
                 draining: watch::channel(false).1,
                 load: api::Load::default(),
-                traces: api::traces::Traces::default(),
+                traces: Traces::default(),
             },
         )
         .map_err(|invalid| invalid.to_string())?;
@@ -439,6 +442,6 @@ impl Boot {
                 })
             })
         });
-        Ok((front, tuner))
+        Ok((front, app))
     }
 }

@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use api::federation::client::{HttpClient, Request, Response, SendError};
+use api::federation::outgoing::Timing;
 use futures_util::future::BoxFuture;
 use harness::rng::Rng;
-use jobs::federation::Timing;
 use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::time::sleep;

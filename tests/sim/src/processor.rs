@@ -3,8 +3,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU8;
 use std::time::Duration;
 
-use api::processing::{Capacity, ProcessError, Processor};
-use api::runtime::Random;
+use api_common::runtime::Random;
+use api_video::transcode::{Capacity, ProcessError, Processor};
 use futures_util::future::BoxFuture;
 use model::engine::record::Video;
 use model::moderation::copies::FrameHash;

@@ -1,10 +1,12 @@
 //! Derives a run's parameters from its seed: node count, timing, network and disk behaviour, and fault
 //! frequency. Limits are small, so that rare code paths run often.
+use std::time::Duration;
+
+use api_common::options::{PasswordOptions, Rate, RateLimits};
 use harness::rng::Rng;
 use model::engine::level::{LATEST, OLDEST};
 use model::id::NodeId;
 use raft::options::{Blocking, Limits, Options, Timing};
-use std::time::Duration;
 
 use super::disk::DiskProfile;
 use super::network::{Cut, Link};
@@ -184,30 +186,30 @@ impl RunConfig {
     }
 
     /// Returns HTTP settings with cheap password hashes and without rate limits.
-    pub(crate) fn api(&self) -> api::Options {
-        let free = api::Rate {
+    pub(crate) fn api(&self) -> api_common::options::Options {
+        let free = Rate {
             per_second: 0,
             burst: 1,
         };
-        api::Options {
+        api_common::options::Options {
             public_url: Some("http://yin.test".to_owned()),
             write_timeout_ms: self.write_timeout_ms,
             read_timeout_ms: self.read_timeout_ms,
-            password: api::PasswordOptions {
+            password: PasswordOptions {
                 memory_kib: 8,
                 passes: 1,
-                ..api::PasswordOptions::default()
+                ..PasswordOptions::default()
             },
-            limits: api::RateLimits {
+            limits: RateLimits {
                 register_per_address: free,
                 login_per_address: free,
                 upload_per_address: free,
                 upload_per_user: free,
                 write_per_address: free,
                 write_per_user: free,
-                ..api::RateLimits::default()
+                ..RateLimits::default()
             },
-            ..api::Options::default()
+            ..api_common::options::Options::default()
         }
     }
 }

@@ -1,13 +1,12 @@
 //! Implements the API's injectable dependencies: random bytes come from the seed, and blocking work runs
 //! inline.
 
-use api::runtime::{BlockingExecutor, Random};
+use api_common::runtime::{BlockingExecutor, Random};
 use futures_util::future::BoxFuture;
+use harness::rng::Rng;
 use jobs::rotation::KeyGenerator;
 use model::cluster::secrets::{RotateKeys, SigningSecret};
 use parking_lot::Mutex;
-
-use harness::rng::Rng;
 
 /// Random bytes from the seed.
 pub(crate) struct Seeded(Mutex<Rng>);

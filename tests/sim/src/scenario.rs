@@ -2,6 +2,7 @@
 //!
 //! Faults name roles instead of nodes, and probes have a fixed rate and size. The result therefore does not depend on
 //! the seed, which only chooses latencies and the requests of the other clients.
+use api_common::options::Options;
 use checkers::availability::budget::FaultKind::{self, Crash, Grey, GreyCrash, Partition};
 use raft::options::{LAN_ROUND_TRIP_MS, Limits, Timing, WAN_ROUND_TRIP_MS};
 
@@ -98,8 +99,8 @@ impl Scenario {
         if self.effects.contains(&(Effect::Restart, Follower)) {
             (config.limits.snapshot_entries, config.limits.keep_entries) = (10, 0);
         }
-        config.write_timeout_ms = api::Options::default().write_timeout_ms;
-        config.read_timeout_ms = api::Options::default().read_timeout_ms;
+        config.write_timeout_ms = Options::default().write_timeout_ms;
+        config.read_timeout_ms = Options::default().read_timeout_ms;
         config.usual = Link {
             delay_ms,
             jitter_ms: 2,

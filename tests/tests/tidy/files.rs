@@ -219,7 +219,13 @@ fn every_file_has_a_module_comment() {
 #[test]
 fn unreadable_is_not_missing() {
     let holds_data = |file: &File| {
-        let layers = ["node/src/", "raft/", "storage/src/"];
+        let layers = [
+            "node/src/",
+            "node/backup/",
+            "node/data/",
+            "raft/",
+            "storage/src/",
+        ];
         file.is_rust() && !file.is_test() && layers.iter().any(|layer| file.path.starts_with(layer))
     };
     let violations = violations_of(holds_data, |file| guessed_absence(&file.path, &file.text));
@@ -245,7 +251,9 @@ fn every_setting_is_in_the_example() {
     let example = source::file("deploy/yin.toml");
     let violations: Vec<String> = [
         "node/src/config/settings.rs",
-        "api/src/options.rs",
+        "node/data/src/config.rs",
+        "node/backup/src/config.rs",
+        "api/common/src/options.rs",
         "api/src/server/certificate.rs",
     ]
     .into_iter()

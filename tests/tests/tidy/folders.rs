@@ -10,13 +10,27 @@ const CRATES: &[(&str, Lines)] = &[
     (
         "api/src/",
         &[
-            &["server", "metric_table"],
+            &["server", "background", "metric_table"],
+            &["pages"],
             &["douyin", "v1"],
-            &["service", "push", "federation"],
-            &["upload", "delivery", "edge", "mail"],
+            &["service", "federation"],
+            &["notify", "edge"],
+        ],
+    ),
+    (
+        "api/video/src/",
+        &[
+            &["transcode", "metric_table"],
+            &["upload", "delivery"],
             &["captions"],
+        ],
+    ),
+    (
+        "api/common/src/",
+        &[
+            &["signing"],
             &["http", "limits", "traces"],
-            &["options", "runtime", "words"],
+            &["options", "runtime", "words", "calendar"],
         ],
     ),
     (
@@ -24,10 +38,10 @@ const CRATES: &[(&str, Lines)] = &[
         &[
             &["cli"],
             &["serve"],
-            &["admin"],
-            &["membership", "backup", "import"],
-            &["data", "telemetry"],
-            &["config", "random", "version"],
+            &["admin", "acme", "rpc"],
+            &["membership", "import", "settings"],
+            &["telemetry"],
+            &["config", "version"],
         ],
     ),
 ];

@@ -1,7 +1,7 @@
 //! The tables for `architecture.rs`: allowed dependencies and libraries.
 
 /// A package, its folder, and the workspace packages that it may use. There are no cycles.
-pub(crate) const LAYERS: [(&str, &str, &[&str]); 25] = [
+pub(crate) const LAYERS: [(&str, &str, &[&str]); 29] = [
     ("model", "storage/model", &[]),
     ("activitypub", "api/activitypub", &[]),
     ("pixels", "api/media/pixels", &[]),
@@ -12,22 +12,75 @@ pub(crate) const LAYERS: [(&str, &str, &[&str]); 25] = [
     ("index", "storage/index", &["model"]),
     ("gossip", "gossip", &["transport"]),
     ("raft", "raft", &["model", "storage", "transport"]),
+    ("jobs", "raft/jobs", &["model", "raft"]),
     (
-        "api",
-        "api",
-        &["activitypub", "index", "media", "model", "raft", "storage"],
+        "api-common",
+        "api/common",
+        &["media", "model", "raft", "storage"],
     ),
     (
-        "jobs",
-        "node/jobs",
-        &["activitypub", "api", "model", "raft", "storage"],
+        "api-video",
+        "api/video",
+        &[
+            "api-common",
+            "index",
+            "jobs",
+            "media",
+            "model",
+            "raft",
+            "storage",
+        ],
+    ),
+    (
+        "api",
+        "api",
+        &[
+            "activitypub",
+            "api-common",
+            "api-video",
+            "index",
+            "jobs",
+            "media",
+            "model",
+            "raft",
+            "storage",
+        ],
+    ),
+    (
+        "yin-data",
+        "node/data",
+        &[
+            "api-common",
+            "api-video",
+            "jobs",
+            "model",
+            "raft",
+            "storage",
+            "transport",
+        ],
+    ),
+    (
+        "yin-backup",
+        "node/backup",
+        &[
+            "api-common",
+            "api-video",
+            "gossip",
+            "jobs",
+            "model",
+            "raft",
+            "storage",
+            "transport",
+            "yin-data",
+        ],
     ),
     (
         "node",
         "node",
         &[
-            "activitypub",
             "api",
+            "api-common",
+            "api-video",
             "gossip",
             // For its tests only.
             "harness",
@@ -39,6 +92,8 @@ pub(crate) const LAYERS: [(&str, &str, &[&str]); 25] = [
             "dev-s3",
             "storage",
             "transport",
+            "yin-backup",
+            "yin-data",
         ],
     ),
     (
@@ -63,6 +118,8 @@ pub(crate) const LAYERS: [(&str, &str, &[&str]); 25] = [
         &[
             "activitypub",
             "api",
+            "api-common",
+            "api-video",
             "checkers",
             "harness",
             "jobs",
@@ -77,7 +134,16 @@ pub(crate) const LAYERS: [(&str, &str, &[&str]); 25] = [
     (
         "ratchet",
         "tests/ratchet",
-        &["api", "media", "model", "raft", "storage", "transport"],
+        &[
+            "api",
+            "api-common",
+            "api-video",
+            "media",
+            "model",
+            "raft",
+            "storage",
+            "transport",
+        ],
     ),
     // Measures the costs of model and state alone; fills states for the bench.
     (
@@ -102,9 +168,10 @@ pub(crate) const LAYERS: [(&str, &str, &[&str]); 25] = [
 ];
 
 /// What a package's tests may use in addition.
-pub(crate) const TEST_DEPENDENCIES: [(&str, &[&str]); 8] = [
+pub(crate) const TEST_DEPENDENCIES: [(&str, &[&str]); 9] = [
     // Seeds.
     ("index", &["harness"]),
+    ("api-video", &["harness"]),
     // Seeds, and a transport for a whole node in one process.
     ("api", &["harness", "transport"]),
     // Test tiers and skipped tests.
@@ -121,13 +188,24 @@ pub(crate) const TEST_DEPENDENCIES: [(&str, &[&str]); 8] = [
 /// Libraries that only some packages may use, so that they can be replaced.
 pub(crate) const LIBRARY_USERS: [(&str, &[&str]); 17] = [
     ("argon2", &["api"]),
-    ("axum", &["api", "bench", "jepsen", "node", "ratchet"]),
+    (
+        "axum",
+        &[
+            "api",
+            "api-common",
+            "api-video",
+            "bench",
+            "jepsen",
+            "node",
+            "ratchet",
+        ],
+    ),
     ("chitchat", &["gossip"]),
     (
         "clap",
         &["bench", "demo", "jepsen", "micro", "node", "ratchet", "sim"],
     ),
-    ("governor", &["api"]),
+    ("governor", &["api-common"]),
     ("mysql_async", &["bench"]),
     ("object_store", &["storage"]),
     ("openraft", &["raft"]),

@@ -79,6 +79,12 @@ fn is_named(row: &Mention, word: &str) -> bool {
 
 fn mentions(path: &str, text: &str) -> Vec<Mention> {
     let package = path.split("/src/").next().unwrap_or_default();
+    // Its metrics begin at zero for each route, and only `api` knows the routes.
+    let package = if package == "api/common" {
+        "api"
+    } else {
+        package
+    };
     let (product_code, _) = split_tests(text);
     let lines = product_code.lines();
     let lines = lines.filter(|line| !line.trim_start().starts_with("//"));

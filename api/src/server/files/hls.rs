@@ -4,6 +4,11 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use api_common::http::error::{ApiError, Code};
+use api_video::captions;
+use api_video::delivery::playlist;
+use api_video::delivery::playlist::{Name, Playlists, Variant};
+use api_video::delivery::slice::MediaFile;
 use axum::response::Response;
 use futures_util::future::try_join_all;
 use http::{HeaderMap, HeaderValue, Method};
@@ -14,10 +19,6 @@ use model::video::media::{Fragments, Media, Rendition, tag};
 use storage::state::SharedView;
 
 use super::{FileRequest, Located, PRIVATE, REVALIDATED, granted, send, serve};
-use crate::captions;
-use crate::delivery::playlist::{self, Name, Playlists, Variant};
-use crate::delivery::slice::MediaFile;
-use crate::http::error::{ApiError, Code};
 use crate::service::media_access::Grant;
 
 /// The limit of a rendition's bytes before its first fragment. An hour of video has about 3 MB.
@@ -176,7 +177,8 @@ async fn read_variant<'a>(
     let head = head.map_err(|error| storage::blob::Error::Unavailable {
         reason: error.to_string(),
     })?;
-    let parsed = crate::runtime::run(&app.parts.blocking, move || media::segments(&head, start));
+    let parsed =
+        api_common::runtime::run(&app.parts.blocking, move || media::segments(&head, start));
     let segments: Arc<[_]> = Arc::from(parsed.await?.map_err(|error| {
         tracing::error!(%error, key = rendition.file.key, "a rendition's index is corrupt");
         Code::Internal

@@ -8,6 +8,8 @@ mod failures;
 mod id_token;
 pub(crate) mod provider;
 
+use api_common::http::error::{ApiError, Code};
+use api_common::signing::SigningKey;
 use model::account::login::{Challenge, ConsumeChallenge, Proof};
 use model::account::methods::{self, ExternalIdentity};
 use model::cluster::site;
@@ -19,10 +21,8 @@ use url::Url;
 
 use self::provider::{Authorization, OidcProvider};
 use super::{Ceremony, Holder, Verified, to_json};
-use crate::http::error::{ApiError, Code};
 use crate::service::call::Call;
 use crate::service::login;
-use crate::service::signing::SigningKey;
 use crate::service::text::Input;
 use crate::service::user::NewSession;
 

@@ -1,6 +1,8 @@
 //! Passkeys (WebAuthn). Each verifies its user, so it logs in alone, without a name or a password.
 //!
 //! Options and credentials travel as JSON texts, in the forms of WebAuthn Level 3.
+use api_common::http::error::{ApiError, Code};
+use api_common::signing::SigningKey;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use model::account;
@@ -21,12 +23,10 @@ use webauthn_rs::prelude::{
 };
 
 use super::{Ceremony, Holder, Verified, to_json};
-use crate::http::error::{ApiError, Code};
 use crate::service::account::{confirm_password, name_of};
 use crate::service::call::Call;
 use crate::service::login;
 use crate::service::session::Caller;
-use crate::service::signing::SigningKey;
 use crate::service::text::Input;
 use crate::service::user::NewSession;
 

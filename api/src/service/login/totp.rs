@@ -1,12 +1,12 @@
 //! Authenticator apps (RFC 6238): SHA-1, six digits and 30 seconds, because several apps ignore other parameters.
+use api_common::http::error::{ApiError, Code};
+use api_common::runtime;
 use model::account::methods::{self, MethodChange, Totp, TotpSecret};
 use model::account::{self, user};
 use model::cluster::site;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use totp_rs::{Builder, Secret};
 
-use crate::http::error::{ApiError, Code};
-use crate::runtime;
 use crate::service::account::{confirm_password, name_of};
 use crate::service::call::Call;
 use crate::service::login;

@@ -1,19 +1,19 @@
 //! Commits a stored video, and recognises repeats.
 use std::time::Duration;
 
+use api_common::http::error::{ApiError, Code};
+use api_common::http::trace::WriteStatus;
+use api_video::upload::video::StoredVideo;
 use model::engine::command::{Operation, Reply};
 use model::video;
 use model::video::import::{self, Source};
 use model::video::media::Need;
 use raft::interface::Written;
 
-use crate::http::error::{ApiError, Code};
-use crate::http::trace::WriteStatus;
 use crate::service::bar::check_bar;
 use crate::service::call::Call;
 use crate::service::resumable::Resumable;
 use crate::service::session::Caller;
-use crate::upload::video::StoredVideo;
 
 /// Returns the reply of the request that has published the upload `id`, if any.
 pub(super) async fn earlier_reply(

@@ -1,4 +1,9 @@
 //! The upload forms of both APIs, and the errors of their bodies.
+use api_common::http::body::{describe_body, too_large};
+use api_common::http::error::{ApiError, Code};
+use api_common::http::multipart;
+use api_common::http::part::PartHead;
+use api_video::upload::body::UploadBodyError;
 use bytes::Bytes;
 use http::HeaderMap;
 use model::privacy::Sharing;
@@ -6,13 +11,8 @@ use model::privacy::visibility::Labels;
 use model::video::details::Changes;
 use model::video::media::Trim;
 
-use crate::http::body::{describe_body, too_large};
-use crate::http::error::{ApiError, Code};
-use crate::http::multipart;
-use crate::http::part::PartHead;
 use crate::service::call::Call;
 use crate::service::dates::Dates;
-use crate::upload::body::UploadBodyError;
 
 /// An API's upload form. Its fields may arrive in any order, and unknown fields are ignored.
 pub(crate) trait UploadForm: Send + Sync + 'static {

@@ -4,6 +4,7 @@
 //! last of each that the client has got, so no node needs to store events in order to continue a stream.
 use std::fmt;
 
+use api_common::http::error::ApiError;
 use model::cluster::timeline::{self, TimelineId};
 use model::engine::view::View;
 use model::error::Fault;
@@ -13,7 +14,6 @@ use model::social::notification::{self, Kind};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::http::error::ApiError;
 use crate::service::call::Call;
 use crate::service::listeners::Changes;
 use crate::service::session::Reader;

@@ -2,6 +2,8 @@
 //!
 //! Lists are read in pages, each from a newer view. They are ordered by keys that never change, so an element
 //! that exists throughout the download appears exactly once.
+use api_common::http::response::variant_name;
+use api_video::delivery::url;
 use model::account::quota::{self, Daily};
 use model::account::token;
 use model::engine::key::{self, Key, KeyPart, Newest};
@@ -13,14 +15,11 @@ use model::moderation::action::{self, ActionItem};
 use model::moderation::{Target, report};
 use model::privacy::visibility::{self, Context, VideoRef};
 use model::social::notification;
-use model::video::BlobRef;
-use model::video::{details, viewing};
+use model::video::{BlobRef, details, viewing};
 use model::{account, time};
 use serde_json::{Value, json};
 use storage::state::SharedView;
 
-use crate::delivery::url;
-use crate::http::response::variant_name;
 use crate::v1::api_token::ApiToken;
 use crate::v1::conversation::FOLDERS;
 use crate::v1::login_method::Passkey;
@@ -228,7 +227,7 @@ pub(super) fn captions(
         let cues = details::cues(view, video, &language)?;
         Ok((
             format!("captions.{language}.vtt"),
-            crate::captions::write(&cues),
+            api_video::captions::write(&cues),
         ))
     };
     details::get(view, video)?

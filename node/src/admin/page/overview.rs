@@ -8,7 +8,8 @@ use std::io::Write as _;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
-use api::MinuteCount;
+use api_common::http::recent_requests::MinuteCount;
+use api_video::delivery::cache::CacheStats;
 use axum::Json;
 use axum::extract::{Query, State};
 use axum::http::header::{
@@ -24,6 +25,8 @@ use flate2::write::GzEncoder;
 use ring::digest::{SHA256, digest};
 use serde::Serialize;
 use tokio::sync::Mutex;
+use yin_backup::health::{BackupRecord, Restorable};
+use yin_backup::progress::BackupProgress;
 
 use crate::admin::config_changes::RevisionInfo;
 use crate::admin::context::{AdminContext, AdminState, ReadyNode, unavailable};
@@ -33,8 +36,6 @@ use crate::admin::protocol::{MemberInfo, StatusResponse};
 use crate::admin::settings::{self, HistoryRequest, SettingsResponse};
 use crate::admin::traffic::{self, TrafficQuery, TrafficResponse};
 use crate::admin::{status, traces};
-use crate::backup::create::BackupProgress;
-use crate::backup::health::{BackupRecord, Restorable};
 use crate::telemetry::logs::summary::{self, ProblemCount};
 use crate::telemetry::traces::cluster::RecentTraces;
 
@@ -125,7 +126,7 @@ struct NodeOverview {
     /// Its requests in the last hour; `None` if it did not report them.
     requests: Option<u64>,
     failed: Option<u64>,
-    media_cache: Option<api::CacheStats>,
+    media_cache: Option<CacheStats>,
 }
 
 #[derive(Clone, Debug, Serialize)]

@@ -2,7 +2,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::MinuteCount;
+use api_common::http::recent_requests::MinuteCount;
+use api_video::delivery::cache::{CacheStats, MediaCache};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use jiff::Timestamp;
@@ -36,7 +37,7 @@ pub(crate) struct PageReport {
     /// The problems in its log in the last day, by kind.
     pub(crate) problems: Vec<ProblemCount>,
     pub(crate) warnings: Vec<String>,
-    pub(crate) media_cache: Option<api::CacheStats>,
+    pub(crate) media_cache: Option<CacheStats>,
 }
 
 /// Serves this node's report to other nodes.
@@ -54,7 +55,7 @@ pub(crate) async fn own(state: &AdminState, admin: &AdminContext) -> PageReport 
     PageReport {
         minutes: minutes.unwrap_or_default(),
         problems: status::if_readable(problems(state, admin)).await,
-        media_cache: admin.cache.as_ref().map(api::MediaCache::stats),
+        media_cache: admin.cache.as_ref().map(MediaCache::stats),
         warnings: status::warnings_of_node(admin, admin.bucket.problem()),
     }
 }

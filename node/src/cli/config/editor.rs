@@ -35,7 +35,7 @@ pub(super) async fn edit(admin: &AdminArgs, note: &ChangeNote) -> Result<()> {
 }
 
 fn write_text(text: &str) -> Result<PathBuf> {
-    let number = u64::from_ne_bytes(crate::random::bytes());
+    let number = u64::from_ne_bytes(yin_data::random::bytes());
     let path = std::env::temp_dir().join(format!("yin-config-{number:016x}.txt"));
     let mut options = std::fs::OpenOptions::new();
     let file = options.write(true).create_new(true).mode(0o600).open(&path);

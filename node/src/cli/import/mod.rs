@@ -3,12 +3,12 @@ mod transfer;
 
 use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
+use yin_data::secrets::environment_secret;
 
 use crate::admin::protocol::StatusResponse;
 use crate::cli::client::{self, AdminArgs};
 use crate::cli::import::transfer::Transfer;
 use crate::cli::output::{self, table};
-use crate::config::secrets::environment_secret;
 use crate::import;
 use crate::import::report::ImportReport;
 use crate::import::video_files::VideoFiles;

@@ -3,43 +3,32 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use activitypub::key::PrivateKey;
 use api::Https;
-use api::federation::client::PublicClient;
 use api::operator::Operator;
-use api::runtime::{SystemRandom, ThreadPool};
 use jobs::Job;
-use jobs::federation::{Federation, Timing};
-use jobs::media::MediaJobs;
-use jobs::name_index::NameIndexer;
 use jobs::purge::Purger;
 use jobs::rotation::KeyRotation;
 use jobs::schedule::PublishScheduled;
 use jobs::sweeps::ExpirySweep;
 use model::id::NodeId;
-use model::moderation::outbox::Hook;
 use raft::leader_placement::LeaderPlacement;
+use yin_backup::erasure::EraseFiles;
+use yin_backup::job::BackupJob;
+use yin_backup::scrub::Scrub;
+use yin_backup::source::BackupSource;
+use yin_data::disk_space::UploadDisks;
 
 use super::RunningNode;
 use crate::admin::area::AdminArea;
 use crate::admin::context::{AdminContext, AdminState};
-use crate::admin::{community, erasure, federation, media};
-use crate::backup::job::BackupJob;
-use crate::backup::scrub::Scrub;
-use crate::backup::source::BackupSource;
+use crate::admin::{community, erasure};
 use crate::config::settings::Config;
-use crate::data::disk_space::UploadDisks;
 use crate::membership::certificates::{RenewCertificate, UpdateAccess};
+use crate::membership::jobs::{ConfirmAddress, FollowOwnName, Membership, StoreAddresses};
+use crate::membership::leadership::PlaceLeader;
 use crate::membership::seal::{NewKeys, SealExchange};
-use crate::serve::alert_mail::MailAlerts;
-use crate::serve::erasure::EraseFiles;
-use crate::serve::gossip_reporter::GossipReporter;
+use crate::rpc::gossip_reporter::GossipReporter;
 use crate::serve::http_api::{self, ApiDependencies, HttpApi, UpdateReadiness};
-use crate::serve::leadership::PlaceLeader;
-use crate::serve::media_cache;
-use crate::serve::membership_jobs::{ConfirmAddress, FollowOwnName, Membership, StoreAddresses};
-use crate::serve::push::Push;
-use crate::serve::webhooks::Deliver;
 use crate::telemetry::traffic::report::{self, ReportTraffic};
 
 impl RunningNode {
@@ -64,11 +53,13 @@ impl RunningNode {
     }
 
     /// Connects the search index and the media cache with those of other nodes.
-    pub(super) fn connect_to_peers(&self, api: &api::Tuner) {
+    pub(super) fn connect_to_peers(&self, api: &api::App) {
         let (services, members) = (&self.services, || self.gossip.members());
         let (network, endpoint) = (self.network.clone(), self.endpoint.clone());
-        services.search.connect(api.searcher(), network, members());
-        services.slices.connect(api, endpoint, members());
+        services.search.connect(&api.search, network, members());
+        services
+            .slices
+            .connect(api, self.replica.for_clients(), endpoint, members());
     }
 
     pub(super) fn backup_job(&self) -> BackupJob {
@@ -85,7 +76,7 @@ impl RunningNode {
                 integrity: self.bucket.integrity.clone(),
                 video_archive: self.tasks.backups.video_archive.clone(),
             },
-            settings: self.services.settings.clone(),
+            settings: self.services.settings.backup_options(),
             members: self.gossip.members(),
             started: self.started,
         }
@@ -146,7 +137,7 @@ impl RunningNode {
             });
             // The job keeps the area until the node stops.
             http_api
-                .tuner
+                .app
                 .set_operator(&(area.clone() as Arc<dyn Operator>));
             jobs.push(area.job());
         }
@@ -176,7 +167,7 @@ impl RunningNode {
                 placement: LeaderPlacement::default(),
             }),
             self.gossip_reporter(config, http, http_api).job(),
-            self.services.settings.job(http_api.tuner.clone()),
+            self.services.settings.job(http_api.app.clone()),
             Box::new(ExpirySweep {
                 replica: replica(),
                 interval: Duration::from_secs(30),
@@ -190,7 +181,10 @@ impl RunningNode {
             self.services.traces.job(self.gossip.members()),
             self.stores.clone().metrics_job(),
             self.stores.clone().compaction_job(replica()),
-            EraseFiles::job(self.backup_job().source, self.services.settings.clone()),
+            EraseFiles::job(
+                self.backup_job().source,
+                self.services.settings.backup_options(),
+            ),
             erasure::metrics_job(replica(), self.services.settings.clone()),
             Box::new(UpdateReadiness {
                 health: http_api.health.clone(),
@@ -198,14 +192,9 @@ impl RunningNode {
             }),
         ];
         jobs.extend(self.key_jobs());
-        jobs.extend(self.media_jobs(config, http_api));
-        jobs.extend(self.federation_jobs(config, http_api));
+        let media_jobs_max = config.media.jobs_max.unwrap_or(1);
+        jobs.extend(api::background::jobs(&http_api.app, media_jobs_max.into()));
         jobs.push(jobs::freshness::job(replica()));
-        jobs.extend(jobs::views::jobs(
-            http_api.tuner.views(),
-            Duration::from_secs(1),
-        ));
-        jobs.push(media::metrics_job(replica()));
         let (members, directory) = (self.gossip.members(), self.directory.clone());
         jobs.extend(self.services.edge.jobs(members, replica(), directory));
         jobs.extend(self.bucket.check_job());
@@ -214,16 +203,9 @@ impl RunningNode {
         jobs.extend(self.bucket.reclaim_job(self.sweeper.clone(), disks));
         jobs.extend(self.scrub().jobs());
         jobs.extend(self.bucket.local.as_ref().and_then(|it| it.job()));
-        jobs.push(Box::new(NameIndexer { replica: replica() }));
-        let settings = &self.services.settings;
-        jobs.extend(Hook::ALL.map(|hook| Deliver::job(hook, replica(), settings.clone())));
-        jobs.push(Push::job(replica(), settings.clone()));
-        jobs.push(MailAlerts::job(replica(), http_api.tuner.mailer()));
         jobs.push(community::metrics_job(replica()));
         let acme = self.tasks.acme.iter();
         jobs.extend(acme.flat_map(|it| it.jobs(&self.services.admission)));
-        jobs.extend(self.cache.clone().map(|it| media_cache::job(it, replica())));
-        jobs.push(media_cache::upload_copies_job(http_api.tuner.clone()));
         let moved = self.tasks.moved.clone();
         jobs.extend(FollowOwnName::job(&config.cluster, endpoint(), moved));
         jobs
@@ -247,41 +229,6 @@ impl RunningNode {
                 }),
             }),
         ]
-    }
-
-    fn media_jobs(&self, config: &Config, http_api: &HttpApi) -> Vec<Box<dyn Job>> {
-        let processor = http_api.tuner.processor();
-        let workers = match config.media.jobs_max.unwrap_or(1) {
-            workers @ 1.. if processor.enable_transcoding() => workers,
-            _ => 0,
-        };
-        let jobs = MediaJobs {
-            node: NodeId(self.identity.node),
-            replica: self.replica.clone(),
-            processor: Arc::new(processor),
-            random: Arc::new(SystemRandom),
-            lease: Duration::from_secs(20),
-            interval: Duration::from_secs(1),
-            cpus: std::thread::available_parallelism().map_or(1, usize::from),
-        };
-        jobs.all(workers.into())
-    }
-
-    fn federation_jobs(&self, config: &Config, http_api: &HttpApi) -> Vec<Box<dyn Job>> {
-        let parts = Federation {
-            replica: self.replica.clone(),
-            public_url: config.api.public_url.clone(),
-            // Not the API's client, so that the DNS lookups which strangers cause cannot delay deliveries.
-            client: Arc::new(PublicClient::default()),
-            clock: self.clock.clone(),
-            random: Arc::new(SystemRandom),
-            blocking: Arc::new(ThreadPool),
-            generate_key: PrivateKey::generate,
-            timing: Timing::default(),
-        };
-        let mut jobs = Vec::from(parts.jobs(http_api.tuner.refetcher()));
-        jobs.push(federation::metrics_job(self.replica.clone()));
-        jobs
     }
 
     fn membership(&self) -> Membership {

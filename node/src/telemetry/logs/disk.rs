@@ -14,11 +14,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::time::{Duration, Instant};
 
-use storage::free_space;
-
 use parking_lot::Mutex;
+use storage::free_space;
+use yin_data::config::StorageConfig;
 
-use crate::config::settings::StorageConfig;
 use crate::telemetry::log_writer::count_lost;
 use crate::telemetry::logs::line;
 

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use api::traces::{FinishedRequest, Traces};
+use api_common::traces::{FinishedRequest, Traces};
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, join_all};
 use gossip::members::MemberList;

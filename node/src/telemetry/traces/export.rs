@@ -15,8 +15,8 @@ use prost::Message as _;
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Client, Response, Url};
 use tokio::sync::mpsc;
+use yin_data::random;
 
-use crate::random;
 use crate::telemetry::traces::tree::{Span, Trace};
 
 /// Traces that may wait for the collector. Further ones are lost.

@@ -1,7 +1,7 @@
 //! Combines the timings of several nodes into one request's span tree.
 use std::time::{Duration, Instant};
 
-use api::traces::{FinishedRequest, TimedStep, WrittenEntry};
+use api_common::traces::{FinishedRequest, TimedStep, WrittenEntry};
 use raft::entry_times::EntryStep;
 use serde::{Deserialize, Serialize};
 

@@ -6,8 +6,8 @@ use metrics::Counter;
 use model::cluster::traffic::{PLACES_MAX, Place, ReportTraffic, Traffic};
 use model::id::NodeId;
 use parking_lot::Mutex;
+use yin_data::random;
 
-use crate::random;
 use crate::telemetry::traffic::cities::CityData;
 
 /// The maximum number of places that are counted apart in the current hour. Only those with most feeds are reported.

@@ -3,6 +3,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use api_common::http::outgoing::describe;
 use http::Method;
 use http::header::ACCEPT;
 use reqwest::RequestBuilder;
@@ -11,8 +12,6 @@ use serde_json::value::RawValue;
 use tokio::sync::{Mutex, Semaphore};
 use tokio::time::Instant;
 use url::{Host, Url};
-
-use crate::http::outgoing::describe;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 const CONCURRENCY_MAX: usize = 64;

@@ -3,6 +3,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api_common::http::error::Code;
+use api_common::options::InvalidSetting;
 use http::Method;
 use http::header::CONTENT_TYPE;
 use model::account::methods::ExternalIdentity;
@@ -16,8 +18,6 @@ use super::claim::RequiredClaim;
 use super::client::{CACHE_LIFETIME, Cache, Client, Document, is_protected};
 use super::failures::Failures;
 use super::id_token::{SignedClaims, UnverifiedToken};
-use crate::http::error::Code;
-use crate::options::InvalidSetting;
 
 /// A year, in seconds. Many providers send `auth_time` only if the request has some `max_age`.
 const MAX_AGE: &str = "31536000";

@@ -1,0 +1,11 @@
+//! What the HTTP API and the video pipeline share: errors, routes, bodies, limits, options and traces.
+//!
+//! Start with [`http::error`] and [`http::route`].
+pub mod calendar;
+pub mod http;
+pub mod limits;
+pub mod options;
+pub mod runtime;
+pub mod signing;
+pub mod traces;
+pub mod words;

@@ -1,0 +1,145 @@
+//! Reads the queue of changes: who gets a change, and what is sent.
+use std::collections::{BTreeSet, VecDeque};
+
+use model::engine::view::View;
+use model::error::Fault;
+use model::federation::change::{self, Change, Kind};
+use model::federation::policy::Policy;
+use model::federation::post::{self, Post};
+use model::federation::{delivery, member, note, remote};
+use model::id::UserId;
+use model::privacy::erasure;
+use model::time;
+
+use super::cursors::{Message, Queue, Target};
+use crate::federation::documents;
+
+/// The number of targets that a cursor keeps in memory.
+const TARGETS_MAX: usize = 100;
+/// After this time, only deletions and new keys are still delivered.
+const POST_LIFETIME_MS: u64 = 2 * 24 * 3_600 * 1_000;
+
+pub(super) struct StoredQueue<'a, V> {
+    pub(super) view: &'a V,
+    pub(super) policy: Policy,
+}
+
+impl<V: View> Queue for StoredQueue<'_, V> {
+    fn targets(
+        &self,
+        number: u64,
+        host: &str,
+        after: Option<&Target>,
+    ) -> Result<VecDeque<Target>, Fault> {
+        let mut targets = VecDeque::new();
+        let Some(change) = self.change(number, host)? else {
+            return Ok(targets);
+        };
+        let mut member = after.and_then(|it| it.member);
+        loop {
+            let inboxes = self.inboxes(&change, member, host)?.into_iter();
+            let all = inboxes.map(|inbox| Target { member, inbox });
+            targets.extend(all.filter(|it| Some(it) > after).take(TARGETS_MAX));
+            if !targets.is_empty() || change.kind != Kind::KeyReplaced {
+                return Ok(targets);
+            }
+            match member::list(self.view, member.unwrap_or(UserId(0))).next() {
+                Some(next) => member = Some(next?.0),
+                None => return Ok(targets),
+            }
+        }
+    }
+
+    fn message(
+        &self,
+        number: u64,
+        target: &Target,
+        is_retry: bool,
+    ) -> Result<Option<Message>, Fault> {
+        let host = remote::host_of(&target.inbox);
+        let Some(change) = self.change(number, &host)? else {
+            return Ok(None);
+        };
+        let age_ms = time::log_time(self.view)?.0.saturating_sub(change.time.0);
+        let is_abandoned = match change.is_durable() {
+            // A host that works gets it however late it is, for example after federation was off.
+            true => is_retry && age_ms > erasure::deadline_ms(self.view)?,
+            false => age_ms > POST_LIFETIME_MS,
+        };
+        if is_abandoned {
+            let kind = if change.is_deletion() {
+                "deletion"
+            } else {
+                "other"
+            };
+            metrics::counter!("yin_federation_abandoned_total", "kind" => kind).increment(1);
+            return Ok(None);
+        }
+        let rendered = match target.member {
+            Some(user) => documents::actor_update(self.view, &change, user)?,
+            None => documents::activity(self.view, &change)?,
+        };
+        Ok(rendered.map(|it| Message {
+            number,
+            inbox: target.inbox.clone(),
+            key_id: it.key_id,
+            body: it.body,
+            needs_both_keys: !self.policy.permits(&host),
+            retries_unauthorized: change.is_durable() && age_ms <= POST_LIFETIME_MS,
+            supersedes: !matches!(change.kind, Kind::Create { .. } | Kind::Accept { .. }),
+        }))
+    }
+}
+
+impl<V: View> StoredQueue<'_, V> {
+    /// Returns a change, if it is still queued and the domain policy lets it go to `host`.
+    fn change(&self, number: u64, host: &str) -> Result<Option<Change>, Fault> {
+        let next = change::list(self.view, number).next().transpose()?;
+        let change = next.filter(|it| it.0 == number).map(|it| it.1);
+        Ok(change.filter(|it| it.is_deletion() || self.policy.permits(host)))
+    }
+
+    fn inboxes(
+        &self,
+        change: &Change,
+        member: Option<UserId>,
+        host: &str,
+    ) -> Result<BTreeSet<String>, Fault> {
+        let users = match change.kind {
+            Kind::Create { author, post, .. }
+            | Kind::Update { author, post, .. }
+            | Kind::Delete { author, post, .. } => self.participants(author, post)?,
+            Kind::Profile { user } | Kind::AccountDeleted { user } => vec![user],
+            Kind::Accept { follower, .. } | Kind::Reject { follower, .. } => vec![follower],
+            Kind::KeyReplaced => Vec::from_iter(member),
+        };
+        // A local user stands for their followers.
+        let mut inboxes = BTreeSet::new();
+        for user in users {
+            match remote::account(self.view, user)? {
+                None => inboxes.extend(remote::follower_inboxes(self.view, user, host)?),
+                Some(it) if it.host() == host => {
+                    inboxes.insert(it.endpoints.shared_inbox.unwrap_or(it.endpoints.inbox));
+                }
+                Some(_) => {}
+            }
+        }
+        // Boosts spread posts and keys to hosts without followers.
+        if change.is_durable() {
+            inboxes.extend(delivery::host(self.view, host)?.map(|it| it.inbox));
+        }
+        Ok(inboxes)
+    }
+
+    /// Returns `author` and, for a comment, the authors of its video and of a remote comment that it replies to.
+    fn participants(&self, author: UserId, post: Post) -> Result<Vec<UserId>, Fault> {
+        let mut users = vec![author];
+        if post.comment.is_some() {
+            users.extend(post::current(self.view, Post::video(post.video))?.map(|it| it.author));
+            if let Some(parent) = post::current(self.view, post)?.and_then(|it| it.parent) {
+                users.extend(note::get(self.view, parent)?.map(|it| it.author));
+            }
+        }
+        Ok(users)
+    }
+}

@@ -1,0 +1,212 @@
+//! The leader's job that sends Web Push messages for what stays unread.
+//!
+//! It starts a task for each entry of the [queue](model::social::push) and device, and removes an entry when the tasks of
+//! all entries up to it have ended. After a change of leader, a message may therefore be sent twice.
+use std::collections::{HashMap, VecDeque};
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use api_common::options::Current;
+use futures_util::future::BoxFuture;
+use jobs::{Job, Progress, Spec};
+use model::account::alert::Alert;
+use model::account::user::Profile;
+use model::cluster;
+use model::id::UserId;
+use model::moderation::action::Measure;
+use model::privacy::visibility::Role;
+use model::social::notification;
+use model::social::push::{self, PushEntry, SETTLED_MAX, SettlePushes, Subject};
+use raft::interface::Consistency;
+use raft::replica::Replica;
+use serde::Serialize;
+use storage::state::SharedView;
+use tokio::task::{self, JoinSet};
+use tokio::time::Instant;
+
+use crate::notify::push::VapidKey;
+use crate::notify::push::sender::Sender;
+
+/// How long something must stay unread. A user who has the app open reads it earlier.
+const DELAY: Duration = Duration::from_secs(10);
+/// The timeout of one read or write of the state.
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum number of entries that one run reads, and of dead subscriptions that it removes.
+const BATCH_MAX: usize = 100;
+/// No further entries are read while this many messages are being sent or wait for their turn.
+const TASKS_MAX: usize = 10_000;
+/// Texts and names are cut to this length. Even with JSON's escapes, a payload then fits into one push message.
+const CHARACTERS_MAX: usize = 200;
+
+pub(crate) struct Push {
+    replica: Replica,
+    /// `api.push_trusted_origins`.
+    trusted_origins: Current<Vec<String>>,
+    /// Built on first use, because that loads the trusted certificates.
+    sender: Option<Sender>,
+    /// The end of the queue at recent moments, oldest first. No wall clock decides what is due.
+    ends: VecDeque<(Instant, u64)>,
+    /// The entries with lower numbers have waited for [`DELAY`].
+    due: u64,
+    /// The first entry that has not been read.
+    next: u64,
+    /// By user and tag: the end of the queue at the last push, which covered all entries up to there.
+    covered: HashMap<(UserId, String), u64>,
+    /// A task returns its subscription if that is dead.
+    tasks: JoinSet<Option<(UserId, String)>>,
+    /// The number of each task's entry.
+    numbers: HashMap<task::Id, u64>,
+    gone: Vec<(UserId, String)>,
+}
+
+/// What the device receives; see `docs/guides/push.md`.
+#[derive(Serialize)]
+pub(super) struct Payload {
+    pub(super) kind: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    actor_name: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    actor_count: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    action_kind: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    role: Option<&'static str>,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    text: String,
+    url: String,
+    /// A later message with the same tag replaces this one.
+    pub(super) tag: String,
+}
+
+impl Job for Push {
+    fn spec(&self) -> Spec {
+        let spec = Spec::leader("web-push");
+        spec.every(Duration::from_secs(1))
+    }
+
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            let view = self.replica.read(Consistency::Local, TIMEOUT).await?.view;
+            let queue = push::bounds(&view)?;
+            if self.ends.back().map_or(self.due, |it| it.1) < queue.next {
+                self.ends.push_back((Instant::now(), queue.next));
+            }
+            while let Some((_, end)) = self.ends.pop_front_if(|it| it.0.elapsed() >= DELAY) {
+                self.due = end;
+            }
+            self.next = self.next.max(queue.first);
+            let progress = self.start_batch(&view, queue.next)?;
+            drop(view);
+
+            while let Some(ended) = self.tasks.try_join_next_with_id() {
+                let id = ended.as_ref().map_or_else(|it| it.id(), |it| it.0);
+                self.numbers.remove(&id);
+                self.gone.extend(ended.context("sending a push message")?.1);
+            }
+            let until = self.numbers.values().copied().min().unwrap_or(self.next);
+            if until > queue.first || !self.gone.is_empty() {
+                self.covered.retain(|_, end| *end > self.next);
+                // If the proposal fails, the next message finds out again that they are dead.
+                let gone = self.gone.drain(..self.gone.len().min(BATCH_MAX)).collect();
+                let settle = SettlePushes { until, gone }.into();
+                let settled = self.replica.propose(settle, TIMEOUT).await;
+                settled.context("removing entries from the push queue")?;
+            }
+            let has_more = until > queue.first + SETTLED_MAX || !self.gone.is_empty();
+            Ok(if has_more { Progress::More } else { progress })
+        })
+    }
+}
+
+impl Push {
+    pub(crate) fn job(replica: Replica, trusted_origins: Current<Vec<String>>) -> Box<dyn Job> {
+        Box::new(Self {
+            replica,
+            trusted_origins,
+            sender: None,
+            ends: VecDeque::new(),
+            due: 0,
+            next: 0,
+            covered: HashMap::new(),
+            tasks: JoinSet::new(),
+            numbers: HashMap::new(),
+            gone: Vec::new(),
+        })
+    }
+
+    /// Starts the tasks for the next entries that are due. `end` is the end of the queue in `view`.
+    fn start_batch(&mut self, view: &SharedView, end: u64) -> Result<Progress> {
+        if self.next >= self.due || self.tasks.len() >= TASKS_MAX {
+            return Ok(Progress::Done);
+        }
+        let sender = match &mut self.sender {
+            Some(sender) => sender,
+            none => {
+                let identity = cluster::identity(view)?.context("the cluster has no identity")?;
+                let trusted = (self.trusted_origins)();
+                none.insert(Sender::new(VapidKey::of(&identity.position_key), trusted)?)
+            }
+        };
+        sender.forget_idle();
+        let mut progress = Progress::Done;
+        for queued in push::queued(view, self.next).take(BATCH_MAX) {
+            let (number, entry @ PushEntry { user, .. }) = queued?;
+            if number >= self.due {
+                return Ok(Progress::Done);
+            }
+            (self.next, progress) = (number + 1, Progress::More);
+            let Some(payload) = payload(view, entry)? else {
+                continue;
+            };
+            let covered = self.covered.entry((user, payload.tag.clone())).or_default();
+            if number < *covered {
+                continue;
+            }
+            *covered = end;
+            for subscription in push::subscriptions(view, user)? {
+                let task = sender.send(user, subscription, &payload);
+                self.numbers.insert(self.tasks.spawn(task).id(), number);
+            }
+        }
+        Ok(progress)
+    }
+}
+
+/// Returns what to push for an entry; `None` if it has been read or is no longer visible.
+fn payload(view: &SharedView, PushEntry { user, subject }: PushEntry) -> Result<Option<Payload>> {
+    let cut = |text: &str| -> String { text.chars().take(CHARACTERS_MAX).collect() };
+    let name = |it: &Profile| match it.display_name.as_str() {
+        "" => cut(&it.name),
+        name => cut(name),
+    };
+    Ok(match subject {
+        Subject::Message { from, id } => {
+            push::unread_message(view, user, from, id)?.map(|(sender, message)| Payload {
+                kind: "message",
+                actor_name: Some(name(&sender)),
+                actor_count: None,
+                action_kind: None,
+                role: None,
+                text: cut(&message.text),
+                url: format!("/#/messages/{from}"),
+                tag: format!("conversation-{from}"),
+            })
+        }
+        Subject::Notification { id } => {
+            let unread = notification::get(view, user, id)?.filter(|it| !it.is_read);
+            unread.map(|it| {
+                let (comment, title) = (it.comment.map(|it| it.text), it.video.map(|it| it.title));
+                Payload {
+                    kind: it.alert.map_or(it.kind.name(), Alert::name),
+                    actor_name: it.actor.as_ref().map(name),
+                    actor_count: Some(it.actor_count),
+                    action_kind: it.measure.map(Measure::name),
+                    role: it.measure.and_then(Measure::role).map(Role::name),
+                    text: cut(&comment.or(title).unwrap_or_default()),
+                    url: "/#/inbox".to_owned(),
+                    tag: format!("notification-{id}"),
+                }
+            })
+        }
+    })
+}

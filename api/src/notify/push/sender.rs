@@ -1,0 +1,237 @@
+//! Sends push messages (RFC 8030) to URLs that users chose.
+//!
+//! Each user and each push service has its own concurrency limit, so that a slow one does not delay the others.
+//! Anybody can set up any number of slow services, so all unknown ones share a small pool.
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, anyhow, bail};
+use api_common::http::outgoing::PublicResolver;
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use metrics::counter;
+use model::id::UserId;
+use model::social::push::Subscription;
+use reqwest::header::{AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE};
+use reqwest::{Client, ClientBuilder, RequestBuilder, Url, redirect};
+use ring::hmac;
+use tokio::sync::Semaphore;
+use tokio::time::{sleep, timeout};
+
+use super::encryption::encrypt;
+use crate::notify::push::job::Payload;
+use crate::notify::push::{Endpoint, VapidKey};
+
+/// The hosts of the browsers' push services, and their subdomains.
+const KNOWN_HOSTS: &str =
+    "fcm.googleapis.com push.services.mozilla.com push.apple.com notify.windows.com";
+/// Concurrent requests per user.
+const USER_REQUESTS_MAX: usize = 4;
+/// Maximum number of unfinished messages per user, and for all unknown services. Further ones are dropped.
+const USER_BACKLOG_MAX: usize = 100;
+const UNKNOWN_BACKLOG_MAX: usize = 2_000;
+/// Concurrent DNS lookups per pool.
+const LOOKUPS_MAX: usize = 32;
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// The delays before the retries, in seconds.
+const RETRY_DELAYS_S: [u64; 3] = [2, 8, 30];
+/// The time for one message, with its retries and waits. A known service that responds within 750 ms can be sent
+/// the largest backlog in this time.
+const DEADLINE: Duration = Duration::from_secs(60);
+/// How long a push service keeps a message for a device that is offline, in seconds.
+const TTL_S: u32 = 24 * 3_600;
+/// Maximum number of cached `Authorization` headers.
+const TOKENS_MAX: usize = 1_000;
+
+pub(super) struct Sender {
+    key: VapidKey,
+    trusted_origins: Vec<String>,
+    trusted: Client,
+    /// For the browsers' services and the trusted origins.
+    known: Pool,
+    unknown: Pool,
+    users: HashMap<UserId, Arc<Semaphore>>,
+    services: HashMap<String, Arc<Semaphore>>,
+    /// By origin, contact and expiry time. Apple requests at most one new token per hour.
+    tokens: HashMap<(String, String, i64), String>,
+}
+
+struct Pool {
+    /// Connects only to public addresses.
+    guarded: Client,
+    /// Concurrent requests per service. The pool allows twice as many.
+    service_max: usize,
+    total: Arc<Semaphore>,
+}
+
+impl Sender {
+    pub(super) fn new(key: VapidKey, trusted_origins: Vec<String>) -> Result<Self> {
+        Ok(Self {
+            key,
+            trusted_origins,
+            trusted: client().build()?,
+            known: Pool::new(128)?,
+            unknown: Pool::new(16)?,
+            users: HashMap::new(),
+            services: HashMap::new(),
+            tokens: HashMap::new(),
+        })
+    }
+
+    pub(super) fn forget_idle(&mut self) {
+        self.users.retain(|_, it| Arc::strong_count(it) > 1);
+        self.services.retain(|_, it| Arc::strong_count(it) > 1);
+        if self.tokens.len() > TOKENS_MAX {
+            self.tokens.clear();
+        }
+    }
+
+    /// Returns the task that sends one message. The task returns the user and the endpoint if the subscription is dead.
+    pub(super) fn send(
+        &mut self,
+        user: UserId,
+        device: Subscription,
+        payload: &Payload,
+    ) -> impl Future<Output = Option<(UserId, String)>> + use<> {
+        let prepared = self.prepare(user, &device, payload);
+        async move {
+            let sent = async {
+                let (request, limits) = prepared?;
+                let sent = timeout(DEADLINE, post(request, &limits)).await;
+                sent.context("the push service is too slow")?
+            };
+            let result = match sent.await {
+                Ok(true) => "ok",
+                Ok(false) => "gone",
+                Err(error) => {
+                    let (error, host) = (format!("{error:#}"), device.endpoint.split('/').nth(2));
+                    tracing::info!(%user, host, error, "a push message was not delivered");
+                    "failed"
+                }
+            };
+            counter!("yin_push_messages_total", "result" => result).increment(1);
+            (result == "gone").then_some((user, device.endpoint))
+        }
+    }
+
+    fn prepare(
+        &mut self,
+        user: UserId,
+        device: &Subscription,
+        payload: &Payload,
+    ) -> Result<(RequestBuilder, [Arc<Semaphore>; 3])> {
+        // Again, because this node may trust other origins than the one that accepted the subscription.
+        let endpoint = Endpoint::parse(&device.endpoint, &self.trusted_origins);
+        let Endpoint { url, is_trusted } =
+            endpoint.map_err(|reason| anyhow!("the endpoint {reason}"))?;
+        let origin = url.origin().ascii_serialization();
+        let is_known = is_trusted || is_browser_service(&url);
+        let pool = if is_known { &self.known } else { &self.unknown };
+        let own = self.users.entry(user);
+        let own = own.or_insert_with(|| Arc::new(Semaphore::new(USER_REQUESTS_MAX)));
+        let is_full = !is_known && Arc::strong_count(&pool.total) > UNKNOWN_BACKLOG_MAX;
+        if is_full || Arc::strong_count(own) > USER_BACKLOG_MAX {
+            bail!("too many messages are waiting for this user, or for unknown push services");
+        }
+        let service = self.services.entry(origin.clone());
+        let service = service.or_insert_with(|| Arc::new(Semaphore::new(pool.service_max)));
+        let limits = [&*own, &*service, &pool.total].map(Arc::clone);
+
+        let expires_s = (jiff::Timestamp::now().as_second() / 3_600 + 12) * 3_600;
+        let claims = (origin.clone(), device.site.clone(), expires_s);
+        let token = self.tokens.entry(claims).or_default();
+        if token.is_empty() {
+            let signed = self.key.authorization(&origin, &device.site, expires_s);
+            *token = signed.map_err(|_| anyhow!("signing failed"))?;
+        }
+        // The service replaces an undelivered message with the same topic. It must not learn the ids in the tag.
+        let topic = hmac::Key::new(hmac::HMAC_SHA256, &device.auth_secret);
+        let topic = hmac::sign(&topic, payload.tag.as_bytes());
+        let body = encrypt(device, &serde_json::to_vec(payload)?);
+        let is_urgent = payload.kind == "message";
+        let trusted = is_trusted.then_some(&self.trusted);
+        let request = (trusted.unwrap_or(&pool.guarded))
+            .post(url)
+            .header(AUTHORIZATION, token.as_str())
+            .header(CONTENT_ENCODING, "aes128gcm")
+            .header(CONTENT_TYPE, "application/octet-stream")
+            .header("ttl", TTL_S)
+            .header("topic", URL_SAFE_NO_PAD.encode(&topic.as_ref()[..24]))
+            .header("urgency", if is_urgent { "high" } else { "normal" })
+            .body(body.map_err(|_| anyhow!("encryption failed"))?);
+        Ok((request, limits))
+    }
+}
+
+impl Pool {
+    fn new(service_max: usize) -> Result<Self> {
+        let resolver = PublicResolver::new(LOOKUPS_MAX);
+        Ok(Self {
+            // A proxy would resolve the name itself.
+            guarded: client().no_proxy().dns_resolver(resolver).build()?,
+            service_max,
+            total: Arc::new(Semaphore::new(2 * service_max)),
+        })
+    }
+}
+
+fn is_browser_service(url: &Url) -> bool {
+    let host = url.host_str().unwrap_or_default();
+    let mut prefixes = KNOWN_HOSTS
+        .split(' ')
+        .filter_map(|it| host.strip_suffix(it));
+    url.port().is_none() && prefixes.any(|it| it.is_empty() || it.ends_with('.'))
+}
+
+fn client() -> ClientBuilder {
+    let builder = Client::builder().redirect(redirect::Policy::none());
+    let builder = builder.pool_idle_timeout(Duration::from_secs(15));
+    builder.user_agent("yin").timeout(REQUEST_TIMEOUT)
+}
+
+/// Sends a request, with retries. Returns whether the subscription still exists.
+async fn post(request: RequestBuilder, limits: &[Arc<Semaphore>]) -> Result<bool> {
+    let mut delays = RETRY_DELAYS_S.into_iter();
+    loop {
+        let mut permits = Vec::new();
+        for limit in limits {
+            permits.push(limit.acquire().await?);
+        }
+        let attempt = request.try_clone().context("the request is not valid")?;
+        let response = attempt.send().await;
+        drop(permits);
+        // The path of an endpoint is a secret.
+        let response = response.map_err(reqwest::Error::without_url);
+        let error = match response.map(|it| it.status().as_u16()) {
+            Ok(200..300) => return Ok(true),
+            Ok(404 | 410) => return Ok(false),
+            Ok(status @ 500..) => anyhow!("the push service failed with status {status}"),
+            // This includes 429: a retry would add to the load.
+            Ok(status) => bail!("the push service rejected it with status {status}"),
+            Err(error) => error.into(),
+        };
+        sleep(Duration::from_secs(delays.next().ok_or(error)?)).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn only_the_browsers_services_are_known() {
+        let hosts = "fcm.googleapis.com web.push.apple.com web.push.apple.com:81 xpush.apple.com push.apple.com.test";
+        let urls = hosts.split(' ').map(|it| format!("https://{it}/"));
+        let known = urls.map(|it| super::is_browser_service(&it.parse().unwrap()));
+        assert_eq!(Vec::from_iter(known), [true, true, false, false, false]);
+    }
+
+    #[tokio::test]
+    async fn a_name_with_a_private_address_is_not_contacted() {
+        harness::client::provide_tls();
+        let sender = super::Sender::new(super::VapidKey::of(&[2; 32]), Vec::new()).unwrap();
+        let response = sender.known.guarded.post("https://localhost").send().await;
+        assert!(format!("{response:?}").contains("no public address"));
+        // All subscriptions would stop working if the derivation changed. The value is from OpenSSL.
+        assert_eq!(&sender.key.public_key()[..24], "BFyv6qjvvuYfCxFxBJaAmdcj");
+    }
+}

@@ -1,0 +1,110 @@
+//! Keeps the cache consistent with the replicated state and with the free disk space.
+//!
+//! A video is compared with the state after each insertion of one of its slices, and after each event that can
+//! delete it or replace a file. Whichever of an insertion and a deletion comes second therefore triggers a
+//! comparison that sees both. All videos are compared at startup, and whenever events were missed.
+use std::io;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use futures_util::future::BoxFuture;
+use jobs::{Job, Progress, Spec};
+use model::engine::event::Event;
+use model::id::VideoId;
+use model::privacy::visibility::VideoState;
+use raft::interface::Consistency;
+use raft::replica::Replica;
+use raft::subscriber::{Subscriber, Update};
+
+use crate::delivery::cache::MediaCache;
+use crate::delivery::slice::content;
+
+/// The maximum number of videos that one step compares.
+const STEP_VIDEOS: usize = 256;
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The job that removes deleted videos and replaced files from a [`MediaCache`], and shrinks it if disk space is short.
+pub struct CacheKeeper {
+    cache: MediaCache,
+    replica: Replica,
+    subscriber: Subscriber,
+}
+
+impl CacheKeeper {
+    /// Follows the state of `replica`.
+    #[must_use]
+    pub fn new(cache: MediaCache, replica: Replica) -> Self {
+        Self {
+            cache,
+            subscriber: replica.subscribe(),
+            replica,
+        }
+    }
+
+    async fn compare_videos(&self) -> io::Result<Progress> {
+        for _ in 0..STEP_VIDEOS {
+            let Some(video) = self.cache.next_unchecked() else {
+                return Ok(Progress::Done);
+            };
+            if let Err(error) = self.compare(video).await {
+                self.cache.mark_unchecked(video);
+                return Err(error);
+            }
+        }
+        Ok(Progress::More)
+    }
+
+    async fn compare(&self, video: u64) -> io::Result<()> {
+        let reading = self.replica.read(Consistency::Local, READ_TIMEOUT).await;
+        let view = reading.map_err(io::Error::other)?.view;
+        let record = model::video::record(&view, VideoId(video)).map_err(io::Error::other)?;
+        let record = record.filter(|record| record.access.state != VideoState::Deleted);
+        self.cache.retain(video, |cached| {
+            let mut files = record.iter().flat_map(|record| record.blobs());
+            files.any(|file| content(&file.sha256) == cached)
+        });
+        Ok(())
+    }
+}
+
+impl Job for CacheKeeper {
+    fn spec(&self) -> Spec {
+        Spec::every_node("media-cache").every(Duration::from_secs(1))
+    }
+
+    fn work(&mut self) -> BoxFuture<'_, anyhow::Result<Progress>> {
+        Box::pin(async move {
+            let compared = self.compare_videos().await;
+            self.cache
+                .trim()
+                .await
+                .context("shrinking the media cache")?;
+            let stats = self.cache.stats();
+            metrics::gauge!("yin_media_cache_bytes").set(stats.bytes as f64);
+            metrics::gauge!("yin_media_cache_limit_bytes").set(stats.limit_bytes as f64);
+            compared.context("cleaning the media cache")
+        })
+    }
+
+    /// Returns when a cached video may have changed.
+    fn wait(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            while let Ok(update) = self.subscriber.next().await {
+                let Update::Events(events) = update else {
+                    return self.cache.mark_all_unchecked();
+                };
+                let changed = events.iter().filter(|event| match event {
+                    Event::VideoEdited { video } | Event::VideoAccessChanged { video, .. } => {
+                        self.cache.mark_unchecked(video.0)
+                    }
+                    _ => false,
+                });
+                if changed.count() > 0 {
+                    return;
+                }
+            }
+            // The replica has stopped.
+            std::future::pending::<()>().await;
+        })
+    }
+}

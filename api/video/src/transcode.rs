@@ -1,0 +1,487 @@
+//! The work of media jobs: downloads a video from the bucket, cleans or transcodes it, and stores the result.
+//! [`jobs`] decides what runs when, and [`backlog`] measures what waits.
+pub mod backlog;
+mod error;
+pub mod jobs;
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering};
+use std::time::Duration;
+
+use api_common::http::error::ApiError;
+use api_common::options::{Current, UploadOptions};
+use api_common::runtime;
+use api_common::runtime::{BlockingExecutor, LowPriorityThreads};
+use futures_util::TryStreamExt;
+use futures_util::future::BoxFuture;
+pub use media::pausable;
+use media::worker::CoverWorker;
+use media::{Cleaned, Codec, Container, Input, InvalidVideo, Target, Transcoder};
+use model::engine::key;
+use model::engine::read::Read as _;
+use model::engine::record::Video;
+use model::moderation::copies::FrameHash;
+use model::video::BlobRef;
+use model::video::details::Captions;
+use model::video::ladder::Transcoded;
+use model::video::media::{Fragments, Media, Need, Properties, Rendition, Status};
+use raft::interface::Consistency;
+use raft::replica::Replica;
+use storage::blob::ByteRange;
+use tempfile::TempPath;
+
+pub use self::error::ProcessError;
+use crate::captions::{self, speech};
+use crate::delivery::fetch::Fetcher;
+use crate::delivery::slice::MediaFile;
+use crate::upload::Uploads;
+use crate::upload::picture::read_cover;
+use crate::upload::video::{self, properties};
+
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Which work a node's storage allows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Capacity {
+    /// It lacks a usable bucket or disk space.
+    None,
+    /// The remaining disk space is for new uploads.
+    Short,
+    Ample,
+}
+
+/// Processes stored videos; the simulator replaces it. Returned files are durable in the bucket. Dropping a
+/// future cancels its work.
+pub trait Processor: Send + Sync + 'static {
+    fn capacity(&self) -> Capacity;
+
+    fn encodes_av1(&self) -> bool;
+
+    fn transcribes(&self) -> bool;
+
+    /// Removes private metadata. Returns a copy with the same samples, or `None` if the file is already clean.
+    fn clean<'a>(
+        &'a self,
+        video: &'a Video,
+    ) -> BoxFuture<'a, Result<(Option<BlobRef>, Properties), ProcessError>>;
+
+    /// Examines the upload, makes the largest rendition if it needs one, and keeps `percent` current.
+    fn transcode<'a>(
+        &'a self,
+        video: &'a Video,
+        percent: &'a AtomicU8,
+    ) -> BoxFuture<'a, Result<Transcoded, ProcessError>>;
+
+    /// Returns the smaller renditions, the largest first.
+    fn downscale<'a>(
+        &'a self,
+        video: &'a Video,
+    ) -> BoxFuture<'a, Result<Vec<Rendition>, ProcessError>>;
+
+    fn encode_av1<'a>(&'a self, video: &'a Video)
+    -> BoxFuture<'a, Result<Rendition, ProcessError>>;
+
+    /// Returns automatic captions, without cues if nobody speaks. `language` is a BCP 47 tag, or empty if it is unknown.
+    fn transcribe<'a>(
+        &'a self,
+        video: &'a Video,
+        language: &'a str,
+    ) -> BoxFuture<'a, Result<Captions, ProcessError>>;
+
+    /// Returns a small copy of the cover.
+    fn thumbnail<'a>(&'a self, video: &'a Video) -> BoxFuture<'a, Result<BlobRef, ProcessError>>;
+
+    /// Returns a cover from the frame at `time_ms`, or else from the first bright frame.
+    fn cover<'a>(
+        &'a self,
+        video: &'a Video,
+        time_ms: Option<u64>,
+    ) -> BoxFuture<'a, Result<BlobRef, ProcessError>>;
+
+    /// Returns the perceptual hashes of `rate` frames per second, as viewers see them.
+    fn frame_hashes<'a>(
+        &'a self,
+        video: &'a Video,
+        rate: u32,
+    ) -> BoxFuture<'a, Result<Vec<FrameHash>, ProcessError>>;
+}
+
+/// The [`Processor`] of a node.
+pub struct MediaProcessor {
+    pub uploads: Arc<Uploads>,
+    pub fetcher: Fetcher,
+    pub replica: Replica,
+    pub cover_worker: CoverWorker,
+    pub options: Current<UploadOptions>,
+    /// Whether the node has read the cluster's settings, and the bucket is usable.
+    pub is_ready: Current<bool>,
+    /// Called with the key of a blob that is missing or corrupt.
+    pub on_bad_blob: Arc<dyn Fn(&str) + Send + Sync>,
+    /// Masks the sensitive words in automatic captions.
+    pub mask: Box<dyn Fn(Captions) -> Result<Captions, ApiError> + Send + Sync>,
+}
+
+impl MediaProcessor {
+    /// Declares that this node works on media jobs. Returns false, and changes nothing, if it has no ffmpeg.
+    #[must_use]
+    pub fn enable_transcoding(&self) -> bool {
+        let has_ffmpeg = self.transcoder().is_ok();
+        self.uploads.transcodes.store(has_ffmpeg, Ordering::Relaxed);
+        has_ffmpeg
+    }
+
+    fn transcoder(&self) -> Result<Transcoder, ProcessError> {
+        let transcoder = self.cover_worker.transcoder();
+        transcoder.ok_or_else(|| ProcessError::Transient("this node has no ffmpeg".to_owned()))
+    }
+
+    /// Copies a blob to the spool if the media cache has all of it, as it does after an upload.
+    async fn copy_cached(&self, blob: &BlobRef) -> Result<Option<TempPath>, ApiError> {
+        let key = blob.key.clone();
+        let blob = blob.clone();
+        let reading = self.replica.read(Consistency::Local, READ_TIMEOUT);
+        let video = reading.await?.view.read(&key::UsedBlob { key })?;
+        let (file, mut copy) = (MediaFile { video, blob }, self.uploads.spool.create()?);
+        for index in 0..file.slices() {
+            let Some(slice) = self.fetcher.read_cached(&file, index).await else {
+                return Ok(None);
+            };
+            copy.write(&slice).await?;
+        }
+        let copy = copy.finish().await?;
+        Ok((copy.sha256 == file.blob.sha256).then_some(copy.path))
+    }
+
+    /// Copies a blob to the spool, and verifies its checksum.
+    async fn download(&self, blob: &BlobRef) -> Result<TempPath, ProcessError> {
+        if let Some(path) = self.copy_cached(blob).await? {
+            return Ok(path);
+        }
+        let mut file = self.uploads.spool.create()?;
+        let mut chunks = self
+            .uploads
+            .parts
+            .blobs
+            .read(&blob.key, ByteRange::Whole)
+            .await
+            .inspect_err(|_| (self.on_bad_blob)(&blob.key))?
+            .stream;
+        while file.bytes() <= blob.bytes
+            && let Some(chunk) = chunks.try_next().await?
+        {
+            file.write(&chunk).await?;
+        }
+        let file = file.finish().await?;
+        if file.sha256 != blob.sha256 {
+            (self.on_bad_blob)(&blob.key);
+            return Err(ProcessError::Transient(format!(
+                "blob {} is corrupt: checksum mismatch",
+                blob.key
+            )));
+        }
+        Ok(file.path)
+    }
+
+    fn bucket_wait(&self) -> Duration {
+        Duration::from_millis((self.options)().bucket_wait_ms)
+    }
+
+    async fn store(&self, path: &Path, kind: Container) -> Result<BlobRef, ProcessError> {
+        Ok(video::put_file(&self.uploads, path, kind, self.bucket_wait()).await?)
+    }
+
+    async fn store_rendition(
+        &self,
+        path: &Path,
+        made: media::Rendition,
+    ) -> Result<Rendition, ProcessError> {
+        let media::Layout {
+            codecs,
+            init_start,
+            index,
+        } = made.layout;
+        Ok(Rendition {
+            file: self.store(path, Container::MP4).await?,
+            width: made.width,
+            height: made.height,
+            fragments: Some(Fragments {
+                codecs,
+                init_start,
+                index,
+            }),
+        })
+    }
+
+    async fn store_picture(&self, path: &Path) -> Result<BlobRef, ProcessError> {
+        Ok(video::put(&self.uploads, &read_cover(path).await?, self.bucket_wait()).await?)
+    }
+
+    async fn cover_of(&self, input: &Path, time_ms: Option<u64>) -> Result<BlobRef, ProcessError> {
+        let output = self.uploads.spool.scratch()?;
+        self.transcoder()?.cover(input, time_ms, &output).await?;
+        self.store_picture(&output).await
+    }
+
+    fn target(&self, media: &Media, need: Need, codec: Codec) -> Target {
+        Target {
+            height_max: (self.options)().rendition_height_max,
+            codec,
+            span_ms: media.trim.start_ms..media.trim.end_ms.unwrap_or(u64::MAX),
+            is_alternative: need == Need::Smaller,
+            is_background: media.status != Status::Processing,
+        }
+    }
+}
+
+/// Reads or writes files on a thread with a low priority.
+async fn in_background<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, InvalidVideo> + Send + 'static,
+) -> Result<T, ProcessError> {
+    let threads: Arc<dyn BlockingExecutor> = Arc::new(LowPriorityThreads);
+    Ok(runtime::run(&threads, work)
+        .await
+        .map_err(ApiError::from)??)
+}
+
+fn media_of(video: &Video) -> Result<&Media, ProcessError> {
+    video
+        .media
+        .as_ref()
+        .ok_or_else(|| ProcessError::Transient("the video is not cleaned yet".to_owned()))
+}
+
+fn largest(media: &Media) -> Result<&Rendition, ProcessError> {
+    media
+        .renditions
+        .first()
+        .ok_or_else(|| ProcessError::Permanent("the video has no rendition".to_owned()))
+}
+
+fn smaller_heights(largest: &Rendition, duration_ms: u64) -> Vec<u32> {
+    media::smaller_heights(
+        (largest.width, largest.height),
+        largest.file.bytes,
+        duration_ms,
+    )
+}
+
+impl Processor for MediaProcessor {
+    fn capacity(&self) -> Capacity {
+        let space = (self.uploads.parts.space)();
+        match (self.is_ready)() && space.spare_bytes > 0 {
+            false => Capacity::None,
+            true if space.is_short => Capacity::Short,
+            true => Capacity::Ample,
+        }
+    }
+
+    fn encodes_av1(&self) -> bool {
+        self.cover_worker.encodes_av1
+    }
+
+    fn transcribes(&self) -> bool {
+        self.cover_worker.whisper.is_ok()
+    }
+
+    fn clean<'a>(
+        &'a self,
+        video: &'a Video,
+    ) -> BoxFuture<'a, Result<(Option<BlobRef>, Properties), ProcessError>> {
+        Box::pin(async move {
+            let old = self.download(&video.video).await?;
+            let new = self.uploads.spool.scratch()?;
+            let (clip, new) = in_background(move || match media::clean_file(&old, &new)? {
+                Cleaned::Already => Ok((media::inspect(&old)?, None)),
+                Cleaned::Written => {
+                    media::compare_samples(&old, &new)?;
+                    Ok((media::inspect(&new)?, Some(new)))
+                }
+            })
+            .await?;
+            let cleaned = match new {
+                Some(new) => Some(self.store(&new, clip.kind).await?),
+                None => None,
+            };
+            let bytes = cleaned.as_ref().unwrap_or(&video.video).bytes;
+            let height_max = (self.options)().rendition_height_max;
+            Ok((cleaned, properties(&clip, bytes, height_max)))
+        })
+    }
+
+    fn transcode<'a>(
+        &'a self,
+        video: &'a Video,
+        percent: &'a AtomicU8,
+    ) -> BoxFuture<'a, Result<Transcoded, ProcessError>> {
+        Box::pin(async move {
+            let (transcoder, media) = (self.transcoder()?, media_of(video)?);
+            let (input, options) = (self.download(&video.video).await?, (self.options)());
+            let path = input.to_path_buf();
+            let found = in_background(move || Input::inspect(&path)).await?;
+            let is_matroska = found.kind().is_matroska();
+            // An earlier release may have examined the file.
+            let need = match found {
+                Input::Parsed(clip) if !media.is_withheld() && !clip.has_hidden_content => {
+                    let properties =
+                        properties(&clip, video.video.bytes, options.rendition_height_max);
+                    if properties.need == Need::Nothing {
+                        return Ok(Transcoded {
+                            properties,
+                            ..Transcoded::default()
+                        });
+                    }
+                    properties.need
+                }
+                _ => Need::Withheld,
+            };
+            // The entry node had no ffmpeg, or has relied on what a header claims.
+            if media.status == Status::Processing
+                && options.duration_s_max > 0
+                && (media.original.duration_ms == 0 || is_matroska)
+            {
+                let duration_ms = transcoder.examine(&input).await?.duration_ms;
+                let checked = video::published_ms(duration_ms, media.trim, options.duration_s_max);
+                checked.map_err(|error| ProcessError::Permanent(error.message))?;
+            }
+            let (target, output) = (
+                self.target(media, need, Codec::H264),
+                self.uploads.spool.scratch()?,
+            );
+            let report = |done| percent.store(done, Ordering::Relaxed);
+            let made = transcoder
+                .transcode(&input, &target, &output, &report)
+                .await?;
+            let media::Dimensions {
+                width,
+                height,
+                duration_ms,
+            } = made.source;
+            let cover = match media.is_unavailable() {
+                true => Some(self.cover_of(&output, None).await?),
+                false => None,
+            };
+            let largest = self.store_rendition(&output, made).await?;
+            Ok(Transcoded {
+                properties: Properties {
+                    width,
+                    height,
+                    duration_ms,
+                    need,
+                },
+                needs_smaller: !smaller_heights(&largest, duration_ms).is_empty(),
+                largest: Some(largest),
+                cover,
+            })
+        })
+    }
+
+    fn downscale<'a>(
+        &'a self,
+        video: &'a Video,
+    ) -> BoxFuture<'a, Result<Vec<Rendition>, ProcessError>> {
+        Box::pin(async move {
+            let (transcoder, media) = (self.transcoder()?, media_of(video)?);
+            let (largest, mut renditions) = (largest(media)?, Vec::new());
+            let has_sound = largest
+                .fragments
+                .as_ref()
+                .is_some_and(|it| it.codecs.contains("mp4a"));
+            let mut input = self.download(&largest.file).await?;
+            for height in smaller_heights(largest, media.original.duration_ms) {
+                let output = self.uploads.spool.scratch()?;
+                let made = transcoder
+                    .downscale(&input, has_sound, height, &output)
+                    .await?;
+                renditions.push(self.store_rendition(&output, made).await?);
+                // This one is cheaper to decode and scale, and good enough as a source for the rest.
+                if renditions.len() == 1 {
+                    input = output;
+                }
+            }
+            Ok(renditions)
+        })
+    }
+
+    fn encode_av1<'a>(
+        &'a self,
+        video: &'a Video,
+    ) -> BoxFuture<'a, Result<Rendition, ProcessError>> {
+        Box::pin(async move {
+            let (transcoder, media) = (self.transcoder()?, media_of(video)?);
+            let (input, output) = (
+                self.download(&video.video).await?,
+                self.uploads.spool.scratch()?,
+            );
+            let target = self.target(media, media.original.need, Codec::Av1);
+            let made = transcoder
+                .transcode(&input, &target, &output, &|_| {})
+                .await?;
+            self.store_rendition(&output, made).await
+        })
+    }
+
+    fn transcribe<'a>(
+        &'a self,
+        video: &'a Video,
+        language: &'a str,
+    ) -> BoxFuture<'a, Result<Captions, ProcessError>> {
+        Box::pin(async move {
+            let whisper = self.cover_worker.whisper.clone();
+            let (whisper, media) = (whisper.map_err(ProcessError::Transient)?, media_of(video)?);
+            // A rendition is trimmed, and has the sound that viewers hear.
+            let file = media.renditions.first().map_or(&video.video, |it| &it.file);
+            let (input, scratch) = (self.download(file).await?, self.uploads.spool.scratch()?);
+            let stated = speech::whisper_language(language);
+            let speech = whisper
+                .transcribe(&self.transcoder()?, [&input, &scratch], stated)
+                .await?;
+            let language = stated.map(|_| language).or(speech.detected.as_deref());
+            let language = captions::language(language.unwrap_or("und"))?;
+            let cues = speech::cues(&speech, &language, media.original.duration_ms);
+            Ok((self.mask)(Captions { language, cues })?)
+        })
+    }
+
+    fn thumbnail<'a>(&'a self, video: &'a Video) -> BoxFuture<'a, Result<BlobRef, ProcessError>> {
+        Box::pin(async move {
+            let (input, output) = (
+                self.download(&video.cover).await?,
+                self.uploads.spool.scratch()?,
+            );
+            self.transcoder()?.thumbnail(&input, &output).await?;
+            self.store_picture(&output).await
+        })
+    }
+
+    fn frame_hashes<'a>(
+        &'a self,
+        video: &'a Video,
+        rate: u32,
+    ) -> BoxFuture<'a, Result<Vec<FrameHash>, ProcessError>> {
+        Box::pin(async move {
+            let transcoder = self.transcoder()?;
+            // The smallest rendition is the cheapest to decode, and is already tone-mapped.
+            let smallest = video.media.as_ref().and_then(|it| it.smallest());
+            let input = self
+                .download(smallest.map_or(&video.video, |it| &it.file))
+                .await?;
+            let scratch = self.uploads.spool.scratch()?;
+            Ok(transcoder.frame_hashes(&input, rate, &scratch).await?)
+        })
+    }
+
+    fn cover<'a>(
+        &'a self,
+        video: &'a Video,
+        time_ms: Option<u64>,
+    ) -> BoxFuture<'a, Result<BlobRef, ProcessError>> {
+        Box::pin(async move {
+            let file = match &video.media {
+                Some(media) if media.is_withheld() => &largest(media)?.file,
+                _ => &video.video,
+            };
+            self.cover_of(&self.download(file).await?, time_ms).await
+        })
+    }
+}

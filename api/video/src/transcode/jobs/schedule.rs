@@ -1,0 +1,370 @@
+//! Decides which media job a worker claims, and which running jobs are paused. Each node decides alone.
+//!
+//! An author's *load* is the estimated CPU time of that author's urgent jobs, without imports. While the regular
+//! workers are busy, further workers claim jobs of authors with a much lower load, and only the jobs with the lowest
+//! loads run. See decision 0099.
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::engine::view::View;
+use model::error::Fault;
+use model::id::UserId;
+use model::video::import::is_import;
+use model::video::job::{self, Job, JobId, Task};
+use model::{time, video};
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
+
+use crate::transcode::{Capacity, Processor};
+
+/// Users or moderators wait for these. By priority.
+const URGENT: [Task; 5] = [
+    Task::Transcode,
+    Task::Cover,
+    Task::Fingerprint,
+    Task::Compare,
+    Task::Thumbnail,
+];
+/// The highest load for [`Lane::Short`], and for [`Lane::Express`] while disk space is short.
+const SHORT_LOAD_MS: u64 = 90_000;
+/// After this many other jobs in a row, a worker prefers a deferred one.
+const OVERTAKEN_MAX: u32 = 10;
+/// How many jobs of one task and author are examined: two days of the preset quota for imports.
+const EXAMINED_MAX: usize = 2_000;
+/// How often a running job decides whether it is paused.
+const TICK: Duration = Duration::from_millis(100);
+/// An upload pauses background jobs for this long, and gets half of the time once it was itself paused for this long.
+const FULL_PAUSE: Duration = Duration::from_secs(60);
+
+/// The kind of a worker.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Lane {
+    /// Any urgent job.
+    Regular,
+    /// An urgent job to which a running one yields.
+    Express,
+    /// Like `Express`, but only for low loads, so that long videos cannot occupy all workers.
+    Short,
+    Background,
+    Captions,
+}
+
+/// The lowest runs first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Rank {
+    Urgent { load_ms: u64 },
+    Import,
+    Background,
+}
+
+/// The jobs that one node works on.
+pub(super) struct Running {
+    /// The number of workers in each lane.
+    workers: usize,
+    cpus: usize,
+    /// By lease, with the time of the claim.
+    jobs: Mutex<BTreeMap<u64, (JobId, Rank, Instant)>>,
+}
+
+/// Keeps the job with this lease in [`Running`] until it is dropped.
+pub(super) struct Entry(Arc<Running>, u64);
+
+/// Chooses the jobs of one worker.
+pub(super) struct Scheduler {
+    lane: Lane,
+    running: Arc<Running>,
+    /// For each task, the author of the latest ordinary job and of the latest deferred one.
+    served: [[UserId; 2]; Task::ALL.len()],
+    previous: Task,
+    /// The number of jobs since the last deferred one.
+    overtaken: u32,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Choice {
+    pub(super) job: JobId,
+    rank: Rank,
+    is_deferred: bool,
+}
+
+impl Running {
+    pub(super) fn new(workers: usize, cpus: usize) -> Arc<Self> {
+        Arc::new(Self {
+            workers,
+            cpus,
+            jobs: Mutex::default(),
+        })
+    }
+
+    /// Returns the rank, age and lease of each job, sorted. A load rises with the age, because a file can lie about it.
+    fn ranked(&self) -> Vec<(Rank, Duration, u64)> {
+        let mut ranked = Vec::new();
+        for (&lease, &(_, mut rank, claimed)) in self.jobs.lock().iter() {
+            if let Rank::Urgent { load_ms } = &mut rank {
+                *load_ms = (*load_ms).max(claimed.elapsed().as_secs() * 1_000 / 4);
+            }
+            ranked.push((rank, claimed.elapsed(), lease));
+        }
+        ranked.sort_unstable();
+        ranked
+    }
+
+    /// Returns the highest load to which a running job yields, or 0 unless `lanes` urgent lanes are busy.
+    fn yields_to_ms(&self, lanes: usize) -> u64 {
+        let mut ranked = self.ranked();
+        ranked.retain(|it| it.0 != Rank::Background);
+        match ranked.get(self.workers - 1) {
+            _ if ranked.len() < lanes * self.workers => 0,
+            Some((Rank::Urgent { load_ms }, ..)) => load_ms / 2,
+            _ => u64::MAX,
+        }
+    }
+
+    fn has(&self, test: impl Fn(JobId, Rank) -> bool) -> bool {
+        self.jobs.lock().values().any(|it| test(it.0, it.1))
+    }
+}
+
+impl Entry {
+    /// Keeps `pause` current, and never returns.
+    pub(super) async fn control(&self, pause: watch::Sender<bool>) {
+        let mut ticks = 0;
+        loop {
+            pause.send_replace(self.is_paused(&mut ticks));
+            sleep(TICK).await;
+        }
+    }
+
+    /// `ticks` counts how often the job was outranked. It still runs in some of them, so nobody can starve it.
+    fn is_paused(&self, ticks: &mut u32) -> bool {
+        let (running, ranked) = (&self.0, self.0.ranked());
+        let at = ranked.iter().position(|it| it.2 == self.1);
+        let at = at.expect("a job is listed until its entry is dropped");
+        // Urgent jobs, background jobs, a transcript and requests each need CPUs.
+        let (own, lacks_cpus) = (ranked[at].0, running.cpus < 2 * running.workers + 2);
+        let ahead = ranked[..at].iter().filter(|(rank, age, _)| {
+            *rank < Rank::Import && (own != Rank::Background || (lacks_cpus && *age < FULL_PAUSE))
+        });
+        if ahead.count() < running.workers {
+            return false;
+        }
+        *ticks += 1;
+        let is_overdue = own < Rank::Import && TICK * *ticks > FULL_PAUSE;
+        !ticks.is_multiple_of(if is_overdue { 2 } else { 10 })
+    }
+}
+
+impl Drop for Entry {
+    fn drop(&mut self) {
+        self.0.jobs.lock().remove(&self.1);
+    }
+}
+
+impl Scheduler {
+    pub(super) fn new(lane: Lane, running: &Arc<Running>) -> Self {
+        Self {
+            lane,
+            running: Arc::clone(running),
+            served: [[UserId(0); 2]; Task::ALL.len()],
+            previous: Task::Cover,
+            overtaken: 0,
+        }
+    }
+
+    /// Returns the job to claim. Transcodes and covers alternate.
+    pub(super) async fn next(
+        &self,
+        view: &(impl View + Sync),
+        processor: &dyn Processor,
+    ) -> Result<Option<Choice>, Fault> {
+        let is_ample = processor.capacity() == Capacity::Ample;
+        let (running, mut tasks) = (&self.running, URGENT.to_vec());
+        let mut load_max_ms = None;
+        match self.lane {
+            Lane::Regular => {}
+            Lane::Express if is_ample => load_max_ms = Some(running.yields_to_ms(1)),
+            Lane::Express => load_max_ms = Some(running.yields_to_ms(1).min(SHORT_LOAD_MS)),
+            Lane::Short => load_max_ms = Some(running.yields_to_ms(2).min(SHORT_LOAD_MS)),
+            Lane::Background => tasks = vec![Task::Downscale, Task::Backfill, Task::Av1],
+            Lane::Captions => tasks = vec![Task::Transcribe],
+        }
+        tasks.retain(|it| *it != Task::Av1 || (processor.encodes_av1() && is_ample));
+        if self.previous == Task::Transcode {
+            tasks.swap(0, 1);
+        }
+        let passes: &[bool] = match load_max_ms {
+            Some(0) => &[],
+            Some(_) => &[false],
+            None if self.overtaken >= OVERTAKEN_MAX => &[true, false],
+            None => &[false, true],
+        };
+        for &deferred in passes {
+            for &task in &tasks {
+                if !self.is_blocked(view, task, deferred).await?
+                    && let Some(choice) = self.find(view, task, deferred, load_max_ms).await?
+                {
+                    return Ok(Some(choice));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Records that the worker has claimed `choice`.
+    pub(super) fn begin(&mut self, choice: Choice, lease: u64) -> Entry {
+        let Choice { job, rank, .. } = choice;
+        self.served[job.task as usize][usize::from(choice.is_deferred)] = job.author;
+        self.previous = job.task;
+        self.overtaken = match choice.is_deferred || self.overtaken >= OVERTAKEN_MAX {
+            true => 0,
+            false => self.overtaken + 1,
+        };
+        let mut jobs = self.running.jobs.lock();
+        jobs.insert(lease, (job, rank, Instant::now()));
+        Entry(Arc::clone(&self.running), lease)
+    }
+
+    async fn is_blocked(
+        &self,
+        view: &(impl View + Sync),
+        task: Task,
+        deferred: bool,
+    ) -> Result<bool, Fault> {
+        // The smaller renditions come first, because phones need them to play the video.
+        if task == Task::Transcribe {
+            let downscale = self.find(view, Task::Downscale, deferred, None).await?;
+            return Ok(downscale.is_some());
+        }
+        // A comparison would miss a fingerprint that another worker is computing.
+        let fingerprint = || job::list(view, Task::Fingerprint, UserId(0)).next();
+        Ok(task == Task::Compare && fingerprint().transpose()?.is_some())
+    }
+
+    /// Returns a waiting job of the next author in turn. With `load_max_ms`, it is one that may overtake running jobs.
+    async fn find(
+        &self,
+        view: &(impl View + Sync),
+        task: Task,
+        is_deferred: bool,
+        load_max_ms: Option<u64>,
+    ) -> Result<Option<Choice>, Fault> {
+        let mut author = self.served[task as usize][usize::from(is_deferred)];
+        let (now, mut seen) = (time::request_time(view)?, BTreeSet::new());
+        while let Some(next) = job::next(view, task, author)?.filter(|it| seen.insert(it.author)) {
+            author = next.author;
+            tokio::task::yield_now().await;
+            let is_served = |it: JobId, rank: Rank| it.author == author && rank < Rank::Import;
+            if load_max_ms.is_some() && self.running.has(is_served) {
+                continue;
+            }
+            // The lease of a running job expires while there is no leader.
+            let waiting =
+                jobs_of(view, task, author, is_deferred)?
+                    .into_iter()
+                    .find(|(id, job)| {
+                        job.valid_lease(now).is_none() && !self.running.has(|it, _| it == *id)
+                    });
+            let Some((job, _)) = waiting else { continue };
+            let rank = match (URGENT.contains(&task), is_deferred) {
+                (false, _) => Rank::Background,
+                (true, true) => Rank::Import,
+                (true, false) => Rank::Urgent {
+                    load_ms: load_ms(view, author)?,
+                },
+            };
+            if load_max_ms.is_none_or(|load_ms| rank <= Rank::Urgent { load_ms }) {
+                return Ok(Some(Choice {
+                    job,
+                    rank,
+                    is_deferred,
+                }));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// Returns an author's first 100 deferred or ordinary jobs of one task. AV1 and the jobs of imports are deferred, except
+/// for a fingerprint and, once the import is playable, its comparison and a cover that the author chose.
+fn jobs_of(
+    view: &impl View,
+    task: Task,
+    author: UserId,
+    deferred: bool,
+) -> Result<Vec<(JobId, Job)>, Fault> {
+    let mut jobs = Vec::new();
+    for entry in job::list(view, task, author).take(EXAMINED_MAX) {
+        let (id, job) = entry?;
+        if id.author != author || jobs.len() == 100 {
+            break;
+        }
+        let is_awaited = task == Task::Fingerprint
+            || ((task == Task::Compare || job.cover_ms.is_some())
+                && job::get(view, Task::Transcode.of(author, id.video))?.is_none());
+        if deferred == (task == Task::Av1 || (!is_awaited && is_import(view, id.video)?)) {
+            jobs.push((id, job));
+        }
+    }
+    Ok(jobs)
+}
+
+/// A second of 1080p counts as a second, as do 2.5 MB if that is more. Only the ratios matter.
+fn load_ms(view: &impl View, author: UserId) -> Result<u64, Fault> {
+    const FULL_HD: u64 = 1920 * 1080;
+    const STARTUP_MS: u64 = 500;
+    let mut sum = 0;
+    for task in URGENT {
+        for (id, _) in jobs_of(view, task, author, false)? {
+            sum += STARTUP_MS;
+            if !matches!(task, Task::Cover | Task::Thumbnail)
+                && let Some(record) = video::record(view, id.video)?
+            {
+                let file = record.media.map(|it| it.original).unwrap_or_default();
+                let pixels = (u64::from(file.width) * u64::from(file.height)).max(FULL_HD / 4);
+                let declared = file.duration_ms.saturating_mul(pixels) / FULL_HD;
+                sum += declared.max(record.video.bytes / 2_500);
+            }
+        }
+    }
+    Ok(sum)
+}
+
+#[cfg(test)]
+mod tests {
+    use model::id::VideoId;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn jobs_yield_to_a_lower_load_but_keep_a_share_of_the_time() {
+        let (running, job) = (
+            Running::new(1, 2),
+            Task::Transcode.of(UserId(1), VideoId(1)),
+        );
+        let begin = |rank, lease| {
+            running
+                .jobs
+                .lock()
+                .insert(lease, (job, rank, Instant::now()));
+            Entry(Arc::clone(&running), lease)
+        };
+        let percent =
+            |it: &Entry, mut ticks: u32| (0..100).filter(|_| !it.is_paused(&mut ticks)).count();
+        let (background, import) = (begin(Rank::Background, 1), begin(Rank::Import, 2));
+        assert_eq!([1, 2].map(|it| running.yields_to_ms(it)), [u64::MAX, 0]);
+        let long = begin(Rank::Urgent { load_ms: 60_000 }, 3);
+        assert_eq!(running.yields_to_ms(2), 30_000);
+        let short = begin(Rank::Urgent { load_ms: 1_000 }, 4);
+        let shares = |ticks| [&background, &import, &long, &short].map(|it| percent(it, ticks));
+        assert_eq!(shares(0), [10, 10, 10, 100]);
+        assert_eq!(shares(600), [10, 10, 50, 100]);
+
+        // The short one has lied about its duration.
+        tokio::time::advance(Duration::from_secs(200)).await;
+        assert_eq!((running.yields_to_ms(2), shares(0)[0]), (25_000, 100));
+        drop((long, short));
+        assert_eq!(percent(&import, 0), 100);
+    }
+}

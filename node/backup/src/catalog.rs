@@ -1,0 +1,352 @@
+//! The layout of a backup location, and the meaning of its file names.
+//!
+//! ```text
+//! CLUSTER/timelines/2.9f3c01ab     the origin of a timeline; writing it takes the location over
+//! CLUSTER/backups/NAME             a manifest; written last, so an interrupted backup has none
+//! CLUSTER/begun/NAME               exists while that backup is incomplete
+//! CLUSTER/files/SHA-256            a file of the state, or a video; backups share these
+//! CLUSTER/log/FIRST-LAST-SHA-256-… a segment of the log
+//! CLUSTER/journal/2.9f3c01ab-…     deletions and takedowns, which a restore repeats
+//! CLUSTER/conflicts/2.9f3c01ab     a copy of the cluster found this timeline here, and stopped writing
+//! CLUSTER/resets/2.9f3c01ab        this timeline found its earlier backups gone
+//! ```
+//!
+//! Each file contains its checksum or is named after it.
+use std::collections::BTreeSet;
+use std::fmt;
+
+use anyhow::{Result, ensure};
+use api_common::calendar::calendar_time;
+use model::cluster::timeline::{Timeline, TimelineId};
+use yin_data::backup_location::is_cluster_id;
+
+use crate::archive::Segment;
+use crate::manifest;
+use crate::manifest::BackupManifest;
+use crate::store::BackupStore;
+
+pub(crate) const BACKUPS: &str = "backups";
+pub(crate) const BEGUN: &str = "begun";
+pub(crate) const CONFLICTS: &str = "conflicts";
+pub(crate) const LOG: &str = "log";
+pub(crate) const RESETS: &str = "resets";
+pub(crate) const TIMELINES: &str = "timelines";
+
+/// The format of the time in a name, which is UTC.
+const TIME: &str = "%Y%m%dT%H%M%SZ";
+/// The number of files on which a key is tried, in case some are corrupt.
+const KEY_TRIES: usize = 3;
+
+/// The name of a backup: `TIME-INDEX-NODE-TIMELINE-ID-KIND`, or `TIME-INDEX-NODE` without a timeline.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BackupName {
+    pub(crate) timeline: TimelineId,
+    /// The last log entry in it.
+    pub(crate) index: u64,
+    /// The cluster's time at that entry, in seconds since the Unix epoch.
+    pub(crate) written_s: u64,
+    /// The node that made it.
+    pub(crate) node: u64,
+    /// See [`model::cluster::backup::is_own`].
+    pub(crate) id: u64,
+    /// Only scheduled backups count toward `backup.keep`.
+    pub(crate) is_scheduled: bool,
+}
+
+/// The names in the folder of one cluster.
+#[derive(Clone, Debug, Default)]
+pub struct Catalog {
+    /// Those with a file in `timelines`.
+    pub(crate) timelines: BTreeSet<TimelineId>,
+    /// Complete backups, the oldest first.
+    pub(crate) backups: Vec<BackupName>,
+    /// Backups that are running or were interrupted, the oldest first.
+    pub(crate) begun: Vec<BackupName>,
+    pub(crate) segments: Vec<Segment>,
+    pub conflicts: BTreeSet<TimelineId>,
+    pub(crate) resets: BTreeSet<TimelineId>,
+}
+
+/// The backups and segments of one timeline, with those that it shares with its ancestors.
+pub struct History {
+    /// The oldest first.
+    pub(crate) backups: Vec<BackupName>,
+    /// Sorted by their first entries.
+    pub(crate) segments: Vec<Segment>,
+}
+
+/// A log entry, and the cluster's time at that entry or shortly before.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Moment {
+    pub index: u64,
+    pub written_ms: u64,
+}
+
+impl BackupName {
+    /// Parses the name of a manifest; `None` for another file.
+    pub(crate) fn parse(name: &str) -> Option<Self> {
+        let mut parts = name.split('-');
+        let time = jiff::civil::DateTime::strptime(TIME, parts.next()?).ok()?;
+        let time = time.to_zoned(jiff::tz::TimeZone::UTC).ok()?.timestamp();
+        let parsed = Self {
+            written_s: time.as_second().try_into().ok()?,
+            index: parts.next()?.parse().ok()?,
+            node: parts.next()?.parse().ok()?,
+            timeline: parts.next()?.parse().ok()?,
+            id: u64::from_str_radix(parts.next()?, 16).ok()?,
+            is_scheduled: parts.next()? == "scheduled",
+        };
+        (parsed.to_string() == name).then_some(parsed)
+    }
+
+    /// Returns its sort key: timeline, then log index.
+    pub(crate) fn order(&self) -> (TimelineId, u64) {
+        (self.timeline, self.index)
+    }
+}
+
+impl fmt::Display for BackupName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let time = calendar_time(self.written_s.saturating_mul(1_000));
+        write!(f, "{}-{}-{}", time.strftime(TIME), self.index, self.node)?;
+        let kind = if self.is_scheduled {
+            "scheduled"
+        } else {
+            "extra"
+        };
+        write!(f, "-{}-{:016x}-{kind}", self.timeline, self.id)
+    }
+}
+
+impl Catalog {
+    /// Lists the folder of a cluster.
+    pub async fn load(store: &BackupStore) -> Result<Self> {
+        let timeline = |name: &str| name.parse().ok();
+        // In this order, because a manifest is written before its note is deleted.
+        let mut begun: Vec<_> = store.parse_names(BEGUN, BackupName::parse).await?;
+        let mut backups: Vec<_> = store.parse_names(BACKUPS, BackupName::parse).await?;
+        begun.retain(|name| !backups.contains(name));
+        begun.sort_by_key(BackupName::order);
+        backups.sort_by_key(BackupName::order);
+        Ok(Self {
+            backups,
+            begun,
+            segments: store.parse_names(LOG, Segment::parse).await?,
+            timelines: store.parse_names(TIMELINES, timeline).await?,
+            conflicts: store.parse_names(CONFLICTS, timeline).await?,
+            resets: store.parse_names(RESETS, timeline).await?,
+        })
+    }
+
+    /// Checks that the folder of a cluster has no backups from before timelines, which [`Catalog::load`] ignores.
+    pub(crate) async fn check_supported(store: &BackupStore) -> Result<()> {
+        let is_old = |name: &str| BackupName::parse(&format!("{name}-1-{:016x}-extra", 0));
+        let old: Vec<_> = store.parse_names(BACKUPS, is_old).await?;
+        ensure!(
+            old.is_empty(),
+            "this location has backups from before 0.9.0: restore them with yin 0.9.0, and back up to another location"
+        );
+        Ok(())
+    }
+
+    /// Returns the catalogs of all clusters in a location, by cluster id.
+    pub(crate) async fn load_all(root: &BackupStore) -> Result<Vec<(String, Self)>> {
+        let mut all = Vec::new();
+        for cluster in root
+            .names()
+            .await?
+            .into_iter()
+            .filter(|it| is_cluster_id(it))
+        {
+            let catalog = Self::load(&root.folder(&cluster)).await?;
+            all.push((cluster, catalog));
+        }
+        Ok(all)
+    }
+
+    /// Returns the timeline and last log index of every backup and segment, and index 0 for every timeline.
+    pub(crate) fn positions(&self) -> impl Iterator<Item = (TimelineId, u64)> {
+        let backups = self.backups.iter().map(|it| (it.timeline, it.index));
+        let segments = self.segments.iter().map(|it| (it.timeline, it.last));
+        let timelines = self.timelines.iter().map(|id| (*id, 0));
+        backups.chain(segments).chain(timelines)
+    }
+
+    /// Returns the latest timeline and its last log index; `None` for an empty folder.
+    pub fn end(&self) -> Option<(TimelineId, u64)> {
+        self.positions().max()
+    }
+
+    /// Reads the origin of a timeline from its own file, or else from one of its manifests.
+    pub async fn timeline(&self, store: &BackupStore, id: TimelineId) -> Result<Timeline> {
+        let stored = manifest::read_json(store, &format!("{TIMELINES}/{id}")).await;
+        if stored.is_err() {
+            for name in self.backups.iter().filter(|name| name.timeline == id) {
+                // If no manifest is readable either, the first error is returned.
+                if let Ok(BackupManifest {
+                    timeline: Some(timeline),
+                    ..
+                }) = BackupManifest::read(store, name).await
+                {
+                    return Ok(timeline);
+                }
+            }
+        }
+        stored
+    }
+
+    /// Returns what belongs to the history of `timeline`. `cluster_id` is the cluster of this folder.
+    pub fn history(&self, cluster_id: &str, timeline: &Timeline) -> History {
+        // An ancestor is shared no further than any of its descendants.
+        let mut limits = vec![(timeline.id, u64::MAX)];
+        let mut limit = u64::MAX;
+        for ancestor in timeline
+            .ancestors
+            .iter()
+            .take_while(|it| it.cluster_id == cluster_id)
+        {
+            limit = limit.min(ancestor.shared_index);
+            limits.push((ancestor.id, limit));
+        }
+        let limit_of = |id| {
+            limits
+                .iter()
+                .find(|(its, _)| *its == id)
+                .map(|(_, limit)| *limit)
+        };
+        let mut backups = self.backups.clone();
+        backups.retain(|name| limit_of(name.timeline).is_some_and(|limit| name.index <= limit));
+        let shared = |segment: &Segment| segment.up_to(limit_of(segment.timeline)?);
+        let mut segments: Vec<_> = self.segments.iter().filter_map(shared).collect();
+        segments.sort_by_key(|it| (it.first, it.end));
+        History { backups, segments }
+    }
+
+    /// Checks that the key of `store` opens this folder. Returns whether it is encrypted; `None` if it is empty.
+    pub async fn check_key(&self, store: &BackupStore) -> Result<Option<bool>> {
+        let timelines = self
+            .timelines
+            .iter()
+            .rev()
+            .take(1)
+            .map(|id| format!("{TIMELINES}/{id}"));
+        let manifests = self
+            .backups
+            .iter()
+            .rev()
+            .map(|name| format!("{BACKUPS}/{name}"));
+        let mut outcome = Ok(None);
+        for name in timelines.chain(manifests).take(KEY_TRIES) {
+            match store.open_file(&name).await {
+                Ok(Some((_, is_encrypted))) => return Ok(Some(is_encrypted)),
+                Ok(None) => {}
+                Err(error) => outcome = outcome.and(Err(error)),
+            }
+        }
+        outcome
+    }
+
+    /// Checks that `store` would write files in the same form as those that the folder has. Backups share
+    /// files, so a folder has one key or none.
+    pub(crate) async fn check_key_for_writing(&self, store: &BackupStore) -> Result<()> {
+        ensure!(
+            self.check_key(store).await? != Some(false) || store.key_fingerprint().is_none(),
+            "this node has a backup key, but the location holds unencrypted backups: set backup.to to a new \
+             location, or remove backup.key_file from this node's configuration"
+        );
+        Ok(())
+    }
+}
+
+impl History {
+    /// Returns the latest moment that can be restored from `backup`, judging by the names of the segments.
+    pub(crate) fn reach(&self, backup: &BackupName) -> Moment {
+        let mut reach = Moment {
+            index: backup.index,
+            written_ms: backup.written_s * 1_000,
+        };
+        for segment in &self.segments {
+            if segment.first <= reach.index && segment.end > reach.index {
+                reach.index = segment.end;
+                reach.written_ms = segment.written_ms().unwrap_or(reach.written_ms);
+            }
+        }
+        reach
+    }
+
+    /// Returns the digest of the entry `index`, if a segment or a backup ends there and has recorded it.
+    pub async fn digest_at(&self, store: &BackupStore, index: u64) -> Result<Option<u64>> {
+        let ends_there = |it: &&Segment| (it.last, it.end) == (index, index);
+        if let Some(segment) = self.segments.iter().find(ends_there) {
+            return Ok(Some(segment.digests.1));
+        }
+        match self.backups.iter().find(|name| name.index == index) {
+            Some(name) => Ok(BackupManifest::read(store, name).await?.entry_digest),
+            None => Ok(None),
+        }
+    }
+
+    /// Returns the last log index in any backup or segment.
+    pub fn last_index(&self) -> u64 {
+        let backups = self.backups.iter().map(|it| it.index);
+        backups
+            .chain(self.segments.iter().map(|it| it.end))
+            .max()
+            .unwrap_or(0)
+    }
+}
+
+impl fmt::Display for Moment {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "log entry {}, written {}",
+            self.index,
+            calendar_time(self.written_ms)
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_are_parsed_as_they_are_written() {
+        for text in [
+            "20251222T071500Z-5012-3-2.0000000a-00000000000000ff-scheduled",
+            "20251222T071500Z-5012-3-2.0000000a-00000000000000ff-extra",
+        ] {
+            let name = BackupName::parse(text).unwrap();
+            assert_eq!((name.written_s, name.index), (1_766_387_700, 5012));
+            assert_eq!(name.to_string(), text);
+        }
+        for other in [
+            "",
+            "a-1-2",
+            "20251222T071500Z-1",
+            "20251222T071500Z-01-2",
+            "20251222T071500Z-1-2-3",
+        ] {
+            assert_eq!(BackupName::parse(other), None, "{other}");
+        }
+    }
+
+    #[test]
+    fn a_gap_ends_what_can_be_restored() {
+        let segments = ["3-5-a", "5-9-a", "9-10-a", "11-20-a"].map(|it| {
+            Segment::parse(&format!("{it}-2.0000000b-000000000001-000000000001-9")).unwrap()
+        });
+        let history = History {
+            backups: Vec::new(),
+            segments: segments.to_vec(),
+        };
+        let reached = [2, 3, 7, 10, 11, 30].map(|index| {
+            let backup = BackupName::parse(&format!(
+                "20251222T071500Z-{index}-3-2.0000000b-00000000000000ff-extra"
+            ));
+            history.reach(&backup.unwrap()).index
+        });
+        assert_eq!(reached, [2, 10, 10, 10, 20, 30]);
+    }
+}

@@ -1,0 +1,180 @@
+//! Encrypts the files of backups in the age format (<https://age-encryption.org/v1>).
+//!
+//! The key file is an age identity file, so `age --decrypt --identity FILE` reads any file of a backup. New keys
+//! are post-quantum (ML-KEM-768 with X25519), for which that program needs version 1.3. X25519 keys work, too.
+use std::io::{self, Read, Write};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use age::secrecy::ExposeSecret as _;
+use age::{DecryptError, Decryptor, Encryptor, IdentityFile, NoCallbacks};
+use anyhow::{Context as _, Result, anyhow};
+use bytes::{Buf as _, Bytes};
+use futures_util::stream::{self, BoxStream};
+use futures_util::{StreamExt as _, TryStreamExt as _};
+use parking_lot::Mutex;
+use tokio::runtime::Handle;
+
+use crate::stored_file::{Checksum, FileStream};
+
+/// Every encrypted file begins with these bytes.
+pub(crate) const MAGIC: &[u8] = b"age-encryption.org/";
+/// Bytes that are decrypted at a time.
+const CHUNK_BYTES: u64 = 1 << 20;
+
+/// The key of a backup location.
+pub struct BackupKey {
+    identities: IdentityFile<NoCallbacks>,
+    /// The contents of the file.
+    text: String,
+    /// A checksum of the public keys.
+    pub(crate) fingerprint: String,
+    path: PathBuf,
+}
+
+impl BackupKey {
+    /// Writes a new key to `path`, readable only by its owner.
+    ///
+    /// # Errors
+    /// When the file exists: replacing a key would make its backups unreadable. Also when the disk fails.
+    pub fn generate(path: &Path) -> Result<()> {
+        let identity = age::pq::Identity::generate();
+        let write = || {
+            let mut options = std::fs::OpenOptions::new();
+            let mut file = options
+                .write(true)
+                .create_new(true)
+                .mode(0o600)
+                .open(path)?;
+            writeln!(
+                file,
+                "# Key for backups of yin. Keep a copy outside the cluster."
+            )?;
+            writeln!(file, "{}", identity.to_string().expose_secret())?;
+            file.sync_all()
+        };
+        write().with_context(|| format!("creating the key file {}", path.display()))
+    }
+
+    /// Reads an identity file. Files are encrypted for each key in it.
+    pub(crate) fn read(path: &Path) -> Result<Self> {
+        let shown = path.display();
+        let text = std::fs::read_to_string(path);
+        let text = text.with_context(|| format!("reading the backup key {shown}"))?;
+        let invalid =
+            || format!("{shown} is not an age identity file: create one with `yin backup keygen`");
+        let identities = IdentityFile::from_buffer(text.as_bytes()).with_context(invalid)?;
+        let mut public = Vec::new();
+        identities
+            .write_recipients_file(&mut public)
+            .with_context(invalid)?;
+        let (fingerprint, path) = (Checksum::of(&public), path.to_owned());
+        Ok(Self {
+            identities,
+            text,
+            fingerprint,
+            path,
+        })
+    }
+
+    /// Returns the encrypted form of `chunks`.
+    pub(crate) fn encrypt<'a>(
+        &self,
+        chunks: BoxStream<'a, Result<Bytes>>,
+    ) -> Result<BoxStream<'a, Result<Bytes>>> {
+        let (recipients, output) = (self.identities.to_recipients()?, Output::default());
+        let encryptor = Encryptor::with_recipients(recipients.iter().map(|it| &**it as _))?;
+        let writer = encryptor.wrap_output(output.clone())?;
+        let encrypted = stream::try_unfold(Some((chunks, writer, output)), |state| async {
+            let Some((mut chunks, mut writer, output)) = state else {
+                return Ok(None);
+            };
+            let Some(chunk) = chunks.try_next().await? else {
+                return Ok(Some((writer.finish()?.take(), None)));
+            };
+            writer.write_all(&chunk)?;
+            Ok(Some((output.take(), Some((chunks, writer, output)))))
+        });
+        Ok(encrypted.boxed())
+    }
+
+    /// Returns the plaintext of the file `name`. The stream fails if the file was changed or truncated.
+    ///
+    /// # Errors
+    /// When the file was encrypted with another key, or its header is corrupt.
+    pub(crate) async fn decrypt(
+        self: Arc<Self>,
+        name: &str,
+        chunks: FileStream,
+    ) -> Result<FileStream> {
+        let (name, runtime) = (name.to_owned(), Handle::current());
+        let input = Input {
+            chunks,
+            rest: Bytes::new(),
+            runtime,
+        };
+        let opening = tokio::task::spawn_blocking(move || {
+            let identities = IdentityFile::from_buffer(self.text.as_bytes())?.into_identities()?;
+            let identities = identities.iter().map(|it| &**it as _);
+            match Decryptor::new(input).and_then(|header| header.decrypt(identities)) {
+                Ok(reader) => Ok((name, reader)),
+                Err(DecryptError::NoMatchingKeys) => Err(anyhow!(
+                    "wrong key: {name} was encrypted with another key than the one in {}",
+                    self.path.display()
+                )),
+                Err(error) => Err(anyhow!("{name} is corrupt or unreadable: {error}")),
+            }
+        });
+        let plain = stream::try_unfold(opening.await??, |(name, mut reader)| async {
+            let reading = tokio::task::spawn_blocking(move || {
+                let mut chunk = Vec::new();
+                let read = reader.by_ref().take(CHUNK_BYTES).read_to_end(&mut chunk);
+                let bytes = read.with_context(|| format!("{name} is corrupt or unreadable"))?;
+                Ok((bytes > 0).then(|| (chunk.into(), (name, reader))))
+            });
+            reading.await?
+        });
+        Ok(plain.boxed())
+    }
+}
+
+/// Collects what the encryptor writes.
+#[derive(Clone, Default)]
+struct Output(Arc<Mutex<Vec<u8>>>);
+
+impl Output {
+    fn take(&self) -> Bytes {
+        std::mem::take(&mut *self.0.lock()).into()
+    }
+}
+
+impl Write for Output {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.lock().write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Reads a stream on a thread that may block.
+struct Input {
+    chunks: FileStream,
+    rest: Bytes,
+    runtime: Handle,
+}
+
+impl Read for Input {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.rest.is_empty() {
+            let next = self.runtime.block_on(self.chunks.try_next());
+            match next.map_err(io::Error::other)? {
+                Some(chunk) => self.rest = chunk,
+                None => return Ok(0),
+            }
+        }
+        (&mut self.rest).reader().read(buffer)
+    }
+}

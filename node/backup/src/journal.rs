@@ -1,0 +1,158 @@
+//! Copies the journal of deletions and moderation decisions ([`model::privacy::journal`]) to a backup location, and
+//! reads it for a restore.
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::Result;
+use model::cluster::timeline::TimelineId;
+use model::privacy::journal::{self, JournalEntry};
+use storage::state::SharedView;
+
+use crate::manifest;
+use crate::ownership::OwnedLocation;
+use crate::source::BackupSource;
+use crate::store::BackupStore;
+
+const JOURNAL: &str = "journal";
+/// The number of entries in one file: about 15 MB.
+const ENTRIES_MAX: u64 = 100_000;
+
+/// A file with the entries from `first` to `last`, named `TIMELINE-FIRST-LAST-INDEX`. Each timeline has its own
+/// copy of the journal, because a new one may reuse numbers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct JournalFile {
+    timeline: TimelineId,
+    first: u64,
+    last: u64,
+    /// The state contained all of them at this log index.
+    index: u64,
+}
+
+impl JournalFile {
+    fn parse(name: &str) -> Option<Self> {
+        let mut parts = name.split('-');
+        let file = Self {
+            timeline: parts.next()?.parse().ok()?,
+            first: parts.next()?.parse().ok()?,
+            last: parts.next()?.parse().ok()?,
+            index: parts.next()?.parse().ok()?,
+        };
+        (file.path() == format!("{JOURNAL}/{name}")).then_some(file)
+    }
+
+    fn path(self) -> String {
+        let Self {
+            timeline,
+            first,
+            last,
+            index,
+        } = self;
+        format!("{JOURNAL}/{timeline}-{first}-{last}-{index}")
+    }
+}
+
+async fn list(store: &BackupStore) -> Result<Vec<JournalFile>> {
+    let mut files: Vec<_> = store.parse_names(JOURNAL, JournalFile::parse).await?;
+    files.sort_unstable();
+    Ok(files)
+}
+
+/// Writes the entries that the location lacks. With `is_checking`, it first reads the existing files, and writes
+/// the entries of missing or corrupt ones again.
+pub(crate) async fn extend(
+    source: &BackupSource,
+    owned: &OwnedLocation,
+    is_checking: bool,
+) -> Result<()> {
+    let reading = source.read_local().await?;
+    let (length, timeline) = (journal::length(&reading.view)?, owned.timeline.id);
+    if length == 0 {
+        return Ok(());
+    }
+    let mut files = list(&owned.store).await?;
+    files.retain(|file| file.timeline == timeline);
+    let mut next = files.first().map_or(1, |file| file.first);
+    for file in files {
+        // A file within the range so far was replaced by a longer one.
+        if file.first > next || file.last < next {
+            continue;
+        }
+        if !is_checking || read(&owned.store, file).await.is_ok() {
+            next = file.last + 1;
+        }
+    }
+    while next <= length {
+        let file = JournalFile {
+            timeline,
+            first: next,
+            last: length.min(next + ENTRIES_MAX - 1),
+            index: reading.position.index,
+        };
+        let entries = journal::entries(&reading.view, file.first..=file.last)?;
+        manifest::write_json(&owned.store, &file.path(), &entries).await?;
+        next = file.last + 1;
+    }
+    Ok(())
+}
+
+async fn read(store: &BackupStore, file: JournalFile) -> Result<Vec<JournalEntry>> {
+    manifest::read_json(store, &file.path()).await
+}
+
+/// Deletes the files whose entries are all in the backup at `start`, which is the oldest one. The last of them
+/// stays, because it shows where the journal continues.
+pub(crate) async fn prune(store: &BackupStore, start: (TimelineId, u64)) -> Result<()> {
+    let mut files = list(store).await?;
+    files.retain(|file| (file.timeline, file.index) <= start);
+    files.sort_by_key(|file| (file.timeline, file.last));
+    files.pop();
+    for file in files {
+        store.delete(&file.path()).await?;
+    }
+    Ok(())
+}
+
+/// Returns the entries that the restored state `view` lacks, in order, and why some are missing. They come from
+/// its own timeline and all later ones.
+pub(crate) async fn later_than(
+    store: &BackupStore,
+    view: &SharedView,
+) -> Result<(Vec<JournalEntry>, Option<String>)> {
+    let own = model::cluster::timeline::current(view)?.id;
+    let length = journal::length(view)?;
+    let (mut later, mut unreadable) = (Vec::new(), BTreeMap::new());
+    // The last number that was read in each timeline, or that the state has.
+    let mut ends = BTreeMap::new();
+    let mut seen = BTreeSet::new();
+    let mut files = list(store).await?;
+    files.retain(|file| file.timeline >= own);
+    for file in &files {
+        let end = ends.entry(file.timeline).or_insert(length);
+        if file.timeline == own && file.last <= *end {
+            continue;
+        }
+        match read(store, *file).await {
+            Ok(entries) => {
+                for entry in entries {
+                    if !journal::contains(view, &entry)? && seen.insert((entry.number, entry.time))
+                    {
+                        later.push(entry);
+                    }
+                }
+                if file.first <= *end + 1 {
+                    *end = file.last.max(*end);
+                }
+            }
+            // Another file may have the same entries.
+            Err(error) => drop(unreadable.insert(file.timeline, format!(" ({error:#})"))),
+        }
+    }
+    let beyond = files.iter().find(|file| file.last > ends[&file.timeline]);
+    let gap = beyond.map(|JournalFile { timeline, .. }| {
+        format!(
+            "the journal of timeline {timeline} lacks entry {}{}, so deleted or hidden content may reappear",
+            ends[timeline] + 1,
+            unreadable.remove(timeline).unwrap_or_default()
+        )
+    });
+    Ok((later, gap))
+}

@@ -1,0 +1,139 @@
+//! Applies to a restored state what was deleted, revoked or restricted after its moment: see [`model::restore`].
+use anyhow::{Context as _, Result};
+use api_common::calendar::calendar_time;
+use model::cluster::{setting, timeline};
+use model::moderation::admin;
+use model::privacy::journal::{self, JournalEntry};
+use model::restore::Comparison;
+use model::time;
+use storage::state::SharedView;
+
+use crate::catalog::Catalog;
+use crate::new_cluster::Replayed;
+use crate::plan::{Plan, Selection};
+
+/// The advice of commands that may lose the last writes, and have no later state to compare with.
+pub const LOST_REVOCATIONS: &str = "Lost writes may include password changes, revocations and privacy settings: ask users to repeat their recent ones, and repeat any recent `yin revoke`, `yin rotate-keys` or `yin token withdraw`";
+/// The number of differing keys in one commit.
+const COMPARED_AT_ONCE: usize = 1_000;
+
+/// Which changes after the restored moment are applied too.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Repeat {
+    /// Deletions, moderation decisions, revocations and restrictions.
+    All,
+    ExceptDeletions,
+    Nothing,
+}
+
+/// Selects the end of the latest timeline that continues the restored state; `None` if that state is the end. Adds a
+/// line to `summary` for each later timeline that branched off before it.
+pub(super) async fn select(
+    plan: &Plan,
+    restored: &Replayed,
+    summary: &mut Vec<String>,
+) -> Result<Option<Selection>> {
+    let catalog = Catalog::load(&plan.store).await?;
+    let own = timeline::current(&restored.view()?)?.id;
+    let ids: std::collections::BTreeSet<_> = catalog.positions().map(|it| it.0).collect();
+    let mut chosen = plan.timeline;
+    for id in ids.into_iter().rev().take_while(|it| *it > plan.timeline) {
+        let ancestors = catalog.timeline(&plan.store, id).await?.ancestors;
+        let mut shared = ancestors
+            .iter()
+            .take_while(|it| it.shared_index >= restored.moment.index);
+        if shared.any(|it| it.id == own) {
+            chosen = id;
+            break;
+        }
+        summary.push(format!(
+            "Not known: what was revoked or restricted on timeline {id}, which has another history."
+        ));
+    }
+    let is_end =
+        chosen == plan.timeline && plan.chain.left_out.is_none() && plan.chain.shortfall.is_none();
+    Ok((!is_end).then(|| Selection {
+        cluster: Some(plan.manifest.cluster_id.clone()),
+        timeline: Some(chosen),
+        ..Selection::default()
+    }))
+}
+
+/// Applies the journal `entries`, and then what the `latest` state of the same history adds. Returns lines for the
+/// operator. Blocks.
+pub(super) fn repeat(
+    restored: &Replayed,
+    mut entries: Vec<JournalEntry>,
+    latest: Option<&SharedView>,
+    scope: Repeat,
+) -> Result<Vec<String>> {
+    if scope == Repeat::Nothing {
+        return Ok(vec![
+            "Not repeated (--exact): anything later. Revoked credentials work again, and deleted or restricted content \
+             is visible again."
+                .to_owned(),
+        ]);
+    }
+    if let Some(latest) = latest {
+        // The location's journal is written after its log, so it may lack the last entries.
+        let known = entries.last().map_or(0, |it| it.number);
+        let first = known.max(journal::length(&restored.view()?)?) + 1;
+        entries.extend(journal::entries(latest, first..=journal::length(latest)?)?);
+    }
+    let (count, mut lines) = (entries.len(), Vec::new());
+    entries.retain(|it| scope == Repeat::All || !it.change.is_deletion());
+    restored.repeat(&entries)?;
+    if !entries.is_empty() {
+        lines.push(format!(
+            "Repeated: deletions and moderation decisions: {}",
+            entries.len()
+        ));
+    }
+    let mut known_ms = restored.moment.written_ms;
+    if let Some(latest) = latest {
+        lines.extend(
+            compare(restored, latest)
+                .context("repeating later revocations, which --exact omits")?,
+        );
+        known_ms = time::last_stamp(latest)?.0;
+    }
+    if entries.len() < count {
+        lines.push(format!(
+            "Not repeated (--undelete): deletions: {}. These accounts and videos have the passwords, roles and \
+             audiences of the restored moment.",
+            count - entries.len()
+        ));
+    }
+    lines.push(format!(
+        "Not known: what was deleted, revoked or restricted after {}. If the site ran longer, ask its users to repeat \
+         that.",
+        calendar_time(known_ms)
+    ));
+    Ok(lines)
+}
+
+fn compare(restored: &Replayed, latest: &SharedView) -> Result<Vec<String>> {
+    let (mut comparison, mut read) = (Comparison::default(), restored.state.read()?);
+    while let Some(changes) = comparison.step(&read.view, latest, COMPARED_AT_ONCE)? {
+        restored.state.commit(changes, read.marker)?;
+        read = restored.state.read()?;
+    }
+    let changed = comparison.changed.iter();
+    let mut lines =
+        Vec::from_iter(changed.map(|(what, count)| format!("Repeated: {what}: {count}")));
+    let (own, mut lost) = (setting::stored(&read.view)?, setting::stored(latest)?);
+    lost.retain(|name, it| own.get(name).map_or("", |it| &it.value) != it.value);
+    if !lost.is_empty() {
+        let names = Vec::from_iter(lost.into_keys()).join(", ");
+        lines.push(format!(
+            "Not repeated: later values of these settings: {names}"
+        ));
+    }
+    if admin::has_admin(latest)? && !admin::has_admin(&read.view)? {
+        lines.push(
+            "Not repeated: later promotions. No admin is left: run `yin user role NAME admin`."
+                .to_owned(),
+        );
+    }
+    Ok(lines)
+}

@@ -1,0 +1,346 @@
+//! Creates a new cluster from a backup, or from the data of one stopped node.
+//!
+//! The source is only read. The identity is written last, so an interrupted restore leaves no node that could
+//! start. If less than the requested point can be restored, the command fails before it writes anything. If the
+//! result is usable but needs attention, it ends with warnings.
+mod stopped_node;
+
+use std::path::{Component, Path, PathBuf};
+
+use anyhow::{Result, bail, ensure};
+use futures_util::TryStreamExt as _;
+use raft::rebootstrap::ReplayTarget;
+use storage::directory_owner::DirectoryOwner;
+use tokio::task::block_in_place;
+use yin_data::backup_location::BackupLocation;
+use yin_data::bucket::local;
+use yin_data::bucket::local::VideoPlace;
+use yin_data::directory::{DataDirectory, array};
+use yin_data::{bucket, disk_space};
+
+use self::stopped_node::from_node;
+use crate::latest::Repeat;
+use crate::new_cluster::{LaterEntries, NewDirectory, Replayed, Restored, SOURCE};
+use crate::plan::{Plan, Selection};
+use crate::store::{BackupAccess, BackupStore};
+use crate::stored_file::{Checksum, StoredFile};
+use crate::throttle::Throttle;
+use crate::{drill, journal, latest, plan, store, videos};
+
+/// What is restored.
+#[derive(Clone, Debug)]
+pub struct RestoreParams {
+    pub from: RestoreSource,
+    pub selection: Selection,
+    pub access: BackupAccess,
+    pub videos: Videos,
+    /// Turns a shortfall from an error into a warning.
+    pub allow_incomplete: bool,
+    pub repeat: Repeat,
+    /// How fast the backup is read; `None`: without a limit.
+    pub mib_per_s: Option<u64>,
+    /// This much has to stay free on the disk, for a node that runs there.
+    pub spare_bytes: u64,
+    pub zone: String,
+    /// Receives progress messages.
+    pub report: fn(&str),
+}
+
+/// Where the data comes from.
+#[derive(Clone, Debug)]
+pub enum RestoreSource {
+    Backups(BackupLocation),
+    /// The data directory of a stopped node.
+    Node(PathBuf),
+}
+
+/// What a restore does about videos and covers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Videos {
+    /// Looks for a few in the bucket.
+    Sample,
+    /// Copies those that the bucket lacks.
+    Copy,
+    /// Reads all copies in the backup, and writes none.
+    Verify,
+    /// Nothing, because no bucket was named.
+    Skip,
+}
+
+impl RestoreParams {
+    /// Returns `shortfall` as a warning if the operator allows that, and otherwise as an error.
+    fn tolerate(&self, shortfall: String) -> Result<String> {
+        ensure!(
+            self.allow_incomplete,
+            "{shortfall}. Nothing was restored. To continue regardless, add --allow-incomplete"
+        );
+        Ok(shortfall)
+    }
+}
+
+/// Makes the first node of a new cluster in the directory `data`.
+///
+/// # Errors
+/// When the requested point cannot be restored, or the data directory is not empty.
+pub async fn restore(data: &Path, order: &RestoreParams) -> Result<Restored> {
+    NewDirectory::check(data)?;
+    let mut restored = match &order.from {
+        RestoreSource::Backups(location) => from_backup(data, location, order).await?,
+        RestoreSource::Node(node) => from_node(data, node, order).await?,
+    };
+    let count = restored.report.difference_count;
+    if count > 0 {
+        restored.warnings.push(format!(
+            "{count} counters are wrong: run `yin verify` after starting the node"
+        ));
+    }
+    Ok(restored)
+}
+
+async fn from_backup(
+    data: &Path,
+    location: &BackupLocation,
+    order: &RestoreParams,
+) -> Result<Restored> {
+    let throttle = order
+        .mib_per_s
+        .map_or_else(Throttle::unlimited, Throttle::new);
+    (order.report)(&format!("verifying the backup in {location} …"));
+    let root = order.access.open(location)?;
+    let plan = plan::plan(&root, &order.selection, &throttle).await?;
+    let Plan {
+        store,
+        name,
+        manifest,
+        chain,
+        ..
+    } = &plan;
+    let mut warnings = plan.warnings.clone();
+    if let Some(reason) = &chain.shortfall {
+        warnings.push(order.tolerate(format!(
+            "{reason}. Everything up to log entry {} can be restored",
+            chain.end.index
+        ))?);
+    }
+    if order.videos == Videos::Verify {
+        for file in manifest.blobs(store).await? {
+            if let Err(error) = store.check(&file, &throttle).await {
+                warnings.push(order.tolerate(format!(
+                    "{error:#}. It is the copy of {}: if you delete it, the next backup copies that again",
+                    file.path
+                ))?);
+            }
+        }
+    }
+    for note in &plan.notes {
+        (order.report)(&format!("note: {note}"));
+    }
+    (order.report)(&format!(
+        "restoring backup {name} ({} MiB) and {} segments of the log …",
+        manifest.bytes() >> 20,
+        chain.segments.len()
+    ));
+    let (directory, replayed) = build(data, &plan, order, &throttle).await?;
+    let work = data.join(SOURCE);
+    let mut summary = repeat(
+        &root,
+        &plan,
+        &replayed,
+        &work,
+        order,
+        &throttle,
+        &mut warnings,
+    )
+    .await?;
+    drill::remove(&work)?;
+    warnings.extend(match order.videos {
+        Videos::Copy => copy_videos(&plan, &replayed, order, &directory.0).await?,
+        _ => look_for_videos(&replayed, order, manifest.blob_lists.is_some()).await?,
+    });
+    summary.extend(replayed.federation_note()?);
+    let restored = directory
+        .bootstrap(replayed, &order.zone, plan.latest_number)
+        .await?;
+    Ok(Restored {
+        left_out: chain.left_out,
+        summary,
+        warnings,
+        ..restored
+    })
+}
+
+/// Builds the state that `plan` leads to in the directory `data`.
+async fn build(
+    data: &Path,
+    plan: &Plan,
+    order: &RestoreParams,
+    throttle: &Throttle,
+) -> Result<(NewDirectory, Replayed)> {
+    let store = &plan.store;
+    let manifest = &plan.manifest;
+    disk_space::check_space(data, manifest.bytes(), order.spare_bytes)?;
+    let directory = NewDirectory::begin(data)?;
+    for file in &manifest.files {
+        copy(store, file, &directory.0.state(), throttle).await?;
+    }
+    let owner = DirectoryOwner {
+        cluster_id: manifest.cluster_id.clone(),
+        node: manifest.node,
+        incarnation: array(&manifest.incarnation)?,
+    };
+    let later = LaterEntries::Archived(store.clone(), plan.chain.segments.clone());
+    let target = ReplayTarget::Index(plan.chain.end.index);
+    let replayed = directory.replay(owner, &later, target).await?;
+    Ok((directory, replayed))
+}
+
+/// Runs [`latest::repeat`] with the location's journal, and with its latest state, which is built in `work`.
+async fn repeat(
+    root: &BackupStore,
+    plan: &Plan,
+    replayed: &Replayed,
+    work: &Path,
+    order: &RestoreParams,
+    throttle: &Throttle,
+    warnings: &mut Vec<String>,
+) -> Result<Vec<String>> {
+    if order.repeat == Repeat::Nothing {
+        return latest::repeat(replayed, Vec::new(), None, order.repeat);
+    }
+    let (entries, gap) = journal::later_than(&plan.store, &replayed.view()?).await?;
+    warnings.extend(gap.map(|reason| order.tolerate(reason)).transpose()?);
+    let mut unknown = Vec::new();
+    let mut built = None;
+    let building = async {
+        let Some(selection) = latest::select(plan, replayed, &mut unknown).await? else {
+            return Ok(None);
+        };
+        (order.report)("reading the latest state, to repeat later revocations and restrictions …");
+        let last = plan::plan(root, &selection, throttle).await?;
+        if last.chain.end.index > replayed.moment.index {
+            built = Some(build(work, &last, order, throttle).await?);
+        }
+        anyhow::Ok(last.chain.shortfall)
+    };
+    let shortfall = match building.await {
+        Err(error) if disk_space::is_full(&error) && !order.allow_incomplete => bail!(
+            "{error:#}. Nothing was restored. Free space for a second, temporary copy of the state, and retry"
+        ),
+        result => result.unwrap_or_else(|it| Some(format!("{it:#}"))),
+    };
+    if let Some(reason) = shortfall {
+        warnings.push(order.tolerate(format!(
+            "the latest state cannot be rebuilt ({reason}), so revoked credentials may work again, and restricted \
+             content may be visible"
+        ))?);
+    }
+    let view = built.as_ref().map(|it| it.1.view()).transpose()?;
+    let lines = block_in_place(|| latest::repeat(replayed, entries, view.as_ref(), order.repeat))?;
+    Ok([lines, unknown].concat())
+}
+
+/// Copies a file of the state, and checks what was written.
+pub(super) async fn copy(
+    store: &BackupStore,
+    file: &StoredFile,
+    state: &Path,
+    throttle: &Throttle,
+) -> Result<()> {
+    let path = Path::new(&file.path);
+    let is_below = |part: Component<'_>| matches!(part, Component::Normal(_));
+    ensure!(
+        path.components().all(is_below),
+        "the backup has a file for {}, which lies outside of the state",
+        file.path
+    );
+    let mut sum = Checksum::default();
+    let chunks = throttle.slow(store.read(&file.name()).await?);
+    let chunks = chunks.inspect_ok(|chunk| sum.update(chunk));
+    store::write_file(&state.join(path), chunks).await?;
+    ensure!(
+        sum.finish(&file.path) == *file,
+        "{} was corrupted in transit: try again",
+        file.name()
+    );
+    Ok(())
+}
+
+/// Copies the videos and covers of the restored state into the bucket or, if none is named, into the data
+/// directory. Returns a warning if some stay missing.
+async fn copy_videos(
+    plan: &Plan,
+    replayed: &Replayed,
+    order: &RestoreParams,
+    directory: &DataDirectory,
+) -> Result<Option<String>> {
+    let view = replayed.view()?;
+    let named = tokio::task::spawn_blocking(move || videos::named_by(&view)).await??;
+    let listed = plan
+        .manifest
+        .blobs(&plan.store)
+        .await
+        .unwrap_or_else(|error| {
+            (order.report)(&format!(
+                "note: {error:#}. Videos are looked up by their checksums instead"
+            ));
+            Vec::new()
+        });
+    let missing = if order.access.videos.is_named() {
+        let bucket = bucket::build(&order.access.videos)?;
+        videos::restore(&named, &listed, &plan.store, &bucket).await?
+    } else {
+        (order.report)("no bucket is named, so the videos are copied into the data directory …");
+        local::create_directory(directory)?;
+        let blobs = local::open_blobs(directory)?;
+        let missing = videos::restore(&named, &listed, &plan.store, &blobs).await?;
+        VideoPlace::set_local(directory)?;
+        missing
+    };
+    Ok(missing.first().map(|first| {
+        format!(
+            "{} videos and covers are missing or corrupt, also in the backups, so they may not play. After \
+             the start, `yin verify --blobs --hashes` lists them. If they replaced files after the backup, restore \
+             to the backup's own --index with --exact to get the earlier files. The first one is {first:#}",
+            missing.len()
+        )
+    }))
+}
+
+/// Checks that the bucket has some of the videos. Returns a warning if it does not.
+async fn look_for_videos(
+    replayed: &Replayed,
+    order: &RestoreParams,
+    has_copies: bool,
+) -> Result<Option<String>> {
+    let view = replayed.view()?;
+    if order.videos == Videos::Verify || model::cluster::bucket::used(&view, None, 1)?.is_empty() {
+        return Ok(None);
+    }
+    if order.videos == Videos::Skip {
+        (order.report)(
+            "note: the videos were not checked, because no bucket was named with --config. If the bucket is lost, \
+             or the videos were on the local disk, restore with --with-blobs",
+        );
+        return Ok(None);
+    }
+    let s3 = &order.access.videos;
+    let sampled = async { videos::sample(&view, &bucket::build(s3)?).await };
+    let lack = match sampled.await {
+        Ok((_, 0)) => return Ok(None),
+        Ok((all, missing)) => format!(
+            "the bucket {} lacks {missing} of {all} sampled videos and covers",
+            s3.bucket
+        ),
+        Err(error) => return Ok(Some(format!("the videos could not be checked: {error:#}"))),
+    };
+    if has_copies {
+        return order
+            .tolerate(format!(
+                "{lack}: add --with-blobs to copy them from the backup"
+            ))
+            .map(Some);
+    }
+    Ok(Some(format!(
+        "{lack}, and the source has no copies for --with-blobs: start the cluster with the old bucket"
+    )))
+}

@@ -1,0 +1,173 @@
+//! Restores from the data directory of a stopped node, which is only read.
+use std::fs::{self, File};
+use std::path::Path;
+
+use anyhow::{Context as _, Result, anyhow, bail};
+use model::engine::level;
+use model::error::Fault;
+use raft::quorum_recovery;
+use raft::rebootstrap::ReplayTarget;
+use rustix::fs::{FlockOperation, flock};
+use storage::state::StateStore as _;
+use tokio::task::block_in_place;
+use yin_data::bucket::local;
+use yin_data::config::StorageConfig;
+use yin_data::directory::{DataDirectory, is_there};
+use yin_data::log_and_state::OpenResult;
+use yin_data::open_files::OpenFiles;
+use yin_data::{disk_space, log_and_state};
+
+use super::{RestoreParams, Videos, look_for_videos};
+use crate::latest::Repeat;
+use crate::new_cluster::{LaterEntries, NewDirectory, Replayed, Restored, SOURCE};
+use crate::{create, latest, new_cluster, store, videos};
+
+pub(super) async fn from_node(data: &Path, node: &Path, order: &RestoreParams) -> Result<Restored> {
+    let shown = node.display();
+    let _lock = lock_for_reading(node)?;
+    let directory = NewDirectory::begin(data)?;
+    // Opening log and state writes to them, so a copy is opened.
+    let copy = data.join(SOURCE);
+    block_in_place(|| copy_node(node, &copy, order.spare_bytes))?;
+    let source = DataDirectory::lock(&copy)?;
+    let mut identity = match source.identity()? {
+        Some(identity) if identity.is_established => identity,
+        _ => bail!(
+            "{shown} contains no node that has ever run: specify the data directory of one that has"
+        ),
+    };
+    level::check(identity.level).map_err(|Fault(reason)| anyhow!(reason))?;
+    let config = StorageConfig::default();
+    let files = OpenFiles::claim(0);
+    let stores = match log_and_state::open(&config, files, &source, &mut identity)? {
+        OpenResult::Ready(stores) => stores,
+        OpenResult::Corrupt(what) => {
+            let advice = identity.corruption_advice(node, "use another node's, or a backup");
+            bail!("the data in {shown} is corrupt ({what}): {advice}")
+        }
+    };
+    let extent = quorum_recovery::extent(&*stores.log, &*stores.state)?;
+    (order.report)(&format!(
+        "the log of node {} ends at entry {}. Other nodes or a backup may have writes after entry {}",
+        identity.node, extent.last_index, extent.committed_index
+    ));
+    drop(block_in_place(|| {
+        stores.state.checkpoint(&directory.0.state())
+    })?);
+    let later = LaterEntries::OfNode(stores.log.clone());
+    let target = order.selection.target.unwrap_or(ReplayTarget::End);
+    let replayed = directory.replay(identity.owner()?, &later, target).await?;
+    let mut view = None;
+    if order.repeat != Repeat::Nothing && replayed.left_out.is_some() {
+        // Only the log may have the later entries, so the working copy applies all of it.
+        new_cluster::replay(stores.state.clone(), &later, ReplayTarget::End).await?;
+        view = Some(stores.state.read()?.view);
+    }
+    let mut summary =
+        block_in_place(|| latest::repeat(&replayed, Vec::new(), view.as_ref(), order.repeat))?;
+    drop(view);
+    stores.close().await;
+    fs::remove_dir_all(&copy).with_context(|| format!("removing {}", copy.display()))?;
+
+    let mut warnings = Vec::from_iter(match order.videos {
+        Videos::Copy => copy_local_videos(node, &directory.0, &replayed, order).await?,
+        _ if is_there(&node.join(local::FILE))? => None,
+        _ => look_for_videos(&replayed, order, false).await?,
+    });
+    if matches!(target, ReplayTarget::Time(time) if replayed.left_out.is_none() && time.0 > replayed.moment.written_ms)
+    {
+        warnings.push(format!(
+            "the data of this node ends before the requested time, with {}",
+            replayed.moment
+        ));
+    }
+    summary.extend(replayed.federation_note()?);
+    let restored = directory.bootstrap(replayed, &order.zone, 0).await?;
+    Ok(Restored {
+        summary,
+        warnings,
+        ..restored
+    })
+}
+
+/// Copies all local videos of the stopped `node`, and their `videos.json`. Returns a warning if some are missing.
+async fn copy_local_videos(
+    node: &Path,
+    directory: &DataDirectory,
+    replayed: &Replayed,
+    order: &RestoreParams,
+) -> Result<Option<String>> {
+    let from = node.join(local::DIRECTORY);
+    let to = directory.path().join(local::DIRECTORY);
+    (order.report)("copying the videos …");
+    local::create_directory(directory)?;
+    let files = if is_there(&from)? {
+        create::list(&from, &from)?
+    } else {
+        Vec::new()
+    };
+    disk_space::check_space(
+        &to,
+        files.iter().map(|(_, bytes)| bytes).sum(),
+        order.spare_bytes,
+    )?;
+    for (name, _) in files.iter().filter(|(name, _)| !name.starts_with('.')) {
+        let chunks = store::read_file(&from.join(name))
+            .await?
+            .with_context(|| format!("{name} is gone"))?;
+        store::write_file(&to.join(name), chunks).await?;
+    }
+    directory.write(local::FILE, &fs::read(node.join(local::FILE))?)?;
+    let missing = videos::count_missing(directory, &replayed.view()?)?;
+    Ok((missing > 0).then(|| {
+        format!(
+            "{missing} videos and covers are missing or truncated in {}. The node restores them \
+             from its backup, if it has one; `yin verify --blobs` lists the rest",
+            from.display()
+        )
+    }))
+}
+
+/// Keeps a node from running in the data directory `node`, without writing there.
+fn lock_for_reading(node: &Path) -> Result<Option<File>> {
+    let path = node.join("lock");
+    if !is_there(&path)? {
+        return Ok(None);
+    }
+    let lock = File::open(&path).with_context(|| format!("opening {}", path.display()))?;
+    flock(&lock, FlockOperation::NonBlockingLockShared).with_context(|| {
+        format!(
+            "the data directory {} is in use: stop its node first",
+            node.display()
+        )
+    })?;
+    Ok(Some(lock))
+}
+
+/// Copies the identity, the log and the state of a stopped node.
+fn copy_node(node: &Path, copy: &Path, spare_bytes: u64) -> Result<()> {
+    let mut files = vec![("identity.json".to_owned(), 0)];
+    for folder in ["log", "state"].map(|name| node.join(name)) {
+        files.extend(
+            create::list(node, &folder).with_context(|| format!("reading {}", folder.display()))?,
+        );
+    }
+    disk_space::check_space(
+        copy,
+        files.iter().map(|(_, bytes)| bytes).sum(),
+        spare_bytes,
+    )?;
+    for (name, _) in files {
+        let from = node.join(&name);
+        let to = copy.join(&name);
+        // Not `fs::copy`, which would keep a file read-only.
+        let copying = || {
+            fs::create_dir_all(to.parent().unwrap_or(copy))?;
+            let mut file = File::create(&to)?;
+            std::io::copy(&mut File::open(&from)?, &mut file)?;
+            file.sync_all()
+        };
+        copying().with_context(|| format!("copying {}", from.display()))?;
+    }
+    Ok(())
+}

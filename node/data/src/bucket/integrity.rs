@@ -1,0 +1,113 @@
+//! What this node knows about missing, corrupt and unknown video files. `yin_backup::scrub` maintains it.
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use anyhow::Result;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+
+use crate::directory::DataDirectory;
+
+const FILE: &str = "scrub.json";
+/// The maximum number of keys in each set.
+pub(crate) const KEYS_MAX: usize = 10_000;
+
+#[derive(Default)]
+pub struct Integrity {
+    pub record: Mutex<ScrubRecord>,
+    /// Blobs that a request or a backup failed to read, until the scrub checks them.
+    pub suspects: Mutex<BTreeSet<String>>,
+    pub unknown: Mutex<UnknownFiles>,
+    /// The contents of [`FILE`].
+    saved: Mutex<ScrubRecord>,
+}
+
+/// The results that outlast a restart.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ScrubRecord {
+    /// Blobs that are missing or corrupt, and could not be repaired.
+    pub lost: BTreeSet<String>,
+    /// Blobs whose copy in the backup is corrupt, until a round of archiving replaces it.
+    pub corrupt_copies: BTreeSet<String>,
+    /// The number of files that were ever repaired from the backup.
+    pub repaired: u64,
+    /// The last key that the current pass has hashed.
+    pub cursor: Option<String>,
+    /// When the latest pass ended, in milliseconds since the Unix epoch.
+    pub completed_ms: u64,
+}
+
+/// Files among the local videos that the state does not know.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct UnknownFiles {
+    pub count: usize,
+    pub bytes: u64,
+    /// The first hundred.
+    pub keys: Vec<String>,
+}
+
+impl Integrity {
+    pub fn suspect(&self, key: &str) {
+        insert(&mut self.suspects.lock(), key);
+    }
+
+    /// Reads the results of earlier runs. If they are unreadable, a new pass finds them again.
+    pub fn load(&self, directory: &DataDirectory) {
+        match directory.load(FILE) {
+            Ok(record) => *self.record.lock() = record.unwrap_or_default(),
+            Err(_) => tracing::warn!("{FILE} is unreadable; all videos will be checked again"),
+        }
+    }
+
+    /// Stores the results, if they have changed.
+    pub fn save(&self, directory: &DataDirectory) -> Result<()> {
+        let mut saved = self.saved.lock();
+        let record = self.record.lock().clone();
+        if *saved != record {
+            directory.save(FILE, &record)?;
+            *saved = record;
+        }
+        Ok(())
+    }
+
+    /// Returns the warnings for `yin status`. `videos` is the directory of local videos.
+    pub fn warnings(&self, videos: &Path) -> Vec<String> {
+        let (record, unknown) = (self.record.lock(), self.unknown.lock());
+        let count = |keys: &BTreeSet<String>| match keys.len() {
+            KEYS_MAX => format!("at least {KEYS_MAX}"),
+            count => count.to_string(),
+        };
+        let mut warnings = Vec::new();
+        if !record.lost.is_empty() {
+            warnings.push(format!(
+                "files of videos or images are missing or corrupt ({}), and were not restored from a backup. `yin \
+                 verify --blobs` lists them: put the files back, or delete their videos with `yin video delete`",
+                count(&record.lost)
+            ));
+        }
+        if !record.corrupt_copies.is_empty() {
+            warnings.push(format!(
+                "copies of videos in the backup are missing or corrupt ({}). The next round of archiving replaces \
+                 them: check the backup's disk",
+                count(&record.corrupt_copies)
+            ));
+        }
+        if let Some(key) = unknown.keys.first() {
+            warnings.push(format!(
+                "{} has files that belong to no video of this site ({}, {} MiB), such as {key}. They are kept. If they \
+                 are from an earlier installation, use its whole data directory or `yin restore`; otherwise move them \
+                 elsewhere. `yin verify --blobs` lists them",
+                videos.display(),
+                unknown.count,
+                unknown.bytes.div_ceil(1 << 20)
+            ));
+        }
+        warnings
+    }
+}
+
+/// Adds `key`, unless the set is full. Returns whether it was added.
+pub fn insert(keys: &mut BTreeSet<String>, key: &str) -> bool {
+    keys.len() < KEYS_MAX && keys.insert(key.to_owned())
+}

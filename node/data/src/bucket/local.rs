@@ -1,0 +1,284 @@
+//! Videos on the local disk, as `yin up` sets them up, and their move to a bucket.
+//!
+//! `videos.json` records where the videos are. It names the bucket before the first object is written there, and
+//! overrides the `[s3]` settings from then on, so no restart can look for a video in the wrong place.
+use std::sync::Arc;
+
+use anyhow::{Context as _, Result, ensure};
+use futures_util::future::{BoxFuture, join_all};
+use jobs::{Job, Progress, Spec};
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use storage::blob::bucket::S3Bucket;
+use storage::blob::credentials::Keys;
+use storage::blob::local::{LocalBlobs, StoredBlob};
+use tokio::sync::Notify;
+
+use crate::config::{S3Config, SavedKeys};
+use crate::directory::DataDirectory;
+
+pub const FILE: &str = "videos.json";
+pub const DIRECTORY: &str = "videos";
+/// The number of files that are copied concurrently.
+const PARALLEL: usize = 4;
+
+/// The contents of [`FILE`].
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub struct VideoPlace {
+    /// `None` until a move begins.
+    pub(super) bucket: Option<Destination>,
+    pub(super) is_moved: bool,
+}
+
+/// The bucket to which the videos move.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct Destination {
+    endpoint: Option<String>,
+    bucket: String,
+    region: String,
+    path_style: bool,
+    // The stored name, which release 0.9.0 reads too.
+    #[serde(rename = "answer_timeout_ms")]
+    response_timeout_ms: u64,
+    /// The access key, the secret key and the session token. `None`: AWS provides them.
+    keys: Option<(String, String, Option<String>)>,
+}
+
+/// The state of the move. The totals count from the node's start.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct MoveProgress {
+    pub is_done: bool,
+    pub moved_files: usize,
+    pub moved_bytes: u64,
+    pub left_bytes: u64,
+    /// Why the latest attempt failed.
+    pub error: Option<String>,
+}
+
+/// The videos of a node that has a [`FILE`].
+pub struct LocalVideos {
+    directory: Arc<DataDirectory>,
+    /// `None` if they had all moved before this start.
+    pub(super) blobs: Option<Arc<LocalBlobs>>,
+    place: Mutex<VideoPlace>,
+    /// The keys of the destination, which its clients share.
+    pub(super) keys: SavedKeys,
+    progress: Mutex<MoveProgress>,
+    wake: Notify,
+}
+
+impl VideoPlace {
+    pub fn read(directory: &DataDirectory) -> Result<Option<Self>> {
+        directory.load(FILE)
+    }
+
+    /// Returns whether all videos belong in the data directory, even if [`FILE`] is corrupt or missing.
+    pub fn is_local(directory: &DataDirectory) -> bool {
+        if let Ok(Some(place)) = Self::read(directory) {
+            return place.bucket.is_none();
+        }
+        let remains = std::fs::read(directory.path().join(FILE)).unwrap_or_default();
+        let names_bucket = ["endpoint", "region"]
+            .iter()
+            .any(|field| String::from_utf8_lossy(&remains).contains(field));
+        !names_bucket && directory.path().join(DIRECTORY).metadata().is_ok()
+    }
+
+    /// Records that the node in `directory` stores its videos there.
+    pub fn set_local(directory: &DataDirectory) -> Result<()> {
+        create_directory(directory)?;
+        directory.save(FILE, &Self::default())
+    }
+}
+
+/// Nodes respond with the type in their state. This one is for other readers of the bucket.
+pub fn content_type(key: &str) -> &'static str {
+    match key.rsplit_once('.') {
+        Some((_, "mp4" | "mov")) => "video/mp4",
+        Some((_, "webm")) => "video/webm",
+        Some((_, "jpg" | "jpeg")) => "image/jpeg",
+        _ => "application/octet-stream",
+    }
+}
+
+pub fn create_directory(directory: &DataDirectory) -> Result<()> {
+    let path = directory.path().join(DIRECTORY);
+    LocalBlobs::create_directory(&path).with_context(|| format!("creating {}", path.display()))
+}
+
+pub fn open_blobs(directory: &DataDirectory) -> Result<LocalBlobs> {
+    let path = directory.path().join(DIRECTORY);
+    LocalBlobs::open(path.clone()).with_context(|| {
+        format!(
+            "opening the videos in {0}: mount or restore that directory. If it is lost, run `mkdir -p \
+             {0}/.unfinished`; the node then copies the videos from its backup",
+            path.display()
+        )
+    })
+}
+
+impl Destination {
+    /// Takes the keys from this process's environment, or from the files that `s3` names.
+    pub fn of(s3: &S3Config) -> Result<Self> {
+        let keys = super::keys::read(s3)?;
+        Ok(Self {
+            endpoint: s3.endpoint.clone(),
+            bucket: s3.bucket.clone(),
+            region: s3.region.clone(),
+            path_style: s3.path_style,
+            response_timeout_ms: s3.response_timeout_ms,
+            keys: keys.map(|it| (it.access_key, it.secret_key, it.session_token)),
+        })
+    }
+
+    /// Puts its keys into `saved_keys`, and returns settings that use them.
+    pub(super) fn settings(&self, saved_keys: SavedKeys) -> S3Config {
+        let keys = self.keys.clone();
+        *saved_keys.0.lock() = keys.map(|(access_key, secret_key, session_token)| Keys {
+            access_key,
+            secret_key,
+            session_token,
+        });
+        S3Config {
+            endpoint: self.endpoint.clone(),
+            bucket: self.bucket.clone(),
+            region: self.region.clone(),
+            path_style: self.path_style,
+            response_timeout_ms: self.response_timeout_ms,
+            saved_keys,
+            ..S3Config::default()
+        }
+    }
+}
+
+impl LocalVideos {
+    pub(super) fn open(directory: &Arc<DataDirectory>, place: VideoPlace) -> Result<Self> {
+        let blobs = (!place.is_moved).then(|| open_blobs(directory).map(Arc::new));
+        Ok(Self {
+            directory: directory.clone(),
+            blobs: blobs.transpose()?,
+            place: Mutex::new(place),
+            keys: SavedKeys::default(),
+            progress: Mutex::default(),
+            wake: Notify::new(),
+        })
+    }
+
+    /// Returns `None` until a move begins.
+    pub fn progress(&self) -> Option<MoveProgress> {
+        let place = self.place.lock();
+        place.bucket.is_some().then(|| MoveProgress {
+            is_done: place.is_moved,
+            ..self.progress.lock().clone()
+        })
+    }
+
+    /// Stores the destination, or new keys for it.
+    ///
+    /// # Errors
+    /// When the videos are moving to another bucket, or the file cannot be written.
+    pub(super) fn set_destination(&self, new: &Destination) -> Result<()> {
+        let mut place = self.place.lock();
+        if let Some(old) = &place.bucket {
+            ensure!(
+                (&old.endpoint, &old.bucket) == (&new.endpoint, &new.bucket),
+                "videos have already been moved to the bucket {:?} at {}: name that one",
+                old.bucket,
+                old.endpoint.as_deref().unwrap_or("AWS")
+            );
+        }
+        let changed = VideoPlace {
+            bucket: Some(new.clone()),
+            is_moved: place.is_moved,
+        };
+        self.directory.save(FILE, &changed)?;
+        *place = changed;
+        Ok(())
+    }
+
+    /// Starts the move, or retries it immediately.
+    pub(super) fn move_to(&self, bucket: &S3Bucket) {
+        if let Some(blobs) = &self.blobs {
+            blobs.begin_move(Arc::new(bucket.clone()));
+        }
+        self.progress.lock().error = None;
+        self.wake.notify_one();
+    }
+
+    /// Returns the job that moves the videos; `None` if they have moved.
+    pub fn job(self: &Arc<Self>) -> Option<Box<dyn Job>> {
+        Some(Box::new(MoveVideos {
+            local: self.clone(),
+            blobs: self.blobs.clone()?,
+            queue: Vec::new(),
+        }))
+    }
+}
+
+struct MoveVideos {
+    local: Arc<LocalVideos>,
+    blobs: Arc<LocalBlobs>,
+    /// A file that fails leaves the queue until the next listing, so that it does not block the others.
+    queue: Vec<StoredBlob>,
+}
+
+impl MoveVideos {
+    async fn step(&mut self) -> Result<Progress> {
+        if self.queue.is_empty() {
+            self.queue = self.blobs.unmoved().await?;
+            self.local.progress.lock().left_bytes = self.queue.iter().map(|it| it.bytes).sum();
+        }
+        if self.queue.is_empty() {
+            let mut place = self.local.place.lock();
+            let moved = VideoPlace {
+                is_moved: true,
+                ..place.clone()
+            };
+            self.local.directory.save(FILE, &moved)?;
+            if let Err(error) = self.blobs.remove_directory() {
+                tracing::info!(%error, "the empty directory of the videos was not removed");
+            }
+            *place = moved;
+            tracing::info!(target: "audit", "all videos have moved to the bucket");
+            return Ok(Progress::Done);
+        }
+        let rest = self.queue.len().saturating_sub(PARALLEL);
+        let batch = self.queue.split_off(rest);
+        let results = join_all(batch.iter().map(|blob| self.move_one(blob))).await;
+        results.into_iter().collect::<Result<()>>()?;
+        Ok(Progress::More)
+    }
+
+    async fn move_one(&self, StoredBlob { key, bytes, .. }: &StoredBlob) -> Result<()> {
+        let moved = self.blobs.move_blob(key, content_type(key)).await;
+        moved.with_context(|| format!("moving {DIRECTORY}/{key}"))?;
+        let mut progress = self.local.progress.lock();
+        progress.moved_files += 1;
+        progress.moved_bytes += bytes;
+        progress.left_bytes -= bytes;
+        Ok(())
+    }
+}
+
+impl Job for MoveVideos {
+    fn spec(&self) -> Spec {
+        Spec::every_node("move-videos")
+    }
+
+    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
+        Box::pin(async move {
+            if !self.blobs.is_moving() || self.local.place.lock().is_moved {
+                return Ok(Progress::Done);
+            }
+            let result = self.step().await;
+            self.local.progress.lock().error = result.as_ref().err().map(|it| format!("{it:#}"));
+            result
+        })
+    }
+
+    fn wait(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.local.wake.notified().await;
+        })
+    }
+}

@@ -1,0 +1,259 @@
+//! The part of the ACME state that only voters can decrypt: the keys, the open order and the backoff.
+use std::collections::BTreeSet;
+
+use anyhow::{Result, anyhow};
+use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use serde::{Deserialize, Serialize};
+use transport::identity::SealKey;
+use yin_data::random;
+
+use crate::config::https::AcmeConfig;
+
+/// Distinguishes this ciphertext from the CA's key, which is sealed with the same key.
+const CONTEXT: &[u8] = b"yin acme secrets";
+/// The first delay after a failure. Let's Encrypt allows five failed validations per hour.
+const RETRY_FIRST_S: u64 = 60;
+const RETRY_MAX_S: u64 = 3_600;
+/// An order is abandoned after this many failed attempts, which take about six hours.
+const ORDER_ATTEMPTS_MAX: u32 = 12;
+/// The longest pause. It also separates certificates for settings that keep changing.
+pub(super) const PAUSE_MAX_S: u64 = 12 * 3_600;
+
+/// The settings that determine an order.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Request {
+    pub(super) directory: String,
+    pub(super) email: Option<String>,
+    pub(super) profile: Option<String>,
+    pub(super) domains: BTreeSet<String>,
+}
+
+/// Stored as JSON, so that later builds can add fields. It has no `Debug`, to keep it out of logs.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Secrets {
+    /// The settings to which the account, the order and the backoff belong.
+    pub(super) request: Request,
+    /// The account's credentials, in the format of `instant-acme`.
+    pub(super) account: Option<String>,
+    pub(super) order: Option<OpenOrder>,
+    pub(super) issued: Option<Issued>,
+    /// Names that failed validation, and that the next or the open order omits.
+    pub(super) omitted: BTreeSet<String>,
+    /// Consecutive failed attempts.
+    pub(super) failures: u32,
+    /// Unix time before which the CA is not contacted.
+    pub(super) paused_until_s: u64,
+}
+
+/// It is committed before it is finalised, so the key of an issued certificate is never lost.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct OpenOrder {
+    pub(super) url: String,
+    /// PEM.
+    pub(super) key: String,
+    pub(super) failures: u32,
+}
+
+/// Belongs to the chain in the state.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Issued {
+    pub(super) request: Request,
+    /// PEM.
+    pub(super) key: String,
+    /// Unix time.
+    pub(super) at_s: u64,
+    /// How many certificates in a row, up to this one, replaced one for other settings within a week.
+    pub(super) changes: u32,
+}
+
+impl Request {
+    pub(super) fn of(settings: &AcmeConfig) -> Self {
+        let domains = settings.domains.iter();
+        Self {
+            directory: settings.directory.clone(),
+            email: settings.email.clone().filter(|it| !it.is_empty()),
+            profile: settings.profile().map(str::to_owned),
+            domains: domains.map(|it| it.to_ascii_lowercase()).collect(),
+        }
+    }
+
+    /// Returns whether a certificate for this request also satisfies `wanted`. Additional names do no harm, so
+    /// leaders do not replace each other's certificates while a name is added node by node.
+    pub(super) fn covers(&self, wanted: &Self) -> bool {
+        (&self.directory, &self.profile) == (&wanted.directory, &wanted.profile)
+            && self.domains.is_superset(&wanted.domains)
+    }
+}
+
+impl Secrets {
+    /// Returns the nonce, followed by the ciphertext.
+    pub(super) fn seal(&self, key: &SealKey) -> Result<Vec<u8>> {
+        let (bytes, mut body) = (random::bytes::<NONCE_LEN>(), serde_json::to_vec(self)?);
+        let nonce = Nonce::assume_unique_for_key(bytes);
+        let sealed = cipher(key).seal_in_place_append_tag(nonce, Aad::from(CONTEXT), &mut body);
+        sealed.map_err(|_| anyhow!("the ACME keys cannot be encrypted"))?;
+        Ok([&bytes[..], &body].concat())
+    }
+
+    /// Returns `None` if `sealed` is empty or was encrypted with another key, as in a restored cluster.
+    pub(super) fn unseal(sealed: &[u8], key: &SealKey) -> Result<Option<Self>> {
+        let Some((nonce, body)) = sealed.split_first_chunk::<NONCE_LEN>() else {
+            return Ok(None);
+        };
+        let (nonce, mut body) = (Nonce::assume_unique_for_key(*nonce), body.to_vec());
+        match cipher(key).open_in_place(nonce, Aad::from(CONTEXT), &mut body) {
+            Ok(plain) => Ok(Some(serde_json::from_slice(plain)?)),
+            Err(_) => Ok(None),
+        }
+    }
+
+    /// Switches to other settings. They may have removed the cause of a failure, so the backoff ends. Returns
+    /// `false` if their certificate must wait, because leaders with different settings may be taking turns.
+    pub(super) fn adopt(&mut self, wanted: &Request, now_s: u64) -> bool {
+        let former = std::mem::replace(&mut self.request, wanted.clone());
+        if former.directory != wanted.directory {
+            self.account = None;
+        }
+        if !(former.covers(wanted) && wanted.covers(&former)) {
+            self.order = None;
+            self.omitted.clear();
+        }
+        let issued = self.issued.as_ref();
+        let issued = issued.filter(|it| it.changes >= 2 && !it.request.covers(wanted));
+        self.paused_until_s = issued.map_or(0, |it| it.at_s + PAUSE_MAX_S);
+        self.failures = 0;
+        self.paused_until_s <= now_s
+    }
+
+    /// Returns the request without the omitted names.
+    pub(super) fn ordered(&self) -> Request {
+        Request {
+            domains: &self.request.domains - &self.omitted,
+            ..self.request.clone()
+        }
+    }
+
+    /// Omits the `failed` names from the next order, if the other names need a certificate now: they have none, or it
+    /// `is_expiring`. Until then, a name that may only be failing briefly keeps its certificate. Returns whether it did.
+    pub(super) fn omit(&mut self, failed: &BTreeSet<String>, is_expiring: bool) -> bool {
+        let before = self.ordered();
+        let rest = Request {
+            domains: &before.domains - failed,
+            ..before.clone()
+        };
+        let is_served = !is_expiring
+            && self
+                .issued
+                .as_ref()
+                .is_some_and(|it| it.request.covers(&rest));
+        let is_useful = rest != before && !rest.domains.is_empty() && !is_served;
+        if is_useful {
+            self.omitted = &self.request.domains - &rest.domains;
+        }
+        is_useful
+    }
+
+    /// Records that the open order, with this key, has ended with a certificate.
+    pub(super) fn complete(&mut self, key: String, now_s: u64, lifetime_s: u64) {
+        let request = self.ordered();
+        self.omitted.clear();
+        let former = self.issued.take().filter(|it| !it.request.covers(&request));
+        let former = former.filter(|it| now_s < it.at_s + 7 * 24 * 3_600);
+        self.issued = Some(Issued {
+            request,
+            key,
+            at_s: now_s,
+            changes: former.map_or(0, |it| it.changes + 1),
+        });
+        (self.order, self.failures) = (None, 0);
+        // This limits the orders that a wrong clock or a wrong suggestion can cause.
+        self.paused_until_s = now_s + (lifetime_s / 4).clamp(1, PAUSE_MAX_S / 2);
+    }
+
+    /// Counts a failure, and doubles the pause.
+    pub(super) fn back_off(&mut self, now_s: u64) {
+        let delay_s = RETRY_FIRST_S << self.failures.min(16);
+        self.paused_until_s = now_s + delay_s.min(RETRY_MAX_S);
+        self.failures = self.failures.saturating_add(1);
+        // An order survives an outage of the CA, but one that can never finish must not block all others.
+        self.order.take_if(|order| {
+            order.failures += 1;
+            order.failures >= ORDER_ATTEMPTS_MAX
+        });
+        if self.order.is_none() {
+            self.omitted.clear();
+        }
+    }
+}
+
+fn cipher(key: &SealKey) -> LessSafeKey {
+    let key = UnboundKey::new(&CHACHA20_POLY1305, &key.0).expect("the key has 32 bytes");
+    LessSafeKey::new(key)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_same_seal_key_reveals_the_secrets() {
+        let secrets = Secrets {
+            account: Some("private".into()),
+            ..Secrets::default()
+        };
+        let sealed = secrets.seal(&SealKey([1; 32])).unwrap();
+        assert!(!String::from_utf8_lossy(&sealed).contains("private"));
+        let account = |key| {
+            Secrets::unseal(&sealed, &SealKey([key; 32]))
+                .unwrap()?
+                .account
+        };
+        assert_eq!([1, 2].map(account), [secrets.account, None]);
+    }
+
+    #[test]
+    fn a_failing_name_is_omitted_only_before_expiry_and_tried_again() {
+        let (mut secrets, old) = (Secrets::default(), BTreeSet::from(["old".to_owned()]));
+        secrets.request.domains = ["new", "old"].map(String::from).into();
+        secrets.complete(String::new(), 1, 100);
+        assert!(!secrets.omit(&old, false));
+        assert!(!secrets.omit(&secrets.request.domains.clone(), true));
+        assert!(secrets.omit(&old, true));
+        secrets.complete(String::new(), 75, 100);
+        assert_eq!(
+            Vec::from_iter(&secrets.issued.as_ref().unwrap().request.domains),
+            ["new"]
+        );
+        assert!(secrets.ordered() == secrets.request);
+        assert!(
+            !secrets.omit(&old, false),
+            "the new name has its certificate"
+        );
+    }
+
+    #[test]
+    fn alternating_settings_do_not_exhaust_the_rate_limit() {
+        let mut secrets = Secrets::default();
+        let may_order = ["a", "b", "a", "b"].map(|name| {
+            let wanted = Request {
+                domains: [name.to_owned()].into(),
+                ..Request::default()
+            };
+            let may_order = secrets.adopt(&wanted, 1);
+            secrets.complete(String::new(), 1, 100);
+            may_order
+        });
+        assert_eq!(may_order, [true, true, true, false]);
+    }
+
+    #[test]
+    fn the_pause_doubles_up_to_an_hour() {
+        let mut secrets = Secrets::default();
+        let minutes = [(); 8].map(|()| {
+            secrets.back_off(0);
+            secrets.paused_until_s / 60
+        });
+        assert_eq!(minutes, [1, 2, 4, 8, 16, 32, 60, 60]);
+    }
+}
