@@ -6,7 +6,6 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use api_common::options::{Current, Options};
 use api_common::words::WordReview;
-use bytes::Bytes;
 use futures_util::future::{BoxFuture, join_all};
 use jobs::{Job, Progress, Spec};
 use model::cluster::setting;
@@ -16,9 +15,8 @@ use raft::replica::Replica;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
-use transport::network::{
-    Handler, HandlerError, HandlerFuture, Network, PeerId, Service, TrafficClass,
-};
+use transport::network::{Handler, HandlerFuture, Network, PeerId, Service, TrafficClass};
+use transport::rpc::{Responder, Rpc};
 use yin_backup::options::BackupOptions;
 use yin_data::bucket::MonitoredBucket;
 
@@ -26,11 +24,8 @@ use crate::config::cluster_options::{ClusterOptions, OwnLimits};
 use crate::telemetry;
 
 /// Queries which settings a node uses.
-const SETTINGS: Service = Service {
-    number: 75,
-    class: TrafficClass::Forward,
-    name: "settings",
-};
+const SETTINGS: Rpc<SettingsRequest, UsedSettings> =
+    Rpc::new(75, TrafficClass::Forward, "settings");
 
 /// How often a node looks for changed settings. This costs two reads of its state. Each write would cost more
 /// if the node looked at the events of all commands instead.
@@ -94,7 +89,7 @@ impl ClusterSettings {
 
     /// Returns the service that responds other nodes.
     pub(crate) fn service(&self) -> (Service, Arc<dyn Handler>) {
-        (SETTINGS, Arc::new(self.clone()))
+        SETTINGS.handler(Arc::new(self.clone()))
     }
 
     /// Returns what this node uses.
@@ -232,11 +227,11 @@ impl ClusterSettings {
         if peer == self.network.me() {
             return Ok(self.reached(revision, REACH_TIMEOUT).await);
         }
-        let body = postcard::to_stdvec(&SettingsRequest { revision })?;
+        let request = SettingsRequest { revision };
         // The other node responds before this time has ended.
         let timeout = REACH_TIMEOUT + Duration::from_secs(1);
-        let response = self.network.request(peer, SETTINGS, body.into(), timeout);
-        Ok(postcard::from_bytes(&response.await?)?)
+        let response = SETTINGS.call(&*self.network, peer, &request, timeout);
+        Ok(response.await?)
     }
 }
 
@@ -294,14 +289,16 @@ async fn has_arrived(awaited: Option<String>) -> Result<bool> {
     Ok(tokio::task::spawn_blocking(look).await?)
 }
 
-impl Handler for ClusterSettings {
-    fn handle(&self, _from: PeerId, body: Bytes, left: Duration) -> HandlerFuture<'_> {
+impl Responder<SettingsRequest, UsedSettings> for ClusterSettings {
+    fn respond(
+        &self,
+        _from: PeerId,
+        request: SettingsRequest,
+        left: Duration,
+    ) -> HandlerFuture<'_, UsedSettings> {
         Box::pin(async move {
-            let reject = |error: postcard::Error| HandlerError(error.to_string());
-            let SettingsRequest { revision } = postcard::from_bytes(&body).map_err(reject)?;
-            let used = self.reached(revision, left.min(REACH_TIMEOUT)).await;
-            let response = postcard::to_stdvec(&used).map_err(reject)?;
-            Ok(response.into())
+            let limit = left.min(REACH_TIMEOUT);
+            Ok(self.reached(request.revision, limit).await)
         })
     }
 }

@@ -6,7 +6,6 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
 use raft::quorum_recovery::{self, LogExtent};
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use storage::log::LogStore as _;
 use storage::log::segment::SegmentLog;
@@ -14,6 +13,7 @@ use storage::state::rocks::RocksState;
 use transport::network::{
     Handler, HandlerError, HandlerFuture, Network, PeerId, Service, TrafficClass,
 };
+use transport::rpc::{Responder, Rpc};
 use yin_data::backup_location::BackupLocation;
 use yin_data::log_and_state::LogAndState;
 use yin_data::random;
@@ -21,18 +21,8 @@ use yin_data::random;
 use crate::catalog::Catalog;
 use crate::store::BackupAccess;
 
-/// Takes an empty request, and responds with the [`LogExtent`].
-const SAFETY: Service = Service {
-    number: 91,
-    class: TrafficClass::Forward,
-    name: "safety",
-};
-/// Takes a [`PeerRequest`].
-const BACKUP: Service = Service {
-    number: 92,
-    class: TrafficClass::Forward,
-    name: "backup",
-};
+const SAFETY: Rpc<(), LogExtent> = Rpc::new(91, TrafficClass::Forward, "safety");
+const BACKUP: Rpc<PeerRequest, PeerResponse> = Rpc::new(92, TrafficClass::Forward, "backup");
 const TIMEOUT: Duration = Duration::from_secs(8);
 /// Shorter, so that a slow location is reported as such.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(6);
@@ -44,6 +34,13 @@ const ENTRY_BYTES: usize = 1 << 20;
 enum PeerRequest {
     Entries { first: u64 },
     Probe(BackupLocation),
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum PeerResponse {
+    Entries(Vec<(u64, Vec<u8>)>),
+    Probe(Result<ProbeResult, String>),
 }
 
 /// How a node writes to a location. All nodes must agree.
@@ -73,52 +70,72 @@ pub fn services(
         cluster_id: cluster_id.to_owned(),
         access: access.clone(),
     });
-    [(SAFETY, handler.clone()), (BACKUP, handler)]
+    [SAFETY.handler(handler.clone()), BACKUP.handler(handler)]
 }
 
 impl PeerHandler {
-    async fn respond(&self, request: &[u8]) -> Result<Vec<u8>> {
+    fn stores(&self) -> Result<(Arc<SegmentLog>, Arc<RocksState>)> {
         let stores = self.log.upgrade().zip(self.state.upgrade());
-        let (log, state) = stores.context("this node is stopping")?;
-        if request.is_empty() {
-            let extent = quorum_recovery::extent(&*log, &*state)?;
-            return Ok(postcard::to_stdvec(&extent)?);
-        }
-        Ok(match postcard::from_bytes(request)? {
+        stores.context("this node is stopping")
+    }
+
+    fn extent(&self) -> Result<LogExtent> {
+        let (log, state) = self.stores()?;
+        Ok(quorum_recovery::extent(&*log, &*state)?)
+    }
+
+    async fn execute(&self, request: PeerRequest) -> Result<PeerResponse> {
+        let (log, _) = self.stores()?;
+        Ok(match request {
             PeerRequest::Entries { first } => {
                 let entries = log.read(first..u64::MAX, ENTRY_BYTES)?;
-                let entries = entries.iter().map(|(index, entry)| (index, &entry[..]));
-                postcard::to_stdvec(&entries.collect::<Vec<_>>())?
+                let entries = entries
+                    .iter()
+                    .map(|(index, entry)| (*index, entry.to_vec()));
+                PeerResponse::Entries(entries.collect())
             }
             PeerRequest::Probe(location) => {
                 let probed = probe(&self.access, &self.cluster_id, &location).await;
-                postcard::to_stdvec(&probed.map_err(|error| format!("{error:#}")))?
+                PeerResponse::Probe(probed.map_err(|error| format!("{error:#}")))
             }
         })
     }
 }
 
-impl Handler for PeerHandler {
-    fn handle(&self, _: PeerId, request: Bytes, _: Duration) -> HandlerFuture<'_> {
+impl Responder<(), LogExtent> for PeerHandler {
+    fn respond(&self, _from: PeerId, (): (), _left: Duration) -> HandlerFuture<'_, LogExtent> {
         Box::pin(async move {
-            let response = self.respond(&request).await;
-            response
-                .map(Bytes::from)
-                .map_err(|error| HandlerError(format!("{error:#}")))
+            let extent = self.extent();
+            extent.map_err(|error| HandlerError(format!("{error:#}")))
+        })
+    }
+}
+
+impl Responder<PeerRequest, PeerResponse> for PeerHandler {
+    fn respond(
+        &self,
+        _from: PeerId,
+        request: PeerRequest,
+        _left: Duration,
+    ) -> HandlerFuture<'_, PeerResponse> {
+        Box::pin(async move {
+            let response = self.execute(request).await;
+            response.map_err(|error| HandlerError(format!("{error:#}")))
         })
     }
 }
 
 /// Queries how far the log of `peer` goes.
 pub async fn extent(network: &dyn Network, peer: PeerId) -> Result<LogExtent> {
-    let response = network.request(peer, SAFETY, Bytes::new(), TIMEOUT).await?;
-    Ok(postcard::take_from_bytes(&response)?.0)
+    Ok(SAFETY.call(network, peer, &(), TIMEOUT).await?)
 }
 
 /// Returns about 1 MiB of the entries of `peer` from `first` on; none if its log lacks that entry.
 pub async fn entries(network: &dyn Network, peer: PeerId, first: u64) -> Result<Vec<(u64, Bytes)>> {
-    let entries: Vec<(u64, Vec<u8>)> =
-        request(network, peer, &PeerRequest::Entries { first }).await?;
+    let entries: Vec<(u64, Vec<u8>)> = BACKUP
+        .returning()
+        .call(network, peer, &PeerRequest::Entries { first }, TIMEOUT)
+        .await?;
     Ok(entries
         .into_iter()
         .map(|(index, entry)| (index, entry.into()))
@@ -131,7 +148,9 @@ pub async fn probe_at(
     peer: PeerId,
     location: &BackupLocation,
 ) -> Result<Result<ProbeResult, String>> {
-    request(network, peer, &PeerRequest::Probe(location.clone())).await
+    let request = PeerRequest::Probe(location.clone());
+    let response = BACKUP.returning().call(network, peer, &request, TIMEOUT);
+    Ok(response.await?)
 }
 
 /// Checks that this node can list `location`, write a file there and read it back. Deletion is not required.
@@ -166,15 +185,4 @@ pub async fn probe(
         key_fingerprint: store.key_fingerprint(),
         has_own_server: access.backup.s3.is_some() && store.directory().is_none(),
     })
-}
-
-async fn request<T: DeserializeOwned>(
-    network: &dyn Network,
-    peer: PeerId,
-    request: &PeerRequest,
-) -> Result<T> {
-    let request = postcard::to_stdvec(request)?.into();
-    Ok(postcard::from_bytes(
-        &network.request(peer, BACKUP, request, TIMEOUT).await?,
-    )?)
 }

@@ -21,7 +21,8 @@ use raft::interface::Consistency;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use transport::network::{Handler, HandlerFuture, PeerId, Service, TrafficClass};
+use transport::network::{HandlerFuture, PeerId, TrafficClass};
+use transport::rpc::{self, Responder, Rpc};
 use yin_data::directory::DataDirectory;
 
 use self::client::Ca;
@@ -33,11 +34,8 @@ use crate::config::settings::Config;
 use crate::membership::admission::{ClusterAdmission, reject};
 
 /// Asks a voter for the private key of the chain in the request.
-pub(crate) const HTTPS_KEY: Service = Service {
-    number: 70,
-    class: TrafficClass::Forward,
-    name: "https_key",
-};
+pub(crate) const HTTPS_KEY: Rpc<Bytes, Bytes, rpc::Raw> =
+    Rpc::new(70, TrafficClass::Forward, "https_key");
 
 /// The redirect port may have as many connections as this many ports for operators.
 pub(crate) const REDIRECT_SHARES: usize = 4;
@@ -154,9 +152,9 @@ impl KeyHandler {
     }
 }
 
-impl Handler for KeyHandler {
-    fn handle(&self, _from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_> {
-        Box::pin(async move { self.key_of(&body).await.map(Bytes::from).map_err(reject) })
+impl Responder<Bytes, Bytes> for KeyHandler {
+    fn respond(&self, _from: PeerId, chain: Bytes, _left: Duration) -> HandlerFuture<'_, Bytes> {
+        Box::pin(async move { self.key_of(&chain).await.map(Bytes::from).map_err(reject) })
     }
 }
 
@@ -200,10 +198,10 @@ impl Job for InstallCertificate {
 
 impl InstallCertificate {
     async fn request_key(&self, chain: &str) -> Result<String> {
-        let (network, body) = (&self.node.network, Bytes::from(chain.to_owned()));
+        let (network, body) = (&*self.node.network, Bytes::from(chain.to_owned()));
         let mut last = anyhow!("no voter is known yet");
         for voter in self.node.replica.status().voters {
-            let requested = network.request(PeerId(voter.0), HTTPS_KEY, body.clone(), TIMEOUT);
+            let requested = HTTPS_KEY.call(network, PeerId(voter.0), &body, TIMEOUT);
             match requested.await {
                 Ok(key) => return Ok(String::from_utf8(key.to_vec())?),
                 Err(error) => last = error.into(),

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use bytes::Bytes;
 use futures_util::future::join_all;
 use model::id::NodeId;
 use raft::interface::Consistency;
@@ -17,6 +16,7 @@ use tokio::time::timeout;
 use transport::network::{
     Error as NetworkError, Handler, HandlerError, HandlerFuture, PeerId, Service, TrafficClass,
 };
+use transport::rpc::{self, Responder, Rpc};
 
 use crate::admin::context::{AdminContext, AdminState};
 use crate::admin::setting_warnings::{self, SettingsReport};
@@ -26,11 +26,7 @@ use crate::membership::observer::DRAINING;
 const WARNINGS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Queries a node for its [`NodeCondition`]. The request is a JSON boolean: whether to include the settings.
-const CHECKUP: Service = Service {
-    number: 76,
-    class: TrafficClass::Forward,
-    name: "checkup",
-};
+const CHECKUP: Rpc<bool, NodeCondition, rpc::Json> = Rpc::new(76, TrafficClass::Forward, "checkup");
 /// How long a command waits for a member, and for a change of the voters to end.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -116,7 +112,7 @@ struct ConditionHandler(AdminState);
 
 /// Returns the service that other nodes query.
 pub(crate) fn service(state: &AdminState) -> (Service, Arc<dyn Handler>) {
-    (CHECKUP, Arc::new(ConditionHandler(state.clone())))
+    CHECKUP.handler(Arc::new(ConditionHandler(state.clone())))
 }
 
 /// Queries all live members, and returns one warning for each setting that lacks its full effect.
@@ -189,8 +185,8 @@ async fn fetch_condition(
     if node == admin.me {
         return own(state, admin, with_settings).await;
     }
-    let (peer, body) = (PeerId(node.0), serde_json::to_vec(&with_settings)?);
-    let response = admin.network.request(peer, CHECKUP, body.into(), timeout);
+    let peer = PeerId(node.0);
+    let response = CHECKUP.call(&*admin.network, peer, &with_settings, timeout);
     match response.await {
         // An older build lacks this service, but reports the settings that it cannot use.
         Err(NetworkError::Rejected { .. }) => {
@@ -203,7 +199,7 @@ async fn fetch_condition(
                 ..NodeCondition::default()
             })
         }
-        response => Ok(serde_json::from_slice(&response?)?),
+        response => Ok(response?),
     }
 }
 
@@ -232,14 +228,19 @@ async fn own(
     })
 }
 
-impl Handler for ConditionHandler {
-    fn handle(&self, _from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_> {
-        let response = async move {
-            let admin = self.0.running().context("this node is starting")?;
-            let condition = own(&self.0, admin, serde_json::from_slice(&body)?).await?;
-            anyhow::Ok(Bytes::from(serde_json::to_vec(&condition)?))
-        };
-        Box::pin(async move { response.await.map_err(|it| HandlerError(format!("{it:#}"))) })
+impl Responder<bool, NodeCondition> for ConditionHandler {
+    fn respond(
+        &self,
+        _from: PeerId,
+        with_settings: bool,
+        _left: Duration,
+    ) -> HandlerFuture<'_, NodeCondition> {
+        Box::pin(async move {
+            let starting = || HandlerError("this node is starting".to_owned());
+            let admin = self.0.running().ok_or_else(starting)?;
+            let condition = own(&self.0, admin, with_settings).await;
+            condition.map_err(|error| HandlerError(format!("{error:#}")))
+        })
     }
 }
 

@@ -7,12 +7,12 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
-use bytes::Bytes;
 use futures_util::future::join_all;
 use gossip::members::MemberView;
 use model::id::NodeId;
 use tokio::sync::Semaphore;
-use transport::network::{Handler, HandlerError, HandlerFuture, PeerId, Service, TrafficClass};
+use transport::network::{HandlerError, HandlerFuture, PeerId, TrafficClass};
+use transport::rpc::{self, Responder, Rpc};
 
 use crate::admin::context::{AdminContext, AdminState, ReadyNode, failure};
 use crate::admin::status;
@@ -22,11 +22,7 @@ use crate::telemetry::logs::merge::{ClusterLogRequest, NodeLogPage};
 use crate::telemetry::logs::page::{self, LogPage, LogQuery};
 
 /// Reads a page of another node's log.
-pub(crate) const LOGS: Service = Service {
-    number: 72,
-    class: TrafficClass::Bulk,
-    name: "logs",
-};
+pub(crate) const LOGS: Rpc<LogQuery, LogPage, rpc::Json> = Rpc::new(72, TrafficClass::Bulk, "logs");
 
 /// How long reading a page may take.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -40,15 +36,14 @@ pub(crate) struct LogHandler {
     pub(crate) folder: PathBuf,
 }
 
-impl Handler for LogHandler {
-    fn handle(&self, _from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_> {
-        Box::pin(async move {
-            let reject = |error: serde_json::Error| HandlerError(error.to_string());
-            let query = serde_json::from_slice(&body).map_err(reject)?;
-            let page = read(self.folder.clone(), query).await;
-            let page = serde_json::to_vec(&page.map_err(HandlerError)?);
-            Ok(page.map_err(reject)?.into())
-        })
+impl Responder<LogQuery, LogPage> for LogHandler {
+    fn respond(
+        &self,
+        _from: PeerId,
+        query: LogQuery,
+        _left: Duration,
+    ) -> HandlerFuture<'_, LogPage> {
+        Box::pin(async move { read(self.folder.clone(), query).await.map_err(HandlerError) })
     }
 }
 
@@ -118,12 +113,8 @@ async fn fetch_log_page(
     if !member.is_alive {
         return Err("it is down; run `yin logs` on its machine".to_owned());
     }
-    let body = serde_json::to_vec(&query).map_err(|error| error.to_string())?;
-    let response = admin
-        .network
-        .request(member.peer, LOGS, body.into(), 2 * TIMEOUT);
-    let response = response.await.map_err(|error| error.to_string())?;
-    serde_json::from_slice(&response).map_err(|error| error.to_string())
+    let response = LOGS.call(&*admin.network, member.peer, &query, 2 * TIMEOUT);
+    response.await.map_err(|error| error.to_string())
 }
 
 /// Reads a page from this disk.

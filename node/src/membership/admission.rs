@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use bytes::Bytes;
 use model::account::token::TokenHash;
 use model::cluster::{AdmitNode, NodeInfo};
 use model::engine::apply::REPEAT_HORIZON_MS;
@@ -25,26 +24,18 @@ use storage::state::SharedView;
 use transport::endpoint::Endpoint;
 use transport::identity::Authority;
 use transport::join::{Admission, JoinGrant, JoinRequest, default_if_absent};
-use transport::network::{
-    Handler, HandlerError, HandlerFuture, Network, PeerId, Service, TrafficClass,
-};
+use transport::network::{HandlerError, HandlerFuture, Network, PeerId, TrafficClass};
+use transport::rpc::{Responder, Rpc};
 use yin_data::bucket::MonitoredBucket;
 use yin_data::directory::DataDirectory;
 
 use crate::membership::certificates;
 
 /// Asks a node to admit a new or replaced node.
-pub(crate) const ADMIT: Service = Service {
-    number: 64,
-    class: TrafficClass::Forward,
-    name: "admit",
-};
+pub(crate) const ADMIT: Rpc<AdmissionRequest, JoinGrant> =
+    Rpc::new(64, TrafficClass::Forward, "admit");
 /// Reports a member's address to a node, which updates the membership.
-pub(crate) const HELLO: Service = Service {
-    number: 65,
-    class: TrafficClass::Forward,
-    name: "hello",
-};
+pub(crate) const HELLO: Rpc<HelloRequest, ()> = Rpc::new(65, TrafficClass::Forward, "hello");
 
 /// The response to a retired node that returns. The node exits on exactly this text, so it must not change.
 pub(crate) const RETIRED: &str =
@@ -231,7 +222,6 @@ impl ClusterAdmission {
         &self,
         request: &AdmissionRequest,
     ) -> Result<JoinGrant, HandlerError> {
-        let body = Bytes::from(postcard::to_stdvec(request).map_err(reject)?);
         let status = self.replica.status();
         let mut last = reject("no voter is known yet: retry in a moment");
         for voter in status
@@ -239,20 +229,20 @@ impl ClusterAdmission {
             .iter()
             .filter(|id| id.0 != self.network.me().0)
         {
-            match self
-                .network
-                .request(PeerId(voter.0), ADMIT, body.clone(), TIMEOUT)
-                .await
-            {
-                Ok(grant) => return postcard::from_bytes(&grant).map_err(reject),
+            let response = ADMIT.call(&*self.network, PeerId(voter.0), request, TIMEOUT);
+            match response.await {
+                Ok(grant) => return Ok(grant),
                 Err(error) => last = reject(error),
             }
         }
         Err(last)
     }
 
-    async fn respond(&self, from: PeerId, body: Bytes) -> Result<Bytes, HandlerError> {
-        let request: AdmissionRequest = postcard::from_bytes(&body).map_err(reject)?;
+    async fn admit_for(
+        &self,
+        from: PeerId,
+        request: AdmissionRequest,
+    ) -> Result<JoinGrant, HandlerError> {
         let applicant = match &request {
             AdmissionRequest::Join(request) => Applicant::from(request),
             AdmissionRequest::Replace(replace) => Applicant {
@@ -269,10 +259,8 @@ impl ClusterAdmission {
         };
         // Do not forward again: that could loop, and would lose the id of the node to replace.
         let view = self.current_view().await?;
-        let grant = self
-            .admit_here(applicant, &self.authority(&view)?, &view)
-            .await?;
-        postcard::to_stdvec(&grant).map(Bytes::from).map_err(reject)
+        self.admit_here(applicant, &self.authority(&view)?, &view)
+            .await
     }
 }
 
@@ -326,9 +314,14 @@ impl Admission for ClusterAdmission {
     }
 }
 
-impl Handler for ClusterAdmission {
-    fn handle(&self, from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_> {
-        Box::pin(self.respond(from, body))
+impl Responder<AdmissionRequest, JoinGrant> for ClusterAdmission {
+    fn respond(
+        &self,
+        from: PeerId,
+        request: AdmissionRequest,
+        _left: Duration,
+    ) -> HandlerFuture<'_, JoinGrant> {
+        Box::pin(self.admit_for(from, request))
     }
 }
 
@@ -364,13 +357,13 @@ impl HelloHandler {
         Err(HandlerError(reason))
     }
 
-    async fn respond(
+    async fn confirm(
         &self,
         from: PeerId,
-        body: Bytes,
+        request: HelloRequest,
         left: Duration,
-    ) -> Result<Bytes, HandlerError> {
-        let HelloRequest { address, level } = postcard::from_bytes(&body).map_err(reject)?;
+    ) -> Result<(), HandlerError> {
+        let HelloRequest { address, level } = request;
         let node = NodeId(from.0);
         // Before the steps that need a leader, because this may be the leader's own address.
         let is_member_there = self.replica.status().addresses.get(&node) == Some(&address);
@@ -393,13 +386,18 @@ impl HelloHandler {
         }
         let settled = self.replica.settle(node, address).await;
         settled.map_err(reject)?;
-        Ok(Bytes::new())
+        Ok(())
     }
 }
 
-impl Handler for HelloHandler {
-    fn handle(&self, from: PeerId, body: Bytes, left: Duration) -> HandlerFuture<'_> {
-        Box::pin(self.respond(from, body, left))
+impl Responder<HelloRequest, ()> for HelloHandler {
+    fn respond(
+        &self,
+        from: PeerId,
+        request: HelloRequest,
+        left: Duration,
+    ) -> HandlerFuture<'_, ()> {
+        Box::pin(self.confirm(from, request, left))
     }
 }
 

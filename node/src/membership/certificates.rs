@@ -29,18 +29,16 @@ use transport::access::Access;
 use transport::endpoint::Endpoint;
 use transport::identity::{self, CertificateRequest};
 use transport::issuer::{Credential, IssuerKey};
-use transport::network::{Handler, HandlerError, HandlerFuture, PeerId, Service, TrafficClass};
+use transport::network::{HandlerError, HandlerFuture, PeerId, TrafficClass};
 use transport::proof::{self, Proof};
+use transport::rpc::{self, Responder, Rpc};
 use yin_data::directory::{Base64, PendingRenewal, StoredIdentity};
 
 use crate::membership::admission::{ADMIT, ClusterAdmission, HELLO, RETIRED, reject};
 
 /// Asks a voter for this node's next certificate.
-pub(crate) const RENEW: Service = Service {
-    number: 68,
-    class: TrafficClass::Forward,
-    name: "renew",
-};
+pub(crate) const RENEW: Rpc<RenewalRequest, Bytes, rpc::Postcard, rpc::Raw> =
+    Rpc::new(68, TrafficClass::Forward, "renew");
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause before a failed read is repeated.
@@ -50,7 +48,7 @@ const CHECK_EVERY: Duration = Duration::from_secs(1);
 
 /// What [`RENEW`] carries.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-struct RenewalRequest {
+pub(crate) struct RenewalRequest {
     /// DER: signing request for a new key.
     csr: Vec<u8>,
     /// The number of renewals after this one.
@@ -124,12 +122,14 @@ impl RenewalHandler {
     }
 }
 
-impl Handler for RenewalHandler {
-    fn handle(&self, from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_> {
-        Box::pin(async move {
-            let request: RenewalRequest = postcard::from_bytes(&body).map_err(reject)?;
-            self.renew(NodeId(from.0), &request).await.map(Bytes::from)
-        })
+impl Responder<RenewalRequest, Bytes> for RenewalHandler {
+    fn respond(
+        &self,
+        from: PeerId,
+        request: RenewalRequest,
+        _left: Duration,
+    ) -> HandlerFuture<'_, Bytes> {
+        Box::pin(async move { self.renew(NodeId(from.0), &request).await.map(Bytes::from) })
     }
 }
 
@@ -155,7 +155,7 @@ pub(crate) fn access(
         keys,
         barred: barred.map(|(id, _)| PeerId(id.0)).collect(),
         // These services tell a node that it was retired, and repeat a lost response.
-        open: [HELLO.number, ADMIT.number].into(),
+        open: [HELLO.service.number, ADMIT.service.number].into(),
         renewals: renewals
             .iter()
             .map(|(id, it)| (PeerId(id.0), it.count))
@@ -359,13 +359,9 @@ impl RenewCertificate {
     }
 
     async fn request_certificate(&self, request: &RenewalRequest) -> Result<Vec<u8>> {
-        let body = Bytes::from(postcard::to_stdvec(request)?);
         let mut last = anyhow::anyhow!("no voter is known yet");
         for voter in self.node.replica.status().voters {
-            let requested =
-                self.node
-                    .network
-                    .request(PeerId(voter.0), RENEW, body.clone(), TIMEOUT);
+            let requested = RENEW.call(&*self.node.network, PeerId(voter.0), request, TIMEOUT);
             match requested.await {
                 Ok(certificate) => return Ok(certificate.to_vec()),
                 Err(error) => last = error.into(),

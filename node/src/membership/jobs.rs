@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use gossip::members::MemberList;
 use jobs::{Job, Progress, Spec};
@@ -151,16 +150,12 @@ impl Membership {
             address: self.address,
             level: level::LATEST,
         };
-        let body = Bytes::from(postcard::to_stdvec(&request)?);
         let mut wrong_address = None;
         let mut last = anyhow::anyhow!("no other node is known yet");
         for peer in self.known_peers() {
-            match self
-                .network
-                .request(peer, HELLO, body.clone(), Duration::from_secs(5))
-                .await
-            {
-                Ok(_) => return Ok(()),
+            let response = HELLO.call(&*self.network, peer, &request, Duration::from_secs(5));
+            match response.await {
+                Ok(()) => return Ok(()),
                 Err(Error::Rejected { reason, .. }) if reason == RETIRED => {
                     self.retired.cancel();
                     anyhow::bail!(reason);

@@ -1,10 +1,8 @@
 //! Joins a cluster: as a new node with a join token, or under a new id after data corruption.
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use bytes::Bytes;
 use model::error::Rejection;
 use transport::endpoint::{Endpoint, Options};
 use transport::identity::CertificateRequest;
@@ -173,7 +171,6 @@ async fn request_admission(
     old: &StoredIdentity,
     request: &AdmissionRequest,
 ) -> Result<JoinGrant> {
-    let body = Bytes::from(postcard::to_stdvec(request).context("encoding the request")?);
     let mut last = String::from("no other node is known");
     let tries = async {
         loop {
@@ -182,11 +179,11 @@ async fn request_admission(
                     .parse()
                     .with_context(|| format!("the stored address {address} of node {peer}"))?;
                 endpoint.set_address(PeerId(*peer), address);
-                let requested = endpoint
-                    .request(PeerId(*peer), ADMIT, body.clone(), Duration::from_secs(5))
+                let requested = ADMIT
+                    .call(endpoint, PeerId(*peer), request, Duration::from_secs(5))
                     .await;
                 match requested {
-                    Ok(grant) => return postcard::from_bytes(&grant).context("reading the grant"),
+                    Ok(grant) => return Ok(grant),
                     Err(error) => last = error.to_string(),
                 }
             }

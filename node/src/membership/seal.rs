@@ -11,17 +11,15 @@ use model::engine::level;
 use model::id::NodeId;
 use raft::interface::Consistency;
 use transport::identity::SealKey;
-use transport::network::{Handler, HandlerFuture, PeerId, Service, TrafficClass};
+use transport::network::{HandlerFuture, PeerId, TrafficClass};
+use transport::rpc::{self, Responder, Rpc};
 use yin_data::random;
 
 use crate::membership::admission::{ClusterAdmission, reject};
 
 /// Carries a seal key from a voter. With an empty body, a voter asks to be sent the current one.
-pub(crate) const SEAL: Service = Service {
-    number: 66,
-    class: TrafficClass::Forward,
-    name: "seal",
-};
+pub(crate) const SEAL: Rpc<Bytes, (), rpc::Raw, rpc::Postcard> =
+    Rpc::new(66, TrafficClass::Forward, "seal");
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 const MISSING: &str = "this voter lacks the current seal key: start another voter, or copy seal.json from its data directory";
@@ -82,14 +80,12 @@ impl SealExchange {
 
     async fn send(&self, to: NodeId, body: &[u8]) -> Result<()> {
         let body = Bytes::copy_from_slice(body);
-        self.0
-            .network
-            .request(PeerId(to.0), SEAL, body, TIMEOUT)
+        SEAL.call(&*self.0.network, PeerId(to.0), &body, TIMEOUT)
             .await?;
         Ok(())
     }
 
-    async fn respond(&self, from: NodeId, body: &[u8]) -> Result<()> {
+    async fn exchange(&self, from: NodeId, body: &[u8]) -> Result<()> {
         let is_voter = self.0.replica.status().voters.contains(&from);
         ensure!(is_voter, "only a voter may send or request the seal key");
         if body.is_empty() {
@@ -101,12 +97,9 @@ impl SealExchange {
     }
 }
 
-impl Handler for SealExchange {
-    fn handle(&self, from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_> {
-        Box::pin(async move {
-            self.respond(NodeId(from.0), &body).await.map_err(reject)?;
-            Ok(Bytes::new())
-        })
+impl Responder<Bytes, ()> for SealExchange {
+    fn respond(&self, from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_, ()> {
+        Box::pin(async move { self.exchange(NodeId(from.0), &body).await.map_err(reject) })
     }
 }
 

@@ -9,7 +9,6 @@ use anyhow::Result;
 use api::edge::Edge;
 use api::edge::measurements::Measurement;
 use api::edge::nodes::{Availability, EdgeNode, NodeMap, UrlSource};
-use bytes::Bytes;
 use futures_util::future::{BoxFuture, join_all};
 use gossip::members::{MemberList, MemberView};
 use jobs::{Job, Progress, Spec};
@@ -17,19 +16,15 @@ use model::id::NodeId;
 use raft::replica::Replica;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
-use transport::network::{
-    Handler, HandlerError, HandlerFuture, Network, PeerId, Service, TrafficClass,
-};
+use transport::network::{HandlerFuture, Network, PeerId, TrafficClass};
+use transport::rpc::{Responder, Rpc};
 use yin_data::directory::DataDirectory;
 
 use self::stored::StoreUrls;
 
 /// Shares round trips between clients and nodes.
-pub(crate) const ROUND_TRIPS: Service = Service {
-    number: 69,
-    class: TrafficClass::Forward,
-    name: "round_trips",
-};
+pub(crate) const ROUND_TRIPS: Rpc<RoundTripMessage, ()> =
+    Rpc::new(69, TrafficClass::Forward, "round_trips");
 
 /// How often a node shares what it has learned.
 const SHARE_EVERY: Duration = Duration::from_secs(2);
@@ -40,7 +35,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The message between nodes. A new field must be the last one, because older builds ignore the rest.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct RoundTripMessage {
+pub(crate) struct RoundTripMessage {
     measurements: Vec<Measurement>,
 }
 
@@ -107,10 +102,7 @@ impl ClusterEdge {
         if message.measurements.is_empty() {
             return;
         }
-        let body = postcard::to_stdvec(&message).expect("measurements are serializable");
-        let sent = self
-            .network
-            .request(peer, ROUND_TRIPS, body.into(), TIMEOUT);
+        let sent = ROUND_TRIPS.call(&*self.network, peer, &message, TIMEOUT);
         if let Err(error) = sent.await {
             tracing::debug!(%error, "could not share client latencies");
         }
@@ -177,13 +169,16 @@ impl Job for ShareLatencies {
     }
 }
 
-impl Handler for ClusterEdge {
-    fn handle(&self, _from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_> {
+impl Responder<RoundTripMessage, ()> for ClusterEdge {
+    fn respond(
+        &self,
+        _from: PeerId,
+        message: RoundTripMessage,
+        _left: Duration,
+    ) -> HandlerFuture<'_, ()> {
         Box::pin(async move {
-            let message: RoundTripMessage =
-                postcard::from_bytes(&body).map_err(|error| HandlerError(error.to_string()))?;
             self.edge.learn(&message.measurements);
-            Ok(Bytes::new())
+            Ok(())
         })
     }
 }

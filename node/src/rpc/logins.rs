@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use anyhow::Result;
 use api::login_attempts::{LoginAttempt, LoginOutcome, Logins, Tally, Verdict};
-use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use model::id::NodeId;
 use raft::interface::Status;
@@ -15,16 +14,12 @@ use raft::replica::Replica;
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
-use transport::network::{
-    Handler, HandlerError, HandlerFuture, Network, PeerId, Service, TrafficClass,
-};
+use transport::network::{HandlerFuture, Network, PeerId, TrafficClass};
+use transport::rpc::{Responder, Rpc};
 
 /// Queries whether a password may be tried, or reports the result.
-pub(crate) const LOGINS: Service = Service {
-    number: 67,
-    class: TrafficClass::Forward,
-    name: "logins",
-};
+pub(crate) const LOGINS: Rpc<LoginMessage, LoginResponse> =
+    Rpc::new(67, TrafficClass::Forward, "logins");
 
 /// How long a node waits for a response. A leader responds within 0.2 s.
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -33,10 +28,17 @@ const REPORTS_MAX: usize = 1_024;
 
 /// The message between nodes. A new field must be the last one, because older builds ignore the rest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct LoginMessage {
+pub(crate) struct LoginMessage {
     attempt: LoginAttempt,
     /// `None` asks whether the try may begin. The response is a [`Verdict`].
     outcome: Option<LoginOutcome>,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+pub(crate) enum LoginResponse {
+    Verdict(Verdict),
+    Recorded,
 }
 
 /// The cluster's count, as one node uses it. Clones share it.
@@ -68,15 +70,10 @@ impl ClusterLogins {
             attempt,
             outcome: None,
         };
-        let response = send(&*self.network, leader, message).await?;
-        Ok(postcard::from_bytes(&response)?)
+        let query = LOGINS.returning::<Verdict>();
+        let verdict = query.call(&*self.network, PeerId(leader.0), &message, TIMEOUT);
+        Ok(verdict.await?)
     }
-}
-
-async fn send(network: &dyn Network, to: NodeId, message: LoginMessage) -> Result<Bytes> {
-    let body = Bytes::from(postcard::to_stdvec(&message)?);
-    let response = network.request(PeerId(to.0), LOGINS, body, TIMEOUT).await;
-    Ok(response?)
 }
 
 impl Logins for ClusterLogins {
@@ -121,7 +118,9 @@ impl Logins for ClusterLogins {
                     attempt,
                     outcome: Some(outcome),
                 };
-                if let Err(error) = send(&*network, node, message).await {
+                let report = LOGINS.returning::<()>();
+let sent = report.call(&*network, PeerId(node.0), &message, TIMEOUT);
+if let Err(error) = sent.await {
                     tracing::debug!(error = format!("{error:#}"), peer = %node, "could not report a login \
                                                                                  outcome");
                 }
@@ -131,18 +130,21 @@ impl Logins for ClusterLogins {
     }
 }
 
-impl Handler for ClusterLogins {
-    fn handle(&self, _from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_> {
+impl Responder<LoginMessage, LoginResponse> for ClusterLogins {
+    fn respond(
+        &self,
+        _from: PeerId,
+        message: LoginMessage,
+        _left: Duration,
+    ) -> HandlerFuture<'_, LoginResponse> {
         Box::pin(async move {
-            let reject = |error: postcard::Error| HandlerError(error.to_string());
-            let LoginMessage { attempt, outcome } = postcard::from_bytes(&body).map_err(reject)?;
-            if let Some(outcome) = outcome {
-                self.own.end(attempt, outcome);
-                return Ok(Bytes::new());
+            if let Some(outcome) = message.outcome {
+                self.own.end(message.attempt, outcome);
+                return Ok(LoginResponse::Recorded);
             }
-            let verdict = self.own.begin(attempt).await;
-            let response = postcard::to_stdvec(&verdict).map_err(reject)?;
-            Ok(response.into())
+            Ok(LoginResponse::Verdict(
+                self.own.begin(message.attempt).await,
+            ))
         })
     }
 }

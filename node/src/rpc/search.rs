@@ -4,20 +4,15 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use api::search::{Candidates, SearchPeers, SearchRequest, Searcher};
-use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use gossip::members::MemberList;
 use tokio::sync::watch;
-use transport::network::{
-    Handler, HandlerError, HandlerFuture, Network, PeerId, Service, TrafficClass,
-};
+use transport::network::{HandlerError, HandlerFuture, Network, PeerId, TrafficClass};
+use transport::rpc::{Responder, Rpc};
 
-/// Takes a [`SearchRequest`] and returns [`Candidates`]. Rejected while the index is not ready.
-pub(crate) const SEARCH: Service = Service {
-    number: 71,
-    class: TrafficClass::Forward,
-    name: "search",
-};
+/// Searches a peer's index. Rejected while the index is not ready.
+pub(crate) const SEARCH: Rpc<SearchRequest, Candidates> =
+    Rpc::new(71, TrafficClass::Forward, "search");
 
 /// The timeout for one peer.
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -49,27 +44,18 @@ impl SearchHandler {
     }
 }
 
-impl Handler for SearchHandler {
-    fn handle(&self, _from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_> {
+impl Responder<SearchRequest, Candidates> for SearchHandler {
+    fn respond(
+        &self,
+        _from: PeerId,
+        request: SearchRequest,
+        _left: Duration,
+    ) -> HandlerFuture<'_, Candidates> {
         Box::pin(async move {
-            let malformed = |error: postcard::Error| HandlerError(error.to_string());
             let unready = || HandlerError("the search index is not ready".to_owned());
             let searcher = self.0.get().and_then(Weak::upgrade).ok_or_else(unready)?;
-            let request = postcard::from_bytes(&body).map_err(malformed)?;
-            let found = searcher.find_locally(&request).await.ok_or_else(unready)?;
-            postcard::to_stdvec(&found)
-                .map(Bytes::from)
-                .map_err(malformed)
+            searcher.find_locally(&request).await.ok_or_else(unready)
         })
-    }
-}
-
-impl Peers {
-    async fn find_at(&self, peer: PeerId, request: &SearchRequest) -> anyhow::Result<Candidates> {
-        let body = postcard::to_stdvec(request)?.into();
-        Ok(postcard::from_bytes(
-            &self.network.request(peer, SEARCH, body, TIMEOUT).await?,
-        )?)
     }
 }
 
@@ -87,7 +73,8 @@ impl SearchPeers for Peers {
             peers.truncate(ATTEMPTS_MAX);
             for member in peers {
                 self.last_tried.store(member.peer.0, Ordering::Relaxed);
-                match self.find_at(member.peer, request).await {
+                let response = SEARCH.call(&*self.network, member.peer, request, TIMEOUT);
+                match response.await {
                     Ok(found) => return Some(found),
                     Err(error) => {
                         tracing::debug!(%error, peer = %member.peer, "a peer did not serve a search");

@@ -13,16 +13,11 @@ use model::id::NodeId;
 use raft::replica::Replica;
 use tokio::sync::watch;
 use transport::endpoint::Endpoint;
-use transport::network::{
-    Handler, HandlerError, HandlerFuture, Network as _, PeerId, Service, TrafficClass,
-};
+use transport::network::{HandlerError, HandlerFuture, Network as _, PeerId, TrafficClass};
+use transport::rpc::{self, Responder, Rpc};
 
 /// Returns a part of a video or a cover; see [`SliceServer`].
-pub(crate) const SLICES: Service = Service {
-    number: 73,
-    class: TrafficClass::Bulk,
-    name: "slices",
-};
+pub(crate) const SLICES: Rpc<Bytes, Bytes, rpc::Raw> = Rpc::new(73, TrafficClass::Bulk, "slices");
 
 #[derive(Default)]
 pub(crate) struct SliceHandler(OnceLock<SliceServer>);
@@ -48,8 +43,8 @@ impl SliceHandler {
     }
 }
 
-impl Handler for SliceHandler {
-    fn handle(&self, _from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_> {
+impl Responder<Bytes, Bytes> for SliceHandler {
+    fn respond(&self, _from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_, Bytes> {
         Box::pin(async move {
             let starting = || HandlerError("the node is starting".to_owned());
             let server = self.0.get().ok_or_else(starting)?;
@@ -81,7 +76,7 @@ impl ZoneNetwork for Peers {
         timeout: Duration,
     ) -> BoxFuture<'_, Result<Bytes, String>> {
         Box::pin(async move {
-            let response = self.endpoint.request(PeerId(peer.0), SLICES, body, timeout);
+            let response = SLICES.call(&*self.endpoint, PeerId(peer.0), &body, timeout);
             response.await.map_err(|error| error.to_string())
         })
     }

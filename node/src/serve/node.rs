@@ -231,6 +231,7 @@ impl RunningNode {
         handlers.requests.extend(tasks.for_admin.clone());
         peers::set_first_access(&endpoint, &stores)?;
         peers::trust_voters(&network, endpoint.clone(), &replica);
+        handlers.check()?;
         network.serve(handlers);
         let gossip = start_gossip(config, &directory, network.clone()).await?;
         let observer = Observer::new(config, &identity, &replica, &gossip);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use transport::endpoint::Endpoint;
-use transport::network::{Handler, Handlers, Service};
+use transport::network::Handlers;
 use yin_data::bucket::MonitoredBucket;
 
 use crate::acme::{HTTPS_KEY, KeyHandler};
@@ -56,17 +56,17 @@ impl ClusterServices {
         let logs = LogHandler {
             folder: admission.directory.path().join(disk::FOLDER),
         };
-        let services: [(Service, Arc<dyn Handler>); 11] = [
-            (ADMIT, Arc::new(admission.clone())),
-            (HELLO, Arc::new(hello)),
-            (SEAL, Arc::new(SealExchange(admission.clone()))),
-            (RENEW, Arc::new(RenewalHandler(admission.clone()))),
-            (HTTPS_KEY, Arc::new(KeyHandler(admission.clone()))),
-            (LOGINS, Arc::new(logins.clone())),
-            (ROUND_TRIPS, Arc::new(edge.clone())),
-            (SEARCH, search.clone()),
-            (SLICES, slices.clone()),
-            (LOGS, Arc::new(logs)),
+        let services = [
+            ADMIT.handler(Arc::new(admission.clone())),
+            HELLO.handler(Arc::new(hello)),
+            SEAL.handler(Arc::new(SealExchange(admission.clone()))),
+            RENEW.handler(Arc::new(RenewalHandler(admission.clone()))),
+            HTTPS_KEY.handler(Arc::new(KeyHandler(admission.clone()))),
+            LOGINS.handler(Arc::new(logins.clone())),
+            ROUND_TRIPS.handler(Arc::new(edge.clone())),
+            SEARCH.handler(search.clone()),
+            SLICES.handler(slices.clone()),
+            LOGS.handler(Arc::new(logs)),
             settings.service(),
         ];
         handlers.requests.extend(services);

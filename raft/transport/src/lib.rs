@@ -17,6 +17,7 @@ pub mod network;
 pub mod order;
 pub mod proof;
 pub mod relay;
+pub mod rpc;
 pub mod tls;
 pub mod token;
 

@@ -1,6 +1,8 @@
 //! The [`Network`] trait: requests, transfers and messages between nodes.
+use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -94,6 +96,45 @@ pub struct Handlers {
     pub transfers: Vec<(Service, Arc<dyn Receiver>)>,
 }
 
+/// Two services of a node have the same number, so one handler would get the other's requests.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the peer services `{first}` and `{second}` both have the number {number}: give the newer one an unused number"
+)]
+pub struct RepeatedService {
+    pub number: u8,
+    pub first: &'static str,
+    pub second: &'static str,
+}
+
+/// The service numbers that are reserved for relaying.
+const RELAY_NUMBERS: RangeInclusive<u8> = 240..=242;
+
+impl Handlers {
+    /// Checks that the service numbers are unique among the requests, and among the transfers.
+    ///
+    /// # Errors
+    /// The first number that is repeated, or reserved for relaying.
+    pub fn check(&self) -> Result<(), RepeatedService> {
+        check_numbers(self.requests.iter().map(|(service, _)| *service))?;
+        check_numbers(self.transfers.iter().map(|(service, _)| *service))
+    }
+}
+
+fn check_numbers(services: impl Iterator<Item = Service>) -> Result<(), RepeatedService> {
+    let mut names = BTreeMap::from_iter(RELAY_NUMBERS.map(|number| (number, "relay")));
+    for service in services {
+        if let Some(first) = names.insert(service.number, service.name) {
+            return Err(RepeatedService {
+                number: service.number,
+                first,
+                second: service.name,
+            });
+        }
+    }
+    Ok(())
+}
+
 /// A small message from an authenticated peer. It may get lost.
 #[derive(Clone, Debug)]
 pub struct PeerMessage {
@@ -159,8 +200,8 @@ pub trait Network: Send + Sync + 'static {
     /// Returns what this node has sent since it started, excluding connection maintenance.
     fn sent(&self) -> SentCounts;
 
-    /// Starts serving requests with `handlers`. Called once; until then, the requests of peers
-    /// wait.
+    /// Starts serving requests with `handlers`, which must pass [`Handlers::check`]. Called once; until then, the
+    /// requests of peers wait.
     fn serve(&self, handlers: Handlers);
 
     /// Closes all connections and stops.

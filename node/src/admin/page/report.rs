@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use api_common::http::recent_requests::MinuteCount;
 use api_video::delivery::cache::{CacheStats, MediaCache};
-use bytes::Bytes;
 use futures_util::future::join_all;
 use jiff::Timestamp;
 use raft::clock::{Clock as _, SystemClock};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 use transport::network::{Handler, HandlerError, HandlerFuture, PeerId, Service, TrafficClass};
+use transport::rpc::{self, Responder, Rpc};
 
 use crate::admin::context::{AdminContext, AdminState};
 use crate::admin::status;
@@ -18,11 +18,8 @@ use crate::telemetry::logs::disk;
 use crate::telemetry::logs::summary::ProblemCount;
 
 /// Queries a node for its [`PageReport`].
-const PAGE: Service = Service {
-    number: 96,
-    class: TrafficClass::Bulk,
-    name: "page",
-};
+const PAGE: Rpc<(), PageReport, rpc::Postcard, rpc::Json> =
+    Rpc::new(96, TrafficClass::Bulk, "page");
 /// The timeout for another node's report.
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout for reading the log. After it, the report lists no problems.
@@ -45,7 +42,7 @@ struct PartHandler(AdminState);
 
 /// Returns the service that other nodes query.
 pub(crate) fn service(state: &AdminState) -> (Service, Arc<dyn Handler>) {
-    (PAGE, Arc::new(PartHandler(state.clone())))
+    PAGE.handler(Arc::new(PartHandler(state.clone())))
 }
 
 /// Returns this node's report.
@@ -67,7 +64,7 @@ pub(crate) async fn of_others(admin: &AdminContext) -> Vec<(u64, Option<PageRepo
     let others = members.values().filter(|it| it.is_alive && it.peer != me);
     let others: Vec<PeerId> = others.map(|it| it.peer).collect();
     let requested = others.into_iter().map(|peer| async move {
-        let part = fetch_report(admin, peer).await;
+        let part = PAGE.call(&*admin.network, peer, &(), TIMEOUT).await;
         if let Err(error) = &part {
             tracing::debug!(%error, "requesting a node's report for the operator page");
         }
@@ -75,11 +72,6 @@ pub(crate) async fn of_others(admin: &AdminContext) -> Vec<(u64, Option<PageRepo
     });
     let requested: Vec<_> = requested.collect();
     join_all(requested).await
-}
-
-async fn fetch_report(admin: &AdminContext, peer: PeerId) -> anyhow::Result<PageReport> {
-    let response = admin.network.request(peer, PAGE, Bytes::new(), TIMEOUT);
-    Ok(serde_json::from_slice(&response.await?)?)
 }
 
 async fn problems(state: &AdminState, admin: &AdminContext) -> anyhow::Result<Vec<ProblemCount>> {
@@ -94,14 +86,12 @@ async fn problems(state: &AdminState, admin: &AdminContext) -> anyhow::Result<Ve
     Ok(timeout(LOG_TIMEOUT, counting).await???)
 }
 
-impl Handler for PartHandler {
-    fn handle(&self, _from: PeerId, _body: Bytes, _left: Duration) -> HandlerFuture<'_> {
+impl Responder<(), PageReport> for PartHandler {
+    fn respond(&self, _from: PeerId, (): (), _left: Duration) -> HandlerFuture<'_, PageReport> {
         Box::pin(async move {
             let admin = self.0.running();
             let admin = admin.ok_or_else(|| HandlerError(self.0.startup_progress()))?;
-            let part = serde_json::to_vec(&own(&self.0, admin).await);
-            let part = part.map_err(|error| HandlerError(error.to_string()))?;
-            Ok(part.into())
+            Ok(own(&self.0, admin).await)
         })
     }
 }

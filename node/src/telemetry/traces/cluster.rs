@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use api_common::traces::{FinishedRequest, Traces};
-use bytes::Bytes;
 use futures_util::future::{BoxFuture, join_all};
 use gossip::members::MemberList;
 use jobs::{Job, Progress, Spec};
@@ -19,20 +18,16 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
-use transport::network::{
-    Handler, HandlerError, HandlerFuture, Handlers, Network, PeerId, Service, TrafficClass,
-};
+use transport::network::{HandlerFuture, Handlers, Network, PeerId, TrafficClass};
+use transport::rpc::{self, Responder, Rpc};
 
 use crate::config::operators::TraceConfig;
 use crate::telemetry::traces::export::Exporter;
 use crate::telemetry::traces::tree::{NodeSteps, StepInfo, Trace};
 
 /// Queries another node for its part of traces.
-const TRACES: Service = Service {
-    number: 80,
-    class: TrafficClass::Bulk,
-    name: "traces",
-};
+const TRACES: Rpc<TraceQuery, TraceResponse, rpc::Json> =
+    Rpc::new(80, TrafficClass::Bulk, "traces");
 
 /// How long traces are kept, and how many at most: about 2 MB.
 const KEEP: Duration = Duration::from_secs(600);
@@ -52,10 +47,17 @@ const FAILED_SHOWN: usize = 20;
 /// A query to another node, as JSON. Newer builds may add requests, which older ones reject.
 #[derive(Debug, Serialize, Deserialize)]
 enum TraceQuery {
-    /// What did you do for these log entries? The response is a list of [`StepInfo`].
+    /// What did you do for these log entries?
     Steps(Vec<u64>),
-    /// Which requests failed or took long? The response is a [`RecentTraces`].
+    /// Which requests failed or took long?
     Recent,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum TraceResponse {
+    Steps(Vec<StepInfo>),
+    Recent(RecentTraces),
 }
 
 /// The requests of the last ten minutes that an operator should see.
@@ -102,7 +104,7 @@ impl ClusterTraces {
             replica: replica.clone(),
             network: network.clone(),
         };
-        let service = (TRACES, Arc::new(traces.clone()) as Arc<dyn Handler>);
+        let service = TRACES.handler(Arc::new(traces.clone()));
         handlers.requests.push(service);
         Ok(traces)
     }
@@ -176,33 +178,32 @@ impl ClusterTraces {
 
     /// Asks all other living nodes at once. Each response comes with the time at which it was given, which is
     /// halfway between query and response.
-    async fn query_others<T: DeserializeOwned>(
+    async fn query_others<T: DeserializeOwned + 'static>(
         &self,
         members: &MemberList,
         query: &TraceQuery,
     ) -> Vec<(PeerId, anyhow::Result<(Instant, T)>)> {
         let me = self.network.me();
-        let body = Bytes::from(serde_json::to_vec(query).expect("numbers can be written"));
         let others = members.values().filter(|it| it.is_alive && it.peer != me);
         let others: Vec<PeerId> = others.map(|it| it.peer).collect();
-        let requested = others
-            .into_iter()
-            .map(|peer| self.query_peer(peer, body.clone()));
+        let requested = others.into_iter().map(|peer| self.query_peer(peer, query));
         let requested: Vec<_> = requested.collect();
         join_all(requested).await
     }
 
-    async fn query_peer<T: DeserializeOwned>(
+    async fn query_peer<T: DeserializeOwned + 'static>(
         &self,
         peer: PeerId,
-        query: Bytes,
+        query: &TraceQuery,
     ) -> (PeerId, anyhow::Result<(Instant, T)>) {
         let began = Instant::now();
-        let requested = self.network.request(peer, TRACES, query, TIMEOUT).await;
+        let response = TRACES
+            .returning()
+            .call(&*self.network, peer, query, TIMEOUT)
+            .await;
         let reported = began + began.elapsed() / 2;
-        let response = requested.map_err(anyhow::Error::from);
-        let read = response.and_then(|response| Ok(serde_json::from_slice(&response)?));
-        (peer, read.map(|response| (reported, response)))
+        let response = response.map_err(anyhow::Error::from);
+        (peer, response.map(|response| (reported, response)))
     }
 
     fn own_steps(&self, entries: &[u64]) -> Vec<StepInfo> {
@@ -279,16 +280,18 @@ impl Job for BuildTraces {
     }
 }
 
-impl Handler for ClusterTraces {
-    fn handle(&self, _from: PeerId, body: Bytes, _left: Duration) -> HandlerFuture<'_> {
+impl Responder<TraceQuery, TraceResponse> for ClusterTraces {
+    fn respond(
+        &self,
+        _from: PeerId,
+        query: TraceQuery,
+        _left: Duration,
+    ) -> HandlerFuture<'_, TraceResponse> {
         Box::pin(async move {
-            let reject = |error: serde_json::Error| HandlerError(error.to_string());
-            let query: TraceQuery = serde_json::from_slice(&body).map_err(reject)?;
-            let response = match query {
-                TraceQuery::Steps(entries) => serde_json::to_vec(&self.own_steps(&entries)),
-                TraceQuery::Recent => serde_json::to_vec(&self.own_recent()),
-            };
-            Ok(response.map_err(reject)?.into())
+            Ok(match query {
+                TraceQuery::Steps(entries) => TraceResponse::Steps(self.own_steps(&entries)),
+                TraceQuery::Recent => TraceResponse::Recent(self.own_recent()),
+            })
         })
     }
 }

@@ -12,6 +12,7 @@ mod messages;
 mod relay;
 mod requests;
 mod rotation;
+mod rpc;
 mod support;
 mod transfers;
 mod unauthenticated;
