@@ -80,7 +80,8 @@ struct ChitchatSocket {
 impl ChitchatSocket {
     /// Returns whether to skip the current round. chitchat's own interval cannot change while it runs.
     fn skips_round(&mut self) -> bool {
-        let (elapsed, half) = (self.round_began.elapsed(), self.interval / 2);
+        let elapsed = self.round_began.elapsed();
+        let half = self.interval / 2;
         if elapsed + half >= self.interval * slowdown(self.members.borrow().len()) {
             self.round_began = Instant::now();
             return false;

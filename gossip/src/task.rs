@@ -88,7 +88,8 @@ impl GossipTask {
     }
 
     pub(crate) async fn start_chitchat(&self) -> anyhow::Result<ChitchatHandle> {
-        let (interval, address) = (self.options.interval, self.network.local_addr());
+        let interval = self.options.interval;
+        let address = self.network.local_addr();
         let config = ChitchatConfig {
             chitchat_id: ChitchatId::new(
                 self.network.me().to_string(),
@@ -276,7 +277,8 @@ impl GossipTask {
     /// Gives a living node's address to the network, once per generation. Later corrections from
     /// the log stay in force.
     fn pass_on_address(&self, state: &NodeGeneration, observations: &mut Observations) {
-        let (peer, generation) = (state.peer, state.id.generation_id);
+        let peer = state.peer;
+        let generation = state.id.generation_id;
         if observations
             .passed_on
             .get(&peer)

@@ -207,7 +207,8 @@ fn named(action: &Action) -> (&'static str, String) {
                 Level::Fresh => ":fresh",
             };
             let texts = list(texts.as_ref(), "[", "]");
-            let (session, key) = (string(session), string(key));
+            let session = string(session);
+            let key = string(key);
             let fields = [
                 ("session", session),
                 ("key", key),

@@ -80,7 +80,8 @@ impl Run {
             Some(path) => FaultFile::read(path)?,
             None => FaultFile::of_urls(&self.nodes)?,
         };
-        let (planned, mut options) = (file.plan(&self.selection)?, self.selection.load()?);
+        let planned = file.plan(&self.selection)?;
+        let mut options = self.selection.load()?;
         let nodes = file
             .nodes
             .iter()
@@ -127,7 +128,8 @@ impl Run {
 impl Running {
     async fn test(self: Arc<Self>, options: workload::Options) -> Result<Evidence> {
         self.preflight().await?;
-        let (stalls, mut phases) = (Probe::start(self.begun), Vec::new());
+        let stalls = Probe::start(self.begun);
+        let mut phases = Vec::new();
         let load = Load::start(self.target.clone(), options, self.begun).await?;
         Phase::end(&mut phases, "setup", &self.journal);
         if let Err(error) = self.inject_all(&load).await {
@@ -146,7 +148,8 @@ impl Running {
             None => doubts.push("the run was interrupted".into()),
         }
         let voters = self.file.nodes.iter().filter(|it| !it.learner);
-        let (selection, reason) = (&self.run.selection, doubts.join("; "));
+        let selection = &self.run.selection;
+        let reason = doubts.join("; ");
         Ok(Evidence {
             run: evidence::Run {
                 seed: selection.seed,
@@ -247,7 +250,8 @@ impl Running {
     /// Injects and heals one fault, and waits for the recovery.
     async fn inject(&self, id: usize, planned: &Planned, load: &Load) -> Result<()> {
         let (node, commands) = self.commands(planned);
-        let (fault, targets) = (commands.fault, [commands.node.to_owned()]);
+        let fault = commands.fault;
+        let targets = [commands.node.to_owned()];
         let note = |step, detail: &str| {
             self.journal.note(FaultEvent {
                 time_ns: self.journal.now_ns(),
@@ -258,7 +262,8 @@ impl Running {
                 detail: detail.into(),
             });
         };
-        let (watchdog, from_ms) = (commands.watchdog()?, self.begun.elapsed_ms());
+        let watchdog = commands.watchdog()?;
+        let from_ms = self.begun.elapsed_ms();
         note(FaultStep::Installed, &fault.inject);
         let cancelled = async {
             self.unless_interrupted(std::future::pending::<()>()).await;
@@ -359,7 +364,8 @@ fn interruptions() -> Result<watch::Receiver<bool>> {
         SignalKind::terminate(),
         SignalKind::hangup(),
     ] {
-        let (mut signals, sender) = (signal(kind)?, sender.clone());
+        let mut signals = signal(kind)?;
+        let sender = sender.clone();
         tokio::spawn(async move {
             while signals.recv().await.is_some() {
                 sender.send_replace(true);

@@ -87,7 +87,8 @@ pub(crate) fn one_by_one(seed: u64, seconds: u64, faults: &[(&str, u64)]) -> Vec
     let mut rng = Rng::named(seed, "schedule");
     let mut faults: Vec<_> = faults.iter().map(|it| (*it, rng.below(1 << 32))).collect();
     rng.shuffle(&mut faults);
-    let (mut planned, mut at_ms) = (Vec::new(), 0);
+    let mut planned = Vec::new();
+    let mut at_ms = 0;
     for &((name, length_ms), roll) in faults.iter().cycle() {
         if at_ms > 0 && at_ms + length_ms > seconds * 1_000 {
             break;

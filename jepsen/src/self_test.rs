@@ -29,7 +29,8 @@ pub(crate) fn doctor() -> Result<u8> {
     println!("Faults:");
     let mut is_complete = true;
     for nemesis in nemesis::all() {
-        let (name, class) = (nemesis.name(), nemesis.class().name());
+        let name = nemesis.name();
+        let class = nemesis.class().name();
         match nemesis.is_possible(&capabilities, 3) {
             Ok(()) => println!("  yes  {name:26} ({class})"),
             Err(reason) => {

@@ -220,7 +220,8 @@ impl Target {
         self.watched(node, async {
             let sent = self.http.get(url).timeout(UPLOAD_MAX).send().await;
             let response = sent.context("requesting the content")?;
-            let (status, path) = (response.status(), response.url().path().to_owned());
+            let status = response.status();
+            let path = response.url().path().to_owned();
             if matches!(status.as_u16(), 404 | 410) {
                 return Ok((path, None));
             }

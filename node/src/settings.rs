@@ -133,7 +133,8 @@ impl ClusterSettings {
         if is_same && !has_arrived(before.awaited_file.clone()).await? {
             return Ok(());
         }
-        let (own, me) = (Arc::clone(&self.own), NodeId(self.network.me().0));
+        let own = Arc::clone(&self.own);
+        let me = NodeId(self.network.me().0);
         // A file with sensitive words may be long.
         let read = move || ClusterOptions::read(&own, me, &reading.view);
         let mut now = tokio::task::spawn_blocking(read).await??;
@@ -165,7 +166,8 @@ impl ClusterSettings {
     /// only: it must not keep the others back, or the node from being ready.
     async fn apply(&self, app: &api::App, before: &ClusterOptions, now: &mut ClusterOptions) {
         if now.api != before.api {
-            let (app, options) = (app.clone(), now.api.clone());
+            let app = app.clone();
+            let options = now.api.clone();
             // Building the search for many sensitive words takes a while.
             let set = tokio::task::spawn_blocking(move || app.set_options(options)).await;
             let set = set.map_err(anyhow::Error::from);
@@ -256,7 +258,8 @@ impl Job for ApplySettings {
 /// Checks the sensitive words in `now`, if they changed. List and file are loaded together, so while the file
 /// cannot be read, both stay as they were `before`.
 async fn review_words(before: &ClusterOptions, now: &mut ClusterOptions) -> Result<()> {
-    let (old, new) = (&before.api.words, now.api.words.clone());
+    let old = &before.api.words;
+    let new = now.api.words.clone();
     now.words = before.words.clone();
     if before.revision.is_some() && (&old.list, &old.file) == (&new.list, &new.file) {
         return Ok(());

@@ -202,7 +202,8 @@ impl Appended {
                 hint: None,
             }),
             Self::HintedConflict(ids) => {
-                let (log_id, ids) = (previous?, Vec::from_iter(ids.into_iter().map(LogId::from)));
+                let log_id = previous?;
+                let ids = Vec::from_iter(ids.into_iter().map(LogId::from));
                 let is_valid = ids.iter().all(|it| it.index < log_id.index);
                 let hint = is_valid.then(|| ConflictHint::new(ids));
                 Err(AppendError::Conflict { log_id, hint })

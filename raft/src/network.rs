@@ -204,7 +204,8 @@ impl Peer {
                 "heartbeats to learners are paced",
             )));
         }
-        let (previous, last) = (request.prev_log_id, last_of(&request));
+        let previous = request.prev_log_id;
+        let last = last_of(&request);
         let (_place, sending) = self.place(bytes_of(&request)).await;
         let core = self.core.upgrade();
         let usual = core.map_or(Duration::ZERO, |core| core.request_timeout(self.peer.0));
@@ -239,7 +240,8 @@ impl Peer {
             marker: Raw(&info.marker),
         };
         let request = codec::encode(&info.id);
-        let (kept, timeout) = (service::SNAPSHOT_KEPT, self.transfer_stall);
+        let kept = service::SNAPSHOT_KEPT;
+        let timeout = self.transfer_stall;
         let response = self
             .network
             .request(self.peer, kept, request, timeout)

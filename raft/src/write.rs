@@ -192,7 +192,8 @@ impl RetriedWrite<'_> {
     /// Returns whether `leader` confirms that other nodes have given up `sessions`. The request bypasses the batcher.
     async fn await_revocation(&self, leader: u64, sessions: &[SessionKey]) -> bool {
         let timeout = self.deadline.saturating_duration_since(Instant::now());
-        let (service, mut leadership) = (service::AWAIT_REVOCATION, self.leadership.clone());
+        let service = service::AWAIT_REVOCATION;
+        let mut leadership = self.leadership.clone();
         let request =
             self.core
                 .network

@@ -76,7 +76,8 @@ async fn a_node_that_was_away_follows_a_leader_that_it_does_not_know() {
         cluster.kill(gone).await;
     }
     cluster.kill(5).await;
-    let (log, state) = (asleep.log.kill(), asleep.state.crash());
+    let log = asleep.log.kill();
+    let state = asleep.state.crash();
     cluster.start_again(asleep, log, state).await;
     let leader = cluster.leader().await;
     cluster.send_message(leader, "two of three").await.unwrap();

@@ -77,7 +77,8 @@ async fn a_cluster_that_was_off_advances_its_clock_and_accepts_writes_at_once() 
                 killed.push(cluster.kill(*id).await);
             }
             for node in killed {
-                let (log, state) = (node.log.kill(), node.state.crash());
+                let log = node.log.kill();
+                let state = node.state.crash();
                 cluster.start_again(node, log, state).await;
             }
             let began = tokio::time::Instant::now();

@@ -103,7 +103,8 @@ async fn slow_a_far_node_that_is_behind_catches_up_with_a_new_leader_in_a_few_ro
     let cluster = Cluster::raised(3).await;
     let old = cluster.leader().await;
     let others = Vec::from_iter(cluster.others(old));
-    let (next, far) = (others[0], others[1]);
+    let next = others[0];
+    let far = others[1];
     for number in 0..1_000 {
         if number == 300 {
             cluster.unplug(far);
@@ -185,7 +186,8 @@ async fn tokens_can_read_where_each_lease_expires_before_it_arrives() {
 async fn disks_that_stall_cost_neither_the_leader_nor_reads() {
     let cluster = Cluster::of(3).await;
     let before = leadership(&cluster).await;
-    let (leader, others) = (before.0, cluster.others(before.0));
+    let leader = before.0;
+    let others = cluster.others(before.0);
     cluster.send_message(leader, "before").await.unwrap();
     for id in &others {
         cluster.node(*id).log.stall(true);

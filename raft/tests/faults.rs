@@ -138,7 +138,8 @@ async fn slow_lost_responses_never_double_a_write() {
 #[tokio::test(start_paused = true)]
 async fn requests_that_vanished_do_not_hold_up_those_behind_them() {
     let cluster = Cluster::of(3).await;
-    let (leader, follower) = (cluster.leader().await, cluster.follower().await);
+    let leader = cluster.leader().await;
+    let follower = cluster.follower().await;
     let silent = Link {
         fault: LinkFault::Silent,
         ..Link::default()
@@ -341,7 +342,8 @@ async fn a_replica_outlives_a_bad_moment_of_its_disk() {
 async fn a_replica_that_was_dropped_holds_nothing() {
     let mut cluster = Cluster::of(1).await;
     let node = cluster.nodes.remove(&1).unwrap();
-    let (replica, state) = (node.replica, node.state);
+    let replica = node.replica;
+    let state = node.state;
     assert!(Arc::strong_count(&state) > 1);
     replica.stop().await;
     drop(replica);

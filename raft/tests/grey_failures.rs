@@ -15,7 +15,8 @@ use crate::tests::support::wait::eventually;
 /// Makes each sync of node `id` take `ms` milliseconds, until the test ends.
 fn slow_disk(cluster: &Cluster, id: u64, ms: u64) {
     let node = cluster.node(id);
-    let (log, disk) = (node.log.clone(), node.replica.disk().clone());
+    let log = node.log.clone();
+    let disk = node.replica.disk().clone();
     log.stall(true);
     tokio::spawn(async move {
         loop {
@@ -75,7 +76,8 @@ async fn slow_elections_finish_on_slow_disks_and_links() {
             cluster.send_message(2, "slow").await.ok()
         })
         .await;
-        let (took, elected) = (began.elapsed(), term(&cluster, 2));
+        let took = began.elapsed();
+        let elected = term(&cluster, 2);
         let case = format!("syncs of {sync_ms} ms, delays of {delay_ms} ms");
         assert!(took < Duration::from_secs(limit_s), "{case}: {took:?}");
         sleep(Duration::from_secs(10)).await;

@@ -209,7 +209,8 @@ fn leadership_does_not_run_after_clients_that_move_to_and_fro() {
 #[tokio::test(start_paused = true)]
 async fn a_leader_knows_where_the_writes_entered() {
     let cluster = Cluster::of(3).await;
-    let (leader, other) = (cluster.leader().await, cluster.follower().await);
+    let leader = cluster.leader().await;
+    let other = cluster.follower().await;
     let replica = &cluster.node(leader).replica;
     replica.take_write_origins();
     for node in [leader, other, other] {

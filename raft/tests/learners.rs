@@ -58,7 +58,8 @@ async fn request_rates(nodes: u64) -> [u64; 2] {
 
 #[tokio::test(start_paused = true)]
 async fn slow_each_learner_adds_a_constant_rate_of_requests() {
-    let (few, many) = (request_rates(5).await, request_rates(25).await);
+    let few = request_rates(5).await;
+    let many = request_rates(25).await;
     // A voter gets more than 90.
     assert!(many[0] - few[0] <= 20 * 18, "{few:?}, {many:?}");
     assert!(many[1] <= few[1] + 1, "{few:?}, {many:?}");
@@ -109,7 +110,8 @@ async fn slow_users_who_leave_a_slow_or_frozen_learner_delay_no_others() {
         // Each request of a moving user shares its batch with that of another user.
         let request = async |user: u64| {
             sleep(Duration::from_millis(user % 10 * 30)).await;
-            let (node, began) = (cluster.node(2), Instant::now());
+            let node = cluster.node(2);
+            let began = Instant::now();
             if is_write {
                 let message = commands::proposal(commands::send_message(cluster.bob, "hello"));
                 let proposal = Proposal {

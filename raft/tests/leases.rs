@@ -59,7 +59,8 @@ async fn slow_a_write_is_read_at_another_node() {
     let cluster = Cluster::raised(3).await;
     for number in 0..120_u64 {
         // Sometimes the client stays for a while, sometimes it changes its node for each request.
-        let (writer, reader) = (number % 3 + 1, number / 7 % 3 + 1);
+        let writer = number % 3 + 1;
+        let reader = number / 7 % 3 + 1;
         let text = format!("number {number}");
         cluster.send_message(writer, &text).await.unwrap();
         let output = cluster.messages(reader, SESSION).await;
@@ -88,7 +89,8 @@ async fn slow_reads_with_one_token_never_go_back() {
     }
     let newest = AtomicU64::new(0);
     let reader = |client: u64| {
-        let (cluster, newest) = (&cluster, &newest);
+        let cluster = &cluster;
+        let newest = &newest;
         async move {
             for round in 0..150 {
                 // Each client stays for five reads.
@@ -145,7 +147,8 @@ async fn a_password_reset_waits_for_the_holder_of_an_ended_session() {
     let [leader, holder, _] = roles(&cluster).await;
     let view = cluster.node(leader).read(SESSION).await.unwrap().view;
     let user = model::account::token::user(&view, TOKEN).unwrap().unwrap();
-    let (replica, code) = (&cluster.node(leader).replica, CodeHash([3; 32]));
+    let replica = &cluster.node(leader).replica;
+    let code = CodeHash([3; 32]);
     let issue = IssueResetCode {
         user,
         code,

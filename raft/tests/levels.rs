@@ -79,7 +79,8 @@ async fn slow_a_level_waits_for_a_silent_member_and_for_a_learner() {
 async fn a_command_of_a_later_level_does_not_get_into_the_log() {
     let cluster = Cluster::with(3, old).await;
     let leader = cluster.leader().await;
-    let (key, operation) = (IdempotencyKey([1; 16]), Box::new(level::raise(OLDEST)));
+    let key = IdempotencyKey([1; 16]);
+    let operation = Box::new(level::raise(OLDEST));
     let newer = Idempotent {
         key,
         operation,

@@ -37,7 +37,8 @@ fn owner(id: u64) -> DirectoryOwner {
 
 async fn start(hub: &Hub, id: u64, dir: TempDir, is_new: bool) -> Node {
     let owner = owner(id);
-    let (log, state) = (dir.path().join("log"), dir.path().join("state"));
+    let log = dir.path().join("log");
+    let state = dir.path().join("state");
     let (log, state) = if is_new {
         (
             SegmentLog::create(&log, &owner, storage::log::segment::Options::default()).unwrap(),
@@ -106,7 +107,8 @@ async fn slow_a_cluster_on_disk_writes_restarts_and_continues() {
         let proposal = commands::proposal(operation);
         users.push(first.write(proposal, TIMEOUT).await.unwrap().reply);
     }
-    let (ann, bob) = (commands::user_of(&users[1]), commands::user_of(&users[2]));
+    let ann = commands::user_of(&users[1]);
+    let bob = commands::user_of(&users[2]);
 
     let texts: Vec<String> = (0..600).map(|number| format!("number {number}")).collect();
     let (before, after) = texts.split_at(500);

@@ -46,7 +46,8 @@ async fn a_position_that_is_reached_needs_no_other_node() {
 async fn a_read_index_covers_what_was_written_elsewhere_before_it() {
     let cluster = Cluster::of(3).await;
     for number in 0..30_u64 {
-        let (writer, reader) = (number % 3 + 1, (number + 1) % 3 + 1);
+        let writer = number % 3 + 1;
+        let reader = (number + 1) % 3 + 1;
         let text = format!("number {number}");
         cluster.send_message(writer, &text).await.unwrap();
         let output = cluster.messages(reader, Consistency::Linearizable).await;

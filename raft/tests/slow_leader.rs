@@ -51,7 +51,8 @@ async fn clients_do_not_wait_for_a_leader_that_is_too_slow() {
     let mut cluster = Cluster::of(3).await;
     // A voter's probes would saturate the link below.
     cluster.join(4).await;
-    let (leader, id) = (cluster.leader().await, 4);
+    let leader = cluster.leader().await;
+    let id = 4;
     let node = cluster.node(id);
     let clients = node.replica.for_clients();
     // A request to the leader has one byte, so it takes a bit more than a second. Heartbeats and their

@@ -163,7 +163,8 @@ async fn a_start_releases_what_a_kill_left() {
 
 #[tokio::test]
 async fn a_transfer_that_was_interrupted_continues_where_it_ended() {
-    let (peer, state) = (MemoryState::new(), MemoryState::new());
+    let peer = MemoryState::new();
+    let state = MemoryState::new();
     let large = (vec![1], Some(vec![7; 3 << 20]));
     peer.commit(Changes::from([large]), marker(log_id(2, 90)))
         .unwrap();
@@ -178,7 +179,8 @@ async fn a_transfer_that_was_interrupted_continues_where_it_ended() {
     let first = peer.state.snapshot_chunks(&sent.id).unwrap().next();
     let first = first.unwrap().unwrap();
     sender.send(Ok(first.slice(..700_000))).await.unwrap();
-    let (peer_id, reason) = (PeerId(1), "the line broke".to_owned());
+    let peer_id = PeerId(1);
+    let reason = "the line broke".to_owned();
     let lost = network::Error::NoResponse {
         peer: peer_id,
         reason,
@@ -198,7 +200,8 @@ async fn a_transfer_that_was_interrupted_continues_where_it_ended() {
     assert_eq!(kept, 700_000);
 
     let (sender, mut read) = mpsc::channel(100);
-    let (durability, info) = (Arc::clone(&peer), sent.clone());
+    let durability = Arc::clone(&peer);
+    let info = sent.clone();
     snapshot_transfer::send(SnapshotData { durability, info }, kept, sender)
         .await
         .unwrap();
@@ -219,7 +222,8 @@ const TIMEOUT: Duration = Duration::from_secs(600);
 #[tokio::test(start_paused = true)]
 async fn a_snapshot_is_kept_for_a_peer_until_it_has_caught_up() {
     let outgoing = Arc::<OutgoingSnapshots>::default();
-    let (four, five) = (PeerId(4), PeerId(5));
+    let four = PeerId(4);
+    let five = PeerId(5);
     // Node 4 needs the entries up to 100.
     let is_needed = |has: u64| outgoing.is_needed(&BTreeMap::from([(NodeId(4), has)]), 100);
     assert!(!is_needed(0), "nothing is under way");

@@ -562,7 +562,9 @@ mod tests {
         #[test]
         fn laws(calls_min in 0..4_u64, steps in prop::collection::vec(step(), 0..200)) {
             let mut breaker = breaker(BreakerRules { calls_min, ..RULES });
-            let (mut now, mut in_flight, mut slow) = (ms(0), Vec::new(), 0_u64);
+            let mut now = ms(0);
+            let mut in_flight = Vec::new();
+            let mut slow = 0_u64;
             for step in steps {
                 match step {
                     Step::Admit => match breaker.admit(now) {

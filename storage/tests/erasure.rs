@@ -51,11 +51,13 @@ fn sealed_segments_are_removed_and_never_reused() {
 #[test]
 fn a_scrub_removes_deleted_keys_and_values_unless_a_view_needs_them() {
     let dir = tempfile::tempdir().unwrap();
-    let (path, db) = (dir.path().join("state"), dir.path().join("state/db"));
+    let path = dir.path().join("state");
+    let db = dir.path().join("state/db");
     let state = RocksState::create(&path, &owner(1), Options::default()).unwrap();
     let scrub = || -> Result<(), Fault> { state.scrub()?.blocking_recv().unwrap() };
     // Neither has a repetition, so compression leaves them as they are.
-    let (key, value) = ("zq8Lw3Rk5Xv1", "p7Gd2Hs9Jf4M");
+    let key = "zq8Lw3Rk5Xv1";
+    let value = "p7Gd2Hs9Jf4M";
     let put = |key: &str, value: Option<&str>| {
         let changes = Changes::from([(key.into(), value.map(Into::into))]);
         state.commit(changes, Bytes::from_static(b"m")).unwrap();

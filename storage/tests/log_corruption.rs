@@ -41,7 +41,8 @@ fn salvage_corrects_a_flipped_bit_and_never_hides_a_lost_end() {
     let dir = tempfile::tempdir().unwrap();
     let last = log_of_everything(dir.path()).pop().unwrap();
     let salvage = || storage::log::salvage::read(dir.path()).unwrap();
-    let (intact, whole) = (salvage(), fs::read(&last).unwrap());
+    let intact = salvage();
+    let whole = fs::read(&last).unwrap();
     assert!(intact.has_end && intact.corruption.is_none() && intact.entries.len() == 22);
     for offset in (0..used(&whole)).step_by(13) {
         let mut bytes = whole.clone();
@@ -113,10 +114,8 @@ fn a_wrong_checksum_of_synced_is_corruption() {
 fn segments_that_were_swapped_are_corruption() {
     let dir = tempfile::tempdir().unwrap();
     let segments = log_of_everything(dir.path());
-    let (one, two) = (
-        fs::read(&segments[0]).unwrap(),
-        fs::read(&segments[1]).unwrap(),
-    );
+    let one = fs::read(&segments[0]).unwrap();
+    let two = fs::read(&segments[1]).unwrap();
     fs::write(&segments[0], two).unwrap();
     fs::write(&segments[1], one).unwrap();
     assert!(is_corrupt(dir.path()));

@@ -28,7 +28,8 @@ struct LastBatch {
 fn last_batch() -> LastBatch {
     let dir = tempfile::tempdir().unwrap();
     let live = dir.path().join("live");
-    let (before, after) = (dir.path().join("before"), dir.path().join("after"));
+    let before = dir.path().join("before");
+    let after = dir.path().join("after");
     let log = create(&live, SEGMENT);
     fill(&log, 1..=4, 60);
     run(log.save_vote(Bytes::from_static(b"vote"))).unwrap();

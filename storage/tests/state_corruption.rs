@@ -134,10 +134,12 @@ fn a_file_that_cannot_be_read_is_not_corrupt() {
 fn a_memtable_that_cannot_be_written_is_written_later() {
     let dir = tempfile::tempdir().unwrap();
     let state = RocksState::create(dir.path(), &owner(1), options()).unwrap();
-    let (snapshots, aside) = (dir.path().join("snapshots"), dir.path().join("aside"));
+    let snapshots = dir.path().join("snapshots");
+    let aside = dir.path().join("aside");
     // The state creates its files in this directory.
     fs::rename(&snapshots, &aside).unwrap();
-    let (begun, mut number) = (Instant::now(), 1);
+    let begun = Instant::now();
+    let mut number = 1;
     while commit(&state, number..number + 1).is_ok() {
         number += 1;
         assert!(begun.elapsed() < TIMEOUT, "memory has no bound");

@@ -89,7 +89,8 @@ fn a_state_that_lost_something_durable_is_distinguished_from_one_that_was_killed
     let source = dir.path().join("source");
     let mut child = children::start("commit and leave", &source);
     let mut length = || -> usize { child.hear().unwrap().parse().unwrap() };
-    let (first, second) = (length(), length());
+    let first = length();
+    let second = length();
     assert_eq!(child.hear(), None, "it is gone");
     let mut case = 0;
     let mut open_after = |harm: &dyn Fn(&Path)| {

@@ -75,7 +75,8 @@ proptest! {
     fn slow_discarded_tombstones_change_no_view(steps in prop::collection::vec((changes(), 0..6_usize), 1..60)) {
         let dir = tempfile::tempdir().unwrap();
         let disk = RocksState::create(dir.path(), &owner(1), options()).unwrap();
-        let (memory, mut views) = (MemoryState::new(), Vec::new());
+        let memory = MemoryState::new();
+        let mut views = Vec::new();
         for (changes, ended) in steps {
             disk.commit(changes.clone(), Bytes::new()).unwrap();
             memory.commit(changes, Bytes::new()).unwrap();

@@ -97,7 +97,8 @@ fn a_snapshot_replaces_everything_on_disk() {
     let create =
         |name: &str| RocksState::create(&dir.path().join(name), &owner(1), options()).unwrap();
     for (number, piece) in [1 << 20, 777, 16].into_iter().enumerate() {
-        let (source, target) = (create(&format!("s{number}")), create(&format!("t{number}")));
+        let source = create(&format!("s{number}"));
+        let target = create(&format!("t{number}"));
         round_trip(&source, &target, piece);
         let shown = all(&target.read().unwrap());
         let held = target.snapshots().unwrap();

@@ -105,7 +105,8 @@ pub(crate) fn flip(path: &Path, at: usize, mask: u8) {
 pub(crate) fn try_flip(path: &Path, at: usize, mask: u8) -> io::Result<()> {
     // In place, because RocksDB may read the file at the same time.
     let file = fs::File::options().read(true).write(true).open(path)?;
-    let (at, mut byte) = (at as u64, [0]);
+    let at = at as u64;
+    let mut byte = [0];
     file.read_exact_at(&mut byte, at)?;
     file.write_all_at(&[byte[0] ^ mask], at)
 }

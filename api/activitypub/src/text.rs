@@ -11,7 +11,8 @@ pub(crate) fn from_html(html: &str, max_chars: usize) -> String {
     let mut emitter = DefaultEmitter::default();
     emitter.naively_switch_states(true);
     let mut text = String::new();
-    let (mut is_hidden, mut is_preformatted) = (false, false);
+    let mut is_hidden = false;
+    let mut is_preformatted = false;
     for Ok(token) in Tokenizer::new_with_emitter(html, emitter) {
         let (name, is_start) = match token {
             Token::StartTag(tag) => (tag.name, true),

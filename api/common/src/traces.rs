@@ -168,7 +168,8 @@ impl TraceParent {
         };
         let has_dashes = [2, 35, 52].iter().all(|at| text[*at] == b'-');
         hex(&text[..2])?;
-        let (trace, span) = (hex(&text[3..35])?, hex(&text[36..52])?);
+        let trace = hex(&text[3..35])?;
+        let span = hex(&text[36..52])?;
         let is_valid = is_complete && has_dashes && trace != 0 && span != 0;
         is_valid.then_some(Self {
             trace,

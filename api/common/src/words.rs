@@ -77,7 +77,8 @@ struct EndSigns {
 impl EndSigns {
     /// Returns those around the `letters` of a word.
     fn around(word: &str, letters: Range<usize>) -> Self {
-        let (before, after) = (&word[..letters.start], &word[letters.end..]);
+        let before = &word[..letters.start];
+        let after = &word[letters.end..];
         Self {
             before: before[before.trim_end_matches(SIGNS).len()..].to_owned(),
             after: after[..after.len() - after.trim_start_matches(SIGNS).len()].to_owned(),
@@ -106,7 +107,8 @@ impl WordFilter {
     /// # Errors
     /// If there are too many words.
     pub fn new<'a>(lines: impl IntoIterator<Item = &'a str>) -> Result<Self, String> {
-        let (mut sensitive, mut allowed) = (Vec::new(), Vec::new());
+        let mut sensitive = Vec::new();
+        let mut allowed = Vec::new();
         for line in lines {
             // A byte order mark is hidden. Joined files have several.
             let line = line.trim_matches(|it: char| it.is_whitespace() || is_hidden(it));

@@ -21,7 +21,8 @@ impl Avc {
         let mut reader = ByteReader::new(avcc);
         reader.take(4)?;
         let length_bytes = usize::from(reader.u8()? & 3) + 1;
-        let (mut parameters, mut sps) = (Vec::new(), None);
+        let mut parameters = Vec::new();
+        let mut sps = None;
         for mask in [0x1f, 0xff] {
             for _ in 0..reader.u8()? & mask {
                 let bytes = reader.u16()?;

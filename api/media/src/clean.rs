@@ -60,7 +60,8 @@ pub fn clean_file(input: &Path, output: &Path) -> Result<Cleaned, InvalidVideo> 
 /// [`InvalidVideo::Uncleanable`] if they differ, or the reason why one of them is not a valid video.
 pub fn compare_samples(old: &Path, new: &Path) -> Result<(), InvalidVideo> {
     let summary = |path: &Path| {
-        let (mut file, limits) = (File::open(path)?, VideoLimits::default());
+        let mut file = File::open(path)?;
+        let limits = VideoLimits::default();
         let clip = inspect_file(&mut file, &limits)?;
         let digests = if clip.kind.is_matroska() {
             webm::digests(&mut file, &limits)?.into()
@@ -80,9 +81,11 @@ pub fn compare_samples(old: &Path, new: &Path) -> Result<(), InvalidVideo> {
 
 fn have_same_bytes(one: &Path, other: &Path) -> io::Result<bool> {
     let open = |path| File::open(path).map(|file| BufReader::with_capacity(BUFFER_BYTES, file));
-    let (mut one, mut other) = (open(one)?, open(other)?);
+    let mut one = open(one)?;
+    let mut other = open(other)?;
     loop {
-        let (left, right) = (one.fill_buf()?, other.fill_buf()?);
+        let left = one.fill_buf()?;
+        let right = other.fill_buf()?;
         let bytes = left.len().min(right.len());
         if bytes == 0 || left[..bytes] != right[..bytes] {
             return Ok(left.is_empty() && right.is_empty());

@@ -180,7 +180,8 @@ impl<'m> CoverSearch<'m> {
 
     /// Decodes these `pictures` of the opening, until one is good enough. The first must be a keyframe.
     fn run(&mut self, file: &mut File, pictures: Range<usize>) -> Result<(), CoverError> {
-        let (movie, avc) = (self.movie, self.avc);
+        let movie = self.movie;
+        let avc = self.avc;
         let mut decoder = RustH264::new(avc);
         for number in pictures.clone() {
             let Some(sample) = movie.picture(file, number)? else {
@@ -251,7 +252,8 @@ impl<'m> CoverSearch<'m> {
 /// The largest size of the same shape within limits; never larger than it is.
 fn fit(size: (u32, u32), limits: (u32, u32)) -> (u32, u32) {
     let (width, height) = (u64::from(size.0.max(1)), u64::from(size.1.max(1)));
-    let (most_wide, most_high) = (u64::from(limits.0), u64::from(limits.1));
+    let most_wide = u64::from(limits.0);
+    let most_high = u64::from(limits.1);
     let fitted = if width <= most_wide && height <= most_high {
         (width, height)
     } else if width * most_high >= height * most_wide {

@@ -180,8 +180,10 @@ async fn drain(
     stderr: UnixDatagram,
     mut on_output: impl FnMut(Printed<'_>),
 ) -> [Vec<u8>; 2] {
-    let (mut beginnings, mut empty_reads) = ([Vec::new(), Vec::new()], [0; 2]);
-    let (mut chunk, mut message) = (vec![0; 4096], vec![0; WRITE_BYTES_MAX]);
+    let mut beginnings = [Vec::new(), Vec::new()];
+    let mut empty_reads = [0; 2];
+    let mut chunk = vec![0; 4096];
+    let mut message = vec![0; WRITE_BYTES_MAX];
     loop {
         // An error counts as the end of the stream. One empty read does not prove the end: on the socket, it can be an
         // empty write, or precede a message that the child sent while it exited.

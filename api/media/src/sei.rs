@@ -126,7 +126,8 @@ fn message(bytes: &[u8], zeros: &mut u8) -> Option<(usize, bool)> {
         })?;
         Some(sum)
     };
-    let (kind, size) = (number()?, number()?);
+    let kind = number()?;
+    let size = number()?;
     let mut uuid = 0;
     for (index, byte) in data.take(size).enumerate() {
         if index < 16 {

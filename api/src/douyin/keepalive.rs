@@ -46,10 +46,8 @@ pub(crate) async fn with_keepalive(
     let mut response = json(Body::from_stream(pieces));
     response.extensions_mut().insert(Unbuffered);
     // nginx would buffer the spaces.
-    let (name, value) = (
-        HeaderName::from_static("x-accel-buffering"),
-        HeaderValue::from_static("no"),
-    );
+    let name = HeaderName::from_static("x-accel-buffering");
+    let value = HeaderValue::from_static("no");
     response.headers_mut().insert(name, value);
     Ok(response)
 }
@@ -101,7 +99,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn no_client_waits_five_seconds_for_a_byte() {
-        let (never, trace) = (std::future::pending(), RequestTrace::default());
+        let never = std::future::pending();
+        let trace = RequestTrace::default();
         let response = with_keepalive(never, &trace);
         let response = time::timeout(Duration::from_secs(4), response).await;
         let mut body = response.unwrap().unwrap().into_body();

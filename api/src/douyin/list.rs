@@ -191,7 +191,9 @@ struct BrokenOff(String);
 impl<L: Listing> Rest<L> {
     /// Reads the next page. Returns its JSON, and the state for the following page (`None` after the last).
     async fn next(mut self) -> Result<(Bytes, Option<Self>), BrokenOff> {
-        let (after, limit, is_empty) = (self.after, self.left.min(PAGE), self.is_empty);
+        let after = self.after;
+        let limit = self.left.min(PAGE);
+        let is_empty = self.is_empty;
         let waiting = QueueTimer::start(LISTS);
         let scheduler = &self.app.list_scheduler;
         let permit = scheduler.next(self.address, PERMIT_TIMEOUT).await;
@@ -206,7 +208,8 @@ impl<L: Listing> Rest<L> {
             );
             BrokenOff("the client was too slow".to_owned())
         })?;
-        let (listing, context) = (Arc::clone(&self.listing), self.context.clone());
+        let listing = Arc::clone(&self.listing);
+        let context = self.context.clone();
         let read = move || -> Result<_, ApiError> {
             // The first page found the owner in the same view.
             let Page { items, next } = listing.page(&view, after, limit)?.unwrap_or_default();

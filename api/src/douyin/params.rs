@@ -298,7 +298,8 @@ mod tests {
             (CONTENT_TYPE, FORM.parse().unwrap()),
             (CONTENT_ENCODING, "gzip".parse().unwrap()),
         ];
-        let (headers, drain) = (headers.into_iter().collect(), Drain::default());
+        let headers = headers.into_iter().collect();
+        let drain = Drain::default();
         let mut share = share();
         let read = packed.read_body(&headers, Body::from("b=1"), &drain, 1_000, &mut share);
         read.await.unwrap();

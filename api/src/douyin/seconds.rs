@@ -152,7 +152,8 @@ mod tests {
 
     #[test]
     fn a_wrong_clock_does_not_count() {
-        let (time, empty) = (LeaderTime::default(), Memory::default());
+        let time = LeaderTime::default();
+        let empty = Memory::default();
         let now = |clock, ahead_ms| time.now(&empty, &FixedClock(clock), ahead_ms).unwrap();
         assert_eq!(now(40_000, 0), Timestamp(40_000));
         assert_eq!(now(40_000, 700), Timestamp(39_300));

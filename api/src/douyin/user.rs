@@ -11,10 +11,8 @@ use crate::service::user::{FirstMethod, NewSession};
 
 /// `POST /douyin/user/register/`
 pub(crate) async fn register(call: DouyinCall) -> HandlerResult {
-    let (name, password) = (
-        call.params.input("username")?,
-        call.params.input("password")?,
-    );
+    let name = call.params.input("username")?;
+    let password = call.params.input("password")?;
     let session =
         service::user::register(&call, name, FirstMethod::Password(password), None, &[]).await?;
     respond_with_session(session)
@@ -22,10 +20,8 @@ pub(crate) async fn register(call: DouyinCall) -> HandlerResult {
 
 /// `POST /douyin/user/login/`
 pub(crate) async fn login(call: DouyinCall) -> HandlerResult {
-    let (name, password) = (
-        call.params.input("username")?,
-        call.params.input("password")?,
-    );
+    let name = call.params.input("username")?;
+    let password = call.params.input("password")?;
     respond_with_session(service::user::login(&call, name, password, None).await?)
 }
 

@@ -273,7 +273,8 @@ mod tests {
             };
             let places: [(f64, f64); 3] = [place(), place(), place()];
             let apart = [(0, 1), (0, 2), (1, 2)].map(|(one, other): (usize, usize)| {
-                let (one, other) = (places[one], places[other]);
+                let one = places[one];
+                let other = places[other];
                 (one.0 - other.0).hypot(one.1 - other.1)
             });
             if apart.iter().all(|way| (40.0..180.0).contains(way)) {

@@ -170,7 +170,8 @@ mod tests {
         assert_eq!(hints.last(client, begun), (None, true));
         assert_eq!(hints.last(client, begun), (None, false));
         hints.set(client, Some(NodeId(2)), begun);
-        let (soon, later) = (begun + DECIDED_FOR / 2, begun + DECIDED_FOR);
+        let soon = begun + DECIDED_FOR / 2;
+        let later = begun + DECIDED_FOR;
         assert_eq!(hints.last(client, soon), (Some(NodeId(2)), false));
         assert_eq!(hints.last(client, later), (Some(NodeId(2)), true));
         hints.reconsider(client, later);

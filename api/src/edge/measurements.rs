@@ -95,7 +95,8 @@ impl Measurements {
 
     /// Returns the round trips of a client, and those of each other household with the same network prefix.
     pub(crate) fn around(&self, client: IpAddr, now: Instant) -> (Distances, Vec<Distances>) {
-        let (mut own, mut neighbours) = (Distances::new(), BTreeMap::<_, Distances>::new());
+        let mut own = Distances::new();
+        let mut neighbours = BTreeMap::<_, Distances>::new();
         for known in self.networks.get(network(client)).into_iter().flatten() {
             let nodes = known.nodes.iter().filter(|it| it.counts(now));
             let distances = nodes.map(|it| (it.node, it.round_trip));
@@ -135,7 +136,8 @@ impl MeasuredClient {
             ..
         } = measurement;
         round_trip = round_trip.min(ROUND_TRIP_MAX);
-        let (mut at, mut is_news) = (now, true);
+        let mut at = now;
+        let mut is_news = true;
         if let Some(place) = self.nodes.iter().position(|it| it.node == node) {
             let last = &self.nodes[place];
             // The client knows the whole way. The kernel may see only the way to a proxy that is not trusted.

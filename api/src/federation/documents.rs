@@ -237,7 +237,8 @@ impl<'a, V: View> Documents<'a, V> {
         let profile = user::profile(self.view, None, note.author)?;
         let author = profile.zip(remote::account(self.view, note.author)?);
         Ok(author.map(|(profile, account)| {
-            let (name, href) = (profile.name, account.id);
+            let name = profile.name;
+            let href = account.id;
             (note.id, Some(Tag { name, href }))
         }))
     }

@@ -82,7 +82,8 @@ pub(super) async fn actor(
     id: &Url,
     stored_key: &[u8],
 ) -> Result<FetchedActor, ApiError> {
-    let (fetches, clock) = (&context.app.federation.fetches, &context.app.parts.clock);
+    let fetches = &context.app.federation.fetches;
+    let clock = &context.app.parts.clock;
     let key = (id.clone(), stored_key.to_vec());
     let turn = fetches.queue(client, id).await?;
     let loading = fetches.loading.acquire(id.clone()).await.ok_or_else(busy)?;
@@ -218,7 +219,8 @@ async fn load_actor(context: &Context, id: &Url) -> FetchedActor {
 }
 
 async fn follow_redirects(context: &Context, mut url: Url) -> Result<Vec<u8>, Failure> {
-    let (parts, key_id) = (&context.app.parts, context.urls.key_id(Local::Site));
+    let parts = &context.app.parts;
+    let key_id = context.urls.key_id(Local::Site);
     let key = PrivateKey::from_der(&context.key.0)?;
     let invalid = |reason: &str| Failure::Invalid(reason.to_owned());
     for _ in 0..=REDIRECTS_MAX {
@@ -284,7 +286,8 @@ mod tests {
         let fetches = Fetches::default();
         for number in 0..=CACHED_MAX as u64 {
             let id = Url::parse(&format!("https://a.example/{number}")).unwrap();
-            let (key, now) = ((id, Vec::new()), Duration::from_millis(number));
+            let key = (id, Vec::new());
+            let now = Duration::from_millis(number);
             fetches.store(key.clone(), Err(Failure::Status(404)), now);
             assert!(fetches.cached(&key, now).is_some());
         }

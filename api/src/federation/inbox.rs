@@ -109,7 +109,8 @@ async fn receive(app: &App, request: Request) -> Result<Outcome, ApiError> {
         .drain
         .read(&head.headers, body, MAX_DOCUMENT_BYTES, &mut memory)
         .await?;
-    let (limits, client) = (&app.federation.limits, call.origin.client);
+    let limits = &app.federation.limits;
+    let client = call.origin.client;
     let _slot = limits.requests.slot(client).ok_or_else(busy)?;
 
     // With a stale view, this node would drop the `Undo` of an activity that another node has accepted.
@@ -172,7 +173,8 @@ fn check_host(view: &SharedView, actor: &Url) -> Result<(), ApiError> {
     if delivery::host(view, authority(actor))?.is_some() {
         return Ok(());
     }
-    let (suffix, mut count) = (format!(".{}", registrable_domain(host(actor))), 0);
+    let suffix = format!(".{}", registrable_domain(host(actor)));
+    let mut count = 0;
     for entry in delivery::hosts(view) {
         count += usize::from(entry?.0.ends_with(&suffix));
     }

@@ -141,7 +141,8 @@ impl Job for Prepare {
                     Some(site) => site.origin,
                     None => origin(node.public_url.as_deref(), client::allows_private(&view)?)?,
                 };
-                let (generate, mut seed) = (node.generate_key, [0; 32]);
+                let generate = node.generate_key;
+                let mut seed = [0; 32];
                 node.random.fill(&mut seed);
                 let key = node
                     .compute(move || SigningKey(generate(seed).der().to_vec()))

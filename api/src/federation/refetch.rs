@@ -78,7 +78,8 @@ impl Refetcher {
         }));
         let checks = stream::iter(checks).buffer_unordered(CONCURRENCY);
         let results: Vec<(CommentId, bool)> = checks.try_collect().await?;
-        let (mut kept, mut gone) = (Vec::new(), Vec::new());
+        let mut kept = Vec::new();
+        let mut gone = Vec::new();
         for &(comment, is_gone) in &results {
             let list = if is_gone { &mut gone } else { &mut kept };
             list.push(comment);
@@ -126,7 +127,8 @@ impl Refetcher {
     }
 
     async fn fetch(&self, context: &Context, url: &Url) -> Result<Vec<u8>, Failure> {
-        let (clock, server) = (&self.app.parts.clock, fetch::server(url));
+        let clock = &self.app.parts.clock;
+        let server = fetch::server(url);
         let began = clock.since_boot();
         self.slow.lock().retain(|it| began < it.0 + WINDOW);
         if self.slow.lock().iter().filter(|it| it.1 == server).count() >= SLOW_FETCHES_MAX {
@@ -141,7 +143,8 @@ impl Refetcher {
     }
 
     async fn context(&self) -> Result<Option<Context>, ApiError> {
-        let (replica, timeout) = (&self.app.parts.replica, self.app.options().read_timeout());
+        let replica = &self.app.parts.replica;
+        let timeout = self.app.options().read_timeout();
         let view = replica.read(Consistency::Local, timeout).await?.view;
         Ok(Context::read(&self.app, view)?)
     }

@@ -208,7 +208,8 @@ fn page_owner(site: &Site<'_>, url: &str) -> Result<Option<UserId>, Fault> {
 fn former_actor(site: &Site<'_>, user: UserId) -> HandlerResult {
     let member = member::of(site.view, user)?.ok_or(Code::UserNotFound)?;
     let is_key_needed = change::bounds(site.view)?.deletions > 0;
-    let (local, is_deleted) = (Local::User(user), member.handle.is_empty());
+    let local = Local::User(user);
+    let is_deleted = member.handle.is_empty();
     let handle = match (is_key_needed, is_deleted) {
         (true, true) => format!("deleted.{user}"),
         (true, false) => member.handle,

@@ -34,7 +34,8 @@ pub struct FederationStatus {
 impl FederationStatus {
     pub async fn read(replica: &Replica) -> Result<Self> {
         let view = replica.read(Consistency::Local, READ_TIMEOUT).await?.view;
-        let (bounds, progress) = (change::bounds(&view)?, delivery::progress(&view)?);
+        let bounds = change::bounds(&view)?;
+        let progress = delivery::progress(&view)?;
         let failing = progress
             .lagging
             .into_iter()

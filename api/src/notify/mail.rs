@@ -331,7 +331,8 @@ mod tests {
     }
 
     async fn admit(mailer: &Mailer, client: u32, to: &str) -> Result<(), Code> {
-        let (client, to) = (IpAddr::from(client.to_be_bytes()), to.parse().unwrap());
+        let client = IpAddr::from(client.to_be_bytes());
+        let to = to.parse().unwrap();
         mailer
             .admit_verification(client, &to)
             .await

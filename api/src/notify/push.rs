@@ -91,7 +91,8 @@ impl VapidKey {
         let parts = [r#"{"typ":"JWT","alg":"ES256"}"#, &claims.to_string()];
         let signed = parts.map(|it| URL_SAFE_NO_PAD.encode(it)).join(".");
         let signature = self.0.sign(&SystemRandom::new(), signed.as_bytes())?;
-        let (signature, key) = (URL_SAFE_NO_PAD.encode(signature), self.public_key());
+        let signature = URL_SAFE_NO_PAD.encode(signature);
+        let key = self.public_key();
         Ok(format!("vapid t={signed}.{signature}, k={key}"))
     }
 }

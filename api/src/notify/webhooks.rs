@@ -89,14 +89,16 @@ impl Deliver {
     }
 
     async fn deliver_batch(&mut self) -> Result<Progress> {
-        let (hook, view) = (self.hook, self.view().await?);
+        let hook = self.hook;
+        let view = self.view().await?;
         let webhook = outbox::webhook(&view, hook)?;
         if webhook.first == webhook.next {
             return Ok(Progress::Done);
         }
         let events = outbox::queued(&view, hook, BATCH_MAX)?;
         drop(view);
-        let (mut until, mut result) = (webhook.next, Ok(()));
+        let mut until = webhook.next;
+        let mut result = Ok(());
         // Without a target, the queue is discarded.
         if let Some(target) = &webhook.target {
             if hook == Hook::Cdn && events.last().is_some_and(|it| it.0 >= self.settled) {
@@ -205,7 +207,8 @@ impl Deliver {
                 self.client.insert(builder.build()?)
             }
         };
-        let (body, now) = (body.to_string(), jiff::Timestamp::now().as_second());
+        let body = body.to_string();
+        let now = jiff::Timestamp::now().as_second();
         let request = client
             .post(&target.url)
             .header(CONTENT_TYPE, "application/json")

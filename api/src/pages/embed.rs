@@ -119,7 +119,8 @@ pub(crate) async fn oembed(State(app): State<App>, head: Parts) -> Response {
 
 /// Adds the tags by which other sites find the player of an embeddable video.
 pub(super) fn advertise(call: &Call, item: &VideoItem, content: &mut Content) {
-    let (site, (width, height)) = (call.site(), frame_size(item, [None; 2]));
+    let site = call.site();
+    let (width, height) = frame_size(item, [None; 2]);
     let page = url::video_page(site, item);
     let page = utf8_percent_encode(&page, NON_ALPHANUMERIC);
     content.alternate(

@@ -51,7 +51,8 @@ pub(crate) async fn user_feed(
     head: Parts,
 ) -> Response {
     let body = async {
-        let (call, Path(name)) = (admit(&app, &head)?, name.map_err(|_| Code::UserNotFound)?);
+        let call = admit(&app, &head)?;
+        let Path(name) = name.map_err(|_| Code::UserNotFound)?;
         let found = call.find(call.read_locally().await?, |view, _| {
             user::named(view, None, &name)
         });
@@ -85,9 +86,11 @@ pub(crate) async fn tag_feed(
     head: Parts,
 ) -> Response {
     let body = async {
-        let (call, Path(tag)) = (admit(&app, &head)?, tag.map_err(|_| Code::PathUnknown)?);
+        let call = admit(&app, &head)?;
+        let Path(tag) = tag.map_err(|_| Code::PathUnknown)?;
         let reader = call.read_locally().await?;
-        let (view, site) = (&reader.view, call.site().as_str());
+        let view = &reader.view;
+        let site = call.site().as_str();
         if !reach::of_site(view)? || tag.chars().count() > 100 {
             return Err(Code::PathUnknown.into());
         }
@@ -136,7 +139,8 @@ pub(crate) async fn sitemap(State(app): State<App>, head: Parts) -> Response {
         if !reach::of_site(&view)? {
             return Err(Code::PathUnknown.into());
         }
-        let (site, urls) = (call.site().clone(), MediaUrls::public(call.base().clone()));
+        let site = call.site().clone();
+        let urls = MediaUrls::public(call.base().clone());
         let write = move || match &part.map_or_else(|| reach::parts(&view), |it| Ok(vec![it]))?[..]
         {
             [] => url_set(&view, &site, &urls, &[]),
@@ -188,8 +192,10 @@ fn rss(
         ("xmlns:media", "http://search.yahoo.com/mrss/"),
     ];
     let item = |out: &mut Xml, item: &VideoItem| {
-        let (page, file) = (url::video_page(call.site(), item), item.playable());
-        let (source, bytes) = (urls.url("video", item, file), file.bytes.to_string());
+        let page = url::video_page(call.site(), item);
+        let file = item.playable();
+        let source = urls.url("video", item, file);
+        let bytes = file.bytes.to_string();
         let date = DateTimePrinter::new().timestamp_to_rfc9110_string(&published(item));
         text(out, "title", &item.title)?;
         text(out, "link", &page)?;

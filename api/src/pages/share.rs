@@ -43,7 +43,8 @@ pub(crate) async fn home(State(app): State<App>, head: Parts) -> HandlerResult {
     let first = async {
         let call = admit(&app, &head).ok()?;
         site::describe(&call, "", &mut content).await.ok()?;
-        let (reader, mut walk) = (call.read_locally().await.ok()?, ranking::Walk::default());
+        let reader = call.read_locally().await.ok()?;
+        let mut walk = ranking::Walk::default();
         let (ranked, _) = ranking::page(&app, &reader, true, &mut walk, 1)
             .await
             .ok()?;
@@ -181,7 +182,8 @@ fn linked_data(
     item: &VideoItem,
     description: &str,
 ) -> serde_json::Value {
-    let (site, date) = (call.site(), published(item).to_string());
+    let site = call.site();
+    let date = published(item).to_string();
     let count = |action: &str, count: u64| json!({"@type": "InteractionCounter", "interactionType": {"@type": action}, "userInteractionCount": count});
     let mut data = json!({
         "@context": "https://schema.org",

@@ -24,7 +24,8 @@ const BACKGROUND: &str = "#121214";
 /// `GET /about`, `/terms` and `/privacy`. The HTML has the text, so reading it needs no scripts.
 pub(crate) async fn text(State(app): State<App>, head: Parts) -> HandlerResult {
     let content = async {
-        let (call, path) = (admit(&app, &head)?, head.uri.path());
+        let call = admit(&app, &head)?;
+        let path = head.uri.path();
         let view = call.read_locally().await?.view;
         let (title, text) = match path {
             "/terms" => ("Rules", site::lines(&view, &site::RULES)?),
@@ -65,7 +66,8 @@ pub(super) async fn describe(
 /// `GET /manifest.webmanifest`
 pub(crate) async fn manifest(State(app): State<App>, head: Parts) -> HandlerResult {
     let view = admit(&app, &head)?.read_locally().await?.view;
-    let (site, side) = (Identity::read(&view)?, ICON_SIDES[1]);
+    let site = Identity::read(&view)?;
+    let side = ICON_SIDES[1];
     // A small image is not enlarged, and browsers reject an icon whose size is misstated. A PNG file has it here.
     let width = view
         .read(&key::IconFile { side })?
@@ -99,10 +101,8 @@ pub(crate) async fn manifest(State(app): State<App>, head: Parts) -> HandlerResu
 
 /// `GET /static/site/{TAG}-{SIDE}.png`. Any other tag, such as an outdated one, also gets the current icon.
 pub(crate) async fn icon(State(app): State<App>, head: Parts) -> HandlerResult {
-    let (view, path) = (
-        admit(&app, &head)?.read_locally().await?.view,
-        head.uri.path(),
-    );
+    let view = admit(&app, &head)?.read_locally().await?.view;
+    let path = head.uri.path();
     let side = ICON_SIDES
         .into_iter()
         .find(|side| path.ends_with(&format!("-{side}.png")));

@@ -136,7 +136,8 @@ impl UsedCertificate {
         let mut last = None;
         loop {
             ticks.tick().await;
-            let (used, before) = (Arc::clone(&self), last.take());
+            let used = Arc::clone(&self);
+            let before = last.take();
             let looking = tokio::task::spawn_blocking(move || used.look(before.as_ref(), now()));
             match looking.await {
                 Ok(seen) => last = Some(seen),
@@ -262,7 +263,8 @@ impl PemFiles {
             unusable(&self.certificate, reason)
         })?;
         let parsed = Chain::parse(&chain).map_err(|reason| unusable(&self.certificate, reason))?;
-        let (validities, defects) = (parsed.validities(), parsed.defects(self.roots));
+        let validities = parsed.validities();
+        let defects = parsed.defects(self.roots);
         let key = PrivateKeyDer::from_pem_slice(&texts.key).map_err(|_| {
             let reason = "it has no private key, which begins with -----BEGIN PRIVATE KEY-----. A key with a \
                        password cannot be used";
@@ -448,7 +450,9 @@ mod tests {
     #[test]
     fn a_new_certificate_replaces_the_former_one_only_if_it_is_usable() {
         let files = Files::new();
-        let (first, second, ended) = (pair(2100), pair(2101), pair(2021));
+        let first = pair(2100);
+        let second = pair(2101);
+        let ended = pair(2021);
         files.write(&first.0, &first.1);
         let used = UsedCertificate::open(&files.settings).unwrap().unwrap();
         let ends = || used.used.load().ends();
@@ -498,7 +502,8 @@ mod tests {
             "{}",
             files.rejection()
         );
-        let ((certificate, _), (_, key)) = (pair(2100), pair(2100));
+        let (certificate, _) = pair(2100);
+        let (_, key) = pair(2100);
         files.write(&certificate, &key);
         let rejection = files.rejection();
         assert!(rejection.contains("https.key_file"), "{rejection}");

@@ -295,15 +295,18 @@ async fn serve(
         keep,
         may_be_stale,
     } = request;
-    let (blob, keep) = (&file.blob, keep.clone());
-    let (etag, Range { start, end }) = (etag(&blob.sha256), part.unwrap_or(0..blob.bytes));
+    let blob = &file.blob;
+    let keep = keep.clone();
+    let etag = etag(&blob.sha256);
+    let Range { start, end } = part.unwrap_or(0..blob.bytes);
     let requested = RequestedBytes::of(method, headers, &etag, end - start);
     let mut response = head(requested, &etag, &blob.content_type, end - start, keep)?;
     let range = requested.range(end - start);
     let range = start + range.start..start + range.end;
     if !range.is_empty() && *method == Method::GET {
-        let (key, bytes, on_bad_blob) =
-            (blob.key.clone(), blob.bytes, app.parts.on_bad_blob.clone());
+        let key = blob.key.clone();
+        let bytes = blob.bytes;
+        let on_bad_blob = app.parts.on_bad_blob.clone();
         let is_local = app.parts.blobs.on_disk().is_some();
         let report = move |error: &blob::Error| {
             log_if_missing(error, bytes);
@@ -349,7 +352,8 @@ fn send(
     (content_type, body): (&str, Bytes),
     keep: HeaderValue,
 ) -> HandlerResult {
-    let (etag, bytes) = (etag(&sha256(&body)), body.len() as u64);
+    let etag = etag(&sha256(&body));
+    let bytes = body.len() as u64;
     let requested = match RequestedBytes::of(method, headers, &etag, bytes) {
         RequestedBytes::NotModified => RequestedBytes::NotModified,
         _ => RequestedBytes::Whole,

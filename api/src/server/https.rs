@@ -182,7 +182,8 @@ async fn send_on(State(plain): State<PlainRequests>, request: Request, next: Nex
     if let Some((acme, token)) = plain.acme.as_ref().zip(token) {
         return acme.challenge(token).await;
     }
-    let (extensions, headers) = (request.extensions(), request.headers());
+    let extensions = request.extensions();
+    let headers = request.headers();
     let is_secure = extensions
         .get::<ConnectionInfo>()
         .is_none_or(|connection| connection.is_secure);

@@ -71,7 +71,8 @@ pub(crate) async fn nearest(State(app): State<App>, request: Request) -> Handler
         .replica
         .read(Consistency::Bounded(STALENESS_MAX), timeout);
     let cut_off = recent.await.is_err();
-    let (edge, me) = (&app.parts.edge, app.parts.node);
+    let edge = &app.parts.edge;
+    let me = app.parts.node;
     let place = ClientLocation::of(&head.extensions, &call.origin);
     let estimates = edge.estimates(me, place);
     let nodes = edge.nodes();
@@ -150,7 +151,8 @@ pub(crate) fn nearer_node(
     let own = || BaseUrl::of_request(request.uri(), request.headers(), origin);
     let edge = &app.parts.edge;
     let node = edge.nearer_node(app.parts.node, place, lag_max, own)?;
-    let (own, nodes) = (own()?, edge.nodes());
+    let own = own()?;
+    let nodes = edge.nodes();
     let node = nodes.nodes.get(&node)?;
     // Since it was chosen, the node may have gone, or the client may have come at another address.
     let is_usable =

@@ -151,7 +151,8 @@ pub async fn serve(
         .map(|https| tokio::spawn(https.follow_files()));
     let _following = following.map(AbortOnDropHandle::new);
     let slots = ConnectionSlots::new(bounds.connections, bounds.proxies);
-    let (stop, connections) = (CancellationToken::new(), TaskTracker::new());
+    let stop = CancellationToken::new();
+    let connections = TaskTracker::new();
     let mut shutdown = std::pin::pin!(shutdown);
     loop {
         let accepted = tokio::select! {
@@ -159,7 +160,9 @@ pub async fn serve(
             () = &mut shutdown => break,
             accepted = accept(&listener, &slots) => accepted?,
         };
-        let (server, router, stop) = (Arc::clone(&server), router.clone(), stop.clone());
+        let server = Arc::clone(&server);
+        let router = router.clone();
+        let stop = stop.clone();
         let https = https.clone();
         let pauses_max = PausesMax {
             before_first: if accepted.slot.is_of_proxy() {
@@ -299,7 +302,8 @@ async fn respond(
 ) -> Result<(), BoxError> {
     let usage = Arc::clone(&peer.usage);
     let service = TowerToHyperService::new(with_peer(router, peer));
-    let (reads, writes) = (Arc::clone(&usage), Arc::clone(&usage));
+    let reads = Arc::clone(&usage);
+    let writes = Arc::clone(&usage);
     let stream = InspectReader::new(stream, move |bytes: &[u8]| reads.note_bytes(bytes));
     let stream = InspectWriter::new(stream, move |bytes: &[u8]| writes.note_bytes(bytes));
     let connection = server.serve_connection(TokioIo::new(stream), service);

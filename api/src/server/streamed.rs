@@ -82,7 +82,8 @@ impl Drop for StreamedBody {
             id,
             ..
         } = &self.request;
-        let (route, is_media) = (self.request.route.path, self.request.route.is(Tag::Media));
+        let route = self.request.route.path;
+        let is_media = self.request.route.is(Tag::Media);
         // A chat poll waits deliberately.
         let has_starved = is_media && self.waiting_since.is_some_and(|it| it.elapsed() >= STARVED);
         let starved = has_starved.then_some("the client gave up waiting for the video store");

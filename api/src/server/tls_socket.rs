@@ -142,7 +142,8 @@ mod tests {
         let client = client.timeout(Duration::from_secs(10)).build().unwrap();
         for bytes in [1, 2, 3, 4, 200].map(|frames| frames * RECORD_BYTES) {
             let request = client.get(format!("https://{address}/{bytes}"));
-            let (mut response, mut left) = (request.send().await.unwrap(), bytes);
+            let mut response = request.send().await.unwrap();
+            let mut left = bytes;
             while left > 0 {
                 left -= response.chunk().await.unwrap().unwrap().len();
             }

@@ -226,7 +226,8 @@ async fn mail_reset_code(
     name: &str,
     accepted: Language,
 ) -> Result<(), ApiError> {
-    let (replica, timeout) = (&app.parts.replica, app.options().write_timeout());
+    let replica = &app.parts.replica;
+    let timeout = app.options().write_timeout();
     let view = replica
         .read(Consistency::Session(None), timeout)
         .await?
@@ -295,7 +296,8 @@ pub(crate) async fn confirm_password(
     if is_passwordless {
         return Ok(stored);
     }
-    let (app, address) = (&call.app, call.origin.address);
+    let app = &call.app;
+    let address = call.origin.address;
     let mut attempt = PendingLogin::begin(app, &name, address).await?;
     let check = app
         .hasher
@@ -314,7 +316,8 @@ async fn check_code(
     accepts: fn(&Recovery, CodeHash, Timestamp) -> bool,
 ) -> Result<(UserId, CodeHash), ApiError> {
     let view = call.read_behind_barrier().await?.view;
-    let (hash, now) = (codes::hash(code.value), model::time::log_time(&view)?);
+    let hash = codes::hash(code.value);
+    let now = model::time::log_time(&view)?;
     match id_of(&view, name)? {
         Some(user) if accepts(&account::recovery(&view, user)?, hash, now) => Ok((user, hash)),
         _ => Err(ApiError::invalid(

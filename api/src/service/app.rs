@@ -350,7 +350,8 @@ impl App {
     /// Tells operators which setting a proxy in front of this node lacks, if it does.
     pub(crate) fn look_for_proxies(&self, request: &Request, origin: &Origin) {
         let has_public_url = self.options().cdn.is_some() || self.parsed.public.is_some();
-        let (extensions, headers) = (request.extensions(), request.headers());
+        let extensions = request.extensions();
+        let headers = request.headers();
         self.proxy_hints
             .look(extensions, headers, origin, has_public_url);
     }

@@ -272,7 +272,8 @@ impl Call {
         };
         self.trace.set_write(WriteStatus::Unknown);
         let timeout = self.app.options().write_timeout();
-        let (started, began) = (Instant::now(), parts.clock.since_boot());
+        let started = Instant::now();
+        let began = parts.clock.since_boot();
         let route = self.trace.steps().route;
         let replica = if route.is_some_and(|route| route.class == RouteClass::Upload) {
             // Its client may have sent a video for minutes. So it waits for the leader, also while the breaker lets

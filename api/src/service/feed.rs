@@ -51,13 +51,11 @@ impl Muted {
         if self.0.is_empty() {
             return read(after, limit);
         }
-        let (mut page, mut missing) = (
-            Page {
-                items: Vec::new(),
-                next: after,
-            },
-            limit,
-        );
+        let mut page = Page {
+            items: Vec::new(),
+            next: after,
+        };
+        let mut missing = limit;
         for _ in 0..=REFILLS_MAX {
             let more = read(page.next, std::mem::take(&mut missing))?;
             page.next = more.next;

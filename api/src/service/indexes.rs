@@ -53,7 +53,8 @@ impl<I: Index> Followed<I> {
         updates: Subscriber,
         executors: [Arc<dyn BlockingExecutor>; 2],
     ) -> Self {
-        let (index, (sender, applied)) = (Arc::default(), watch::channel(None));
+        let index = Arc::default();
+        let (sender, applied) = watch::channel(None);
         let follower = Follower {
             name,
             updates,
@@ -119,7 +120,8 @@ impl<I: Index> Follower<I> {
         };
         // Commits that arrive during a slow update are merged into the next, so slow updates cannot pile up.
         loop {
-            let (view, applied) = (self.updates.reading()?.view, self.updates.index());
+            let view = self.updates.reading()?.view;
+            let applied = self.updates.index();
             let is_slow = events.len() > INLINE_MAX || I::is_slow(&events);
             let mut index = Arc::clone(&self.index).write_owned().await;
             let mut update = move || {
@@ -159,7 +161,8 @@ impl<I: Index> Follower<I> {
         executor: Arc<dyn BlockingExecutor>,
         work: impl FnOnce() -> Result<(), Fault> + Send + 'static,
     ) -> Result<Arc<[Event]>, Failure> {
-        let (mut work, mut backlog) = (pin!(runtime::run(&executor, work)), Vec::new());
+        let mut work = pin!(runtime::run(&executor, work));
+        let mut backlog = Vec::new();
         loop {
             let update = tokio::select! {
                 biased;

@@ -47,7 +47,8 @@ impl LiveOptions {
     /// Returns the same with other options. Limits that did not change keep their counts. A list of sensitive
     /// words that cannot be read leaves the one before in force.
     pub(crate) fn with(&self, options: Options, cdn: Option<BaseUrl>, routes: &[Route]) -> Self {
-        let (old, new) = (&self.options.words, &options.words);
+        let old = &self.options.words;
+        let new = &options.words;
         let mut word_filter = Arc::clone(&self.word_filter);
         if (&old.list, &old.file) != (&new.list, &new.file) {
             match WordFilter::load(new) {

@@ -53,7 +53,8 @@ pub(crate) async fn begin_session(
     verified: Verified,
     code: Option<&str>,
 ) -> Result<NewSession, ApiError> {
-    let (user, proof) = (verified.user, verified.proof);
+    let user = verified.user;
+    let proof = verified.proof;
     let code = match proof {
         Proof::Passkey { .. } => None,
         Proof::Password | Proof::Identity(..) => second_factor(call, view, user, code).await?,

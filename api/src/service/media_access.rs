@@ -100,7 +100,8 @@ impl MediaUrls {
             .signer(item)
             .map(|it| it.query(item))
             .unwrap_or_default();
-        let (site, Track { tag, language, .. }) = (site.as_str(), track);
+        let site = site.as_str();
+        let Track { tag, language, .. } = track;
         format!(
             "{site}/media/captions/{}-{tag:016x}.{language}.vtt{query}",
             item.id

@@ -26,7 +26,8 @@ pub(crate) async fn send(
         _ => text::lines(text.field, text.value, TEXT_CHARACTERS_MAX)?,
     };
     let operation = |text| {
-        let (link, video) = (video.and_then(|it| it.link), video.map(|it| it.id));
+        let link = video.and_then(|it| it.link);
+        let video = video.map(|it| it.id);
         with_link(link, SendMessage { to, text, video })
     };
     let sent = fingerprint(&operation(lines.clone()));

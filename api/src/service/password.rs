@@ -71,7 +71,8 @@ impl Hasher {
         random: &dyn Random,
     ) -> Result<String, ApiError> {
         let salt = runtime::random(random);
-        let (argon, password) = (Arc::clone(&self.argon), password.to_owned());
+        let argon = Arc::clone(&self.argon);
+        let password = password.to_owned();
         self.in_turn(address, move || argon.hash(&password, &salt))
             .await?
     }
@@ -86,7 +87,8 @@ impl Hasher {
         random: &dyn Random,
     ) -> Result<PasswordCheck, ApiError> {
         let salt = runtime::random(random);
-        let (argon, password) = (Arc::clone(&self.argon), password.to_owned());
+        let argon = Arc::clone(&self.argon);
+        let password = password.to_owned();
         let stored: Arc<str> = stored.map_or_else(|| Arc::clone(&self.dummy), Into::into);
         self.in_turn(address, move || {
             // An unreadable hash matches no password.

@@ -138,11 +138,11 @@ impl Draft<'_> {
         ranked: Vec<(VideoId, Reason)>,
         is_last: bool,
     ) -> Result<Option<bool>, Fault> {
-        let (reader, pool, limit) = (self.reader, &mut self.pool, self.limit);
-        let (head, bound) = (
-            self.app.newest_videos.covering(&reader.view)?,
-            Cell::new(self.walk.bound),
-        );
+        let reader = self.reader;
+        let pool = &mut self.pool;
+        let limit = self.limit;
+        let head = self.app.newest_videos.covering(&reader.view)?;
+        let bound = Cell::new(self.walk.bound);
         let latest = head.scan(&reader.view, reader.viewer(), bound.get(), limit)?;
         let latest = latest.map(|entry| {
             let (published, video) = entry?;
@@ -231,7 +231,8 @@ fn repeat(
     page: &mut Vec<Ranked>,
     limit: usize,
 ) -> Result<bool, Fault> {
-    let (view, user) = (&reader.view, viewer.user);
+    let view = &reader.view;
+    let user = viewer.user;
     let mut skip: VideoSet = walk
         .shown
         .iter()
@@ -279,7 +280,8 @@ fn resolve(
     muted: &Muted,
     candidates: &[(VideoId, Reason)],
 ) -> Result<Vec<Ranked>, Fault> {
-    let (ids, mut reasons) = (candidates.iter().map(|it| (0, it.0)), candidates.iter());
+    let ids = candidates.iter().map(|it| (0, it.0));
+    let mut reasons = candidates.iter();
     let mut shown = Vec::with_capacity(candidates.len());
     for item in feed::among(&reader.view, reader.viewer(), ids, candidates.len())? {
         if *item.status() == Status::Ready && !muted.hides(&reader.view, &item)? {

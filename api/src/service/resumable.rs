@@ -205,7 +205,8 @@ impl<'a> Resumable<'a> {
             return Ok(());
         }
         let mut bytes = std::mem::replace(buffer, Buffer::new(PIECE_BYTES)?).freeze();
-        let (offset, tail) = (self.state.offset(), self.state.tail());
+        let offset = self.state.offset();
+        let tail = self.state.tail();
         if let Some(tail) = tail {
             let earlier = self.read(tail).await?;
             let mut both = Buffer::new(earlier.len() + bytes.len())?;

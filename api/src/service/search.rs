@@ -78,7 +78,8 @@ impl Searcher {
             position: (epoch, index),
             ..
         } = *request;
-        let (query, mut found) = (Query::new(&request.text), Candidates::default());
+        let query = Query::new(&request.text);
+        let mut found = Candidates::default();
         let find = |index: &Search| match request.target {
             Target::Videos => take(index.videos(&query, after, limit), &mut found.videos),
             Target::TaggedVideos => take(index.tagged(&query, after, limit), &mut found.videos),

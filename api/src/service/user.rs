@@ -79,7 +79,9 @@ pub(crate) async fn register(
     invitation: Option<&str>,
     recovery_codes: &[String],
 ) -> Result<NewSession, ApiError> {
-    let (app, field, name) = (&call.app, name.field, name.value.trim());
+    let app = &call.app;
+    let field = name.field;
+    let name = name.value.trim();
     check_line(field, name, NAME_CHARACTERS_MAX)?;
     if let FirstMethod::Password(password) = method {
         check_password(password.field, password.value, PASSWORD_CHARACTERS_MAX)?;
@@ -161,7 +163,8 @@ pub(crate) async fn login(
             return Err(ApiError::invalid(Code::TextInvalid, input.field, message));
         }
     }
-    let (name, password) = (name.value, password.value);
+    let name = name.value;
+    let password = password.value;
     let mut attempt = PendingLogin::begin(&call.app, name, call.origin.address).await?;
     match try_login(call, name, password, code, &mut attempt).await {
         // A concurrent login has rehashed the password: verify it against the new hash.
@@ -196,13 +199,15 @@ async fn try_login(
     let methods = account.as_ref().map(|it| methods::of(&reader.view, it.id));
     let totp = methods.transpose()?.and_then(|it| it.totp);
     let verify = |password, stored| {
-        let (app, address) = (&call.app, call.origin.address);
+        let app = &call.app;
+        let address = call.origin.address;
         let checked = app
             .hasher
             .verify(address, password, stored, &*app.parts.random);
         call.trace.time("password", checked)
     };
-    let (mut check, mut code) = (verify(password, stored).await?, code);
+    let mut check = verify(password, stored).await?;
+    let mut code = code;
     // The digits are not examined here: each guess must count against the account's limit for codes.
     if let Some((prefix, digits)) = totp::split_code(password)
         && code.is_none()

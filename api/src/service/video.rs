@@ -144,7 +144,8 @@ pub(crate) async fn publish_resumable<F: UploadForm>(
     id: u64,
     connection: Option<&ConnectionInfo>,
 ) -> Result<(F, Caller, Written), ApiError> {
-    let (call, app) = (form.call(), form.call().app.clone());
+    let call = form.call();
+    let app = form.call().app.clone();
     let caller = call.authenticate().await?;
     call.limit_user(LimitScope::UploadPerUser, caller)?;
     let user_slot = Some(app.uploads.enter_as(caller.user).await?);
@@ -323,7 +324,8 @@ impl<F: UploadForm> Upload<F> {
     /// Repeats a failed check of the quotas with the fields that have arrived since.
     async fn check_quota(&mut self) -> Result<(), ApiError> {
         if let Some(caller) = self.caller.filter(|_| self.is_over_quota) {
-            let (call, source) = (self.form.call(), self.form.dates()?.import);
+            let call = self.form.call();
+            let source = self.form.dates()?.import;
             let source = source.as_ref();
             if earlier_import(call, caller, source, None).await?.is_none() {
                 call.precheck_upload(caller, self.bytes_min, source).await?;
@@ -391,7 +393,8 @@ impl<F: UploadForm> Upload<F> {
         let call = self.form.call();
         let title = checked_title(&call.app, self.form.title()?)?;
         let details = details::checked(&call.app, &self.form.details()?)?;
-        let (trim, is_upgraded) = (self.form.trim()?, call.has_level(level::V0_10).await?);
+        let trim = self.form.trim()?;
+        let is_upgraded = call.has_level(level::V0_10).await?;
         if !is_upgraded && details != Changes::default() {
             return Err(Code::UpgradeInProgress.into());
         }

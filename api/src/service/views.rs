@@ -96,7 +96,8 @@ impl Views {
         now: Timestamp,
         new: Vec<(VideoId, Signal, Plays)>,
     ) {
-        let (players, period) = (&mut *self.players.lock(), now.0 / PERIOD_MS);
+        let players = &mut *self.players.lock();
+        let period = now.0 / PERIOD_MS;
         if players.period != period || players.counts.len() >= PLAYERS_MAX {
             *players = Players {
                 period,
@@ -156,7 +157,8 @@ impl Views {
 impl Call {
     /// Lets a committed like count for trends and the user's taste. A failure does not affect the like.
     pub(crate) async fn rank_like(&self, user: UserId, video: VideoId) {
-        let (views, like) = (&self.app.views, vec![(video, Signal::Liked)]);
+        let views = &self.app.views;
+        let like = vec![(video, Signal::Liked)];
         let reader = self.read_locally().await;
         let added = reader.and_then(|reader| views.add(&reader.view, user, like));
         if let Err(error) = added {
@@ -221,7 +223,8 @@ impl Job for Record {
 /// If the log is unavailable. The next call sends the same signals again, which cannot count them twice.
 /// Plays could, so those of a failed call are lost.
 pub async fn flush(app: &App) -> Result<(), Error> {
-    let (views, replica) = (&app.views, app.parts.replica.for_node());
+    let views = &app.views;
+    let replica = app.parts.replica.for_node();
     let plays = std::mem::take(&mut views.buffer.lock().plays);
     let mut plays = (!plays.is_empty()).then(|| PlayList(Vec::from_iter(plays)));
     let mut groups: Vec<Group> = {
@@ -267,7 +270,8 @@ pub async fn flush(app: &App) -> Result<(), Error> {
 
 /// Adds the stored views to the counts of their videos, as far as that is due.
 pub async fn count(app: &App) -> Result<(), Error> {
-    let (index, replica) = (&app.views.index, app.parts.replica.for_node());
+    let index = &app.views.index;
+    let replica = app.parts.replica.for_node();
     for _ in 0..COUNTS_MAX {
         let Reading { view, position, .. } = replica.read(Consistency::Local, TIMEOUT).await?;
         let now = time::request_time(&view).map_err(|Fault(reason)| Error::Stopped { reason })?;

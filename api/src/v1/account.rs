@@ -129,10 +129,8 @@ pub(super) async fn register(
     method: FirstMethod<'_>,
     invite: Option<&str>,
 ) -> HandlerResult {
-    let (name, recovery_codes) = (
-        Input::new("name", name),
-        codes::recovery_set(&*call.app.parts.random),
-    );
+    let name = Input::new("name", name);
+    let recovery_codes = codes::recovery_set(&*call.app.parts.random);
     let session = service::user::register(call, name, method, invite, &recovery_codes).await?;
     Ok(created(&Registration {
         user: User::logged_in(call, &session).await?,

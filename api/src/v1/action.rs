@@ -284,7 +284,8 @@ pub(super) async fn list_actions(call: V1Call) -> HandlerResult {
     let user = call.query("user_id")?.map(|id| parse_id("user_id", id));
     let user = user.transpose()?.map(UserId);
     let video = call.query("video_id")?.map(|id| parse_id("video_id", id));
-    let (view, viewer) = (&reader.view, reader.viewer());
+    let view = &reader.view;
+    let viewer = reader.viewer();
     let items = match video.transpose()?.map(VideoId) {
         Some(video) => action::about_video(view, viewer, video, paging.after, paging.fetch())?,
         None => action::audit_log(view, viewer, user, paging.after, paging.fetch())?,

@@ -322,7 +322,8 @@ pub(super) async fn delete_icon(call: V1Call) -> HandlerResult {
 )]
 pub(super) async fn create_reset_link(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_as(Role::Admin).await?;
-    let (user, view) = (call.id("id", UserId)?, call.read_locally().await?.view);
+    let user = call.id("id", UserId)?;
+    let view = call.read_locally().await?.view;
     let profile = user::profile(&view, Some(user), user)?.ok_or(Code::UserNotFound)?;
     // Otherwise an admin could demote another, take over the account, and promote it again.
     let history = action::audit_log(&view, None, Some(user), None, HISTORY_MAX)?;

@@ -124,7 +124,8 @@ pub(super) async fn delete_token(call: V1Call) -> HandlerResult {
 
 impl ApiToken {
     pub(super) fn new(item: SessionItem) -> Option<Self> {
-        let (origin, scopes) = (item.origin?, Scope::ALL.into_iter());
+        let origin = item.origin?;
+        let scopes = Scope::ALL.into_iter();
         Some(Self {
             id: format!("{:016x}", item.id.0),
             name: origin.user_agent,

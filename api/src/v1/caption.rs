@@ -83,7 +83,8 @@ pub(super) async fn set_captions(State(api): State<V1>, request: Request) -> Han
 )]
 pub(super) async fn delete_captions(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
-    let ((video, language), cues) = (target(&call)?, Cues::default());
+    let (video, language) = target(&call)?;
+    let cues = Cues::default();
     let captions = Captions { language, cues };
     call.write_and_respond(caller, SetCaptions { video, captions })
         .await

@@ -82,7 +82,8 @@ impl Comment {
         item: CommentItem,
         follows_you: Option<bool>,
     ) -> Result<Self, Fault> {
-        let (mut names, mut remote_url) = (mentions(view, &item.text)?, None);
+        let mut names = mentions(view, &item.text)?;
+        let mut remote_url = None;
         if item.author.id.is_remote()
             && let Some(note) = note::get(view, item.id)?
         {
@@ -130,7 +131,8 @@ fn respond(
     responses((status = 200, description = "The pinned comment, and then newest first", body = CommentPage))
 )]
 pub(super) async fn list_comments(call: V1Call) -> HandlerResult {
-    let (video, paging) = (call.video()?, Paging::of(&call)?);
+    let video = call.video()?;
+    let paging = Paging::of(&call)?;
     let reader = paging.read().await?;
     let first = paging
         .payload
@@ -158,7 +160,8 @@ pub(super) async fn list_comments(call: V1Call) -> HandlerResult {
     responses((status = 200, description = "Oldest first", body = CommentPage))
 )]
 pub(super) async fn list_replies(call: V1Call) -> HandlerResult {
-    let (video, parent) = (call.video()?, call.id("comment_id", CommentId)?);
+    let video = call.video()?;
+    let parent = call.id("comment_id", CommentId)?;
     let paging = Paging::of(&call)?;
     let reader = paging.read().await?;
     let after = paging.after.map(CommentId);
@@ -212,7 +215,8 @@ pub(super) async fn create_comment(call: V1Call) -> HandlerResult {
 )]
 pub(super) async fn delete_comment(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
-    let (video, comment) = (call.id("id", VideoId)?, call.id("comment_id", CommentId)?);
+    let video = call.id("id", VideoId)?;
+    let comment = call.id("comment_id", CommentId)?;
     call.write_and_respond(caller, DeleteComment { video, comment })
         .await
 }
@@ -227,7 +231,8 @@ pub(super) async fn delete_comment(call: V1Call) -> HandlerResult {
 )]
 pub(super) async fn update_comment(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
-    let (video, id) = (call.video()?, call.id("comment_id", CommentId)?);
+    let video = call.video()?;
+    let id = call.id("comment_id", CommentId)?;
     let CommentUpdate { text } = call.json()?;
     let item = service::comment::edit(&call, caller, video, id, Input::new("text", &text)).await?;
     let view = call.read_locally().await?.view;
@@ -304,7 +309,8 @@ async fn change<O: Into<Operation>>(
     operation: fn(VideoId, CommentId) -> O,
 ) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
-    let (VideoRef { id, link }, comment) = (call.video()?, call.id("comment_id", CommentId)?);
+    let VideoRef { id, link } = call.video()?;
+    let comment = call.id("comment_id", CommentId)?;
     call.write_and_respond(caller, with_link(link, operation(id, comment)))
         .await
 }

@@ -143,10 +143,8 @@ pub(super) async fn list_conversations(call: V1Call) -> HandlerResult {
     let (reader, caller) = call.read_as_caller().await?;
     let paging = Paging::of(&call)?;
     let reader = paging.catch_up(reader).await?;
-    let (before, folder) = (
-        paging.after.map(MessageId),
-        FOLDERS.parse("folder", call.query("folder")?)?,
-    );
+    let before = paging.after.map(MessageId);
+    let folder = FOLDERS.parse("folder", call.query("folder")?)?;
     let Page { items, next } =
         conversation::of_user(&reader.view, caller.user, folder, before, paging.limit)?;
     let next_cursor = paging.cursor(&reader, next);
@@ -176,7 +174,8 @@ pub(super) async fn list_conversations(call: V1Call) -> HandlerResult {
 )]
 pub(super) async fn list_messages(call: V1Call) -> HandlerResult {
     let (reader, caller) = call.read_as_caller().await?;
-    let (peer, paging) = (call.id("user_id", UserId)?, Paging::of(&call)?);
+    let peer = call.id("user_id", UserId)?;
+    let paging = Paging::of(&call)?;
     let after = call
         .query("after")?
         .map(|id| parse_id("after", id))
@@ -266,7 +265,8 @@ pub(super) async fn mark_read(call: V1Call) -> HandlerResult {
 )]
 pub(super) async fn delete_message(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
-    let (to, message) = (call.id("user_id", UserId)?, call.id("id", MessageId)?);
+    let to = call.id("user_id", UserId)?;
+    let message = call.id("id", MessageId)?;
     call.write_and_respond(caller, DeleteMessage { to, message })
         .await
 }

@@ -110,11 +110,13 @@ pub(super) async fn report_views(call: V1Call) -> HandlerResult {
         let message = format!("views has more than {REPORTS_MAX} items: send several requests");
         return Err(ApiError::invalid(Code::BodyMalformed, "views", message));
     }
-    let (view, user) = (&reader.view, reader.viewer());
+    let view = &reader.view;
+    let user = reader.viewer();
     reader.caller.map_or(Ok(()), |caller| {
         call.limit_user(LimitScope::WritePerUser, caller)
     })?;
-    let (mut signals, mut plays) = (Vec::with_capacity(views.len()), Vec::new());
+    let mut signals = Vec::with_capacity(views.len());
+    let mut plays = Vec::new();
     let least_ms = Tuning::read(view)?.watched_ms_min;
     for report in views {
         let id = VideoId(parse_id("video_id", &report.video_id)?);
@@ -199,7 +201,8 @@ async fn ranked_feed(call: &V1Call, is_for_you: bool) -> HandlerResult {
 }
 
 fn explain(reader: &Reader, reasons: &[Reason]) -> Result<Vec<FeedReason>, ApiError> {
-    let (mut explained, mut titles) = (Vec::with_capacity(reasons.len()), BTreeMap::new());
+    let mut explained = Vec::with_capacity(reasons.len());
+    let mut titles = BTreeMap::new();
     for reason in reasons {
         let (kind, source) = match *reason {
             Reason::Similar(source) => ("similar", Some(source)),
@@ -235,11 +238,14 @@ pub(super) async fn following_feed(call: V1Call) -> HandlerResult {
     let (reader, caller) = call.read_as_caller().await?;
     let paging = Paging::of(&call)?;
     let reader = paging.catch_up(reader).await?;
-    let (view, viewer, mut reposts) = (&reader.view, reader.viewer(), Reposts::new());
+    let view = &reader.view;
+    let viewer = reader.viewer();
+    let mut reposts = Reposts::new();
     if !paging.payload.is_empty() {
         reposts = postcard::from_bytes(&paging.payload).map_err(|_| invalid_cursor())?;
     }
-    let (mut sources, earlier) = (following::sources(view, caller.user)?, reposts.len());
+    let mut sources = following::sources(view, caller.user)?;
+    let earlier = reposts.len();
     // While the index is being built, every source costs a seek.
     call.app
         .views
@@ -292,7 +298,8 @@ pub(super) async fn following_feed(call: V1Call) -> HandlerResult {
 )]
 pub(super) async fn list_history(call: V1Call) -> HandlerResult {
     let (reader, caller) = call.read_as_caller().await?;
-    let (paging, index) = (Paging::of(&call)?, &call.app.views.index);
+    let paging = Paging::of(&call)?;
+    let index = &call.app.views.index;
     let reader = paging.catch_up(reader).await?;
     let generation = viewing::preferences(&reader.view, caller.user)?.generation;
     index.built().await;
@@ -312,7 +319,8 @@ pub(super) async fn list_history(call: V1Call) -> HandlerResult {
         rest.collect()
     });
     let mut listed = listed.await.ok_or(Code::Unavailable)?.into_iter();
-    let (mut items, mut next) = (Vec::new(), None);
+    let mut items = Vec::new();
+    let mut next = None;
     while items.len() < paging.limit
         && let Some((key, id)) = listed.next()
     {

@@ -55,7 +55,8 @@ fn write_page(document: &Value, html: &mut String) -> fmt::Result {
     for group in operations.chunk_by(|one, other| one.0 == other.0) {
         writeln!(html, "<h2>{}</h2>", group[0].0)?;
         for (_, path, method, operation) in group {
-            let (method, summary) = (method.to_uppercase(), text(&operation["summary"]));
+            let method = method.to_uppercase();
+            let summary = text(&operation["summary"]);
             writeln!(
                 html,
                 "<details><summary><b>{method}</b><code>{path}</code> <span>{summary}</span></summary>"

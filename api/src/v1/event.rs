@@ -146,10 +146,12 @@ impl Stream {
     /// Returns when the client has left or stalled, or the node drains.
     async fn follow(&mut self) -> Result<(), ApiError> {
         let app = self.call.app.clone();
-        let (mut ping_at, mut scan_at) = (Instant::now(), Instant::now());
+        let mut ping_at = Instant::now();
+        let mut scan_at = Instant::now();
         let mut recount_at = Instant::now() + RECOUNT_EVERY;
         loop {
-            let (changes, now) = (self.listener.take_changes(), Instant::now());
+            let changes = self.listener.take_changes();
+            let now = Instant::now();
             if changes.has_ended {
                 return Err(Code::Stopped.into());
             }
@@ -163,7 +165,8 @@ impl Stream {
                 scan_at = now + NOTIFICATIONS_EVERY;
             }
             // Boxed, so that an idle stream needs little memory.
-            let (reader, may_ping) = (Box::pin(self.read()).await?, now >= ping_at);
+            let reader = Box::pin(self.read()).await?;
+            let may_ping = now >= ping_at;
             let batch = self.cursor.next(&self.call, &reader, may_scan, may_ping)?;
             drop(reader);
             if !batch.is_empty() {
@@ -190,7 +193,8 @@ impl Stream {
 
     /// Returns a recent view in which the session is still valid.
     async fn read(&self) -> Result<Reader, ApiError> {
-        let (app, recent) = (&self.call.app, Consistency::Bounded(STALENESS_MAX));
+        let app = &self.call.app;
+        let recent = Consistency::Bounded(STALENESS_MAX);
         let timeout = app.options().read_timeout();
         let reading = app.parts.replica.read(recent, timeout).await?;
         model::account::token::user(&reading.view, self.caller.token)?.ok_or(Code::TokenInvalid)?;

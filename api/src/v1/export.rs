@@ -91,7 +91,8 @@ pub(super) async fn create_export(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
     let PasswordConfirmation { password } = call.json()?;
     let password_hash = confirm_password(&call, caller, Input::new("password", &password)).await?;
-    let (user, expires) = (caller.user, call.app.parts.clock.now().0 + URL_LIFETIME_MS);
+    let user = caller.user;
+    let expires = call.app.parts.clock.now().0 + URL_LIFETIME_MS;
     let message = message(user, expires, &password_hash);
     let signature = if call.has_level(level::V0_11).await? {
         let secret = format!(
@@ -120,7 +121,8 @@ pub(super) async fn download(method: Method, call: V1Call) -> HandlerResult {
         let reason = "this export link has expired or is not valid: request a new export";
         ApiError::new(Code::FileNotFound, reason)
     };
-    let (user, now) = (call.id("id", UserId)?, call.app.parts.clock.now());
+    let user = call.id("id", UserId)?;
+    let now = call.app.parts.clock.now();
     let expires = call.query("expires")?.and_then(|it| it.parse().ok());
     let expires = expires.filter(|it| now.0 < *it).ok_or_else(invalid)?;
     let signature = call.query("signature")?.ok_or_else(invalid)?;
@@ -259,7 +261,8 @@ impl Download {
             .await?;
         for (name, blob) in files {
             // Without a video, the file bypasses the media cache.
-            let (range, file) = (0..blob.bytes, MediaFile { video: None, blob });
+            let range = 0..blob.bytes;
+            let file = MediaFile { video: None, blob };
             let viewer = Viewer {
                 client: self.origin.client,
                 slot: None,
@@ -282,7 +285,8 @@ impl Download {
         &self,
         query: impl FnOnce(&SharedView, UserId) -> Result<T, Fault> + Send + 'static,
     ) -> io::Result<T> {
-        let (app, user) = (&self.app, self.user);
+        let app = &self.app;
+        let user = self.user;
         let permit = app
             .list_scheduler
             .next(self.origin.address, PAGE_TIMEOUT)

@@ -91,7 +91,8 @@ pub(super) async fn enable_federation(call: V1Call) -> HandlerResult {
 #[utoipa::path(delete, path = "/v1/me/federation", tag = "privacy", responses((status = 204, description = "You have opted out")))]
 pub(super) async fn disable_federation(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
-    let (handle, forms) = (None, NameForms::default());
+    let handle = None;
+    let forms = NameForms::default();
     call.write_and_respond(caller, Federate { handle, forms })
         .await
 }

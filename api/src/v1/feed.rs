@@ -90,7 +90,8 @@ struct FlagWriter([Option<(AuthorFlags, VideoFlags, Range<usize>)>; 8]);
 pub(super) async fn latest_feed(call: V1Call) -> HandlerResult {
     let paging = Paging::of(&call)?;
     let reader = paging.read().await?;
-    let (view, newest) = (&reader.view, &call.app.newest_videos);
+    let view = &reader.view;
+    let newest = &call.app.newest_videos;
     let read = |viewer| {
         video::fill(&paging, viewer, |after, limit| {
             newest.page(view, viewer, after.map(Timestamp), limit)
@@ -121,10 +122,8 @@ impl FirstPage {
     ) -> Result<Self, Fault> {
         let unlisted = items.extract_if(.., |item| !video::is_listed(item, None));
         let unlisted = unlisted.map(|item| item.author.id).collect();
-        let (videos, urls) = (
-            SharedVideos::of(&items),
-            MediaUrls::public(call.base().clone()),
-        );
+        let videos = SharedVideos::of(&items);
+        let urls = MediaUrls::public(call.base().clone());
         let mut text = Vec::with_capacity((items.len() + 1) << 10);
         let mut ends = Vec::with_capacity(items.len());
         text.extend_from_slice(br#"{"items":["#);
@@ -151,7 +150,8 @@ impl FirstPage {
         let liked = marks::likes(view, viewer, &self.videos.ids)?;
         let marks = Marks::read(view, viewer, &self.videos.ids, &self.videos.authors)?;
         let mut text = Vec::with_capacity(self.text.len() + VIEWER_BYTES * self.ends.len());
-        let (mut copied, mut flags) = (0, FlagWriter::default());
+        let mut copied = 0;
+        let mut flags = FlagWriter::default();
         for (index, &end) in self.ends.iter().enumerate() {
             text.extend_from_slice(&self.text[copied..end]);
             flags.write(followed[index], liked[index], marks[index], &mut text);
@@ -172,7 +172,8 @@ impl RenderedVideos {
         mut reasons: impl Iterator<Item = FeedReason>,
         next_cursor: Option<String>,
     ) -> HandlerResult {
-        let (view, mut marks) = (&reader.view, Marks::of(reader, &items)?);
+        let view = &reader.view;
+        let mut marks = Marks::of(reader, &items)?;
         let urls = MediaUrls::of(call, view, reader.viewer(), &items)?;
         let mut text = Vec::with_capacity((items.len() + 2) * 1_536);
         text.extend_from_slice(br#"{"items":["#);
@@ -184,10 +185,8 @@ impl RenderedVideos {
                 && item.author.barrier == Barrier::default()
                 && !item.author.is_requested
             {
-                let (followed, liked) = (
-                    std::mem::take(&mut item.author.is_follow),
-                    std::mem::take(&mut item.is_favorite),
-                );
+                let followed = std::mem::take(&mut item.author.is_follow);
+                let liked = std::mem::take(&mut item.is_favorite);
                 item.author.viewer = Default::default();
                 text.extend_from_slice(&self.get(call, view, &urls, item)?.text);
                 match marks {
@@ -222,10 +221,8 @@ impl RenderedVideos {
         {
             return Ok(Arc::clone(known));
         }
-        let (video, mut text) = (
-            Video::new(call, view, urls, item.clone(), None)?,
-            Vec::with_capacity(1 << 10),
-        );
+        let video = Video::new(call, view, urls, item.clone(), None)?;
+        let mut text = Vec::with_capacity(1 << 10);
         write_json(&video, &mut text);
         text.truncate(text.len() - "}}".len());
         let urls = (call.base().clone(), call.site().clone());

@@ -175,10 +175,8 @@ pub(super) async fn begin_passkey(call: V1Call) -> HandlerResult {
 pub(super) async fn create_passkey(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
     let new: NewPasskey = call.json()?;
-    let (ceremony, name) = (
-        Input::new("ceremony", &new.ceremony),
-        check_name(&new.name)?,
-    );
+    let ceremony = Input::new("ceremony", &new.ceremony);
+    let name = check_name(&new.name)?;
     let (passkey, codes) =
         passkey::register(&call, caller, ceremony, &new.credential, name).await?;
     Ok(created(&Passkey {

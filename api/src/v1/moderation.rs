@@ -271,10 +271,8 @@ pub(super) async fn get_standing(call: V1Call) -> HandlerResult {
     let user = call.id("id", UserId)?;
     let record = view.read(&key::UserById { user })?;
     let standing = record.ok_or(Code::UserNotFound)?.standing;
-    let (identity, is_admin) = (
-        model::account::methods::of(view, user)?.identity,
-        reader.is_admin()?,
-    );
+    let identity = model::account::methods::of(view, user)?.identity;
+    let is_admin = reader.is_admin()?;
     Ok(ok(&Standing {
         identity: identity.filter(|_| is_admin).map(|it| OidcIdentity {
             issuer: it.issuer,
@@ -335,7 +333,8 @@ pub(super) async fn get_reported_avatar(call: V1Call) -> HandlerResult {
 )]
 pub(super) async fn get_stats(call: V1Call) -> HandlerResult {
     let reader = call.read_as(Role::Moderator).await?;
-    let (viewer, view) = (reader.viewer(), reader.view);
+    let viewer = reader.viewer();
+    let view = reader.view;
     let latest = call.api.site_counts.clone();
     let disk = match (call.app.parts.space)() {
         space if space.spare_bytes == 0 => "full",

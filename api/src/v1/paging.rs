@@ -119,7 +119,8 @@ impl<'a> Paging<'a> {
         let (after, rest) = bytes.split_first_chunk()?;
         let (index, rest) = rest.split_first_chunk()?;
         let (payload, _) = rest.split_last_chunk::<CHECKSUM_BYTES>()?;
-        let (after, index) = (u64::from_be_bytes(*after), u64::from_be_bytes(*index));
+        let after = u64::from_be_bytes(*after);
+        let index = u64::from_be_bytes(*index);
         (self.encode(after, index, payload) == cursor).then(|| (after, index, payload.to_vec()))
     }
 }

@@ -163,7 +163,8 @@ impl UploadForm for Form {
                 .transpose()
                 .map_err(|_| invalid(name, "a whole number of milliseconds, 0 or more"))
         };
-        let (start_ms, end_ms) = (time("trim_start_ms")?.unwrap_or(0), time("trim_end_ms")?);
+        let start_ms = time("trim_start_ms")?.unwrap_or(0);
+        let end_ms = time("trim_end_ms")?;
         match end_ms.is_some_and(|it| it <= start_ms) {
             true => Err(invalid("trim_end_ms", "greater than trim_start_ms")),
             false => Ok(Trim { start_ms, end_ms }),
@@ -176,7 +177,8 @@ impl UploadForm for Form {
                 .map(|it| dates::parse(name, it))
                 .transpose()
         };
-        let (key, created) = (self.text("import_key")?, time("created_at")?);
+        let key = self.text("import_key")?;
+        let created = time("created_at")?;
         if key.is_none() && created.is_some() {
             let message = "created_at is only for imports: also send import_key";
             return Err(ApiError::invalid(
@@ -275,7 +277,8 @@ async fn publish_upload(api: &V1, request: Request) -> Result<(Form, Caller, Wri
     let texts = texts
         .into_iter()
         .filter_map(|(name, text)| Some((name.to_owned(), text?.into())));
-    let (mut call, texts) = (call.shared, texts.collect());
+    let mut call = call.shared;
+    let texts = texts.collect();
     // The upload's id identifies a retry, and uploads have their own concurrency limit.
     call.idempotency_key = None;
     call.release_slot();

@@ -109,7 +109,8 @@ async fn videos(call: &V1Call, parameter: (&str, Option<&str>), target: Target) 
     );
     let Page { items, next } = page.await?;
     let query = parameter.1.filter(|_| matches!(target, Target::Videos));
-    let (query, view) = (query.map(Query::new), reader.view.clone());
+    let query = query.map(Query::new);
+    let view = reader.view.clone();
     let titles = Vec::from_iter(items.iter().map(|it| (it.id, it.title.clone())));
     let mut items = video::render(call, &reader, items)?;
     if let Some(query) = query.filter(|_| items.iter().any(|it| !it.captions.is_empty())) {
@@ -208,9 +209,11 @@ pub(super) async fn search_tags(call: V1Call) -> HandlerResult {
     let reader = paging.read().await?;
     let request = request(&reader, &paging, ("q", call.query("q")?), Target::Tags)?;
     let page = find(&call, request, |found| Ok(found.tags)).await?;
-    let (next_cursor, mut items) = (paging.cursor(&reader, page.next), Vec::new());
+    let next_cursor = paging.cursor(&reader, page.next);
+    let mut items = Vec::new();
     for tag in page {
-        let (name, video_count) = (tag.name(&reader.view)?, tag.video_count);
+        let name = tag.name(&reader.view)?;
+        let video_count = tag.video_count;
         items.extend(name.map(|name| Hashtag { name, video_count }));
     }
     Ok(ok(&HashtagPage { items, next_cursor }))

@@ -74,7 +74,8 @@ pub(super) async fn create_session(call: V1Call) -> HandlerResult {
         password,
         code,
     } = call.json()?;
-    let (name, password) = (Input::new("name", &name), Input::new("password", &password));
+    let name = Input::new("name", &name);
+    let password = Input::new("password", &password);
     respond(
         &call,
         service::user::login(&call, name, password, code.as_deref()).await?,

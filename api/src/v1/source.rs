@@ -58,10 +58,8 @@ pub(crate) fn sources(urls: &MediaUrls, item: &VideoItem) -> Vec<Source> {
         .map(|it| (it.original.width, it.original.height));
     let renditions = item.media.iter().flat_map(|media| &media.renditions);
     let renditions = renditions.map(|it| {
-        let (kind, fragments) = (
-            if it.is_av1() { "av1" } else { "rendition" },
-            it.fragments.as_ref(),
-        );
+        let kind = if it.is_av1() { "av1" } else { "rendition" };
+        let fragments = it.fragments.as_ref();
         let range = |start: u64, end: u64| format!("{start}-{}", end.saturating_sub(1));
         Source {
             codecs: fragments.map(|it| it.codecs.clone()),

@@ -152,12 +152,10 @@ pub(super) async fn list_accounts(call: V1Call) -> HandlerResult {
         .trim()
         .trim_start_matches('@')
         .to_owned();
-    let (view, viewer, after, limit) = (
-        reader.view.clone(),
-        reader.viewer(),
-        paging.after,
-        paging.limit,
-    );
+    let view = reader.view.clone();
+    let viewer = reader.viewer();
+    let after = paging.after;
+    let limit = paging.limit;
     let matches_identity = reader.is_admin()?;
     // A search may read many accounts.
     let list = move || {
@@ -186,7 +184,9 @@ pub(super) async fn list_accounts(call: V1Call) -> HandlerResult {
 )]
 pub(super) async fn list_user_comments(call: V1Call) -> HandlerResult {
     let reader = call.read_as(Role::Moderator).await?;
-    let (view, viewer, paging) = (&reader.view, reader.viewer(), Paging::of(&call)?);
+    let view = &reader.view;
+    let viewer = reader.viewer();
+    let paging = Paging::of(&call)?;
     let author = user::profile(view, viewer, call.id("id", UserId)?)?.ok_or(Code::UserNotFound)?;
     let page = spam::comments(
         view,
@@ -230,7 +230,8 @@ pub(super) async fn create_bulk_action(call: V1Call) -> HandlerResult {
     let mut users = ids.collect::<Result<Vec<_>, _>>()?;
     users.sort_unstable();
     users.dedup();
-    let (view, mut ids) = (call.read_locally().await?.view, users.clone().into_iter());
+    let view = call.read_locally().await?.view;
+    let mut ids = users.clone().into_iter();
     let count = move || {
         ids.try_fold(BulkAction::default(), |sum, id| {
             spam::account(&view, Some(caller.user), id).map(|it| sum.add(it))

@@ -67,10 +67,8 @@ pub(crate) fn describe_server(app: &App, headers: &mut HeaderMap) {
 
 /// `POST /v1/uploads`
 async fn create(State(api): State<V1>, request: Request) -> HandlerResult {
-    let (headers, has_slash) = (
-        request.headers().clone(),
-        request.uri().path().ends_with('/'),
-    );
+    let headers = request.headers().clone();
+    let has_slash = request.uri().path().ends_with('/');
     let call = V1Call::receive(&api, request, 0).await?;
     let caller = authenticate(&call, &headers, LimitScope::UploadPerUser).await?;
     let length = number(&headers, "Upload-Length")?;
@@ -87,7 +85,8 @@ async fn create(State(api): State<V1>, request: Request) -> HandlerResult {
         lifetime_ms: lifetime_s.saturating_mul(1_000),
     };
     let create = create.into();
-    let (sent, admitted) = (fingerprint(&create), admit(&call, &headers).await);
+    let sent = fingerprint(&create);
+    let admitted = admit(&call, &headers).await;
     let written = call
         .write_checked(caller, sent, admitted.map(|()| create))
         .await?;
@@ -128,7 +127,8 @@ async fn admit(call: &Call, headers: &HeaderMap) -> Result<(), ApiError> {
 /// `HEAD`, `PATCH` and `DELETE /v1/uploads/{id}`, or `POST` with one of these in `X-HTTP-Method-Override`.
 async fn resume(State(api): State<V1>, request: Request) -> HandlerResult {
     let (head, body) = request.into_parts();
-    let (options, drain) = (api.app.options().upload.clone(), &api.app.drain);
+    let options = api.app.options().upload.clone();
+    let drain = &api.app.drain;
     let body = UploadBody::of(&head.headers, body, options.bytes_max, &options, drain);
     let mut call = Call::of_head(&api.app, &head)?;
     // The offset makes a retry safe, and one request can need several commands.

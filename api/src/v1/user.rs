@@ -209,7 +209,8 @@ pub(super) async fn get_user(call: V1Call) -> HandlerResult {
     responses((status = 200, description = "Most recent follow first", body = UserPage))
 )]
 pub(super) async fn list_followers(call: V1Call) -> HandlerResult {
-    let (id, paging) = (call.id("id", UserId)?, Paging::of(&call)?);
+    let id = call.id("id", UserId)?;
+    let paging = Paging::of(&call)?;
     let reader = paging.read().await?;
     let page = relation::followers(
         &reader.view,
@@ -233,7 +234,8 @@ pub(super) async fn list_followers(call: V1Call) -> HandlerResult {
     responses((status = 200, description = "Most recent follow first", body = UserPage))
 )]
 pub(super) async fn list_following(call: V1Call) -> HandlerResult {
-    let (id, paging) = (call.id("id", UserId)?, Paging::of(&call)?);
+    let id = call.id("id", UserId)?;
+    let paging = Paging::of(&call)?;
     let reader = paging.read().await?;
     let page = relation::following(
         &reader.view,

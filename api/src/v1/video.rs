@@ -285,7 +285,9 @@ impl Video {
             .flatten();
         let mut progress_percent = None;
         if *item.status() == Status::Processing {
-            let (task, author, video) = (Task::Transcode, item.author.id, item.id);
+            let task = Task::Transcode;
+            let author = item.author.id;
+            let video = item.id;
             let job = job::get(
                 &reader.view,
                 JobId {
@@ -450,7 +452,8 @@ pub(super) async fn unlike_video(call: V1Call) -> HandlerResult {
     responses((status = 200, description = "Newest first", body = VideoPage))
 )]
 pub(super) async fn list_user_videos(call: V1Call) -> HandlerResult {
-    let (id, paging) = (call.id("id", UserId)?, Paging::of(&call)?);
+    let id = call.id("id", UserId)?;
+    let paging = Paging::of(&call)?;
     let reader = paging.read().await?;
     let page = fill(&paging, reader.viewer(), |after, limit| {
         let page = video::published_by(&reader.view, reader.viewer(), id, after, limit)?;
@@ -465,7 +468,8 @@ pub(super) async fn list_user_videos(call: V1Call) -> HandlerResult {
     responses((status = 200, description = "Most recently liked first", body = VideoPage))
 )]
 pub(super) async fn list_user_likes(call: V1Call) -> HandlerResult {
-    let (id, paging) = (call.id("id", UserId)?, Paging::of(&call)?);
+    let id = call.id("id", UserId)?;
+    let paging = Paging::of(&call)?;
     let reader = paging.read().await?;
     let page = fill(&paging, reader.viewer(), |after, limit| {
         let page = favorite::liked_by(&reader.view, reader.viewer(), id, after, limit)?;

@@ -164,7 +164,8 @@ async fn the_viewer_sees_what_they_like_and_whom_they_follow() {
 #[tokio::test]
 async fn a_bound_from_elsewhere_makes_a_node_catch_up() {
     let cluster = Cluster::with(3, crate::support::node::options()).await;
-    let (one, other) = (cluster.nodes[0].client(), cluster.nodes[2].client());
+    let one = cluster.nodes[0].client();
+    let other = cluster.nodes[2].client();
     let user = one.register("anna").await;
     let mut all = BTreeSet::new();
     for number in 0..10 {

@@ -186,7 +186,8 @@ async fn a_body_that_is_not_read_is_named() {
     let form = ("Content-Type", "application/x-www-form-urlencoded");
     let parts = ("Content-Type", FORM_DATA);
     let gzip = ("Content-Encoding", "gzip");
-    let (register, like) = ("/douyin/user/register/", "/douyin/favorite/action/");
+    let register = "/douyin/user/register/";
+    let like = "/douyin/favorite/action/";
     let publish = "/douyin/publish/action/";
     for (path, headers, code, named) in [
         (register, vec![json], 1001, "application/json"),

@@ -140,7 +140,8 @@ async fn a_stop_finishes_requests_over_https() {
         [|client| client, ClientBuilder::http1_only];
     for change in kinds {
         let [requested, may_respond] = [(); 2].map(|()| Arc::new(Notify::new()));
-        let (begins, waits) = (Arc::clone(&requested), Arc::clone(&may_respond));
+        let begins = Arc::clone(&requested);
+        let waits = Arc::clone(&may_respond);
         let slow = move || async move {
             begins.notify_one();
             waits.notified().await;

@@ -140,10 +140,8 @@ async fn a_key_belongs_to_one_request_that_was_done() {
 async fn a_retry_is_recognised_whatever_the_settings_are_by_then() {
     let cluster = cluster(1).await;
     let client = cluster.client();
-    let (anna, berta) = (
-        client.register("anna").await,
-        client.register("berta").await,
-    );
+    let anna = client.register("anna").await;
+    let berta = client.register("berta").await;
     let video = client.publish(&anna, "one").await;
     let configure = |action, bytes_max| {
         let mut options = options();

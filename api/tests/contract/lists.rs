@@ -8,7 +8,8 @@ async fn many_comments(client: &Client, user: &User, count: u64) -> u64 {
     let video = client.publish(user, "one").await;
     let mut tasks = tokio::task::JoinSet::new();
     for worker in 0..8 {
-        let (client, user) = (client.clone(), user.clone());
+        let client = client.clone();
+        let user = user.clone();
         tasks.spawn(async move {
             for number in (worker..count).step_by(8) {
                 client.comment(&user, video, &number.to_string()).await.ok();
@@ -84,7 +85,8 @@ async fn a_page_continues_after_a_removed_element() {
     let client = cluster.client();
     let anna = client.register("anna").await;
     // Both newest first, as the lists are.
-    let (mut videos, mut others) = (Vec::new(), Vec::new());
+    let mut videos = Vec::new();
+    let mut others = Vec::new();
     for number in 0..5 {
         let video = client.publish(&anna, "x").await;
         client.like(&anna, video, 1).await.ok();
@@ -97,7 +99,8 @@ async fn a_page_continues_after_a_removed_element() {
     let users: Vec<u64> = others.iter().map(|other| other.id).collect();
     assert_eq!(page(&client, "favorite", &anna, 0).await, videos[..2]);
     for (gone, rest) in [(1, 2..4), (2, 3..5), (4, 5..5)] {
-        let (video, other) = (videos[gone], &others[gone]);
+        let video = videos[gone];
+        let other = &others[gone];
         client.like(&anna, video, 2).await.ok();
         client.follow(&anna, other.id, 2).await.ok();
         client.follow(other, anna.id, 2).await.ok();

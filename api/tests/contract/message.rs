@@ -177,10 +177,8 @@ async fn a_cursor_leads_back_to_the_first_message() {
     options.chat_messages_max = 60;
     let cluster = Cluster::with(1, options).await;
     let client = cluster.client();
-    let (anna, berta) = (
-        client.register("anna").await,
-        client.register("berta").await,
-    );
+    let anna = client.register("anna").await;
+    let berta = client.register("berta").await;
     let sent: Vec<_> = (0..125).map(|number| number.to_string()).collect();
     for (text, (from, to)) in sent
         .iter()
@@ -198,7 +196,8 @@ async fn a_cursor_leads_back_to_the_first_message() {
         }
         assert_eq!(contents(&seen), sent);
     }
-    let (token, peer) = (&anna.token, berta.id);
+    let token = &anna.token;
+    let peer = berta.id;
     let both =
         format!("/douyin/message/chat/?token={token}&to_user_id={peer}&pre_msg_time=1&cursor=1");
     assert_eq!(client.get(&both).await.code(), 1003);
@@ -286,7 +285,8 @@ fn waiting_poll(
     after: u64,
     wait_ms: u64,
 ) -> JoinHandle<Vec<serde_json::Value>> {
-    let (client, user) = (node.client(), user.clone());
+    let client = node.client();
+    let user = user.clone();
     let after = format!("{after}&wait_ms={wait_ms}");
     tokio::spawn(async move { client.chat(&user, other, &after).await })
 }
@@ -312,7 +312,8 @@ const SOON: Duration = Duration::from_secs(10);
 #[tokio::test]
 async fn a_waiting_poll_is_served_when_a_message_arrives_on_its_node() {
     let cluster = Cluster::with(3, options()).await;
-    let (client, far) = (cluster.client(), &cluster.nodes[2]);
+    let client = cluster.client();
+    let far = &cluster.nodes[2];
     let anna = client.register("anna").await;
     let berta = client.register("berta").await;
     let carla = client.register("carla").await;
@@ -338,7 +339,8 @@ async fn a_waiting_poll_is_served_when_a_message_arrives_on_its_node() {
 #[tokio::test]
 async fn a_waiting_poll_ends_with_its_time_and_with_its_node() {
     let cluster = Cluster::one().await;
-    let (client, node) = (cluster.client(), cluster.first());
+    let client = cluster.client();
+    let node = cluster.first();
     let anna = client.register("anna").await;
     let berta = client.register("berta").await;
     assert!(
@@ -392,7 +394,8 @@ async fn waiting_polls_are_bounded_and_freed_on_disconnect() {
     let mut options = options();
     options.chat_waiting_max = 1;
     let cluster = Cluster::with(1, options).await;
-    let (client, node) = (cluster.client(), cluster.first());
+    let client = cluster.client();
+    let node = cluster.first();
     let anna = client.register("anna").await;
     let berta = client.register("berta").await;
     for _ in 0..3 {

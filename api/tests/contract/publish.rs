@@ -301,7 +301,8 @@ async fn slow_forty_uploads_at_once_are_forty_videos() {
     let start = Instant::now();
     let mut tasks = tokio::task::JoinSet::new();
     for number in 0..40 {
-        let (client, form) = (client.clone(), form(&user, &number.to_string(), data(H264)));
+        let client = client.clone();
+        let form = form(&user, &number.to_string(), data(H264));
         tasks.spawn(async move { client.upload(form).await.ok() });
     }
     while let Some(done) = tasks.join_next().await {
@@ -351,7 +352,8 @@ async fn a_bucket_that_restarts_costs_no_upload() {
     let user = client.register("anna").await;
     // Slow enough to fail in the middle of the transfer.
     cluster.blobs.set_slow(Duration::from_secs(1));
-    let (uploading, form) = (client.clone(), form(&user, "x", data(H264)));
+    let uploading = client.clone();
+    let form = form(&user, "x", data(H264));
     let upload = tokio::spawn(async move { uploading.upload(form).await });
     let begun = async {
         while cluster.blobs.open_uploads() == 0 {
@@ -439,10 +441,8 @@ async fn a_finished_upload_waits_for_a_leader_that_is_too_slow_for_others() {
     let cluster = Cluster::with(2, options()).await;
     // Both nodes have applied this.
     let client = cluster.nodes[1].client();
-    let (anna, berta) = (
-        client.register("anna").await,
-        client.register("berta").await,
-    );
+    let anna = client.register("anna").await;
+    let berta = client.register("berta").await;
     let rules = BreakerRules {
         recovery_ms: 600_000,
         ..BreakerRules::new(1_000, 1)

@@ -162,7 +162,8 @@ async fn a_cursor_reaches_the_friends_beyond_the_limit() {
             expected
         );
     }
-    let (id, token) = (anna.id, &anna.token);
+    let id = anna.id;
+    let token = &anna.token;
     let never = format!("/douyin/relation/friend/list/?user_id={id}&token={token}&cursor={id}");
     client.get(&never).await.rejected(1003);
 }

@@ -114,7 +114,8 @@ async fn an_idle_connection_with_http_2_is_closed_as_well() {
     };
     let closed = tokio::time::timeout(Duration::from_secs(10), until_closed);
     closed.await.expect("the server closes it");
-    let (headers, go_away) = (1, 7);
+    let headers = 1;
+    let go_away = 7;
     assert!(
         kinds.contains(&headers) && kinds.contains(&go_away),
         "{kinds:?}"
@@ -128,12 +129,12 @@ async fn an_idle_connection_with_http_2_is_closed_as_well() {
 async fn idle_connections_block_no_client() {
     let cluster = Cluster::one().await;
     let client = cluster.client();
-    let (anna, berta) = (
-        client.register("anna").await,
-        client.register("berta").await,
-    );
+    let anna = client.register("anna").await;
+    let berta = client.register("berta").await;
     let polling = {
-        let (client, anna, wait) = (client.clone(), anna.clone(), "1&wait_ms=3000");
+        let client = client.clone();
+        let anna = anna.clone();
+        let wait = "1&wait_ms=3000";
         tokio::spawn(async move { client.chat(&anna, berta.id, wait).await })
     };
     while cluster.first().load.in_flight() == 0 {

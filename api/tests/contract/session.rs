@@ -148,7 +148,8 @@ async fn a_write_is_read_at_another_node() {
     let anna = clients[0].register("anna").await;
     let berta = clients[1].register("berta").await;
     for round in 0..12 {
-        let (here, there) = (&clients[round % 3], &clients[(round + 1) % 3]);
+        let here = &clients[round % 3];
+        let there = &clients[(round + 1) % 3];
         here.follow(&anna, berta.id, 1 + round % 2).await.ok();
         let path = format!(
             "/douyin/relation/follow/list/?user_id={}&token={}",

@@ -99,7 +99,8 @@ async fn names_and_passwords_have_limits() {
             .query(&[("username", name), ("password", password)]);
         client.send(request).await
     };
-    let (name, password) = ("名".repeat(32), "字".repeat(128));
+    let name = "名".repeat(32);
+    let password = "字".repeat(128);
     register(&name, &password).await.ok();
     let login = client
         .request(Method::POST, "/douyin/user/login/")
@@ -147,8 +148,10 @@ async fn unknown_users_and_wrong_passwords_look_the_same() {
         (got.rejected(2003).to_string(), start.elapsed())
     };
     // Alternately, so that other load on this machine slows both.
-    let (mut wrong_times, mut unknown_times) = (Vec::new(), Vec::new());
-    let (mut wrong, mut unknown) = (String::new(), String::new());
+    let mut wrong_times = Vec::new();
+    let mut unknown_times = Vec::new();
+    let mut wrong = String::new();
+    let mut unknown = String::new();
     // Stay below the free tries of a name.
     for _ in 0..9 {
         let (text, time) = attempt("anna").await;
@@ -160,10 +163,12 @@ async fn unknown_users_and_wrong_passwords_look_the_same() {
     }
     wrong_times.sort();
     unknown_times.sort();
-    let (wrong_time, unknown_time) = (wrong_times[4], unknown_times[4]);
+    let wrong_time = wrong_times[4];
+    let unknown_time = unknown_times[4];
     assert_eq!(wrong, unknown);
     assert!(wrong.contains(r#""token":"""#) && wrong.contains(r#""user_id":0"#));
-    let (less, more) = (wrong_time.min(unknown_time), wrong_time.max(unknown_time));
+    let less = wrong_time.min(unknown_time);
+    let more = wrong_time.max(unknown_time);
     println!("known {wrong_time:?}, unknown {unknown_time:?}");
     harness::tier::assert_fast(more, less * 3 + Duration::from_millis(10));
 }

@@ -133,7 +133,8 @@ impl Client {
 
     pub(crate) async fn send(&self, request: RequestBuilder) -> TestResponse {
         let mut response = request.send().await.unwrap();
-        let (status, headers) = (response.status(), response.headers().clone());
+        let status = response.status();
+        let headers = response.headers().clone();
         // An event stream has no end.
         let text = if headers
             .get("content-type")

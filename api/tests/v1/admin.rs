@@ -116,10 +116,8 @@ async fn only_community_settings_are_shown_and_changed() {
 #[tokio::test]
 async fn a_reset_link_is_only_for_ordinary_users_who_are_alerted() {
     let (cluster, ada, _node) = start_with_admin().await;
-    let (bert, mona) = (
-        ada.register("bert").await,
-        ada.register_as(&cluster, "mona", Role::Moderator).await,
-    );
+    let bert = ada.register("bert").await;
+    let mona = ada.register_as(&cluster, "mona", Role::Moderator).await;
     let link = |user: &Api| format!("POST /admin/users/{}/reset-link", user.id());
     for (by, user) in [(&mona, &bert), (&ada, &mona), (&ada, &ada)] {
         by.call(&link(user)).await.problem(403, "role_required", "");

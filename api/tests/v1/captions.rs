@@ -40,7 +40,8 @@ async fn captions_are_validated_served_and_searched_on_every_node() {
     let cluster = Cluster::with(2, options).await;
     cluster.propose(level::raise(level::LATEST)).await;
     let anna = Api::new(cluster.client()).register("anna").await;
-    let (berta, video) = (anna.register("berta").await, anna.publish("Dance").await);
+    let berta = anna.register("berta").await;
+    let video = anna.publish("Dance").await;
     let client = cluster.nodes[1].client();
     let elsewhere = Api {
         client,
@@ -105,7 +106,8 @@ async fn captions_are_validated_served_and_searched_on_every_node() {
 #[tokio::test]
 async fn a_description_has_lines_hashtags_and_mentions() {
     let (_cluster, guest) = super::start(1).await;
-    let (anna, berta) = (guest.register("anna").await, guest.register("berta").await);
+    let anna = guest.register("anna").await;
+    let berta = guest.register("berta").await;
     let form = |description: String| {
         let form = Form::new()
             .part("file", Part::bytes(H264))
@@ -156,25 +158,23 @@ async fn a_description_has_lines_hashtags_and_mentions() {
 async fn telemetry_is_rejected_and_what_was_stored_earlier_is_not_shown() {
     let (cluster, guest) = super::start(1).await;
     let anna = guest.register("anna").await;
-    let (path, text) = (
-        anna.publish("Flight").await,
-        "HOME(8.5417,47.3769)".to_owned(),
-    );
+    let path = anna.publish("Flight").await;
+    let text = "HOME(8.5417,47.3769)".to_owned();
     anna.caption(&path, "en", &text)
         .await
         .problem(400, "captions_invalid", "body");
 
     let video = VideoId(id(&anna.get(&path).await).parse().unwrap());
-    let (language, start_ms, end_ms) = ("en".to_owned(), 0, 900);
+    let language = "en".to_owned();
+    let start_ms = 0;
+    let end_ms = 900;
     let cues = Cues(vec![Cue {
         start_ms,
         end_ms,
         text,
     }]);
-    let (captions, token) = (
-        Captions { language, cues },
-        &anna.user.as_ref().unwrap().token,
-    );
+    let captions = Captions { language, cues };
+    let token = &anna.user.as_ref().unwrap().token;
     cluster
         .propose_as(Some(token), SetCaptions { video, captions }.into())
         .await;

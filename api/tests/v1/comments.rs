@@ -7,8 +7,10 @@ use super::{Api, id, start};
 #[tokio::test]
 async fn a_comment_can_be_liked_pinned_and_edited() {
     let (_cluster, guest) = start(1).await;
-    let (anna, bert) = (guest.register("anna").await, guest.register("bert").await);
-    let (comments, mut paths) = (anna.publish("t").await + "/comments", Vec::new());
+    let anna = guest.register("anna").await;
+    let bert = guest.register("bert").await;
+    let comments = anna.publish("t").await + "/comments";
+    let mut paths = Vec::new();
     for text in ["a", "b", "c"] {
         let comment = bert
             .send(&format!("POST {comments}"), json!({"text": text}))
@@ -37,7 +39,8 @@ async fn a_comment_can_be_liked_pinned_and_edited() {
     assert!(edit(&bert).await.is(200)["edited_at"].is_string());
     assert_eq!(guest.list(&comments, "/text").await, ["c", "b", "new"]);
     // A block by the thread's author ends edits, as it ends replies.
-    let (carl, parent) = (guest.register("carl").await, paths[0].rsplit('/').next());
+    let carl = guest.register("carl").await;
+    let parent = paths[0].rsplit('/').next();
     let reply = json!({"text": "r", "reply_to": parent});
     let reply = carl.send(&format!("POST {comments}"), reply).await.is(201);
     bert.run(format!("PUT /users/{}/block", carl.id())).await;
@@ -48,7 +51,8 @@ async fn a_comment_can_be_liked_pinned_and_edited() {
 #[tokio::test]
 async fn a_moderator_sees_the_edit_of_a_reported_comment_unless_its_video_is_hidden() {
     let (cluster, guest) = start(1).await;
-    let (anna, bert) = (guest.register("anna").await, guest.register("bert").await);
+    let anna = guest.register("anna").await;
+    let bert = guest.register("bert").await;
     let mia = guest.register_as(&cluster, "mia", Role::Moderator).await;
     let video = anna.publish("t").await;
     let route = format!("POST {video}/comments");
@@ -75,7 +79,8 @@ async fn a_moderator_sees_the_edit_of_a_reported_comment_unless_its_video_is_hid
 async fn a_pin_that_changes_between_pages_neither_repeats_nor_skips_a_comment() {
     let (_cluster, guest) = start(1).await;
     let anna = guest.register("anna").await;
-    let (comments, mut ids) = (anna.publish("t").await + "/comments", Vec::new());
+    let comments = anna.publish("t").await + "/comments";
+    let mut ids = Vec::new();
     for text in ["a", "b", "c"] {
         let comment = anna
             .send(&format!("POST {comments}"), json!({"text": text}))

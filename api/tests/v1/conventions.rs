@@ -232,7 +232,8 @@ async fn tokens_are_needed_as_documented() {
                 .client
                 .send(api.request(&route).header("content-type", form))
         };
-        let (without, forged) = (send(&anonymous).await, send(&forger).await);
+        let without = send(&anonymous).await;
+        let forged = send(&forger).await;
         let schemes = operation.description["security"].as_array().unwrap().len();
         assert_eq!(
             [without.status == 401, forged.status == 401],
@@ -301,10 +302,8 @@ async fn errors_outside_of_handlers_are_problems() {
 #[tokio::test]
 async fn a_cursor_belongs_to_its_list_and_is_never_read_from_older_data() {
     let cluster = Cluster::with(3, options()).await;
-    let (first, third) = (
-        Api::new(cluster.client()),
-        Api::new(cluster.nodes[2].client()),
-    );
+    let first = Api::new(cluster.client());
+    let third = Api::new(cluster.nodes[2].client());
     let anna = first.register("anna").await;
     third.get(&format!("/users/{}", anna.id())).await;
     cluster.cut(1, 3);
@@ -344,10 +343,8 @@ async fn a_cursor_belongs_to_its_list_and_is_never_read_from_older_data() {
 #[tokio::test]
 async fn the_reference_page_shows_every_operation_and_type() {
     let (_cluster, api) = start(1).await;
-    let (page, document) = (
-        api.call("GET /docs").await.text,
-        api.get("/openapi.json").await,
-    );
+    let page = api.call("GET /docs").await.text;
+    let document = api.get("/openapi.json").await;
     for (path, item) in document["paths"].as_object().unwrap() {
         let count = page.matches(&format!("</b><code>{path}</code>")).count();
         assert_eq!(count, item.as_object().unwrap().len(), "{path}");

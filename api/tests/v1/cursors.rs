@@ -212,8 +212,11 @@ impl World {
         let path = self.path(route);
         let whole = self.page(0, &path, 100, None).await;
         assert!(whole["next_cursor"].is_null(), "{route} is too long");
-        let (mut seen, mut disturbed) = (Vec::new(), BTreeSet::new());
-        let (mut cursor, mut cursors, mut changes) = (None::<String>, 0, 0);
+        let mut seen = Vec::new();
+        let mut disturbed = BTreeSet::new();
+        let mut cursor = None::<String>;
+        let mut cursors = 0;
+        let mut changes = 0;
         let mut node = self.rng.random_range(0..2);
         loop {
             let limit = self.rng.random_range(1..=3);

@@ -21,7 +21,8 @@ async fn upload(api: &Api, fields: &[(&'static str, &'static str)]) -> TestRespo
 #[tokio::test]
 async fn imports_are_dated_quiet_and_unique_and_have_their_own_quota() {
     let (cluster, guest) = start(1).await;
-    let (ana, sam) = (guest.register("ana").await, guest.register("sam").await);
+    let ana = guest.register("ana").await;
+    let sam = guest.register("sam").await;
     set(
         &cluster,
         &[
@@ -44,7 +45,8 @@ async fn imports_are_dated_quiet_and_unique_and_have_their_own_quota() {
     }
 
     let import = async |key| upload(&ana, &[("import_key", key), ("created_at", OLD)]).await;
-    let (first, second) = (import("a").await.is(201), import("b").await.is(201));
+    let first = import("a").await.is(201);
+    let second = import("b").await.is(201);
     assert_eq!([&first["created_at"], &first["import_key"]], [OLD, "a"]);
     assert_eq!(import("a").await.is(201)["id"], first["id"]);
     import("c").await.problem(429, "daily_quota", "");

@@ -6,12 +6,12 @@ use super::{Api, start};
 #[tokio::test]
 async fn a_video_and_then_its_account_are_deleted() {
     let (cluster, anonymous) = start(2).await;
-    let (mut anna, ben) = (
-        anonymous.register("anna").await,
-        anonymous.register("ben").await,
-    );
-    let (first, second) = (anna.publish("first").await, anna.publish("second").await);
-    let (own, hers) = (ben.publish("his").await, format!("/users/{}", anna.id()));
+    let mut anna = anonymous.register("anna").await;
+    let ben = anonymous.register("ben").await;
+    let first = anna.publish("first").await;
+    let second = anna.publish("second").await;
+    let own = ben.publish("his").await;
+    let hers = format!("/users/{}", anna.id());
     ben.call(&format!("PUT {first}/like")).await.is(204);
     let text = json!({"text": "hi"});
     anna.send(&format!("POST {own}/comments"), text.clone())

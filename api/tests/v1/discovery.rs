@@ -29,13 +29,15 @@ pub(super) async fn settle(cluster: &Cluster) {
 #[tokio::test]
 async fn views_count_once_and_shape_the_feed_until_the_history_is_cleared() {
     let (cluster, guest) = start(2).await;
-    let (mut authors, mut videos) = (Vec::new(), Vec::new());
+    let mut authors = Vec::new();
+    let mut videos = Vec::new();
     for title in ["cat1", "cat2", "cat3", "hit"] {
         authors.push(guest.register(title).await);
         videos.push(authors.last().unwrap().publish(title).await);
     }
     let [cat1, cat2, cat3, hit] = [0, 1, 2, 3].map(|it| &videos[it]);
-    let (fan, anna) = (guest.register("fan").await, guest.register("anna").await);
+    let fan = guest.register("fan").await;
+    let anna = guest.register("anna").await;
     let mut elsewhere = fan.clone();
     elsewhere.client = cluster.nodes[1].client();
     for api in [&guest, &fan, &elsewhere, &fan] {
@@ -86,7 +88,8 @@ async fn views_count_once_and_shape_the_feed_until_the_history_is_cleared() {
 #[tokio::test]
 async fn slow_pages_from_different_nodes_repeat_neither_videos_nor_authors() {
     let (cluster, guest) = start(2).await;
-    let (mut anna, mut videos) = (guest.register("anna").await, Vec::new());
+    let mut anna = guest.register("anna").await;
+    let mut videos = Vec::new();
     for name in ["bert", "carl"] {
         let author = guest.register(name).await;
         let follow = format!("PUT /users/{}/follow", author.id());
@@ -95,7 +98,8 @@ async fn slow_pages_from_different_nodes_repeat_neither_videos_nor_authors() {
             videos.push(author.publish(name).await);
         }
     }
-    let (mut items, mut cursor) = (Vec::<Value>::new(), Some(String::new()));
+    let mut items = Vec::<Value>::new();
+    let mut cursor = Some(String::new());
     for (number, video) in videos[..4].iter().enumerate() {
         anna.client = cluster.nodes[number % 2].client();
         let path = format!("/feeds/for-you?limit=3{}", cursor.unwrap());
@@ -122,12 +126,11 @@ async fn trending_ignores_authors_and_suspended_viewers() {
     let mia = guest
         .register_as(&cluster, "mia", model::privacy::visibility::Role::Moderator)
         .await;
-    let (ann, bob, bot) = (
-        guest.register("ann").await,
-        guest.register("bob").await,
-        guest.register("bot").await,
-    );
-    let (good, pushed) = (ann.publish("good").await, bob.publish("pushed").await);
+    let ann = guest.register("ann").await;
+    let bob = guest.register("bob").await;
+    let bot = guest.register("bot").await;
+    let good = ann.publish("good").await;
+    let pushed = bob.publish("pushed").await;
     mia.watch(&[&good], 9_000).await;
     for user in [&bob, &bot] {
         user.watch(&[&pushed], 9_000).await;
@@ -161,7 +164,8 @@ async fn trending_ignores_authors_and_suspended_viewers() {
 #[tokio::test]
 async fn the_home_feed_follows_lasting_likes_and_then_repeats_what_was_seen_longest_ago() {
     let (cluster, guest) = start(1).await;
-    let (anna, mut videos) = (guest.register("anna").await, Vec::new());
+    let anna = guest.register("anna").await;
+    let mut videos = Vec::new();
     anna.publish("own").await;
     assert_eq!(anna.titles("/feeds/for-you").await, "own");
     for (number, title) in ["a#Cats", "b#cats", "c#dogs", "d#dogs"]
@@ -212,8 +216,10 @@ async fn the_home_feed_follows_lasting_likes_and_then_repeats_what_was_seen_long
 #[tokio::test]
 async fn guests_plays_count_separately_and_only_the_author_reads_statistics() {
     let (cluster, guest) = start(2).await;
-    let (anna, bert) = (guest.register("anna").await, guest.register("bert").await);
-    let (video, _newer) = (anna.publish("old").await, anna.publish("new").await);
+    let anna = guest.register("anna").await;
+    let bert = guest.register("bert").await;
+    let video = anna.publish("old").await;
+    let _newer = anna.publish("new").await;
     guest.watch(&[&video], 0).await;
     guest.watch(&[&video; 100], 9_000).await;
     settle(&cluster).await;
@@ -246,11 +252,13 @@ async fn guests_plays_count_separately_and_only_the_author_reads_statistics() {
 #[tokio::test]
 async fn the_home_feed_ends_wherever_a_reserved_slot_meets_an_own_video() {
     let (_cluster, guest) = start(1).await;
-    let (anna, bert) = (guest.register("anna").await, guest.register("bert").await);
+    let anna = guest.register("anna").await;
+    let bert = guest.register("bert").await;
     bert.publish("own").await;
     for count in 1..=5 {
         anna.publish("other").await;
-        let (mut path, mut shown) = (Some("/feeds/for-you?limit=1".to_owned()), 0);
+        let mut path = Some("/feeds/for-you?limit=1".to_owned());
+        let mut shown = 0;
         for _ in 0..count + 2 {
             let Some(next) = path.take() else { break };
             let page = bert.get(&next).await;

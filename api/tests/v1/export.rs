@@ -138,15 +138,21 @@ async fn relate([anna, friend, pest, shy]: [&Api; 4]) {
     anna.send("POST /me/push-subscriptions", device).await;
 }
 
+async fn download(url: &Value) -> bytes::Bytes {
+    let response = reqwest::get(url.as_str().unwrap()).await.unwrap();
+    response.bytes().await.unwrap()
+}
+
 #[tokio::test]
 async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
     let (cluster, guest) = start(2).await;
-    let (anna, friend) = (guest.register("anna").await, guest.register("friend").await);
-    let (pest, shy) = (guest.register("pest").await, guest.register("shy").await);
-    let (own, other) = (anna.publish("mine").await, friend.publish("theirs").await);
-    let avatar = anna.get(&own).await["cover_url"].clone();
-    let cover = reqwest::get(avatar.as_str().unwrap()).await.unwrap();
-    let cover = cover.bytes().await.unwrap();
+    let anna = guest.register("anna").await;
+    let friend = guest.register("friend").await;
+    let pest = guest.register("pest").await;
+    let shy = guest.register("shy").await;
+    let own = anna.publish("mine").await;
+    let other = friend.publish("theirs").await;
+    let cover = download(&anna.get(&own).await["cover_url"]).await;
     let set_avatar = anna.request("PUT /me/avatar").body(cover.clone());
     anna.client.send(set_avatar).await.is(200);
     anna.call(&format!("PUT {other}/like")).await.is(204);
@@ -165,7 +171,8 @@ async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
     let url = anna.export_url("secret-anna").await;
     let export = Export::of(&Api::new(cluster.nodes[1].client()), &url).await;
 
-    let (account, me) = (export.json("account.json"), anna.get("/me").await);
+    let account = export.json("account.json");
+    let me = anna.get("/me").await;
     for field in ["id", "name", "role", "privacy", "recovery_code_count"] {
         assert_eq!(account[field], me[field], "{field}");
     }
@@ -175,9 +182,7 @@ async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
     assert_eq!(video.get("trim_start_ms"), Some(&Value::Null));
     let captions = export.file(&format!(".{own}/captions.en.vtt"));
     assert!(captions.unwrap().ends_with(b"\nSaid\n"));
-    let play_url = anna.get(&own).await["play_url"].clone();
-    let played = reqwest::get(play_url.as_str().unwrap()).await.unwrap();
-    let played = played.bytes().await.unwrap();
+    let played = download(&anna.get(&own).await["play_url"]).await;
     assert_eq!(export.file(&format!(".{own}/video.mp4")).unwrap(), played);
     assert_eq!(export.file(&format!(".{own}/cover.jpg")).unwrap(), cover);
     assert!(
@@ -216,7 +221,8 @@ async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
 #[tokio::test]
 async fn an_export_marks_a_deleted_message_and_does_not_call_it_unread() {
     let (_cluster, guest) = start(1).await;
-    let (anna, bert) = (guest.register("anna").await, guest.register("bert").await);
+    let anna = guest.register("anna").await;
+    let bert = guest.register("bert").await;
     let messages = format!("/conversations/{}/messages", anna.id());
     post(&bert, &messages, "kept").await;
     let deleted = post(&bert, &messages, "deleted").await;
@@ -231,7 +237,8 @@ async fn an_export_marks_a_deleted_message_and_does_not_call_it_unread() {
 #[tokio::test]
 async fn slow_an_export_url_needs_the_password_and_can_be_revoked() {
     let (cluster, guest) = start(1).await;
-    let (anna, bob) = (guest.register("anna").await, guest.register("bob").await);
+    let anna = guest.register("anna").await;
+    let bob = guest.register("bob").await;
     let status = async |url: &str| guest.download_export(url).await.unwrap().status();
     let wrong = anna.send("POST /me/exports", json!({"password": "secret-bob"}));
     wrong.await.problem(403, "password_wrong", "password");
@@ -275,7 +282,8 @@ async fn slow_an_export_url_needs_the_password_and_can_be_revoked() {
 #[tokio::test]
 async fn a_suspended_user_gets_decisions_but_no_files_that_were_taken_down() {
     let (cluster, guest) = start(1).await;
-    let (anna, bob) = (guest.register("anna").await, guest.register("bob").await);
+    let anna = guest.register("anna").await;
+    let bob = guest.register("bob").await;
     let path = anna.publish("one").await;
     let video = anna.get(&path).await;
     for (api, user, text) in [(&anna, &bob, "by anna"), (&bob, &anna, "by bob")] {

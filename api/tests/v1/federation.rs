@@ -110,7 +110,8 @@ async fn slow_a_server_finds_a_creator_and_plays_a_video() {
 
     for object in [&actor, note] {
         let path = text(&object["url"]).replace(ORIGIN, "");
-        let (page, document) = (client.get(&path).await, site.document(&path).await);
+        let page = client.get(&path).await;
+        let document = site.document(&path).await;
         assert!(page.text.contains(id(object)));
         assert_eq!(page.header("vary"), Some("accept"));
         assert_eq!(document.header("cache-control"), Some("no-store"));
@@ -121,10 +122,8 @@ async fn slow_a_server_finds_a_creator_and_plays_a_video() {
 #[tokio::test]
 async fn a_withdrawn_video_is_in_no_document_and_returns_with_a_new_id() {
     let site = Site::start(1).await;
-    let (edit, page) = (
-        format!("PATCH {}", site.video),
-        site.video.replace("/videos/", "/v/"),
-    );
+    let edit = format!("PATCH {}", site.video);
+    let page = site.video.replace("/videos/", "/v/");
     let outbox = format!("{}/outbox?page=first", site.actor);
     let audience = |name: &str| (edit.as_str(), json!({"audience": name}));
     let private = |is_on: bool| ("PATCH /me/privacy", json!({"private": is_on}));

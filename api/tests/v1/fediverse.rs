@@ -76,7 +76,8 @@ pub(super) async fn activate(cluster: &Cluster) {
 
 impl Site {
     pub(super) async fn start(nodes: u64) -> Self {
-        let (mut options, clock) = (options(), Arc::new(SkippingClock::default()));
+        let mut options = options();
+        let clock = Arc::new(SkippingClock::default());
         options.public_url = Some(ORIGIN.to_owned());
         let cluster = Cluster::start(nodes, options, level::LATEST, clock.clone(), None).await;
         cluster.propose(level::raise(level::LATEST)).await;
@@ -139,16 +140,15 @@ impl Remote {
 
     /// Returns an activity. All those of one kind have the same id.
     pub(super) fn activity(&self, kind: &str, object: impl Into<Value>) -> Value {
-        let (id, object): (_, Value) = (format!("{}/{kind}", self.id), object.into());
+        let id = format!("{}/{kind}", self.id);
+        let object: Value = object.into();
         json!({"type": kind, "id": id, "actor": self.id, "object": object})
     }
 
     /// Returns a request that is signed for the inbox of the site at `origin`.
     pub(super) fn signed(&self, origin: &str, activity: &Value, time_ms: u64) -> RequestBuilder {
-        let (url, body) = (
-            format!("{origin}/ap/inbox").parse().unwrap(),
-            activity.to_string(),
-        );
+        let url = format!("{origin}/ap/inbox").parse().unwrap();
+        let body = activity.to_string();
         let headers = signature::sign(
             &self.key,
             &self.key_id,

@@ -60,7 +60,9 @@ impl Site {
 #[tokio::test]
 async fn activities_take_effect_and_are_reversed() {
     let site = Site::start(1).await;
-    let (ann, actor, note) = (site.remote("a.example", "ann"), &*site.actor, &*site.note);
+    let ann = site.remote("a.example", "ann");
+    let actor = &*site.actor;
+    let note = &*site.note;
     let mut direct = ann.reply(2, note, "secret");
     direct["to"] = actor.into();
     ann.gets(202, "Create", direct).await;
@@ -104,10 +106,8 @@ async fn activities_take_effect_and_are_reversed() {
 #[tokio::test]
 async fn slow_irrelevant_and_repeated_activities_cost_few_entries() {
     let site = Site::start(1).await;
-    let (ann, bob) = (
-        site.remote("a.example", "ann"),
-        site.remote("b.example", "bob"),
-    );
+    let ann = site.remote("a.example", "ann");
+    let bob = site.remote("b.example", "bob");
     let note = site.note.as_str();
     let before = read(&site.cluster).await.position.index;
     for (sender, kind, object) in [
@@ -134,8 +134,10 @@ async fn slow_irrelevant_and_repeated_activities_cost_few_entries() {
 #[tokio::test]
 async fn only_the_owner_changes_an_object() {
     let site = Site::start(1).await;
-    let (ann, note) = (site.remote("a.example", "ann"), &*site.note);
-    let (reply, like) = (ann.reply(1, note, "mine"), ann.activity("Like", note));
+    let ann = site.remote("a.example", "ann");
+    let note = &*site.note;
+    let reply = ann.reply(1, note, "mine");
+    let like = ann.activity("Like", note);
     ann.gets(202, "Create", reply.clone()).await;
     ann.gets(202, "Like", note).await;
     for (host, status, key_status) in [("b.example", 403, 403), ("a.example", 202, 401)] {
@@ -166,7 +168,8 @@ async fn only_the_owner_changes_an_object() {
 #[tokio::test]
 async fn invalid_requests_get_a_reason_and_use_up_no_limit_of_the_domain() {
     let site = Site::start(1).await;
-    let (ann, client) = (site.remote("a.example", "ann"), &site.guest.client);
+    let ann = site.remote("a.example", "ann");
+    let client = &site.guest.client;
     let flag = ann.activity("Flag", &*site.note);
     let signed = || ann.signed(ORIGIN, &flag, now_ms());
     let inbox = format!("/ap/users/{}/inbox", site.mei.id());
@@ -192,7 +195,8 @@ async fn invalid_requests_get_a_reason_and_use_up_no_limit_of_the_domain() {
 #[tokio::test]
 async fn forbidden_servers_are_not_contacted() {
     let site = Site::start(1).await;
-    let (internet, actor) = (&site.cluster.internet, &*site.actor);
+    let internet = &site.cluster.internet;
+    let actor = &*site.actor;
     set(&site.cluster, "federation.blocked_domains", "b.example").await;
     for host in "www.b.example yin.example 10.0.0.1 [::1] localhost a.example:22".split(' ') {
         site.remote(host, "eve").gets(403, "Follow", actor).await;
@@ -228,7 +232,8 @@ async fn forbidden_servers_are_not_contacted() {
 #[tokio::test]
 async fn a_changed_key_is_fetched_but_not_for_every_request() {
     let site = Site::start(1).await;
-    let (internet, note) = (&site.cluster.internet, &*site.note);
+    let internet = &site.cluster.internet;
+    let note = &*site.note;
     let first = site.remote("a.example", "ann");
     internet.change(&first.id, |it| it.status = 502);
     join_all((0..5).map(|_| first.gets(429, "Like", note))).await;
@@ -257,7 +262,8 @@ async fn a_changed_key_is_fetched_but_not_for_every_request() {
 #[tokio::test]
 async fn a_hanging_server_leaves_slots_to_others() {
     let site = Site::start(1).await;
-    let (internet, note) = (&site.cluster.internet, &*site.note);
+    let internet = &site.cluster.internet;
+    let note = &*site.note;
     for number in 0..80 {
         let eve = site.remote(&format!("s{number}.hangs.example"), "eve");
         tokio::spawn(
@@ -280,7 +286,8 @@ async fn a_hanging_server_leaves_slots_to_others() {
 #[tokio::test]
 async fn an_undo_waits_for_the_activity_that_needs_a_key() {
     let site = Site::start(1).await;
-    let (ann, internet) = (site.remote("hangs.example", "ann"), &site.cluster.internet);
+    let ann = site.remote("hangs.example", "ann");
+    let internet = &site.cluster.internet;
     let like = ann.activity("Like", &*site.note);
     let start = |activity: &Value| tokio::spawn(ann.signed(ORIGIN, activity, now_ms()).send());
     let first = start(&like);
@@ -318,7 +325,8 @@ async fn slow_a_domain_has_a_limited_number_of_hosts() {
 async fn a_node_that_is_cut_off_does_not_drop_an_undo() {
     let site = Site::start(3).await;
     let mut ann = site.remote("a.example", "ann");
-    let (lagging, mut impatient) = (&site.cluster.nodes[2], options());
+    let lagging = &site.cluster.nodes[2];
+    let mut impatient = options();
     impatient.read_timeout_ms = 100;
     lagging.app.set_options(impatient).unwrap();
     site.cluster.cut(1, 3);
@@ -344,7 +352,8 @@ async fn deliver(from: &Remote, kind: &str, object: &Value) {
 #[tokio::test]
 async fn the_word_filter_applies() {
     let site = Site::start(1).await;
-    let (ann, mut options) = (site.remote("a.example", "spam"), options());
+    let ann = site.remote("a.example", "spam");
+    let mut options = options();
     options.words.list = Some("spam".to_owned());
     for (number, action) in [(1, WordAction::Mask), (2, WordAction::Reject)] {
         options.words.comments = action;
@@ -369,7 +378,8 @@ async fn the_word_filter_applies() {
 #[tokio::test]
 async fn unannounced_deletions_and_edits_are_found_unless_federation_is_off() {
     let site = Site::start(1).await;
-    let (ann, internet) = (site.remote("a.example", "ann"), &site.cluster.internet);
+    let ann = site.remote("a.example", "ann");
+    let internet = &site.cluster.internet;
     for status in [200_u16, 401, 404, 410, 503] {
         let mut reply = ann.reply(status.into(), &site.note, &status.to_string());
         ann.gets(202, "Create", reply.clone()).await;
@@ -392,7 +402,8 @@ async fn unannounced_deletions_and_edits_are_found_unless_federation_is_off() {
 #[tokio::test]
 async fn a_slow_server_gets_a_limited_number_of_checks() {
     let site = Site::start(1).await;
-    let (ann, internet) = (site.remote("a.example", "ann"), &site.cluster.internet);
+    let ann = site.remote("a.example", "ann");
+    let internet = &site.cluster.internet;
     for number in 0..30 {
         let reply = ann.reply(number, &site.note, &number.to_string());
         ann.gets(202, "Create", reply).await;
@@ -403,7 +414,8 @@ async fn a_slow_server_gets_a_limited_number_of_checks() {
     let mut step = refetcher.work();
     // Two seconds pass during each request.
     let slowed = std::future::poll_fn(|context| {
-        let (before, result) = (internet.requests(""), step.as_mut().poll(context));
+        let before = internet.requests("");
+        let result = step.as_mut().poll(context);
         site.skip_seconds(2 * u64::from(internet.requests("") > before));
         result
     });
@@ -416,7 +428,8 @@ async fn a_slow_server_gets_a_limited_number_of_checks() {
 #[tokio::test]
 async fn only_listed_keys_count_and_alternating_them_costs_no_entries() {
     let site = Site::start(1).await;
-    let (ann, internet) = (site.remote("a.example", "ann"), &site.cluster.internet);
+    let ann = site.remote("a.example", "ann");
+    let internet = &site.cluster.internet;
     // All three key documents name `ann` as their owner.
     let [first, second, unlisted] = [1, 2, 3].map(|index| {
         let mut signer = ann.with_key(index);
@@ -438,7 +451,8 @@ async fn only_listed_keys_count_and_alternating_them_costs_no_entries() {
 
 #[tokio::test]
 async fn a_hanging_server_causes_no_server_error() {
-    let (site, mut options) = (Site::start(1).await, options());
+    let site = Site::start(1).await;
+    let mut options = options();
     // The inbox gives up a tenth earlier, and that margin must outlast a pause of this process.
     options.request_timeout_ms = 5_000;
     site.cluster.first().app.set_options(options).unwrap();
@@ -449,7 +463,8 @@ async fn a_hanging_server_causes_no_server_error() {
 #[tokio::test]
 async fn remote_accounts_are_marked_and_work_in_douyin() {
     let site = Site::start(1).await;
-    let (ann, mei) = (site.remote("a.example", "ann"), &site.mei);
+    let ann = site.remote("a.example", "ann");
+    let mei = &site.mei;
     let reply = ann.reply(1, &site.note, "@mei@other.example");
     ann.gets(202, "Create", reply.clone()).await;
     let comment = &mei.get(&format!("{}/comments", site.video)).await["items"][0];
@@ -457,7 +472,8 @@ async fn remote_accounts_are_marked_and_work_in_douyin() {
     assert_eq!(comment["mentions"], json!([]));
     assert_eq!(comment["author"]["remote_url"], ann.id);
     let id = comment["author"]["id"].as_str().unwrap().parse().unwrap();
-    let (client, user) = (&mei.client, mei.user.as_ref().unwrap());
+    let client = &mei.client;
+    let user = mei.user.as_ref().unwrap();
     assert!(
         mei.douyin(&format!("user/?user_id={id}"))
             .await

@@ -16,7 +16,8 @@ struct Events {
 
 impl Api {
     fn at(&self, node: &Node) -> Self {
-        let (client, user) = (node.client(), self.user.clone());
+        let client = node.client();
+        let user = self.user.clone();
         Self { client, user }
     }
 
@@ -44,7 +45,8 @@ impl Api {
     /// Returns the events after `last_id`, up to a notification that `other` causes now.
     pub(super) async fn replay(&self, last_id: &str, other: &Api) -> String {
         other.put(format!("/users/{}/follow", self.id())).await;
-        let (mut events, mut text) = (self.events(last_id, "ping").await, String::new());
+        let mut events = self.events(last_id, "ping").await;
+        let mut text = String::new();
         loop {
             let event = events.any().await.unwrap();
             if event["notification"]["kind"] == "follow" {
@@ -105,7 +107,8 @@ impl Events {
 #[tokio::test]
 async fn notifications_are_listed_streamed_and_read_on_all_devices() {
     let (cluster, guest) = start(2).await;
-    let (ann, bob) = (guest.register("ann").await, guest.register("bob").await);
+    let ann = guest.register("ann").await;
+    let bob = guest.register("bob").await;
     let video = ann.publish("one").await;
     let mut phone = ann.at(&cluster.nodes[1]).events("", "ping").await;
     let counts = |notifications| json!({"notifications": notifications, "messages": 0, "request_messages": 0});
@@ -142,18 +145,21 @@ async fn notifications_are_listed_streamed_and_read_on_all_devices() {
 #[tokio::test]
 async fn a_shared_video_is_shown_while_it_is_visible_and_the_sender_sees_the_read_mark() {
     let (_cluster, guest) = start(1).await;
-    let (ann, bob) = (guest.register("ann").await, guest.register("bob").await);
+    let ann = guest.register("ann").await;
+    let bob = guest.register("bob").await;
     let edit = format!("PATCH {}", ann.publish("one").await);
     let audience = |name| json!({"audience": name});
     let video = ann.send(&edit, audience("unlisted")).await.is(200);
-    let (mut anns, mut bobs) = (ann.events("", "ping").await, bob.events("", "ping").await);
+    let mut anns = ann.events("", "ping").await;
+    let mut bobs = bob.events("", "ping").await;
     let sent = ann
         .send_message(&bob, json!({"video_id": id(&video)}))
         .await;
     assert_eq!(anns.until("message").await.unwrap()["user_id"], bob.id());
     assert_eq!(bobs.next("message").await["video"]["title"], "one");
     assert_eq!(bobs.next("unread").await["messages"], 1);
-    let (user, peer) = (bob.user.as_ref().unwrap(), ann.id().parse().unwrap());
+    let user = bob.user.as_ref().unwrap();
+    let peer = ann.id().parse().unwrap();
     let douyin = bob.client.chat(user, peer, "0").await;
     assert_eq!(douyin[0]["content"], "[video]");
 
@@ -175,7 +181,8 @@ async fn a_shared_video_is_shown_while_it_is_visible_and_the_sender_sees_the_rea
 #[tokio::test]
 async fn a_mention_that_is_edited_away_no_longer_notifies() {
     let (_cluster, guest) = start(1).await;
-    let (ann, bob) = (guest.register("ann").await, guest.register("bob").await);
+    let ann = guest.register("ann").await;
+    let bob = guest.register("bob").await;
     let video = bob.publish("@ann").await;
     let comment = bob
         .send(&format!("POST {video}/comments"), json!({"text": "@ann"}))
@@ -198,7 +205,8 @@ async fn a_mention_that_is_edited_away_no_longer_notifies() {
 #[tokio::test]
 async fn other_devices_learn_that_a_conversation_has_moved() {
     let (_cluster, guest) = start(1).await;
-    let (ann, bob) = (guest.register("ann").await, guest.register("bob").await);
+    let ann = guest.register("ann").await;
+    let bob = guest.register("bob").await;
     bob.send_message(&ann, json!({"text": "hi"})).await;
     // No unread count changes from here on.
     ann.put(format!("/conversations/{}/read", bob.id())).await;
@@ -230,7 +238,8 @@ async fn a_notice_names_its_decision() {
 #[tokio::test]
 async fn a_mention_ends_at_a_change_of_script() {
     let (_cluster, guest) = start(1).await;
-    let (mina, bob) = (guest.register("mina").await, guest.register("bob").await);
+    let mina = guest.register("mina").await;
+    let bob = guest.register("bob").await;
     let video = bob.publish("@mina快来看").await;
     assert_eq!(guest.get(&video).await["mentions"], json!(["mina"]));
     assert_eq!(mina.list("/notifications", "/kind").await, ["mention"]);
@@ -239,8 +248,10 @@ async fn a_mention_ends_at_a_change_of_script() {
 #[tokio::test]
 async fn slow_a_stream_resumes_after_every_event_at_any_node() {
     let (cluster, guest) = start(3).await;
-    let (ann, bob) = (guest.register("ann").await, guest.register("bob").await);
-    let (cat, video) = (guest.register("cat").await, bob.publish("one").await);
+    let ann = guest.register("ann").await;
+    let bob = guest.register("bob").await;
+    let cat = guest.register("cat").await;
+    let video = bob.publish("one").await;
     let mut last_id = ann.events("", "ping").await.last_id;
     let mut expected = Vec::new();
     // More than one batch, in two conversations and both directions.
@@ -257,7 +268,8 @@ async fn slow_a_stream_resumes_after_every_event_at_any_node() {
         assert_eq!(whole.next("message").await["id"], *id);
     }
 
-    let (mut messages, mut comments) = (Vec::new(), Vec::new());
+    let mut messages = Vec::new();
+    let mut comments = Vec::new();
     for node in cluster.nodes.iter().cycle().take(expected.len() + 3) {
         let mut events = ann.at(node).events(&last_id, "ping").await;
         let event = events.any().await.unwrap();
@@ -286,7 +298,8 @@ async fn slow_a_stream_resumes_after_every_event_at_any_node() {
 #[tokio::test]
 async fn slow_a_stream_ends_with_its_session_at_a_drain_and_in_a_partition() {
     let (mut cluster, guest) = start(3).await;
-    let (ann, bob) = (guest.register("ann").await, guest.register("bob").await);
+    let ann = guest.register("ann").await;
+    let bob = guest.register("bob").await;
     let mut revoked = ann.events("", "ping").await;
     ann.call("DELETE /me/sessions/current").await.is(204);
     bob.send_message(&ann, json!({"text": "secret"})).await;
@@ -317,7 +330,8 @@ async fn slow_a_stream_ends_with_its_session_at_a_drain_and_in_a_partition() {
 #[tokio::test]
 async fn slow_a_client_that_does_not_read_is_disconnected() {
     let (cluster, guest) = start(1).await;
-    let (ann, bob) = (guest.register("ann").await, guest.register("bob").await);
+    let ann = guest.register("ann").await;
+    let bob = guest.register("bob").await;
     let socket = tokio::net::TcpSocket::new_v4().unwrap();
     socket.set_recv_buffer_size(4_096).unwrap();
     let mut socket = socket.connect(cluster.first().address).await.unwrap();

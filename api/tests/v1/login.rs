@@ -184,7 +184,8 @@ async fn a_code_that_is_appended_to_the_password_counts_as_a_guess() {
 #[tokio::test]
 async fn sensitive_changes_need_a_recent_login() {
     let scene = Scene::new().await;
-    let (anna, ben) = (&scene.anna, scene.anna.register("ben").await);
+    let anna = &scene.anna;
+    let ben = scene.anna.register("ben").await;
     scene.clock.0.fetch_add(11 * 60, Ordering::Relaxed);
     let new = scene.log_in(&scene.code(0)).await.is(201);
     let changes = [
@@ -226,10 +227,8 @@ async fn a_role_needs_a_second_factor_and_a_scope_on_every_path() {
         json!({"kind": "take_down", "video_id": video.strip_prefix("/videos/"), "reason": "a"});
     ben.send("POST /moderation/actions", action).await.is(201);
     let sees = async |api: &Api| {
-        let (token, id) = (
-            &api.user.as_ref().unwrap().token,
-            &video["/videos/".len()..],
-        );
+        let token = &api.user.as_ref().unwrap().token;
+        let id = &video["/videos/".len()..];
         let comments = api
             .client
             .get(&format!(
@@ -249,16 +248,15 @@ async fn a_role_needs_a_second_factor_and_a_scope_on_every_path() {
     let (bot, _) = ben.api_token("ben", &["read", "moderate"]).await;
     assert_eq!(sees(&bot).await, [true; 2]);
 
-    let (name, value) = ("login.staff_second_factor".to_owned(), "true".to_owned());
-    let (edits, author, reason) = (
-        vec![SettingEdit {
-            name,
-            value,
-            seen: 0,
-        }],
-        String::new(),
-        String::new(),
-    );
+    let name = "login.staff_second_factor".to_owned();
+    let value = "true".to_owned();
+    let edits = vec![SettingEdit {
+        name,
+        value,
+        seen: 0,
+    }];
+    let author = String::new();
+    let reason = String::new();
     cluster
         .propose(
             ChangeSettings {

@@ -7,7 +7,8 @@ use super::{id, start};
 #[tokio::test]
 async fn a_strangers_message_waits_as_a_request_and_can_be_deleted() {
     let (cluster, guest) = start(1).await;
-    let (anna, bert) = (guest.register("anna").await, guest.register("bert").await);
+    let anna = guest.register("anna").await;
+    let bert = guest.register("bert").await;
     let messages = format!("/conversations/{}/messages", anna.id());
     let sent = bert
         .send(&format!("POST {messages}"), json!({"text": "secret"}))

@@ -123,7 +123,8 @@ impl Api {
 
     /// Pages through a list, two items at a time, and returns the string at `pointer` in each item.
     async fn list(&self, path: &str, pointer: &str) -> Vec<String> {
-        let (mut found, mut cursor) = (Vec::new(), None::<Value>);
+        let mut found = Vec::new();
+        let mut cursor = None::<Value>;
         for _ in 0..20 {
             let mut request = self.request(&format!("GET {path}")).query(&[("limit", 2)]);
             if let Some(cursor) = cursor {

@@ -24,7 +24,8 @@ impl Api {
     /// Applies an operator's measure to this user.
     pub(super) async fn decide(&self, cluster: &Cluster, measure: Measure) {
         let subject = Some(Subject::User(UserId(self.user.as_ref().unwrap().id)));
-        let (reason, is_operator) = ("a test".to_owned(), true);
+        let reason = "a test".to_owned();
+        let is_operator = true;
         let decide = Decide {
             subject,
             appeal: None,
@@ -73,7 +74,8 @@ fn clip() -> Form {
 async fn a_video_is_reported_taken_down_appealed_and_restored() {
     let (cluster, guest) = start(1).await;
     let mia = guest.register_as(&cluster, "mia", Role::Moderator).await;
-    let (anna, ben) = (guest.register("anna").await, guest.register("ben").await);
+    let anna = guest.register("anna").await;
+    let ben = guest.register("ben").await;
     let video = anna
         .upload(clip().text("audience", "unlisted"))
         .await
@@ -170,7 +172,8 @@ async fn appeal_and_restore(anna: &Api, ben: &Api, mia: &Api, action: &Value) {
 #[tokio::test]
 async fn uploads_of_both_apis_wait_for_review() {
     let (cluster, guest) = start(1).await;
-    let (anna, robot) = (guest.register("anna").await, guest.service(&cluster).await);
+    let anna = guest.register("anna").await;
+    let robot = guest.service(&cluster).await;
     let edit = SettingEdit {
         name: "review".to_owned(),
         value: "all".to_owned(),
@@ -261,7 +264,8 @@ async fn slow_privileged_routes_need_their_role() {
     cluster.nodes[1].app.set_operator(&node);
     let video = user.publish("t").await;
 
-    let (document, mut routes) = (guest.get("/openapi.json").await, 0);
+    let document = guest.get("/openapi.json").await;
+    let mut routes = 0;
     for (path, item) in document["paths"].as_object().unwrap() {
         for (method, operation) in item.as_object().unwrap() {
             let needed = operation["security"][0]["bearer"][0].as_str();
@@ -393,10 +397,8 @@ async fn a_case_keeps_what_was_reported_and_is_hidden_from_its_subject() {
 async fn removing_comments_closes_their_cases_unless_they_are_urgent() {
     let (cluster, guest) = start(1).await;
     let mia = guest.register_as(&cluster, "mia", Role::Moderator).await;
-    let (bot, video) = (
-        guest.register("bot").await,
-        mia.upload(clip()).await.is(201),
-    );
+    let bot = guest.register("bot").await;
+    let video = mia.upload(clip()).await.is(201);
     for category in ["spam", "self_harm"] {
         let route = format!("POST /videos/{}/comments", id(&video));
         let comment = bot.send(&route, json!({"text": category})).await.is(201);

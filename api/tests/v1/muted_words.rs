@@ -6,7 +6,8 @@ use super::start;
 #[tokio::test]
 async fn muted_words_change_all_feeds_of_their_user_only() {
     let (_cluster, guest) = start(1).await;
-    let (anna, bert) = (guest.register("anna").await, guest.register("bert").await);
+    let anna = guest.register("anna").await;
+    let bert = guest.register("bert").await;
     bert.run(format!("PUT /users/{}/follow", anna.id())).await;
     let mut video = String::new();
     for title in ["category", "dog", "my CAT", "#cat", "#dog", "described"] {

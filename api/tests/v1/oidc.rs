@@ -169,7 +169,8 @@ async fn only_admins_see_and_search_identities() {
 #[tokio::test]
 async fn tokens_and_streams_end_within_a_day_unless_the_provider_confirms_the_user() {
     let scene = Scene::at(LATEST).await;
-    let (anna, ben) = (scene.log_in("").await, scene.guest.register("ben").await);
+    let anna = scene.log_in("").await;
+    let ben = scene.guest.register("ben").await;
     let token = anna.send(
         "POST /me/tokens",
         json!({"name": "a", "scopes": ["read"], "password": ""}),

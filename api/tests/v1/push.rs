@@ -4,8 +4,10 @@ use serde_json::json;
 #[tokio::test]
 async fn a_subscription_needs_a_public_endpoint_and_valid_keys() {
     let (_cluster, guest) = super::start(1).await;
-    let (site, anna) = (guest.get("/site").await, guest.register("anna").await);
-    let (point, auth) = (site["push_public_key"].as_str().unwrap(), "A".repeat(22));
+    let site = guest.get("/site").await;
+    let anna = guest.register("anna").await;
+    let point = site["push_public_key"].as_str().unwrap();
+    let auth = "A".repeat(22);
     let off_the_curve = "B".to_owned() + &"A".repeat(86);
     for (endpoint, p256dh, auth, field) in [
         ("https://10.0.0.1/", point, &*auth, "endpoint"),

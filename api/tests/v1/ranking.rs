@@ -92,10 +92,8 @@ impl Nodes {
 impl Site for Nodes {
     /// Proposes the command itself, because no fixture is long enough.
     async fn publish(&mut self, author: usize, tag: usize, duration_ms: u64) {
-        let (token, number) = (
-            self.visit(author).await.user.unwrap().token,
-            self.videos.len(),
-        );
+        let token = self.visit(author).await.user.unwrap().token;
+        let number = self.videos.len();
         let secret = URL_SAFE_NO_PAD.decode(token.rsplit('.').next().unwrap());
         let mut publish = Publish {
             title: format!("{number} #tag{tag}"),

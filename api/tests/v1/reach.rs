@@ -23,7 +23,8 @@ async fn reach(api: &Api, page: &str) -> [bool; 3] {
             "{path}"
         );
     }
-    let (mut found, address) = (Vec::new(), page.split('?').next().unwrap());
+    let mut found = Vec::new();
+    let address = page.split('?').next().unwrap();
     for path in LISTS {
         found.push(api.client.get(path).await.text.contains(address));
     }
@@ -36,7 +37,8 @@ async fn authors_and_the_site_opt_out_and_unlisted_videos_are_only_embedded() {
     let (cluster, guest) = start(1).await;
     let anna = guest.register("anna").await;
     let video = anna.publish("#cats").await;
-    let (page, edit) = (video.replace("/videos/", "/v/"), format!("PATCH {video}"));
+    let page = video.replace("/videos/", "/v/");
+    let edit = format!("PATCH {video}");
     assert_eq!(reach(&guest, &page).await, [true; 3]);
 
     anna.call("PUT /me/reach-limit").await.is(204);

@@ -21,7 +21,8 @@ async fn done(cluster: &Cluster, operation: impl Into<Operation>) {
 }
 
 async fn announce(cluster: &Cluster) {
-    let (node, is_available) = (NODE, true);
+    let node = NODE;
+    let is_available = true;
     done(cluster, AnnounceTranscoder { node, is_available }).await;
 }
 
@@ -92,10 +93,8 @@ async fn listed(api: &Api, author: &Api) -> Vec<Value> {
 #[tokio::test]
 async fn others_see_a_video_once_it_is_ready_and_its_first_url_keeps_working() {
     let (cluster, anonymous) = start(1).await;
-    let (anna, berta) = (
-        anonymous.register("anna").await,
-        anonymous.register("berta").await,
-    );
+    let anna = anonymous.register("anna").await;
+    let berta = anonymous.register("berta").await;
     let untranscoded = anna.upload(form(HEVC)).await.is(201);
     assert_eq!(untranscoded["status"], "ready", "no node transcodes");
     announce(&cluster).await;
@@ -182,10 +181,8 @@ async fn only_its_author_sees_a_failed_video_in_lists() {
 #[tokio::test]
 async fn the_author_chooses_a_cover_and_the_old_url_leads_to_it() {
     let (cluster, anonymous) = start(1).await;
-    let (anna, berta) = (
-        anonymous.register("anna").await,
-        anonymous.register("berta").await,
-    );
+    let anna = anonymous.register("anna").await;
+    let berta = anonymous.register("berta").await;
     let video = anna.upload(form(H264)).await.is(201);
     let route = format!("PUT /videos/{}/cover", id(&video));
     let end = video["duration_ms"].as_u64().unwrap();
@@ -231,7 +228,8 @@ async fn slow_a_stale_node_does_not_report_a_replaced_file_as_missing() {
 
     let route = format!("PUT /videos/{}/cover", id(&video));
     assert_eq!(anna.send(&route, json!({"time_ms": 0})).await.status, 202);
-    let (job, lease) = (claim(&cluster, &video, Task::Cover).await, 1);
+    let job = claim(&cluster, &video, Task::Cover).await;
+    let lease = 1;
     let result = JobResult::Cover(store(&cluster, "chosen", "image/jpeg").await);
     done(&cluster, FinishJob { job, lease, result }).await;
     let keys = cluster.blobs.keys();
@@ -293,7 +291,8 @@ async fn a_trimmed_upload_is_never_served() {
     let url = video["play_url"].as_str().unwrap();
     assert_eq!(reqwest::get(url).await.unwrap().status(), 404);
 
-    let (job, lease) = (claim(&cluster, &video, Task::Transcode).await, 1);
+    let job = claim(&cluster, &video, Task::Transcode).await;
+    let lease = 1;
     let file = store(&cluster, "rendition", "video/mp4").await;
     let result = JobResult::Renditions(vec![Rendition {
         file,

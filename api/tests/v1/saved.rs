@@ -6,12 +6,15 @@ use super::start;
 #[tokio::test]
 async fn a_repost_reaches_followers_once_and_only_while_everybody_may_see_it() {
     let (_cluster, guest) = start(1).await;
-    let (anna, bert) = (guest.register("anna").await, guest.register("bert").await);
-    let (carl, fan) = (guest.register("carl").await, guest.register("fan").await);
+    let anna = guest.register("anna").await;
+    let bert = guest.register("bert").await;
+    let carl = guest.register("carl").await;
+    let fan = guest.register("fan").await;
     for user in [&bert, &carl] {
         fan.run(format!("PUT /users/{}/follow", user.id())).await;
     }
-    let (video, older) = (anna.publish("shared").await, carl.publish("older").await);
+    let video = anna.publish("shared").await;
+    let older = carl.publish("older").await;
     bert.run(format!("PUT {video}/repost")).await;
     bert.publish("one").await;
     bert.publish("two").await;

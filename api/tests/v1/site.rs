@@ -18,7 +18,8 @@ pub(super) async fn set(cluster: &Cluster, values: &[(&str, &str)]) {
         value: value.to_owned(),
         seen: 0,
     };
-    let (edits, (author, reason)) = (values.iter().map(edit).collect(), Default::default());
+    let edits = values.iter().map(edit).collect();
+    let (author, reason) = Default::default();
     cluster
         .propose(
             ChangeSettings {
@@ -146,7 +147,8 @@ async fn a_rejection_names_its_quota_and_when_to_retry() {
     );
     assert_eq!(ana.get("/me/usage").await["uploads_per_day"], 1);
 
-    let (user, video) = (ana.user.as_ref().unwrap(), id(&video).parse().unwrap());
+    let user = ana.user.as_ref().unwrap();
+    let video = id(&video).parse().unwrap();
     api.client.comment(user, video, "buy now").await.ok();
     let spam = api.client.comment(user, video, "BUY  now").await;
     for got in [&rejected, &spam] {

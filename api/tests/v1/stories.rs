@@ -97,12 +97,11 @@ async fn an_upload_has_a_file_and_a_title_in_any_order() {
 #[tokio::test]
 async fn videos_are_edited_and_liked() {
     let (_cluster, anonymous) = start(1).await;
-    let (anna, berta) = (
-        anonymous.register("anna").await,
-        anonymous.register("berta").await,
-    );
+    let anna = anonymous.register("anna").await;
+    let berta = anonymous.register("berta").await;
     let one = anna.publish("one").await;
-    let (two, three) = (anna.publish("two").await, berta.publish("three").await);
+    let two = anna.publish("two").await;
+    let three = berta.publish("three").await;
     assert_eq!(
         anna.list("/feeds/latest", "/title").await,
         ["three", "two", "one"]
@@ -172,10 +171,8 @@ async fn videos_are_edited_and_liked() {
 #[tokio::test]
 async fn comments_have_one_level_of_replies() {
     let (_cluster, anonymous) = start(1).await;
-    let (anna, berta) = (
-        anonymous.register("anna").await,
-        anonymous.register("berta").await,
-    );
+    let anna = anonymous.register("anna").await;
+    let berta = anonymous.register("berta").await;
     let path = anna.publish("one").await + "/comments";
     let post = format!("POST {path}");
     let mut last = anna.send(&post, json!({"text": "a"})).await.is(201);

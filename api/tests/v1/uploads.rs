@@ -41,7 +41,8 @@ impl Tus {
     }
 
     async fn send(&self, node: usize, route: &str, headers: &str, body: &[u8]) -> TestResponse {
-        let (mut api, mut all) = (self.1.clone(), HeaderMap::new());
+        let mut api = self.1.clone();
+        let mut all = HeaderMap::new();
         api.client = self.0.nodes[node % 3].client();
         let lines = USUAL.split("; ").chain(headers.split("; "));
         for (name, value) in lines.filter_map(|it| it.split_once(": ")) {
@@ -87,8 +88,10 @@ impl Tus {
 
     /// Sends the start of a request with three more bytes to come.
     async fn stall(&self, offset: usize, body: &str) -> TcpStream {
-        let (id, token) = (&self.2, &self.1.user.as_ref().unwrap().token);
-        let (usual, size) = (USUAL.replace("; ", "\r\n"), body.len() + 3);
+        let id = &self.2;
+        let token = &self.1.user.as_ref().unwrap().token;
+        let usual = USUAL.replace("; ", "\r\n");
+        let size = body.len() + 3;
         let start = format!(
             "PATCH /v1/uploads/{id} HTTP/1.1\r\nHost: a\r\nAuthorization: Bearer {token}\r\n{usual}\r\n\
              Upload-Offset: {offset}\r\nContent-Length: {size}\r\n\r\n{body}"
@@ -102,7 +105,8 @@ impl Tus {
 #[tokio::test]
 async fn the_protocol_plays_as_written() {
     let (cluster, guest) = start(3).await;
-    let (anna, bob) = (guest.register("anna").await, guest.register("bob").await);
+    let anna = guest.register("anna").await;
+    let bob = guest.register("bob").await;
     let mut tus = Tus(cluster, guest.clone(), String::new());
     let lines = include_str!("uploads.txt").lines();
     for (node, line) in lines
@@ -125,9 +129,12 @@ async fn the_protocol_plays_as_written() {
         if route == "POST /videos" && got.status == 201 {
             tus.has_no_pieces().await;
         }
-        let (pieces, all) = (tus.pieces().len(), tus.0.blobs.keys().len());
+        let pieces = tus.pieces().len();
+        let all = tus.0.blobs.keys().len();
         let headers = format!("{:?}", got.headers).replace('"', "");
-        let (status, text, blobs) = (got.status, got.text, all - pieces);
+        let status = got.status;
+        let text = got.text;
+        let blobs = all - pieces;
         let outcome = format!("{status} {headers} {text} pieces: {pieces} blobs: {blobs}");
         let is_met = cells[3].split("; ").all(|part| outcome.contains(part));
         assert!(is_met, "{line}\n{outcome}");
@@ -150,7 +157,8 @@ async fn a_silent_or_broken_request_keeps_its_bytes_and_blocks_nobody() {
 
 #[tokio::test]
 async fn slow_of_two_concurrent_requests_at_two_nodes_one_wins() {
-    let (tus, mut expected) = (Tus::begin(1_000, b"a").await, b"a".to_vec());
+    let tus = Tus::begin(1_000, b"a").await;
+    let mut expected = b"a".to_vec();
     for round in 0..30 {
         let bodies = [vec![round; 3], vec![!round; 2]];
         let send = |node: usize| tus.patch(node + 1, expected.len(), &bodies[node]);
@@ -199,7 +207,8 @@ async fn a_corrupt_copy_is_ignored_and_copies_end_with_their_upload() {
 #[tokio::test]
 async fn an_outage_pauses_an_upload_and_corruption_ends_it() {
     let tus = Tus::begin(5, b"abc").await;
-    let (blobs, key) = (&tus.0.blobs, &tus.pieces()[0]);
+    let blobs = &tus.0.blobs;
+    let key = &tus.pieces()[0];
     blobs.set_down(true);
     // This node has no copy of the piece.
     let paused = tus.patch(1, 3, b"de").await;
@@ -216,7 +225,8 @@ async fn pieces_are_swept_when_their_upload_expires() {
     let tus = Tus::begin(5, b"abc").await;
     let sweeper = sweeper(&tus.0, &tus.0.blobs).await;
     assert_eq!(sweeper.sweep(SweepScope::All).await.unwrap().deleted, 0);
-    let (to, is_ordered) = (Timestamp(now_ms() + 24 * 3_600_000), false);
+    let to = Timestamp(now_ms() + 24 * 3_600_000);
+    let is_ordered = false;
     tus.0.propose(AdvanceClock { to, is_ordered }.into()).await;
     tus.patch(0, 3, b"de").await.is(404);
     assert_eq!(sweeper.audit().await.unwrap().orphaned, 1);

@@ -255,7 +255,8 @@ fn outcome(got: &TestResponse) -> (u16, String) {
 }
 
 async fn check_lists(scene: &Scene, viewer: &Api, letter: char) {
-    let (author, kind) = (scene.author.id(), scene.cases[0].author);
+    let author = scene.author.id();
+    let kind = scene.cases[0].author;
     let is_hidden =
         kind == "deleted" || letter == 'B' || (kind == "suspended" && !"AM".contains(letter));
     for route in api::read_routes().filter(|route| !is_about_a_video(route)) {
@@ -364,10 +365,8 @@ async fn check_video(case: &Case, viewer: &Api, letter: char) {
 #[tokio::test]
 async fn slow_every_route_shows_each_video_to_its_audience_only() {
     let (cluster, guest) = start(1).await;
-    let (follower, blocked) = (
-        guest.register("follower").await,
-        guest.register("blocked").await,
-    );
+    let follower = guest.register("follower").await;
+    let blocked = guest.register("blocked").await;
     let outsider = guest.register("outsider").await;
     let moderator = guest.register_as(&cluster, "warden", Role::Moderator).await;
     for kind in AUTHORS {
@@ -433,7 +432,8 @@ async fn upload(api: &Api, audience: &'static str) -> TestResponse {
 #[tokio::test]
 async fn links_and_signed_urls_work_on_every_node_until_access_ends() {
     let (cluster, guest) = start(2).await;
-    let (anna, bert) = (guest.register("anna").await, guest.register("bert").await);
+    let anna = guest.register("anna").await;
+    let bert = guest.register("bert").await;
     let elsewhere = Api::new(cluster.nodes[1].client());
     upload(&anna, "friends")
         .await
@@ -514,10 +514,8 @@ async fn slow_a_node_that_is_cut_off_stops_serving_media_after_the_limit() {
     let anna = Api::new(cluster.client()).register("anna").await;
     let path = anna.publish("t").await;
     let video = anna.get(&path).await;
-    let (connected, alone) = (
-        Api::new(cluster.nodes[1].client()),
-        Api::new(cluster.nodes[2].client()),
-    );
+    let connected = Api::new(cluster.nodes[1].client());
+    let alone = Api::new(cluster.nodes[2].client());
     assert!(alone.gets_files(&video).await);
     let url = video["play_url"].as_str().unwrap();
     let status = async |api: &Api| api.fetch(&url[url.find("/media/").unwrap()..]).await.status;
@@ -542,7 +540,8 @@ async fn slow_a_node_that_is_cut_off_stops_serving_media_after_the_limit() {
 #[tokio::test]
 async fn a_mute_or_a_label_filter_changes_only_that_viewers_feed() {
     let (_cluster, guest) = start(1).await;
-    let (anna, bert) = (guest.register("anna").await, guest.register("bert").await);
+    let anna = guest.register("anna").await;
+    let bert = guest.register("bert").await;
     let path = anna.publish("t").await;
     anna.send(&format!("PATCH {path}"), json!({"sensitive": true}))
         .await

@@ -67,7 +67,9 @@ pub fn published(
 /// Returns a WebVTT file.
 pub fn write(cues: &Cues) -> String {
     let time = |ms: u64| {
-        let (hours, minutes, seconds) = (ms / 3_600_000, ms / 60_000 % 60, ms / 1_000 % 60);
+        let hours = ms / 3_600_000;
+        let minutes = ms / 60_000 % 60;
+        let seconds = ms / 1_000 % 60;
         format!("{hours:02}:{minutes:02}:{seconds:02}.{:03}", ms % 1_000)
     };
     let block = |cue: &Cue| {

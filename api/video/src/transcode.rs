@@ -142,7 +142,8 @@ impl MediaProcessor {
         let blob = blob.clone();
         let reading = self.replica.read(Consistency::Local, READ_TIMEOUT);
         let video = reading.await?.view.read(&key::UsedBlob { key })?;
-        let (file, mut copy) = (MediaFile { video, blob }, self.uploads.spool.create()?);
+        let file = MediaFile { video, blob };
+        let mut copy = self.uploads.spool.create()?;
         for index in 0..file.slices() {
             let Some(slice) = self.fetcher.read_cached(&file, index).await else {
                 return Ok(None);
@@ -315,8 +316,10 @@ impl Processor for MediaProcessor {
         percent: &'a AtomicU8,
     ) -> BoxFuture<'a, Result<Transcoded, ProcessError>> {
         Box::pin(async move {
-            let (transcoder, media) = (self.transcoder()?, media_of(video)?);
-            let (input, options) = (self.download(&video.video).await?, (self.options)());
+            let transcoder = self.transcoder()?;
+            let media = media_of(video)?;
+            let input = self.download(&video.video).await?;
+            let options = (self.options)();
             let path = input.to_path_buf();
             let found = in_background(move || Input::inspect(&path)).await?;
             let is_matroska = found.kind().is_matroska();
@@ -344,10 +347,8 @@ impl Processor for MediaProcessor {
                 let checked = video::published_ms(duration_ms, media.trim, options.duration_s_max);
                 checked.map_err(|error| ProcessError::Permanent(error.message))?;
             }
-            let (target, output) = (
-                self.target(media, need, Codec::H264),
-                self.uploads.spool.scratch()?,
-            );
+            let target = self.target(media, need, Codec::H264);
+            let output = self.uploads.spool.scratch()?;
             let report = |done| percent.store(done, Ordering::Relaxed);
             let made = transcoder
                 .transcode(&input, &target, &output, &report)
@@ -381,8 +382,10 @@ impl Processor for MediaProcessor {
         video: &'a Video,
     ) -> BoxFuture<'a, Result<Vec<Rendition>, ProcessError>> {
         Box::pin(async move {
-            let (transcoder, media) = (self.transcoder()?, media_of(video)?);
-            let (largest, mut renditions) = (largest(media)?, Vec::new());
+            let transcoder = self.transcoder()?;
+            let media = media_of(video)?;
+            let largest = largest(media)?;
+            let mut renditions = Vec::new();
             let has_sound = largest
                 .fragments
                 .as_ref()
@@ -408,11 +411,10 @@ impl Processor for MediaProcessor {
         video: &'a Video,
     ) -> BoxFuture<'a, Result<Rendition, ProcessError>> {
         Box::pin(async move {
-            let (transcoder, media) = (self.transcoder()?, media_of(video)?);
-            let (input, output) = (
-                self.download(&video.video).await?,
-                self.uploads.spool.scratch()?,
-            );
+            let transcoder = self.transcoder()?;
+            let media = media_of(video)?;
+            let input = self.download(&video.video).await?;
+            let output = self.uploads.spool.scratch()?;
             let target = self.target(media, media.original.need, Codec::Av1);
             let made = transcoder
                 .transcode(&input, &target, &output, &|_| {})
@@ -428,10 +430,12 @@ impl Processor for MediaProcessor {
     ) -> BoxFuture<'a, Result<Captions, ProcessError>> {
         Box::pin(async move {
             let whisper = self.cover_worker.whisper.clone();
-            let (whisper, media) = (whisper.map_err(ProcessError::Transient)?, media_of(video)?);
+            let whisper = whisper.map_err(ProcessError::Transient)?;
+            let media = media_of(video)?;
             // A rendition is trimmed, and has the sound that viewers hear.
             let file = media.renditions.first().map_or(&video.video, |it| &it.file);
-            let (input, scratch) = (self.download(file).await?, self.uploads.spool.scratch()?);
+            let input = self.download(file).await?;
+            let scratch = self.uploads.spool.scratch()?;
             let stated = speech::whisper_language(language);
             let speech = whisper
                 .transcribe(&self.transcoder()?, [&input, &scratch], stated)
@@ -445,10 +449,8 @@ impl Processor for MediaProcessor {
 
     fn thumbnail<'a>(&'a self, video: &'a Video) -> BoxFuture<'a, Result<BlobRef, ProcessError>> {
         Box::pin(async move {
-            let (input, output) = (
-                self.download(&video.cover).await?,
-                self.uploads.spool.scratch()?,
-            );
+            let input = self.download(&video.cover).await?;
+            let output = self.uploads.spool.scratch()?;
             self.transcoder()?.thumbnail(&input, &output).await?;
             self.store_picture(&output).await
         })

@@ -139,7 +139,8 @@ impl Uploads {
         icon_side: Option<u64>,
     ) -> Result<picture::Cover, ApiError> {
         self.check_space(image.len() as u64)?;
-        let (input, output) = (self.spool.scratch()?, self.spool.scratch()?);
+        let input = self.spool.scratch()?;
+        let output = self.spool.scratch()?;
         tokio::fs::write(&input, image).await?;
         self.parts
             .pictures

@@ -346,7 +346,8 @@ impl Cluster {
         let mut command = self.command()?;
         let ports = &self.layout.ports;
         let cluster = loopback(ports.cluster[node]).to_string();
-        let (http, s3) = (loopback(ports.http[node]), loopback(ports.s3));
+        let http = loopback(ports.http[node]);
+        let s3 = loopback(ports.s3);
         command
             .args(serve(&self.layout.data_of(part), http, &cluster, s3))
             .args(["--zone", &format!("zone{}", node + 1)])

@@ -129,10 +129,8 @@ mod tests {
     fn a_taken_port_is_named_with_its_purpose() {
         let tcp = TcpListener::bind(loopback(0)).unwrap();
         let udp = UdpSocket::bind(loopback(0)).unwrap();
-        let (tcp_port, udp_port) = (
-            tcp.local_addr().unwrap().port(),
-            udp.local_addr().unwrap().port(),
-        );
+        let tcp_port = tcp.local_addr().unwrap().port();
+        let udp_port = udp.local_addr().unwrap().port();
 
         let free = layout(0, 0);
         free.check_ports(Part::Node(0)).unwrap();

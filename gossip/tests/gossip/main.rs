@@ -347,7 +347,8 @@ async fn nobody_passes_for_another() {
     }
     // In this time the true reports spread ten times.
     let members = Arc::new(parking_lot::Mutex::new(Vec::new()));
-    let (seen, mut watch) = (members.clone(), one.gossip.members());
+    let seen = members.clone();
+    let mut watch = one.gossip.members();
     let watching = tokio::spawn(async move {
         while watch.changed().await.is_ok() {
             seen.lock().push(watch.borrow_and_update().clone());

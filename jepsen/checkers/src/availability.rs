@@ -132,8 +132,11 @@ impl Outage<'_> {
 
 impl std::fmt::Display for Outage<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (node, service, at) = (self.node, self.service.name(), seconds(self.span.from_ms));
-        let ((value, budget), cause) = (self.value_and_budget(), self.cause_name());
+        let node = self.node;
+        let service = self.service.name();
+        let at = seconds(self.span.from_ms);
+        let (value, budget) = self.value_and_budget();
+        let cause = self.cause_name();
         write!(
             f,
             "{node} {service} at {at}: {value}, budget {budget} ({cause})"
@@ -210,7 +213,8 @@ impl<'a> Subject<'a> {
     fn grace_periods(&self) -> Vec<(Span, &'a Disruption)> {
         let mut periods = Vec::new();
         for it in self.faults() {
-            let (Span { from_ms, until_ms }, budget) = (it.span, self.timeline.budget(it.kind));
+            let Span { from_ms, until_ms } = it.span;
+            let budget = self.timeline.budget(it.kind);
             periods.push((Span::new(from_ms, from_ms + budget.gap_ms), it));
             let last_ms = until_ms.saturating_sub(1);
             let active = Vec::from_iter(self.faults().filter(|it| it.span.includes(last_ms)));

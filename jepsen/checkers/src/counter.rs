@@ -94,10 +94,8 @@ impl Steps<'_> {
                 };
                 i64::try_from(changes.iter().filter(between).count()).unwrap_or(i64::MAX)
             };
-            let (lower, upper) = (
-                known - under_way(&self.removes),
-                known + under_way(&self.adds),
-            );
+            let lower = known - under_way(&self.removes);
+            let upper = known + under_way(&self.adds);
             if !(lower..=upper).contains(count) {
                 return Some(Verdict::Invalid {
                     reason: format!(

@@ -42,7 +42,8 @@ impl Flag {
             let over = writes.filter(|write| write.ended.is_some_and(|ended| ended < from));
             over.map(|write| write.invoked).max()
         };
-        let (last_in, last_out) = (over(true), over(false));
+        let last_in = over(true);
+        let last_out = over(false);
         let may_last = |write: &&Write| {
             let opposite = if write.is_in { last_out } else { last_in };
             let is_overwritten = match (write.ended, opposite) {
@@ -79,7 +80,8 @@ pub(crate) fn bounds<'a>(
     from: usize,
     until: usize,
 ) -> (i64, i64) {
-    let (mut lower, mut upper) = (0, 0);
+    let mut lower = 0;
+    let mut upper = 0;
     for flag in flags {
         let possible = flag.between(from, until);
         lower += i64::from(!possible.is_out);

@@ -167,7 +167,8 @@ impl<'a> Set<'a> {
             }
         }
         for known in self.elements.values_mut() {
-            let (shown, there) = (known.shown, known.there);
+            let shown = known.shown;
+            let there = known.there;
             known.removes.retain(|remove| {
                 let is_over = remove.ended.is_some_and(|ended| ended < shown);
                 let was_there = there.is_some_and(|(from, _)| from < remove.invoked);
@@ -191,7 +192,8 @@ impl<'a> Set<'a> {
         chain.sort_by_key(|(kept, _)| kept.len());
         for n in 1..chain.len() {
             let (less, more) = chain.split_at_mut(n);
-            let ((less, before), (more, after)) = (&less[n - 1], &mut more[0]);
+            let (less, before) = &less[n - 1];
+            let (more, after) = &mut more[0];
             if let Some(missing) = less.difference(more).next() {
                 let other = more.difference(less).next().copied().unwrap_or_default();
                 let reason =

@@ -219,10 +219,8 @@ mod tests {
                 other => panic!("{other:?}"),
             })
             .collect();
-        let (least, most) = (
-            takes.iter().min().expect("some"),
-            takes.iter().max().expect("some"),
-        );
+        let least = takes.iter().min().expect("some");
+        let most = takes.iter().max().expect("some");
         assert!(*least >= Duration::from_millis(30) && *least < Duration::from_millis(31));
         assert!(*most <= Duration::from_millis(50) && *most > Duration::from_millis(49));
     }
@@ -269,7 +267,8 @@ mod tests {
             loss: 0.5,
             ..Link::default()
         };
-        let (a, b) = (Member::Node(0), Member::Node(1));
+        let a = Member::Node(0);
+        let b = Member::Node(1);
         let first = decisions(42, a, b, link);
         assert!(
             first == decisions(42, a, b, link),

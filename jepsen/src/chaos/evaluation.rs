@@ -40,7 +40,8 @@ impl Running {
             .collect();
         found.extend(CHECKS.map(|check| self.violation_of(check)));
         found.push(panics(&logs));
-        let (events, links) = (self.journal.events(), self.links());
+        let events = self.journal.events();
+        let links = self.links();
         let coverage = coverage::gates(&Seen {
             seconds: self.chaos.selection.seconds,
             kinds: &self.faults.kinds,

@@ -110,7 +110,8 @@ impl Degraded {
                 .tracers
                 .push(Tracer::attach(cx, &node, "delay_enter=3600s").await?),
             Kind::Throttle => {
-                let (network, from) = (network(cx)?, node.member);
+                let network = network(cx)?;
+                let from = node.member;
                 let link = Link {
                     bytes_per_second: Some(16_000),
                     ..Link::default()
@@ -186,7 +187,8 @@ impl Fault for Degraded {
                     (count > 0).then(|| format!("{count} syncs affected"))
                 }
                 Kind::Throttle => {
-                    let (network, links) = (network(cx).ok()?, self.links.iter());
+                    let network = network(cx).ok()?;
+                    let links = self.links.iter();
                     let count: u64 = links
                         .map(|&((from, to), before)| network.count(from, to).delayed - before)
                         .sum();

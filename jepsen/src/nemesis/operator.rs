@@ -248,7 +248,8 @@ impl Nemesis for SecondCluster {
                 .context("writing the second cluster's configuration")?;
             admin::init(&world.options.yin, &data).await?;
             let free = || free_address().context("finding a free port");
-            let (http, cluster) = (free()?, free()?.to_string());
+            let http = free()?;
+            let cluster = free()?.to_string();
             let mut command = ending_with_us();
             command.arg(&world.options.yin);
             command.args(serve(&data, http, &cluster, world.s3.address));

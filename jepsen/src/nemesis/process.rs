@@ -301,7 +301,8 @@ impl Nemesis for Restart {
                 Round::Upgrade => Targets::Old,
             };
             let (nodes, claim) = choose(cx, who, rng).await?;
-            let (its, cx) = (nodes.clone(), cx.clone());
+            let its = nodes.clone();
+            let cx = cx.clone();
             let (detail, work) = match self.1 {
                 Round::Once => ("SIGTERM and restart", tokio::spawn(restart(its, cx))),
                 Round::Upgrade => {

@@ -178,7 +178,8 @@ pub(crate) async fn prove(cx: &FaultContext, nemesis: &dyn Nemesis, seed: u64) -
     };
     let (shortest, _) = nemesis.length_ms();
     tokio::time::sleep(Duration::from_millis(shortest.max(2_000))).await;
-    let (targets, detail) = (fault.targets().join(","), fault.detail());
+    let targets = fault.targets().join(",");
+    let detail = fault.detail();
     let bit = fault.effect(cx).await;
     let healed = fault.heal(cx).await?;
     Ok(Proof {

@@ -104,7 +104,8 @@ impl Fault for Lagging {
                 let log = std::fs::read_to_string(&self.leader.log).unwrap_or_default();
                 log.matches("it is corrupt").count()
             };
-            let (before, mut flipped) = (reports(), BTreeSet::new());
+            let before = reports();
+            let mut flipped = BTreeSet::new();
             // `heal` tries again, and reports an error.
             self.follower.start(&cx.world).ok()?;
             let reported = wait::within(TIMEOUT, || {

@@ -68,7 +68,8 @@ pub(super) fn lanes(view: &View<'_>) -> String {
             escape(title)
         )
     };
-    let (outages, mut lanes) = (outages(view), String::new());
+    let outages = outages(view);
+    let mut lanes = String::new();
     for series in &view.availability {
         let mut own = outages.clone();
         own.retain(|it| (it.node, it.service) == (series.node, series.service));
@@ -147,7 +148,8 @@ pub(super) fn section(view: &View<'_>) -> String {
 
 fn row(outage: &Outage<'_>) -> String {
     let Span { from_ms, until_ms } = outage.span;
-    let ((value, budget), (class, rating)) = (outage.value_and_budget(), style(outage.rating));
+    let (value, budget) = outage.value_and_budget();
+    let (class, rating) = style(outage.rating);
     format!(
         "<tr data-from=\"{from_ms}\" data-until=\"{until_ms}\"><td class=\"n\"><a href=\"#charts\" class=\"go\">{}</a></td>\
          <th scope=\"row\">{}</th><td>{}</td><td>{value}</td><td>{budget}</td>\

@@ -40,7 +40,8 @@ pub(super) fn all(view: &View<'_>) -> Vec<Plot> {
 fn curves<'a>(view: &View<'a>) -> (BTreeMap<&'a str, Curve>, BTreeMap<&'a str, Curve>) {
     let mut samples: Vec<_> = view.evidence.samples.iter().collect();
     samples.sort_by_key(|sample| sample.time_ns);
-    let (mut applied, mut behind) = (BTreeMap::new(), BTreeMap::new());
+    let mut applied = BTreeMap::new();
+    let mut behind = BTreeMap::new();
     let mut furthest = 0;
     for sample in samples {
         let index = sample.status.as_ref().map(|status| status.applied_index);

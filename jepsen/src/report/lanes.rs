@@ -198,7 +198,8 @@ impl State<'_> {
             format!("{}, term {}", status.role, status.term)
         });
         let length = duration(self.until_ns - self.from_ns);
-        let (style, from) = (place(self.from_ns, self.until_ns), moment(self.from_ns));
+        let style = place(self.from_ns, self.until_ns);
+        let from = moment(self.from_ns);
         format!(
             "<i class=\"bar {class}\" style=\"{style}\" title=\"{}: {}, {from} for {length}\"><b>{text}</b></i>",
             escape(node),

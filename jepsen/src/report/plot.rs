@@ -30,7 +30,8 @@ pub(super) struct Plot {
 
 impl Plot {
     pub(super) fn draw(&self, end_ns: u64) -> String {
-        let (height, end) = (self.height, ms(end_ns));
+        let height = self.height;
+        let end = ms(end_ns);
         let mut grid = String::new();
         let mut labels = String::new();
         for (y, label) in &self.ticks {
@@ -70,7 +71,8 @@ pub(super) fn legend(entries: &[(String, String)]) -> String {
 
 /// The position of an HTML element in time.
 pub(super) fn place(from_ns: u64, until_ns: u64) -> String {
-    let (from, length) = (ms(from_ns), ms(until_ns.saturating_sub(from_ns)));
+    let from = ms(from_ns);
+    let length = ms(until_ns.saturating_sub(from_ns));
     format!("--t:{from};--d:{length}")
 }
 
@@ -92,7 +94,8 @@ pub(super) fn shared(view: &View<'_>) -> String {
         .filter(|phase| phase.from_ns > 0);
     let phases: String = phases
         .map(|phase| {
-            let (x, name) = (ms(phase.from_ns), escape(&phase.name));
+            let x = ms(phase.from_ns);
+            let name = escape(&phase.name);
             format!(
                 "<path class=\"phase-mark\" d=\"M{x} 0V999\"><title>{name} begins</title></path>"
             )
@@ -102,7 +105,9 @@ pub(super) fn shared(view: &View<'_>) -> String {
         .leader_changes
         .iter()
         .map(|leader_change| {
-            let (x, node, term) = (ms(leader_change.time_ns), escape(&leader_change.node), leader_change.term);
+            let x = ms(leader_change.time_ns);
+            let node = escape(&leader_change.node);
+            let term = leader_change.term;
             format!("<path class=\"election\" d=\"M{x} 0V999\"><title>{node} leads, term {term}</title></path>")
         })
         .collect();
@@ -143,8 +148,10 @@ pub(super) fn axis(view: &View<'_>) -> String {
         .phases
         .iter()
         .map(|phase| {
-            let (style, name) = (place(phase.from_ns, phase.until_ns), escape(&phase.name));
-            let (from, until) = (moment(phase.from_ns), moment(phase.until_ns));
+            let style = place(phase.from_ns, phase.until_ns);
+            let name = escape(&phase.name);
+            let from = moment(phase.from_ns);
+            let until = moment(phase.until_ns);
             format!(
                 "<span style=\"{style}\" title=\"{name}: {from} to {until}\"><b>{name}</b></span>"
             )

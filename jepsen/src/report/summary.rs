@@ -123,7 +123,8 @@ fn cluster(view: &View<'_>) -> String {
     let evaluation = &view.evidence.evaluation;
     let mut text = String::from("\n");
     for found in &evaluation.cluster {
-        let (check, word) = (line(&found.check), verdict::word(&found.verdict));
+        let check = line(&found.check);
+        let word = verdict::word(&found.verdict);
         text.push_str(&format!("{check:26} {word}\n"));
     }
     let green = evaluation.coverage.iter().filter(|gate| gate.is_green());

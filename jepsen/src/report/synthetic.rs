@@ -157,7 +157,8 @@ impl Plan {
 
     fn samples(&self, nodes: &[String], outages: &[(u64, u64, String)]) -> Vec<Sample> {
         let mut samples = Vec::new();
-        let (mut leader, mut term) = (0, 1);
+        let mut leader = 0;
+        let mut term = 1;
         for tick in 0..self.seconds * 4 {
             let time_ns = tick * SECOND / 4;
             let during = outages

@@ -75,7 +75,8 @@ pub(super) fn minutes(seconds: u64) -> String {
 /// A moment of the run, `m:ss.t`.
 pub(super) fn moment(ns: u64) -> String {
     let tenths = ns / 100_000_000;
-    let (minutes, rest) = (tenths / 600, tenths % 600);
+    let minutes = tenths / 600;
+    let rest = tenths % 600;
     format!("{minutes}:{:02}.{}", rest / 10, rest % 10)
 }
 

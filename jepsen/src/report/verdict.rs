@@ -110,7 +110,8 @@ pub(super) fn environment(view: &View<'_>) -> String {
 /// The content of `verdict.json`.
 pub(super) fn machine(view: &View<'_>) -> Value {
     let evidence = view.evidence;
-    let (run, evaluation) = (&evidence.run, &evidence.evaluation);
+    let run = &evidence.run;
+    let evaluation = &evidence.evaluation;
     let verdict = overall(evidence);
     let reasons = reasons(evidence);
     let gates = evaluation.coverage.iter().map(|gate| {

@@ -154,7 +154,8 @@ impl TimeAxis {
 
     /// Places a text at the beginning of its bar, or at the end if there is too little room.
     fn beside(&self, from_ns: u64, until_ns: u64) -> String {
-        let (from, until) = (self.place(from_ns), self.place(until_ns));
+        let from = self.place(from_ns);
+        let until = self.place(until_ns);
         if from <= 45.0 {
             format!("margin-left:{from:.2}%")
         } else {
@@ -163,16 +164,15 @@ impl TimeAxis {
     }
 
     fn bar(&self, from_ns: u64, until_ns: u64) -> String {
-        let (from, until) = (self.place(from_ns), self.place(until_ns));
+        let from = self.place(from_ns);
+        let until = self.place(until_ns);
         format!("left:{from:.2}%;width:{:.2}%", until - from)
     }
 }
 
 fn picture(shown: &[Shown<'_>], mutate: &TimeAxis, view: &View<'_>) -> String {
-    let (first, last) = (
-        mutate.moments[0].0,
-        mutate.moments[mutate.moments.len() - 1].0,
-    );
+    let first = mutate.moments[0].0;
+    let last = mutate.moments[mutate.moments.len() - 1].0;
     let during: Vec<_> = view
         .installed()
         .filter(|fault| fault.from_ns <= last && fault.until_ns(view.end_ns) >= first)
@@ -349,8 +349,10 @@ fn stretches(mutate: &TimeAxis) -> String {
         .moments
         .windows(2)
         .map(|pair| {
-            let ((from, left), (until, right)) = (pair[0], pair[1]);
-            let (width, length) = (right - left, duration(until - from));
+            let (from, left) = pair[0];
+            let (until, right) = pair[1];
+            let width = right - left;
+            let length = duration(until - from);
             // Otherwise the label is only in the tooltip.
             let text = if width >= 5.0 { length.as_str() } else { "" };
             format!(

@@ -65,7 +65,8 @@ impl Commands<'_> {
             }
         }
         let dismissed = writeln!(watchdog.0);
-        let (node, script) = (self.node, quote(&self.fault.heal));
+        let node = self.node;
+        let script = quote(&self.fault.heal);
         healed.with_context(|| format!("{node} IS NOT HEALED; run NODE={node} sh -c {script}"))?;
         dismissed.context("stopping the watchdog")
     }
@@ -83,7 +84,8 @@ impl Commands<'_> {
     ) -> Result<()> {
         let mut child = self.spawn(RUN, script, stdin)?;
         let group = child.id().and_then(|it| Pid::from_raw(it.try_into().ok()?));
-        let (node, log) = (self.node, self.log.display());
+        let node = self.node;
+        let log = self.log.display();
         let reason = tokio::select! {
             status = child.wait() => {
                 let status = status?;

@@ -95,10 +95,8 @@ impl FaultFile {
             "no fault belongs to this profile; the fault file has {known:?}"
         );
         for (name, _) in choices {
-            let (count, nodes) = (
-                planned.iter().filter(|it| it.fault == name).count(),
-                self.nodes.len(),
-            );
+            let count = planned.iter().filter(|it| it.fault == name).count();
+            let nodes = self.nodes.len();
             if count < nodes {
                 println!(
                     "note: {name} affects only {count} of {nodes} nodes; raise --seconds to test each"

@@ -330,7 +330,8 @@ fn texts(body: &Value) -> Vec<String> {
         let text = message["content"].as_str().unwrap_or_default();
         let id = message["id"].as_i64().unwrap_or(i64::MIN);
         let is_after = std::mem::replace(&mut last_id, id) < id;
-        let (from, to) = (&message["from_user_id"], &message["to_user_id"]);
+        let from = &message["from_user_id"];
+        let to = &message["to_user_id"];
         let sender = text.rsplit_once(BY).map(|(_, sender)| sender);
         if is_after && sender == Some(&from.to_string()) && from != to {
             return text.to_owned();

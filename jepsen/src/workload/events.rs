@@ -53,7 +53,8 @@ pub(super) fn make(stage: &WorkloadContext) -> Boxed<'_, Result<Arc<dyn Workload
 /// Registers a recipient, and gives its listeners a position before the first message.
 async fn inbox(stage: &WorkloadContext, number: u64) -> Result<Arc<Inbox>> {
     let user = stage.user(&format!("events-{number}")).await?;
-    let (nodes, mut first) = (0..stage.target.node_count(), Listener::default());
+    let nodes = 0..stage.target.node_count();
+    let mut first = Listener::default();
     for node in nodes.clone().cycle().take(TRIES) {
         let connected = first.follow(stage.target.events(node, &user.token), Some(1));
         if matches!(timeout(TIMEOUT, connected).await, Ok(Ok(()))) {
@@ -140,7 +141,9 @@ impl Listener {
     async fn follow(&mut self, request: reqwest::RequestBuilder, count: Option<u64>) -> Result<()> {
         let request = request.header("last-event-id", &self.last_id);
         let mut response = request.send().await?.error_for_status()?;
-        let (mut buffer, mut events, mut pings) = (String::new(), 0, 0);
+        let mut buffer = String::new();
+        let mut events = 0;
+        let mut pings = 0;
         while let Some(chunk) = response.chunk().await? {
             // All texts of this workload are ASCII.
             buffer.push_str(str::from_utf8(&chunk)?);

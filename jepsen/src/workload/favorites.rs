@@ -82,7 +82,8 @@ impl Favorites {
         };
         let video = self.videos.take(make).await;
         let user = self.stage.any_user(&mut client.rng);
-        let (key, element) = (video.clone(), user.id.clone());
+        let key = video.clone();
+        let element = user.id.clone();
         let (number, action) = if client.rng.below(2) == 0 {
             ("1", Action::Add { key, element })
         } else {

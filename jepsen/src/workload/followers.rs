@@ -73,7 +73,8 @@ impl Followers {
         let make = |n| async move { self.stage.user(&format!("followed-{n}")).await };
         let followed = self.followed.take(make).await;
         let follower = self.stage.any_user(&mut client.rng);
-        let (key, element) = (followed.id.clone(), follower.id.clone());
+        let key = followed.id.clone();
+        let element = follower.id.clone();
         let (number, action) = if client.rng.below(2) == 0 {
             ("1", Action::Add { key, element })
         } else {

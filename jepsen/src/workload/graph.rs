@@ -96,7 +96,8 @@ impl Graph {
         let group = self.groups.take(|n| group(&self.stage, n)).await;
         let from = client.rng.index(GROUP);
         let to = (from + 1 + client.rng.index(GROUP - 1)) % GROUP;
-        let (from, to) = (&group[from], &group[to]);
+        let from = &group[from];
+        let to = &group[to];
         let edge = (from.id.clone(), to.id.clone());
         let (number, action) = if client.rng.below(2) == 0 {
             let (from, to) = edge;

@@ -97,8 +97,10 @@ impl Workload for Marks {
     fn step<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             client.roam();
-            let (is_read, is_message) = (client.rng.below(2) == 0, client.rng.below(8) == 0);
-            let (stage, node) = (&self.stage, client.node);
+            let is_read = client.rng.below(2) == 0;
+            let is_message = client.rng.below(8) == 0;
+            let stage = &self.stage;
+            let node = client.node;
             let mut registers = match (is_read, is_message) {
                 (true, true) => vec![self.of_message(self.messages.any(&mut client.rng))],
                 (true, false) => self.of_video(&self.videos.any(&mut client.rng)),
@@ -121,7 +123,8 @@ impl Workload for Marks {
 
     fn last_reads<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, bool> {
         Box::pin(async move {
-            let (videos, messages) = (self.videos.all(), self.messages.all());
+            let videos = self.videos.all();
+            let messages = self.messages.all();
             let mut registers: Vec<_> = videos.iter().flat_map(|it| self.of_video(it)).collect();
             registers.extend(messages.into_iter().map(|it| self.of_message(it)));
             for register in registers {
@@ -138,7 +141,8 @@ impl Marks {
     /// Returns the registers of a video and its comment, and the two that belong to the users.
     #[rustfmt::skip]
     fn of_video(&self, (video, comment): &(String, String)) -> Vec<Register<'_>> {
-        let (author, visitor) = (self.stage.author(AUTHOR), &self.visitor);
+        let author = self.stage.author(AUTHOR);
+        let visitor = &self.visitor;
         let video = format!("/v1/videos/{video}");
         let comments = format!("{video}/comments");
         let comment = format!("{comments}/{comment}");

@@ -28,7 +28,8 @@ pub(crate) struct Prober {
 
 impl Prober {
     pub(super) async fn new(stage: &WorkloadContext, begun: RunStart) -> Result<Arc<Self>> {
-        let (target, mut users) = (stage.target.clone(), Vec::new());
+        let target = stage.target.clone();
+        let mut users = Vec::new();
         for node in 0..target.node_count() {
             users.push(stage.user(&format!("probe-{node}")).await?);
         }
@@ -107,7 +108,8 @@ impl Prober {
     }
 
     async fn probe(self: Arc<Self>, node: usize, service: Service) {
-        let (from_ms, token) = (self.begun.elapsed_ms(), &self.users[node].token);
+        let from_ms = self.begun.elapsed_ms();
+        let token = &self.users[node].token;
         let request = |method, path| self.target.plain_request(node, method, path);
         let request = match service {
             Service::Write => request("PATCH", "/v1/me")

@@ -38,7 +38,8 @@ pub(super) fn make(stage: &WorkloadContext) -> Boxed<'_, Result<Arc<dyn Workload
 
 /// A video without a rendition makes the run inconclusive: its job may still be waiting for a lease to expire.
 pub(super) fn check(calls: &[Call]) -> Verdict {
-    let (mut listed, mut played) = (BTreeSet::new(), BTreeSet::new());
+    let mut listed = BTreeSet::new();
+    let mut played = BTreeSet::new();
     for call in calls {
         match &call.action {
             Action::ReadSet { elements, .. } => listed.extend(elements.iter().flatten()),

@@ -129,7 +129,8 @@ fn password(racer: usize) -> String {
 /// Sends a registration or a login. A rejection counts as a normal response.
 async fn knock(client: &mut Client, endpoint: Endpoint<'_>, name: &str, password: &str) -> Kind {
     let action = |granted| {
-        let (name, password) = (name.to_owned(), password.to_owned());
+        let name = name.to_owned();
+        let password = password.to_owned();
         match endpoint {
             Endpoint::Register(_) => Action::Register {
                 name,
@@ -147,7 +148,8 @@ async fn knock(client: &mut Client, endpoint: Endpoint<'_>, name: &str, password
         .with("username", name)
         .with("password", password);
     client.invoke(action(None));
-    let (target, node) = (&client.target, client.node);
+    let target = &client.target;
+    let node = client.node;
     let (response, no) = match endpoint {
         Endpoint::Register(accounts) => (
             accounts.register(target, node, name, password).await,

@@ -44,7 +44,8 @@ pub(super) fn make(stage: &WorkloadContext) -> Boxed<'_, Result<Arc<dyn Workload
 
 pub(super) fn make_moderated(stage: &WorkloadContext) -> Boxed<'_, Result<Arc<dyn Workload>>> {
     Box::pin(async move {
-        let (moderator, name) = (stage.user("mod").await?, stage.account_name("mod"));
+        let moderator = stage.user("mod").await?;
+        let name = stage.account_name("mod");
         stage
             .world()?
             .administer(&["user", "role", &name, "moderator"])
@@ -115,7 +116,8 @@ impl Workload for Visibility {
 impl SubjectFactory {
     /// Each attempt has a new author and uploads once, because an author must have exactly one video.
     async fn subject(&self) -> Result<Subject> {
-        let (stage, target) = (&self.stage, &self.stage.target);
+        let stage = &self.stage;
+        let target = &self.stage.target;
         let attempt = self.attempts.fetch_add(1, Ordering::Relaxed);
         let node = attempt % target.node_count();
         let name = format!("{}-{attempt}", self.prefix);

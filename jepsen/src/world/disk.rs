@@ -81,7 +81,8 @@ impl Disk {
     }
 
     async fn mount(&self) -> Result<()> {
-        let (image, at) = (super::text(&self.image), super::text(&self.at));
+        let image = super::text(&self.image);
+        let at = super::text(&self.at);
         super::run("mount", &["-o", "loop", image, at]).await
     }
 

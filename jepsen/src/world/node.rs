@@ -172,7 +172,8 @@ impl Node {
         if self.is_running() {
             bail!("{} is already running", self.name);
         }
-        let (cluster, binary) = (self.cluster().to_string(), world.binary(self));
+        let cluster = self.cluster().to_string();
+        let binary = world.binary(self);
         let mut life = self.life.lock();
         life.unread = None;
         let mut command = ending_with_us();

@@ -38,7 +38,8 @@ impl Probe {
         let shared = Arc::<Shared>::default();
         let its = shared.clone();
         std::thread::spawn(move || {
-            let (mut from_ms, mut waits) = (begun.elapsed_ms(), cpu_waits_ms());
+            let mut from_ms = begun.elapsed_ms();
+            let mut waits = cpu_waits_ms();
             let mut woken = Instant::now();
             while !its.is_over.load(Ordering::Relaxed) {
                 let mut late = Duration::ZERO;

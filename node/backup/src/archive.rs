@@ -45,7 +45,8 @@ impl Segment {
     /// Parses the name of a segment; `None` for another file.
     pub(crate) fn parse(name: &str) -> Option<Self> {
         let mut parts = name.split('-');
-        let (first, last) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+        let first = parts.next()?.parse().ok()?;
+        let last = parts.next()?.parse().ok()?;
         let sha256 = parts.next()?.to_owned();
         let mut next = || parts.next().unwrap_or_default();
         let hex = |text| u64::from_str_radix(text, 16).ok();
@@ -132,7 +133,8 @@ async fn copy(
     range: Range<u64>,
     throttle: &Throttle,
 ) -> Result<()> {
-    let (mut first, last) = (range.start, range.end);
+    let mut first = range.start;
+    let last = range.end;
     while first < last {
         let log = source.stores.log.clone();
         let reading = tokio::task::spawn_blocking(move || {
@@ -217,7 +219,8 @@ fn decode(mut bytes: Bytes) -> Result<Vec<(u64, Bytes)>> {
     let mut entries = Vec::new();
     while !bytes.is_empty() {
         ensure!(bytes.len() >= HEAD_BYTES, "its last entry is truncated");
-        let (index, length) = (bytes.get_u64_le(), bytes.get_u32_le());
+        let index = bytes.get_u64_le();
+        let length = bytes.get_u32_le();
         let length = usize::try_from(length)?;
         ensure!(bytes.len() >= length, "entry {index} is truncated");
         entries.push((index, bytes.split_to(length)));

@@ -69,7 +69,8 @@ impl BackupKey {
         identities
             .write_recipients_file(&mut public)
             .with_context(invalid)?;
-        let (fingerprint, path) = (Checksum::of(&public), path.to_owned());
+        let fingerprint = Checksum::of(&public);
+        let path = path.to_owned();
         Ok(Self {
             identities,
             text,
@@ -83,7 +84,8 @@ impl BackupKey {
         &self,
         chunks: BoxStream<'a, Result<Bytes>>,
     ) -> Result<BoxStream<'a, Result<Bytes>>> {
-        let (recipients, output) = (self.identities.to_recipients()?, Output::default());
+        let recipients = self.identities.to_recipients()?;
+        let output = Output::default();
         let encryptor = Encryptor::with_recipients(recipients.iter().map(|it| &**it as _))?;
         let writer = encryptor.wrap_output(output.clone())?;
         let encrypted = stream::try_unfold(Some((chunks, writer, output)), |state| async {
@@ -108,7 +110,8 @@ impl BackupKey {
         name: &str,
         chunks: FileStream,
     ) -> Result<FileStream> {
-        let (name, runtime) = (name.to_owned(), Handle::current());
+        let name = name.to_owned();
+        let runtime = Handle::current();
         let input = Input {
             chunks,
             rest: Bytes::new(),

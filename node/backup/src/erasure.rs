@@ -97,7 +97,8 @@ impl EraseFiles {
         let scrubbing = spawn_blocking(move || state.scrub()).await??;
         scrubbing.await.context("compacting the state")??;
         for path in self.source.directory.kept_corruption()? {
-            let (schedule, shown) = (schedule.clone(), path.display().to_string());
+            let schedule = schedule.clone();
+            let shown = path.display().to_string();
             let expired = spawn_blocking(move || expire_corrupt(&path, &schedule)).await?;
             expired.with_context(|| format!("deleting {shown}"))?;
         }

@@ -31,7 +31,8 @@ pub(crate) async fn run(
     throttle: &Throttle,
 ) -> Result<Expiry> {
     let owned = ownership::acquire(source, location).await?;
-    let (store, backups) = (&owned.store, &owned.catalog.backups);
+    let store = &owned.store;
+    let backups = &owned.catalog.backups;
     let Some(latest) = backups.last().filter(|it| it.timeline == owned.timeline.id) else {
         return Ok(Expiry::NeedsBackup);
     };

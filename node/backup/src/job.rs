@@ -181,7 +181,8 @@ impl Backups {
     /// Archives the rest of the log. Call it after the last request of a client. Every node does so, because all
     /// may be stopping at the same time. A failure of the archiver is stored for `yin drain`.
     pub async fn finish(&self, job: &BackupJob) {
-        let (source, options) = (&job.source, job.options());
+        let source = &job.source;
+        let options = job.options();
         let is_archiver = job.duty(&options).await.is_some();
         let archiving = async {
             let Ok(Some(location)) = options.location() else {
@@ -304,7 +305,8 @@ impl Backups {
         order: &BackupParams,
         progress: &watch::Sender<BackupProgress>,
     ) -> bool {
-        let (source, options) = (&job.source, job.options());
+        let source = &job.source;
+        let options = job.options();
         let made = create::make(source, order, progress).await;
         let made = made.map_err(|error| failed("the backup failed", &error));
         if let Ok(name) = &made {

@@ -64,7 +64,8 @@ pub(crate) async fn extend(
     is_checking: bool,
 ) -> Result<()> {
     let reading = source.read_local().await?;
-    let (length, timeline) = (journal::length(&reading.view)?, owned.timeline.id);
+    let length = journal::length(&reading.view)?;
+    let timeline = owned.timeline.id;
     if length == 0 {
         return Ok(());
     }
@@ -119,7 +120,8 @@ pub(crate) async fn later_than(
 ) -> Result<(Vec<JournalEntry>, Option<String>)> {
     let own = model::cluster::timeline::current(view)?.id;
     let length = journal::length(view)?;
-    let (mut later, mut unreadable) = (Vec::new(), BTreeMap::new());
+    let mut later = Vec::new();
+    let mut unreadable = BTreeMap::new();
     // The last number that was read in each timeline, or that the state has.
     let mut ends = BTreeMap::new();
     let mut seen = BTreeSet::new();

@@ -80,7 +80,8 @@ pub(super) fn repeat(
         let first = known.max(journal::length(&restored.view()?)?) + 1;
         entries.extend(journal::entries(latest, first..=journal::length(latest)?)?);
     }
-    let (count, mut lines) = (entries.len(), Vec::new());
+    let count = entries.len();
+    let mut lines = Vec::new();
     entries.retain(|it| scope == Repeat::All || !it.change.is_deletion());
     restored.repeat(&entries)?;
     if !entries.is_empty() {
@@ -113,7 +114,8 @@ pub(super) fn repeat(
 }
 
 fn compare(restored: &Replayed, latest: &SharedView) -> Result<Vec<String>> {
-    let (mut comparison, mut read) = (Comparison::default(), restored.state.read()?);
+    let mut comparison = Comparison::default();
+    let mut read = restored.state.read()?;
     while let Some(changes) = comparison.step(&read.view, latest, COMPARED_AT_ONCE)? {
         restored.state.commit(changes, read.marker)?;
         read = restored.state.read()?;
@@ -121,7 +123,8 @@ fn compare(restored: &Replayed, latest: &SharedView) -> Result<Vec<String>> {
     let changed = comparison.changed.iter();
     let mut lines =
         Vec::from_iter(changed.map(|(what, count)| format!("Repeated: {what}: {count}")));
-    let (own, mut lost) = (setting::stored(&read.view)?, setting::stored(latest)?);
+    let own = setting::stored(&read.view)?;
+    let mut lost = setting::stored(latest)?;
     lost.retain(|name, it| own.get(name).map_or("", |it| &it.value) != it.value);
     if !lost.is_empty() {
         let names = Vec::from_iter(lost.into_keys()).join(", ");

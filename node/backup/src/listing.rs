@@ -103,7 +103,8 @@ fn origin(timeline: &Timeline) -> String {
     let Some(parent) = timeline.ancestors.first() else {
         return "original".to_owned();
     };
-    let (id, index) = (parent.id, parent.shared_index);
+    let id = parent.id;
+    let index = parent.shared_index;
     match timeline.cause {
         Cause::Restore => format!(
             "restored from cluster {}, timeline {id}, at log entry {index}",

@@ -109,7 +109,8 @@ pub(crate) async fn write_json(
 pub(crate) async fn read_json<T: DeserializeOwned>(store: &BackupStore, name: &str) -> Result<T> {
     let bytes = store.read_whole(name).await?;
     let mut parts = bytes.splitn(2, |byte| *byte == b'\n');
-    let (sum, body) = (parts.next(), parts.next().unwrap_or_default());
+    let sum = parts.next();
+    let body = parts.next().unwrap_or_default();
     ensure!(
         sum == Some(Checksum::of(body).as_bytes()),
         "{name} is corrupt: checksum mismatch"

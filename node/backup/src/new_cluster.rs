@@ -377,7 +377,8 @@ pub(crate) async fn replay(
                 if replay.left_out().is_some() {
                     break;
                 }
-                let (entries, end) = (segment.read(store).await?, replay.index());
+                let entries = segment.read(store).await?;
+                let end = replay.index();
                 // For a manifest without a digest, this is the only link to the log.
                 ensure!(
                     replay.fits(&entries)?,

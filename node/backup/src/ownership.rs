@@ -214,7 +214,8 @@ pub fn timeline_after(number: u32) -> TimelineId {
 
 /// Returns the last log index up to which the cluster of `view` has verified `location`; 0 if it never has.
 pub fn verified_index(view: &SharedView, location: &BackupLocation) -> Result<u64> {
-    let (status, location) = (backup::status(view)?, location.to_string());
+    let status = backup::status(view)?;
+    let location = location.to_string();
     let archived = status.restorable.filter(|it| it.location == location);
     let latest = status.latest.filter(|it| it.location == location);
     Ok(archived

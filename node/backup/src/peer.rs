@@ -165,10 +165,8 @@ pub async fn probe(
             .await?
             .check_key_for_writing(&store)
             .await?;
-        let (folder, name) = (
-            store.folder("probes"),
-            format!("{:016x}", u64::from_ne_bytes(random::bytes())),
-        );
+        let folder = store.folder("probes");
+        let name = format!("{:016x}", u64::from_ne_bytes(random::bytes()));
         folder
             .write_whole(&name, Bytes::from_static(b"a test of this location\n"))
             .await?;

@@ -91,7 +91,8 @@ pub(crate) async fn plan(
     let (cluster, catalog) = choose_cluster(root, &all, selection).await?;
     let store = root.folder(cluster);
     catalog.check_key(&store).await?;
-    let (mut notes, mut warnings) = (descendants(root, &all, cluster).await, Vec::new());
+    let mut notes = descendants(root, &all, cluster).await;
+    let mut warnings = Vec::new();
     let id = choose_timeline(catalog, selection)?;
     if catalog.conflicts.contains(&id) {
         warnings.push(format!(
@@ -170,7 +171,8 @@ pub async fn follow(
         .map(|it| (start.index, it))
         .into_iter()
         .collect();
-    let (mut reach, mut unreadable) = (start.index, None);
+    let mut reach = start.index;
+    let mut unreadable = None;
     for segment in history.segments.iter().filter(|it| it.end > start.index) {
         let shared = segment.first.max(start.index);
         let is_at_target =
@@ -233,7 +235,8 @@ impl Chain {
 
     /// Compares where the segments ended with the target, and with what else the history has.
     fn conclude(&mut self, history: &History, target: ReplayTarget, unreadable: Option<String>) {
-        let (index, last) = (self.end.index + 1, history.last_index());
+        let index = self.end.index + 1;
+        let last = history.last_index();
         self.shortfall = match target {
             _ if self.left_out.is_some() => None,
             ReplayTarget::Index(wanted) if wanted < index => {

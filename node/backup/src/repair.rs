@@ -177,10 +177,8 @@ impl Repair {
     }
 
     async fn consult_backup(&mut self, search: &BackupSearch) -> Result<()> {
-        let (mut location, mut cluster) = (
-            search.location.clone(),
-            self.log.owner.clone().map(|it| it.cluster_id),
-        );
+        let mut location = search.location.clone();
+        let mut cluster = self.log.owner.clone().map(|it| it.cluster_id);
         if let Some(best) = &self.best {
             location = location.or(backup::location(&best.replayed.view()?)?);
             cluster = Some(best.cluster_id.clone());
@@ -238,7 +236,8 @@ impl Repair {
     /// Describes the plan, and what it loses.
     pub fn describe(&self) -> Result<String> {
         let best = self.best.as_ref().context("there is no plan")?;
-        let (moment, report) = (best.replayed.moment, &best.report);
+        let moment = best.replayed.moment;
+        let report = &best.report;
         let is_state_intact = best.base == Base::State.name() && best.corruption.is_none();
         let loss = if self.is_complete() {
             "none. Unfinished uploads start again"

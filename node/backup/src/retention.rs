@@ -208,7 +208,8 @@ mod tests {
             "format": 1, "cluster_id": "c", "node": 1, "incarnation": "", "made_ms": 0, "index": index,
             "written_ms": 0, "level": 10, "files": files,
         });
-        let (timeline, written_s) = (Timeline::default().id, 1_000 - index);
+        let timeline = Timeline::default().id;
+        let written_s = 1_000 - index;
         let name = BackupName {
             timeline,
             index,

@@ -57,10 +57,8 @@ impl Scrub {
     /// When the state cannot be read, or the bucket does not respond.
     pub async fn check_all(self, with_hashes: bool) -> Result<()> {
         self.find_unknown().await?;
-        let (throttle, lost) = (
-            Throttle::unlimited(),
-            self.source.integrity.record.lock().lost.clone(),
-        );
+        let throttle = Throttle::unlimited();
+        let lost = self.source.integrity.record.lock().lost.clone();
         if with_hashes || self.source.blobs.on_disk().is_some() {
             let mut after = None;
             while let Some(last) = self
@@ -90,10 +88,8 @@ impl Scrub {
 
     async fn check_suspects(self) -> Result<()> {
         let integrity = &self.source.integrity;
-        let (suspects, record) = (
-            integrity.suspects.lock().clone(),
-            integrity.record.lock().clone(),
-        );
+        let suspects = integrity.suspects.lock().clone();
+        let record = integrity.record.lock().clone();
         // A known loss is checked only every hour, or each request for it could cause a download.
         let mut keys: Vec<_> = suspects.difference(&record.lost).cloned().collect();
         for key in record.lost.union(&record.corrupt_copies) {
@@ -110,7 +106,8 @@ impl Scrub {
     }
 
     async fn continue_pass(self) -> Result<()> {
-        let (integrity, throttle) = (&self.source.integrity, Throttle::new(HASH_MIB_PER_S));
+        let integrity = &self.source.integrity;
+        let throttle = Throttle::new(HASH_MIB_PER_S);
         let completed_ms = integrity.record.lock().completed_ms;
         let mut is_due = manifest::now_ms().abs_diff(completed_ms) >= HASH_EVERY_MS;
         while is_due && self.source.blobs.on_disk().is_some() {
@@ -181,7 +178,8 @@ impl Scrub {
         if !bucket::is_used(&self.source.read().await?.0.view, key)? {
             return Ok(None);
         }
-        let (restored, mut record) = (self.restore(&file).await, integrity.record.lock());
+        let restored = self.restore(&file).await;
+        let mut record = integrity.record.lock();
         match restored {
             Ok(()) => {
                 tracing::warn!(

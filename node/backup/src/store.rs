@@ -483,7 +483,8 @@ mod tests {
     async fn an_encrypted_file_needs_its_key_and_all_its_bytes() {
         let dir = tempfile::tempdir().unwrap();
         let [right, wrong] = ["right", "wrong"].map(|name| {
-            let (mut access, path) = (BackupAccess::default(), dir.path().join(name));
+            let mut access = BackupAccess::default();
+            let path = dir.path().join(name);
             BackupKey::generate(&path).unwrap();
             assert!(
                 BackupKey::generate(&path).is_err(),

@@ -66,13 +66,15 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn bytes_pass_at_the_given_rate() {
-        let (began, throttle) = (Instant::now(), Throttle::new(2));
+        let began = Instant::now();
+        let throttle = Throttle::new(2);
         for _ in 0..9 {
             throttle.pass(1 << 20).await;
         }
         assert_eq!(began.elapsed(), Duration::from_secs(4));
 
-        let (began, throttle) = (Instant::now(), Throttle::new(2));
+        let began = Instant::now();
+        let throttle = Throttle::new(2);
         let chunks = stream::iter((0..9).map(|_| Ok(Bytes::from(vec![7; 1 << 20]))));
         let passed: Vec<Bytes> = throttle.slow(chunks.boxed()).try_collect().await.unwrap();
         assert_eq!((passed.len(), passed[8].len()), (9, 1 << 20));

@@ -69,12 +69,12 @@ impl VideoArchive {
         owned: &OwnedLocation,
         throttle: &Throttle,
     ) -> Result<()> {
-        let (store, deadline) = (&owned.store, Instant::now() + ROUND_MAX);
-        let (reading, record) = (
-            source.read_local().await?,
-            source.integrity.record.lock().clone(),
-        );
-        let (mut files, mut after) = (Vec::new(), None);
+        let store = &owned.store;
+        let deadline = Instant::now() + ROUND_MAX;
+        let reading = source.read_local().await?;
+        let record = source.integrity.record.lock().clone();
+        let mut files = Vec::new();
+        let mut after = None;
         loop {
             tokio::task::yield_now().await;
             let mut page = bucket::used(&reading.view, after.as_deref(), PAGE)?;
@@ -127,7 +127,8 @@ impl VideoArchive {
         store: &BackupStore,
         backups: &'a [BackupName],
     ) -> Vec<&'a BackupName> {
-        let (known, mut found) = (std::mem::take(&mut self.has_videos), Vec::new());
+        let known = std::mem::take(&mut self.has_videos);
+        let mut found = Vec::new();
         for name in backups {
             let has_videos = match known.get(&name.to_string()) {
                 Some(has_videos) => Some(*has_videos),
@@ -165,10 +166,8 @@ pub(crate) async fn copy(
         source.integrity.suspect(&file.path);
         return Ok(false);
     }
-    let (checked, mut record) = (
-        store.check(file, throttle).await,
-        source.integrity.record.lock(),
-    );
+    let checked = store.check(file, throttle).await;
+    let mut record = source.integrity.record.lock();
     match checked {
         Ok(()) => record.corrupt_copies.remove(&file.path),
         Err(_) => yin_data::bucket::integrity::insert(&mut record.corrupt_copies, &file.path),

@@ -235,7 +235,8 @@ impl MonitoredBucket {
             Spec::every_node("reclaim-space")
                 .every(Duration::from_secs(2))
                 .run(move || {
-                    let (sweeper, disks) = (sweeper.clone(), disks.clone());
+                    let sweeper = sweeper.clone();
+                    let disks = disks.clone();
                     async move {
                         disks.maintain_ballast()?;
                         if let Some(disk) = sweeper.blobs.on_disk() {

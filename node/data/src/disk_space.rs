@@ -72,7 +72,8 @@ impl UploadDisks {
 
     /// Returns the warning for `yin status`, if space is short. `is_low`: the node rejects other writes too.
     pub fn warning(&self, is_low: bool, has_local_videos: bool) -> Option<String> {
-        let ((free_bytes, path), space) = (self.fullest(), self.space());
+        let (free_bytes, path) = self.fullest();
+        let space = self.space();
         let effect = match space.spare_bytes {
             _ if is_low => "rejects writes that add content".to_owned(),
             0 => "rejects uploads".to_owned(),
@@ -97,7 +98,8 @@ impl UploadDisks {
     /// Keeps a file whose deletion lets the node continue after another program has filled the disk. A node with a
     /// bucket has its media cache for that.
     pub(crate) fn maintain_ballast(&self) -> Result<()> {
-        let (path, free_bytes) = (self.data.join(BALLAST), free_space::free_bytes(&self.data)?);
+        let path = self.data.join(BALLAST);
+        let free_bytes = free_space::free_bytes(&self.data)?;
         if free_bytes < 2 * ESSENTIAL_BYTES_MIN {
             release_ballast(&self.data);
         } else if free_bytes > 3 * BALLAST_BYTES && !path.try_exists()? {
@@ -120,7 +122,9 @@ impl UploadDisks {
         let spec = Spec::every_node("probe-disk").every(Duration::from_secs(3));
         let files = Arc::new(Mutex::new(Vec::new()));
         spec.run(move || {
-            let (disks, disk, files) = (self.clone(), disk.clone(), Arc::clone(&files));
+            let disks = self.clone();
+            let disk = disk.clone();
+            let files = Arc::clone(&files);
             let probing = tokio::task::spawn_blocking(move || {
                 let _operation = disk.begin_sync();
                 // An error is a response too. Full and failing disks have their own warnings.

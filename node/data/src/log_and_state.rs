@@ -42,7 +42,8 @@ impl LogAndState {
     pub fn compaction_job(self, replica: Replica) -> Box<dyn Job> {
         let spec = Spec::every_node("compact-lists").every(Duration::from_secs(5));
         spec.run(move || {
-            let (state, has_space) = (self.state.clone(), !replica.status().is_disk_low);
+            let state = self.state.clone();
+            let has_space = !replica.status().is_disk_low;
             async move {
                 let began = Instant::now();
                 if has_space

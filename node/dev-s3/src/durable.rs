@@ -339,7 +339,8 @@ impl S3 for DurableStore {
         if !is_dir(&self.root.join(&req.input.bucket)).await? {
             return Err(s3_error!(NoSuchBucket));
         }
-        let (mut deleted, mut errors) = (Vec::new(), Vec::new());
+        let mut deleted = Vec::new();
+        let mut errors = Vec::new();
         for object in req.input.delete.objects {
             let done = match self.object(&req.input.bucket, &object.key).await {
                 Ok((paths, _)) => self.forget(paths).await,
@@ -381,7 +382,8 @@ impl S3 for DurableStore {
         &self,
         req: S3Request<UploadPartInput>,
     ) -> ResponseResult<UploadPartOutput> {
-        let (upload, number) = (req.input.upload_id.clone(), req.input.part_number);
+        let upload = req.input.upload_id.clone();
+        let number = req.input.part_number;
         self.upload_must_exist(&upload).await?;
         if number < 1 {
             return Err(s3_error!(InvalidArgument, "part numbers start at 1"));
@@ -420,7 +422,8 @@ impl S3 for DurableStore {
         &self,
         req: S3Request<CompleteMultipartUploadInput>,
     ) -> ResponseResult<CompleteMultipartUploadOutput> {
-        let (bucket, key) = (req.input.bucket.clone(), req.input.key.clone());
+        let bucket = req.input.bucket.clone();
+        let key = req.input.key.clone();
         let paths = self.paths(&bucket, &key).await?;
         let (cell, is_known) = self.completions.cell(&req.input.upload_id);
         if !is_known {

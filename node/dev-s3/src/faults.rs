@@ -215,10 +215,8 @@ mod tests {
     #[test]
     fn plans_apply_in_order_to_what_they_name() {
         let faults = FaultInjector::default();
-        let (plain, part) = (
-            Uri::from_static("/b/k"),
-            Uri::from_static("/b/k?partNumber=1&uploadId=x"),
-        );
+        let plain = Uri::from_static("/b/k");
+        let part = Uri::from_static("/b/k?partNumber=1&uploadId=x");
         faults.some(Some(Method::PUT), "partNumber=", 1, InjectedFault::Reset);
         faults.next(2, InjectedFault::Busy);
         assert_eq!(faults.left(), 3);

@@ -201,7 +201,8 @@ impl Client {
 
     async fn exchange(&mut self, query: ApiRequest) -> Result<Bytes, LoadError> {
         self.connect().await?;
-        let (is_contract, is_kept) = (query.is_contract, query.is_kept);
+        let is_contract = query.is_contract;
+        let is_kept = query.is_kept;
         let request = self.request(query)?;
         let sender = self.sender.as_mut().expect("just connected");
         sender.ready().await.map_err(broken)?;

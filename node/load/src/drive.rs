@@ -124,7 +124,8 @@ impl WorkerPool {
             Until::Time(_) => u64::MAX,
         }));
         let (report_ready, ready) = sync_channel(count);
-        let (mut starts, mut threads) = (Vec::new(), Vec::new());
+        let mut starts = Vec::new();
+        let mut threads = Vec::new();
         for number in 0..count {
             let (start, started) = sync_channel(1);
             let worker = Worker {

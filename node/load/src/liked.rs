@@ -17,10 +17,12 @@ impl Liked {
     /// like or `false` for taking it back. Consecutive operations use different users. Within a
     /// turn all pairs differ, if enough pairs are not liked at the start.
     pub(crate) fn next(&self, number: u64, videos: usize) -> (usize, usize, bool) {
-        let (turn, timeout) = (number / self.turn, number % self.turn);
+        let turn = number / self.turn;
+        let timeout = number % self.turn;
         let pair = index(turn / 2 * self.turn + timeout);
         let users = self.from.len();
-        let (user, step) = (pair % users, pair / users % (videos - self.each));
+        let user = pair % users;
+        let step = pair / users % (videos - self.each);
         let video = (self.from[user] + self.each + step) % videos;
         (user, video, turn.is_multiple_of(2))
     }
@@ -38,7 +40,8 @@ mod tests {
 
     #[test]
     fn likes_are_new_and_then_undone() {
-        let (videos, turn) = (8, 9);
+        let videos = 8;
+        let turn = 9;
         let liked = Liked {
             from: vec![0, 6, 3],
             each: 5,

@@ -38,7 +38,8 @@ mod tests {
 
     #[test]
     fn the_same_seed_gives_the_same_numbers_within_bounds() {
-        let (mut one, mut other) = (Rng::new(7), Rng::new(7));
+        let mut one = Rng::new(7);
+        let mut other = Rng::new(7);
         for _ in 0..1_000 {
             assert_eq!(one.next_u64(), other.next_u64());
             assert!(one.index(3) < 3);

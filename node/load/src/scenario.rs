@@ -215,7 +215,8 @@ impl<'a> ChatPair<'a> {
 
     /// Requests messages newer than `last`; the server may wait up to `wait_ms` for one.
     fn poll(&self, last: i64, wait_ms: u64) -> ApiRequest {
-        let (token, peer) = (&self.receiver.token, self.sender.id);
+        let token = &self.receiver.token;
+        let peer = self.sender.id;
         let wait = match wait_ms {
             0 => String::new(),
             wait_ms => format!("&wait_ms={wait_ms}"),

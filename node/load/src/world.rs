@@ -300,7 +300,8 @@ fn action(is_on: bool) -> u8 {
 /// undo it. Consecutive pairs differ on both sides. All pairs are set once, then all are undone,
 /// and so on.
 pub fn pair(number: u64, lefts: usize, rights: usize) -> (usize, usize, bool) {
-    let (lefts, rights) = (lefts.max(1) as u64, rights.max(1) as u64);
+    let lefts = lefts.max(1) as u64;
+    let rights = rights.max(1) as u64;
     let remainder = number % (lefts * rights);
     let left = remainder % lefts;
     let right = (remainder / lefts + left) % rights;
@@ -396,7 +397,8 @@ mod tests {
 
     #[test]
     fn all_pairs_come_once_and_are_then_undone() {
-        let (lefts, rights) = (6_u64, 4_u64);
+        let lefts = 6_u64;
+        let rights = 4_u64;
         for round in 0..4 {
             let pairs: BTreeSet<(usize, usize, bool)> = (0..lefts * rights)
                 .map(|number| pair(round * lefts * rights + number, 6, 4))
@@ -404,7 +406,8 @@ mod tests {
             assert_eq!(pairs.len(), 24);
             assert!(pairs.iter().all(|(.., is_on)| *is_on == (round % 2 == 0)));
         }
-        let (first, second) = (pair(0, 6, 4), pair(1, 6, 4));
+        let first = pair(0, 6, 4);
+        let second = pair(1, 6, 4);
         assert!(first.0 != second.0 && first.1 != second.1);
     }
 }

@@ -65,7 +65,8 @@ fn an_open_loop_charges_for_everybody_who_came_meanwhile() {
     assert_eq!(stats.rate, Some(1_000.0));
     let served = work.operations.load(Ordering::Relaxed);
     // Half of the operations arrived during the stall and waited 250 ms on average. A busy machine only adds to that.
-    let (median, p90) = (stats.latency.p50_us, stats.latency.p90_us);
+    let median = stats.latency.p50_us;
+    let p90 = stats.latency.p90_us;
     assert!(p90 >= 300_000.0 && served < 1_150, "{served}: {stats:?}");
     if harness::tier::is_long() {
         let is_exact = (100.0..150_000.0).contains(&median) && p90 < 900_000.0 && served >= 850;

@@ -82,7 +82,8 @@ impl Ca {
         let (head, body) = request.into_parts();
         let request = hyper::Request::from_parts(head, body.collect().await?.to_bytes());
         let response = self.client.execute(request.try_into()?).await?;
-        let (status, kind) = (response.status(), response.headers().get(CONTENT_TYPE));
+        let status = response.status();
+        let kind = response.headers().get(CONTENT_TYPE);
         let is_json = kind.is_some_and(|it| it.to_str().is_ok_and(|it| it.contains("json")));
         // Otherwise the error page of a proxy would be reported as invalid JSON.
         if !status.is_success() && !is_json {

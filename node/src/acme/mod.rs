@@ -198,7 +198,8 @@ impl Job for InstallCertificate {
 
 impl InstallCertificate {
     async fn request_key(&self, chain: &str) -> Result<String> {
-        let (network, body) = (&*self.node.network, Bytes::from(chain.to_owned()));
+        let network = &*self.node.network;
+        let body = Bytes::from(chain.to_owned());
         let mut last = anyhow!("no voter is known yet");
         for voter in self.node.replica.status().voters {
             let requested = HTTPS_KEY.call(network, PeerId(voter.0), &body, TIMEOUT);

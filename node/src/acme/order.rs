@@ -398,7 +398,8 @@ async fn request_validation(order: &mut Order) -> Result<()> {
 /// Returns why an order is invalid. The reason for a failed validation need not be in the order itself.
 async fn reason(order: &mut Order) -> Result<anyhow::Error> {
     let own = order.state().error.clone();
-    let (mut names, mut first) = (Vec::new(), None);
+    let mut names = Vec::new();
+    let mut first = None;
     let mut authorizations = order.authorizations();
     while let Some(authorization) = authorizations.next().await {
         let mut authorization = authorization?;
@@ -438,7 +439,8 @@ impl Leaf {
     fn of(chain: &str) -> Result<Self> {
         let leaf = CertificateDer::from_pem_slice(chain.as_bytes());
         let leaf = leaf.context("the CA's response contains no certificate")?;
-        let (begins_s, ends_s) = (unix_s(valid_from(&leaf)?), unix_s(valid_until(&leaf)?));
+        let begins_s = unix_s(valid_from(&leaf)?);
+        let ends_s = unix_s(valid_until(&leaf)?);
         ensure!(begins_s < ends_s, "the certificate is never valid");
         let id = CertificateIdentifier::try_from(&leaf).ok();
         Ok(Self {

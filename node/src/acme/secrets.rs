@@ -89,7 +89,8 @@ impl Request {
 impl Secrets {
     /// Returns the nonce, followed by the ciphertext.
     pub(super) fn seal(&self, key: &SealKey) -> Result<Vec<u8>> {
-        let (bytes, mut body) = (random::bytes::<NONCE_LEN>(), serde_json::to_vec(self)?);
+        let bytes = random::bytes::<NONCE_LEN>();
+        let mut body = serde_json::to_vec(self)?;
         let nonce = Nonce::assume_unique_for_key(bytes);
         let sealed = cipher(key).seal_in_place_append_tag(nonce, Aad::from(CONTEXT), &mut body);
         sealed.map_err(|_| anyhow!("the ACME keys cannot be encrypted"))?;
@@ -101,7 +102,8 @@ impl Secrets {
         let Some((nonce, body)) = sealed.split_first_chunk::<NONCE_LEN>() else {
             return Ok(None);
         };
-        let (nonce, mut body) = (Nonce::assume_unique_for_key(*nonce), body.to_vec());
+        let nonce = Nonce::assume_unique_for_key(*nonce);
+        let mut body = body.to_vec();
         match cipher(key).open_in_place(nonce, Aad::from(CONTEXT), &mut body) {
             Ok(plain) => Ok(Some(serde_json::from_slice(plain)?)),
             Err(_) => Ok(None),
@@ -214,7 +216,8 @@ mod tests {
 
     #[test]
     fn a_failing_name_is_omitted_only_before_expiry_and_tried_again() {
-        let (mut secrets, old) = (Secrets::default(), BTreeSet::from(["old".to_owned()]));
+        let mut secrets = Secrets::default();
+        let old = BTreeSet::from(["old".to_owned()]);
         secrets.request.domains = ["new", "old"].map(String::from).into();
         secrets.complete(String::new(), 1, 100);
         assert!(!secrets.omit(&old, false));

@@ -47,7 +47,8 @@ impl AdminArea {
 
 impl Operator for AdminArea {
     fn settings(&self) -> Vec<CommunitySetting> {
-        let (own, mut all) = (self.admin.settings.own(), Vec::new());
+        let own = self.admin.settings.own();
+        let mut all = Vec::new();
         for (group, names) in COMMUNITY {
             for &spec in names
                 .iter()

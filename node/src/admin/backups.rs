@@ -94,7 +94,8 @@ pub(crate) async fn check_settings(
         }
         is_changed |= !edit.value.is_empty();
     }
-    let (status, members) = (admin.replica.status(), admin.members.borrow().clone());
+    let status = admin.replica.status();
+    let members = admin.members.borrow().clone();
     let named = options
         .node
         .map(NodeId)

@@ -129,7 +129,9 @@ pub(crate) fn beside(ahead_ms: i64) -> String {
 
 /// Formats a duration with its two largest units.
 pub(crate) fn span(ms: u64) -> String {
-    let (seconds, minutes, hours) = (ms / 1_000, ms / 60_000, ms / 3_600_000);
+    let seconds = ms / 1_000;
+    let minutes = ms / 60_000;
+    let hours = ms / 3_600_000;
     let days = hours / 24;
     if days > 0 {
         format!("{days} d {} h", hours % 24)

@@ -142,7 +142,8 @@ pub(crate) fn metrics_job(replica: Replica) -> Box<dyn Job> {
         async move {
             let view = replica.read(Consistency::Local, TIMEOUT).await?.view;
             for hook in Hook::ALL {
-                let (it, hook) = (info(&view, hook)?, hook.name());
+                let it = info(&view, hook)?;
+                let hook = hook.name();
                 gauge!("yin_webhook_events", "hook" => hook).set(it.queued as f64);
                 gauge!("yin_webhook_event_age_seconds", "hook" => hook).set(it.oldest_age_s as f64);
                 counter!("yin_webhook_events_dropped_total", "hook" => hook).absolute(it.dropped);
@@ -153,7 +154,8 @@ pub(crate) fn metrics_job(replica: Replica) -> Box<dyn Job> {
 }
 
 fn info(view: &SharedView, hook: Hook) -> Result<WebhookInfo, Fault> {
-    let (webhook, now) = (outbox::webhook(view, hook)?, time::log_time(view)?);
+    let webhook = outbox::webhook(view, hook)?;
+    let now = time::log_time(view)?;
     let oldest = outbox::queued(view, hook, 1)?.pop();
     let url = webhook.target.and_then(|it| Url::parse(&it.url).ok());
     Ok(WebhookInfo {

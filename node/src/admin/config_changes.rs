@@ -135,7 +135,8 @@ pub(crate) fn rollback_targets(history: &[RevisionInfo]) -> Vec<u64> {
         (one.changed_ms, &one.author, &one.reason)
             == (other.changed_ms, &other.author, &other.reason)
     };
-    let (mut targets, mut in_force) = (Vec::new(), u64::MAX);
+    let mut targets = Vec::new();
+    let mut in_force = u64::MAX;
     for change in history.chunk_by(is_one_change) {
         let Some(first) = change.last().filter(|first| first.revision <= in_force) else {
             continue;
@@ -170,7 +171,8 @@ mod tests {
             history.reverse();
             rollback_targets(&history)
         };
-        let (to_1, to_0) = (rollback_reason(1, "too low"), rollback_reason(0, ""));
+        let to_1 = rollback_reason(1, "too low");
+        let to_0 = rollback_reason(0, "");
         assert_eq!(targets(&[(1, ""), (2, ""), (2, "")]), [1, 0]);
         assert_eq!(targets(&[(1, ""), (2, ""), (3, &to_1)]), [0]);
         assert_eq!(targets(&[(1, ""), (2, ""), (3, &to_1), (4, "")]), [3, 0]);

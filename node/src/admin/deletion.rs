@@ -58,7 +58,8 @@ pub(crate) async fn delete_video(
 
 /// Counts the unfinished purges. Parts without any are omitted.
 pub(crate) fn purges(view: &SharedView) -> Result<Vec<Purges>, Fault> {
-    let (now, mut all) = (time::log_time(view)?, Vec::new());
+    let now = time::log_time(view)?;
+    let mut all = Vec::new();
     for part in Part::ALL.into_iter().filter(|it| *it != Part::Retired) {
         let mut counts = Purges {
             part: part.name().to_owned(),

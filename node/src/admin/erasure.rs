@@ -31,7 +31,8 @@ pub(crate) async fn warnings(replica: &Replica, settings: &ClusterSettings) -> R
 pub(crate) fn metrics_job(replica: Replica, settings: ClusterSettings) -> Box<dyn Job> {
     let spec = Spec::every_node("erasure-metrics").every(Duration::from_secs(10));
     spec.run(move || {
-        let (replica, settings) = (replica.clone(), settings.clone());
+        let replica = replica.clone();
+        let settings = settings.clone();
         async move {
             let count = warnings(&replica, &settings).await?.len();
             metrics::gauge!("yin_erasure_warnings").set(count as f64);
@@ -44,7 +45,8 @@ fn obstacles(view: &impl View, backup_to: Option<&str>) -> Result<Vec<String>, F
     let Some(schedule) = Schedule::of(view)? else {
         return Ok(Vec::new());
     };
-    let (mut obstacles, late_ms) = (Vec::new(), 7 * schedule.step_ms());
+    let mut obstacles = Vec::new();
+    let late_ms = 7 * schedule.step_ms();
     let is_late = |place| Ok::<_, Fault>(schedule.backlog_ms(view, place)? >= late_ms);
     let now = time::log_time(view)?;
     let age_ms = |time: time::Timestamp| now.0.saturating_sub(time.0).min(schedule.age_ms(None));

@@ -15,7 +15,8 @@ impl AdminContext {
         let members = self.members.borrow().clone();
         let all = status.addresses.keys();
         let alive = all.clone().filter(|it| self.is_alive(**it, &members));
-        let (all, alive) = (all.count(), alive.count());
+        let all = all.count();
+        let alive = alive.count();
         gauge!("yin_cluster_members", "state" => "alive").set(alive as f64);
         gauge!("yin_cluster_members", "state" => "dead").set((all - alive) as f64);
         let voters = status.voters.iter();

@@ -54,7 +54,8 @@ pub(crate) async fn show(
 ) -> Json<Vec<NodeLogPage>> {
     let retired = status::if_readable(admin.observer.retired()).await;
     let members = status::present(&admin, &retired);
-    let (admin, request) = (&admin, &request);
+    let admin = &admin;
+    let request = &request;
     let requested = members.values();
     let requested = requested.filter(|member| !request.without.contains(&member.peer.0));
     let pages = requested.map(|member| async move {

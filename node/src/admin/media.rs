@@ -139,7 +139,8 @@ fn count(view: &SharedView) -> Result<Backlog, Fault> {
     let queues = Task::ALL
         .into_iter()
         .map(|task| queue(view, task, usize::MAX));
-    let (mut uncleaned_videos, mut uncleaned_ids) = (0, Vec::new());
+    let mut uncleaned_videos = 0;
+    let mut uncleaned_ids = Vec::new();
     for entry in video::records(view, VideoId(0)) {
         let (id, record) = entry?;
         if record.needs_cleaning() {

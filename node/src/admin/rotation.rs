@@ -131,7 +131,8 @@ async fn progress(admin: &AdminContext) -> Result<RotationResponse> {
     let view = reading
         .context("the key rotation continues when there is a quorum: check `yin status`")?
         .view;
-    let (rotation, keys) = (secrets::rotation(&view)?, secrets::node_keys(&view)?);
+    let rotation = secrets::rotation(&view)?;
+    let keys = secrets::node_keys(&view)?;
     let mut nodes = model::cluster::nodes(&view)?;
     nodes.retain(|_, node| !node.is_retired);
     let members = admin.replica.status().addresses;

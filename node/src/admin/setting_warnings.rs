@@ -340,7 +340,8 @@ mod tests {
     fn values_that_need_other_members_are_named() {
         let stored = [("api.friends_max@3", "50"), ("cluster.voters", "3")];
         let stored = stored.map(|(name, value)| {
-            let (value, revision) = (value.to_owned(), 1);
+            let value = value.to_owned();
+            let revision = 1;
             (name.to_owned(), Setting { value, revision })
         });
         let stored = stored.into();

@@ -136,7 +136,8 @@ pub(crate) async fn list(ReadyNode(admin): ReadyNode) -> Result<Json<SettingsRes
     let view = newest_view(&admin).await?;
     let revision = setting::revision(&view).map_err(unavailable)?;
     let stored = setting::stored(&view).map_err(unavailable)?;
-    let (own, used) = (admin.settings.own(), admin.settings.used());
+    let own = admin.settings.own();
+    let used = admin.settings.used();
     let program = ClusterOptions::of_program();
     let applied = cluster_settings::read_from_state().map(|spec| {
         let default = spec.default.unwrap_or_default();
@@ -462,7 +463,8 @@ mod tests {
     fn an_unchanged_value_needs_no_check() {
         let stored = [("api.friends_max@3", "50"), ("later.setting", "x")];
         let stored = stored.map(|(name, value)| {
-            let (value, revision) = (value.to_owned(), 7);
+            let value = value.to_owned();
+            let revision = 7;
             (name.to_owned(), Setting { value, revision })
         });
         let stored: BTreeMap<String, Setting> = stored.into();

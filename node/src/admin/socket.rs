@@ -124,7 +124,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_custom_socket_path_is_found_by_the_data_directory() {
-        let (data, run) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let data = tempfile::tempdir().unwrap();
+        let run = tempfile::tempdir().unwrap();
         let path = run.path().join("yin.sock");
         let listener = bind(data.path(), Some(&path)).unwrap();
         connect(data.path()).await.unwrap();

@@ -298,10 +298,8 @@ async fn warning_of_seal_key(admin: &AdminContext) -> anyhow::Result<Option<Stri
         return Ok(None);
     }
     let view = admin.scrub.source.read_local().await?.view;
-    let (checked, advice) = (
-        admin.directory.check_seal_key(&view),
-        repair_advice(admin.directory.path()),
-    );
+    let checked = admin.directory.check_seal_key(&view);
+    let advice = repair_advice(admin.directory.path());
     Ok(checked
         .err()
         .map(|error| format!("{error}: stop the node, and {advice}")))

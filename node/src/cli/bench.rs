@@ -59,7 +59,8 @@ pub(crate) struct BenchArgs {
 /// # Errors
 /// When a flag is invalid, a node is unreachable, or no operation succeeded.
 pub(crate) fn run(flags: &BenchArgs) -> Result<()> {
-    let (nodes, scenarios) = (nodes(flags)?, scenarios(flags)?);
+    let nodes = nodes(flags)?;
+    let scenarios = scenarios(flags)?;
     let prefix = prefix();
     eprintln!(
         "This benchmark creates {} users whose names begin with {prefix}, {} videos, and their activity. The data \

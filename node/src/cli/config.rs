@@ -174,10 +174,8 @@ pub(crate) async fn run(command: &ConfigCommand) -> Result<()> {
                 Some(to) => *to,
                 None => settings(&admin.data).await?.revision,
             };
-            let (old, new) = (
-                as_of(&admin.data, *from).await?,
-                as_of(&admin.data, to).await?,
-            );
+            let old = as_of(&admin.data, *from).await?;
+            let new = as_of(&admin.data, to).await?;
             output::print(admin, &differences(&old, &new), difference_table)
         }
         ConfigCommand::Rollback { admin, note, to } => rollback(admin, note, *to).await,

@@ -34,15 +34,14 @@ pub(super) fn groups(yin: &Command) -> [(&str, Vec<&Command>); 6] {
 
 /// Replaces the flat list of commands in the help of `yin`.
 pub(super) fn grouped(yin: Command) -> Command {
-    let (header, literal) = (
-        yin.get_styles().get_header(),
-        yin.get_styles().get_literal(),
-    );
+    let header = yin.get_styles().get_header();
+    let literal = yin.get_styles().get_literal();
     let mut help = "{about}\n\n{usage-heading} {usage}\n".to_owned();
     for (heading, commands) in groups(&yin) {
         help += &format!("\n{header}{heading}:{header:#}\n");
         for command in commands {
-            let (name, about) = (command.get_name(), command.get_about().unwrap_or_default());
+            let name = command.get_name();
+            let about = command.get_about().unwrap_or_default();
             help += &format!("  {literal}{name:12}{literal:#}{about}\n");
         }
     }

@@ -207,8 +207,10 @@ fn readable(node: u64, line: &str) -> String {
         Some(other) => other.to_string(),
         None => String::new(),
     };
-    let (time, level) = (text("timestamp"), text("level"));
-    let (target, message) = (text("target"), text("message"));
+    let time = text("timestamp");
+    let level = text("level");
+    let target = text("target");
+    let message = text("message");
     let mut shown = format!("{time} {level:>5} node {node} {target}: {message}");
     for (name, value) in &fields {
         write!(shown, " {name}={}", plain(&value.to_string()))

@@ -82,7 +82,8 @@ fn argument_row(argument: &Arg) -> String {
 fn push_section(page: &mut String, parents: &str, command: &Command) {
     let name = format!("{parents} {}", command.get_name());
     let level = "#".repeat(name.split(' ').count());
-    let (about, usage) = (about(command), command.clone().render_usage());
+    let about = about(command);
+    let usage = command.clone().render_usage();
     page.push_str(&format!(
         "\n{level} {name}\n\n{about}\n\n```text\n{usage}\n```\n"
     ));
@@ -118,7 +119,8 @@ fn the_command_line_page_is_current() {
     for (heading, commands) in help::groups(&yin) {
         page.push_str(&format!("\n| {heading} | |\n|---|---|\n"));
         for command in commands {
-            let (name, about) = (command.get_name(), command.get_about().unwrap());
+            let name = command.get_name();
+            let about = command.get_about().unwrap();
             page.push_str(&format!("| [`yin {name}`](#yin-{name}) | {about} |\n"));
         }
     }

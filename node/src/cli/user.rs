@@ -60,7 +60,8 @@ pub(crate) struct IdentityArgs {
 
 impl IdentityArgs {
     fn get(&self) -> ExternalIdentity {
-        let (issuer, subject) = (self.issuer.clone(), self.subject.clone());
+        let issuer = self.issuer.clone();
+        let subject = self.subject.clone();
         ExternalIdentity { issuer, subject }
     }
 }

@@ -246,7 +246,8 @@ pub(crate) mod tests {
 
     /// Stores settings under their stored names, without the checks of a node.
     fn state(values: &[(&str, &str)]) -> Memory {
-        let (mut memory, mut now) = (Memory::default(), 0_u8);
+        let mut memory = Memory::default();
+        let mut now = 0_u8;
         let mut apply = |operation: Operation| {
             let view = memory.clone();
             now += 1;

@@ -269,7 +269,8 @@ impl Config {
         set_optional(&mut self.admin.token_file, flags.admin_token_file.as_ref());
         set_optional(&mut self.pprof.listen, flags.pprof_listen.as_ref());
         set_optional(&mut self.pprof.token_file, flags.pprof_token_file.as_ref());
-        let (https, certificate) = (&mut self.https, flags.https_certificate_file.as_ref());
+        let https = &mut self.https;
+        let certificate = flags.https_certificate_file.as_ref();
         set_optional(&mut https.certificate_file, certificate);
         set_optional(&mut https.key_file, flags.https_key_file.as_ref());
         set_optional(&mut https.redirect_listen, flags.redirect_listen.as_ref());

@@ -331,7 +331,8 @@ impl GoyinData {
             self.skip_video(Some(video.id), name, "neither URL refers to a video");
             return;
         };
-        let (by_id, stored) = (time_in_id(video.id), milliseconds(video.create_time));
+        let by_id = time_in_id(video.id);
+        let stored = milliseconds(video.create_time);
         let is_near = by_id.abs_diff(stored) <= QUEUE_DELAY_MS;
         let video = GoyinVideo {
             old: video.id,
@@ -493,7 +494,8 @@ mod tests {
     #[test]
     fn the_video_is_found_whichever_url_has_it() {
         let urls = |play: &str, cover: &str| file_key(&[play.to_owned(), cover.to_owned()]);
-        let (video, cover) = ("http://m/b/2023/08/20/7.mp4", "http://m/b/2023/08/20/7.png");
+        let video = "http://m/b/2023/08/20/7.mp4";
+        let cover = "http://m/b/2023/08/20/7.png";
         assert_eq!(urls(cover, video).as_deref(), Some("2023/08/20/7.mp4"));
         assert_eq!(urls(video, cover).as_deref(), Some("2023/08/20/7.mp4"));
         for wrong in ["", "7.mp4", "http://m/a/../../b"] {

@@ -132,7 +132,8 @@ impl<R: Read> RdbReader<R> {
             Err(1) => i32::from(i16::from_le_bytes(self.array()?)),
             Err(2) => i32::from_le_bytes(self.array()?),
             Err(3) => {
-                let (packed, size) = (self.length()?, self.length()?);
+                let packed = self.length()?;
+                let size = self.length()?;
                 let packed = self.bytes(packed)?;
                 return unpack(&packed, size);
             }

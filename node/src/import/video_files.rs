@@ -44,7 +44,8 @@ impl VideoFiles {
             environment_secret(name, None)?
                 .with_context(|| format!("set {name} (or {name}_FILE) to the key of GoYin's MinIO"))
         };
-        let (access_key, secret_key) = (key(ACCESS_KEY)?, key(SECRET_KEY)?);
+        let access_key = key(ACCESS_KEY)?;
+        let secret_key = key(SECRET_KEY)?;
         let config = BucketConfig::new(endpoint, REGION, bucket, access_key, secret_key);
         let bucket = S3Bucket::new(BucketConfig {
             allow_http: true,

@@ -94,7 +94,8 @@ fn check(
 impl RenewalHandler {
     /// Signs the next certificate of `node` after writing the renewal to the log.
     async fn renew(&self, node: NodeId, request: &RenewalRequest) -> Result<Vec<u8>, HandlerError> {
-        let (replica, view) = (&self.0.replica, self.0.current_view().await?);
+        let replica = &self.0.replica;
+        let view = self.0.current_view().await?;
         let authority = self.0.authority(&view)?;
         let renewal = Renewal {
             count: request.renewals,

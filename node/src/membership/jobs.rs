@@ -331,7 +331,8 @@ impl Job for FollowOwnName {
 
     fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
         Box::pin(async move {
-            let (name, old) = (&self.name, self.old);
+            let name = &self.name;
+            let old = self.old;
             let found = tokio::net::lookup_host(name).await;
             let found: Vec<SocketAddr> = found
                 .with_context(|| format!("resolving {name}"))?

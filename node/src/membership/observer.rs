@@ -67,7 +67,8 @@ impl Observer {
 
     /// Returns the members that are dead according to gossip and have not responded to this node recently.
     fn silent(&self) -> BTreeSet<NodeId> {
-        let (gossiping, survey) = (self.gossiping(), self.replica.survey());
+        let gossiping = self.gossiping();
+        let survey = self.replica.survey();
         let is_heard =
             |node: &NodeId| gossiping.contains(node) || survey.members.contains_key(node);
         let members = self.replica.status().addresses.into_keys();

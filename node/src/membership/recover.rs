@@ -137,7 +137,8 @@ fn open(options: &RecoverOptions) -> Result<(DataDirectory, StoredIdentity, LogA
 
 impl Survivor<'_> {
     async fn recover(mut self, directory: &DataDirectory, endpoint: &Endpoint) -> Result<()> {
-        let (me, own) = (self.me, self.extent()?);
+        let me = self.me;
+        let own = self.extent()?;
         self.committed = own.committed_index;
         eprintln!(
             "the log of node {me} ends at entry {}, term {}",
@@ -202,10 +203,8 @@ impl Survivor<'_> {
     /// Fails if this node has missed the latest key rotation in its log: it could never again sign a certificate.
     fn check_seal_key(&self, directory: &DataDirectory) -> Result<()> {
         let view = self.state.read()?.view;
-        let (mut identity, mut completed) = (
-            model::cluster::identity(&view)?,
-            secrets::rotation(&view)?.completed,
-        );
+        let mut identity = model::cluster::identity(&view)?;
+        let mut completed = secrets::rotation(&view)?.completed;
         quorum_recovery::unapplied_operations(&*self.stores.log, &self.state, |operation| match (
             operation,
             &mut identity,
@@ -266,10 +265,8 @@ impl Survivor<'_> {
         self.running.extend(responses.into_iter().flatten());
         let is_alive =
             |node: &&NodeId| **node == self.me || self.running.contains_key(&PeerId(node.0));
-        let (alive, voters) = (
-            members.voters.iter().filter(is_alive).count(),
-            members.voters.len(),
-        );
+        let alive = members.voters.iter().filter(is_alive).count();
+        let voters = members.voters.len();
         // The only voter may be an old copy, for which the backup has more.
         ensure!(
             2 * alive <= voters || members.voters == BTreeSet::from([self.me]),

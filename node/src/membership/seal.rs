@@ -60,10 +60,8 @@ impl SealExchange {
 
     async fn fetch(self) -> Result<()> {
         let view = self.0.replica.read(Consistency::Local, TIMEOUT).await?.view;
-        let (me, voters) = (
-            NodeId(self.0.network.me().0),
-            self.0.replica.status().voters,
-        );
+        let me = NodeId(self.0.network.me().0);
+        let voters = self.0.replica.status().voters;
         // An unreadable file is replaced too.
         if !voters.contains(&me) || matches!(self.0.directory.unseal(&view), Ok(Some(_))) {
             return Ok(());
@@ -114,7 +112,8 @@ impl KeyGenerator for NewKeys {
                 .await?
                 .view;
             let (mut authority, _) = node.directory.unseal(&view)?.context(MISSING)?;
-            let (status, recorded) = (node.replica.status(), secrets::node_keys(&view)?);
+            let status = node.replica.status();
+            let recorded = secrets::node_keys(&view)?;
             // Right after an upgrade, the rotation would lock these nodes out.
             for member in status.addresses.keys() {
                 let is_ready =

@@ -61,7 +61,8 @@ impl ClusterEdge {
         replica: Replica,
         directory: Arc<DataDirectory>,
     ) -> [Box<dyn Job>; 3] {
-        let (me, edge) = (NodeId(self.network.me().0), self.edge.clone());
+        let me = NodeId(self.network.me().0);
+        let edge = self.edge.clone();
         [
             Box::new(StoreUrls::restore(me, edge.clone(), directory)),
             Box::new(UpdateNodes {

@@ -38,7 +38,8 @@ pub(crate) struct GossipReporter {
 impl GossipReporter {
     pub(crate) fn job(self) -> Box<dyn Job> {
         let spec = Spec::every_node("report-to-gossip").every(REPORT_EVERY);
-        let (mut round_trips, mut age) = (BTreeMap::new(), 0);
+        let mut round_trips = BTreeMap::new();
+        let mut age = 0;
         spec.run(move || {
             // They always change slightly, and each change reaches every node. So a longer list is updated less often.
             let current = self.round_trips();

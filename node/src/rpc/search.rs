@@ -62,10 +62,8 @@ impl Responder<SearchRequest, Candidates> for SearchHandler {
 impl SearchPeers for Peers {
     fn find<'a>(&'a self, request: &'a SearchRequest) -> BoxFuture<'a, Option<Candidates>> {
         Box::pin(async move {
-            let (members, first) = (
-                self.members.borrow().clone(),
-                self.last_tried.load(Ordering::Relaxed),
-            );
+            let members = self.members.borrow().clone();
+            let first = self.last_tried.load(Ordering::Relaxed);
             // Just after its start, this node has not yet seen any member alive.
             let mut peers =
                 Vec::from_iter(members.values().filter(|it| it.peer != self.network.me()));

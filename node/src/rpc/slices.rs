@@ -55,7 +55,8 @@ impl Responder<Bytes, Bytes> for SliceHandler {
 
 impl ZoneNetwork for Peers {
     fn peers(&self) -> Vec<NodeId> {
-        let (members, me) = (self.members.borrow().clone(), self.endpoint.me());
+        let members = self.members.borrow().clone();
+        let me = self.endpoint.me();
         // Nodes without a zone may be far apart.
         let Some(own) = members.get(&me).filter(|it| !it.report.zone.is_empty()) else {
             return Vec::new();

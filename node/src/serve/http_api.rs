@@ -96,7 +96,8 @@ pub(crate) fn build(parts: ApiDependencies) -> Result<HttpApi> {
     let cities = CityData::find(parts.config.admin.city_data.as_deref());
     let feeds = Arc::new(FeedCounter::new(cities, hour_of(parts.clock.now())));
     let counter = Arc::clone(&feeds);
-    let (me, members) = (parts.node, parts.members);
+    let me = parts.node;
+    let members = parts.members;
     let may_vote = parts.config.cluster.may_vote;
     let parts = api::NodeParts {
         node: parts.node,
@@ -170,10 +171,13 @@ pub(crate) fn own_url(
 pub(crate) async fn cover_worker(config: &Config) -> Result<CoverWorker> {
     let own = std::env::current_exe().context("finding the path of this executable")?;
     let mut worker = CoverWorker::new(own, ["internal", "cover"]);
-    let (configured, path) = (config.media.ffmpeg.as_deref(), std::env::var_os("PATH"));
-    let (path, data) = (path.unwrap_or_default(), std::path::absolute(&config.data)?);
+    let configured = config.media.ffmpeg.as_deref();
+    let path = std::env::var_os("PATH");
+    let path = path.unwrap_or_default();
+    let data = std::path::absolute(&config.data)?;
     worker.find_ffmpeg(configured, &path).await;
-    let (models, scratch) = (data.join(MODELS), data.join("whisper-check"));
+    let models = data.join(MODELS);
+    let scratch = data.join("whisper-check");
     match config.media.jobs_max {
         Some(0) => worker.whisper = Err("disabled, because `media.jobs_max` is 0".to_owned()),
         _ => {

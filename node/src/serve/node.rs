@@ -100,7 +100,8 @@ pub(crate) async fn run(config: Config) -> Result<ExitReason> {
     let (bucket, identity, stores) = prepare::node(&config, files, &directory, &startup).await?;
     tasks.backups.access.moved_to = bucket.bucket.clone();
     startup.report("starting replication");
-    let (own_stores, signalled) = (stores.clone(), tasks.signalled.clone());
+    let own_stores = stores.clone();
+    let signalled = tasks.signalled.clone();
     let running = async {
         let node =
             RunningNode::start(&config, directory, bucket, identity, stores, tasks, files).await?;
@@ -273,7 +274,8 @@ impl RunningNode {
             tracing::warn!(setting, "this setting is obsolete: remove it from the file");
         }
         if config.is_up {
-            let (directory, is_local) = (&self.directory, self.bucket.is_local());
+            let directory = &self.directory;
+            let is_local = self.bucket.is_local();
             site::welcome(config, directory, &self.replica, http_address, is_local).await?;
         }
         let http_api = http_api::build(self.api_dependencies(config))?;

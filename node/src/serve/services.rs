@@ -41,7 +41,8 @@ impl ClusterServices {
         admission: ClusterAdmission,
         endpoint: &Arc<Endpoint>,
     ) -> Result<Self> {
-        let (replica, network) = (&admission.replica, &admission.network);
+        let replica = &admission.replica;
+        let network = &admission.network;
         let logins = ClusterLogins::new(replica, network);
         let edge = ClusterEdge::new(network);
         let traces = ClusterTraces::add(handlers, &config.trace, replica, network)?;

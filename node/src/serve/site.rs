@@ -128,7 +128,9 @@ async fn set_up(
     let backups = has_local_videos.then_some(("backup.with_blobs", "true"));
     let mut edits = Vec::new();
     for (name, value) in PUBLIC_PRESET.into_iter().chain(backups) {
-        let (name, value, seen) = (name.to_owned(), value.to_owned(), 0);
+        let name = name.to_owned();
+        let value = value.to_owned();
+        let seen = 0;
         // A value that the operator has set or reset stays.
         if !stored.contains_key(&name) {
             edits.push(SettingEdit { name, value, seen });

@@ -72,7 +72,8 @@ impl LineFormat {
     /// Returns the line that reports how many lines were `lost`.
     fn notice(self, lost: u64) -> String {
         const WHAT: &str = "log lines were dropped: no process read standard error";
-        let (priority, target) = (self.priority(Level::WARN), module_path!());
+        let priority = self.priority(Level::WARN);
+        let target = module_path!();
         if self.is_json {
             return format!("{priority}{}", line::notice(lost, WHAT, target));
         }

@@ -47,7 +47,8 @@ impl Job for Purger {
     /// Does one step of each part, so that a long scan does not delay the purges of videos.
     fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
         Box::pin(async move {
-            let (mut progress, limit) = (Progress::Done, self.limit);
+            let mut progress = Progress::Done;
+            let limit = self.limit;
             for (part, owner) in Part::ALL.into_iter().zip(&mut self.owners) {
                 let view = self.replica.read(Consistency::Local, TIMEOUT).await?.view;
                 let next = purge::next(&view, part, *owner)?;

@@ -204,7 +204,8 @@ impl Task {
 
     /// Returns the number of consecutive failures.
     fn record_failure(&mut self, error: &anyhow::Error) -> u32 {
-        let (job, error) = (self.spec.name, format!("{error:#}"));
+        let job = self.spec.name;
+        let error = format!("{error:#}");
         let failures = self.update(|status| status.consecutive_failures.saturating_add(1));
         // Only the first failure of a series is a warning, so that an outage does not flood the log.
         if failures == 1 {
@@ -323,7 +324,8 @@ mod tests {
                 is_finished: Mutex::default(),
             });
             let runner = Runner::new(world.clone(), world.clone());
-            let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
+            let tasks = TaskTracker::new();
+            let stop = CancellationToken::new();
             let job = Scripted(spec, script.chars(), world.clone());
             runner.spawn(vec![Box::new(job)], &tasks, &stop);
             Self {

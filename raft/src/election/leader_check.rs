@@ -88,7 +88,8 @@ pub(crate) async fn run(core: Arc<Core>) {
 }
 
 pub(crate) fn respond(core: &Core, raft: &Raft, probe: &Probe<'_>) -> ProbeResponse {
-    let (disk, is_active) = (&core.applied.disk, is_active(core, raft));
+    let disk = &core.applied.disk;
+    let is_active = is_active(core, raft);
     let Leadership { term, leader } = core.leader();
     if leader == Some(core.me()) {
         return ProbeResponse {
@@ -217,12 +218,14 @@ impl LeaderCheck {
 /// Returns the round trip of a probe, and the delay of the leader's disk. A leader that is unreachable or has no quorum
 /// counts as one that does not respond.
 async fn measure(core: &Core, leader: u64) -> (Duration, Duration) {
-    let (began, timeout) = (Instant::now(), core.heartbeat() * TIMEOUT);
+    let began = Instant::now();
+    let timeout = core.heartbeat() * TIMEOUT;
     let body = codec::encode(&Probe::Measure(Raw(&[])));
     let response = core
         .network
         .request(PeerId(leader), service::PROBE, body, timeout);
-    let (response, round_trip) = (response.await, began.elapsed().min(timeout));
+    let response = response.await;
+    let round_trip = began.elapsed().min(timeout);
     match response.map(|it| decode(&it)) {
         Ok(Some(ProbeResponse {
             delay,
@@ -242,7 +245,8 @@ async fn measure(core: &Core, leader: u64) -> (Duration, Duration) {
 async fn test(core: &Core, raft: &Raft, leader: u64, bytes: u64, latency: Duration) -> bool {
     let padding = vec![0; usize::try_from(bytes).expect("a few megabytes")];
     let body = &codec::encode(&Probe::Measure(Raw(&padding)));
-    let (began, limit) = (Instant::now(), latency / ADVANTAGE);
+    let began = Instant::now();
+    let limit = latency / ADVANTAGE;
     let is_fast = |node| async move {
         let body = (node != leader).then(|| body.clone())?;
         let response = core

@@ -104,7 +104,8 @@ async fn check(core: &Arc<Core>, last_check: &mut LastCheck) {
 
 /// Surveys the members, and keeps the result for the operator.
 async fn survey_members(core: &Core, members: &Members) -> Result<SurveyResult, Error> {
-    let (level, log_time) = (core.level()?, core.log_time()?);
+    let level = core.level()?;
+    let log_time = core.log_time()?;
     let surveyed = member_survey::take(core, members, level, log_time).await;
     let mut known = core.survey.lock();
     *known = Arc::new(surveyed.survey.clone());

@@ -193,7 +193,8 @@ fn write_time(
     leader: NodeId,
 ) -> Option<Duration> {
     let zone = standing.zone(leader);
-    let (mut sum_us, mut count) = (0, 0);
+    let mut sum_us = 0;
+    let mut count = 0;
     for (entry, writes) in writes {
         let way = distances.between(standing.zone(*entry), zone)?;
         sum_us += way.as_micros() * u128::from(*writes);
@@ -232,7 +233,8 @@ impl<'a> ZoneDistances<'a> {
     fn new(standing: &'a Standing, round_trips: &[RoundTrips]) -> Self {
         let mut shortest = BTreeMap::new();
         for (one, other, time) in round_trips.iter().flat_map(RoundTrips::iter) {
-            let (one, other) = (standing.zone(one), standing.zone(other));
+            let one = standing.zone(one);
+            let other = standing.zone(other);
             for pair in [(one, other), (other, one)] {
                 let known = shortest.entry(pair).or_insert(time);
                 *known = time.min(*known);

@@ -114,7 +114,8 @@ fn evaluate(core: &Arc<Core>, raft: &Raft, node: u64) -> watch::Receiver<Option<
         may_lead: may_lead.clone(),
         until: Instant::now() + core.election(),
     });
-    let (core, raft) = (Arc::clone(core), raft.clone());
+    let core = Arc::clone(core);
+    let raft = raft.clone();
     tokio::spawn(async move {
         let mut stopping = core.stopping.subscribe();
         tokio::select! {

@@ -149,7 +149,8 @@ mod tests {
 
     #[test]
     fn only_the_exact_last_position_hits_the_cache() {
-        let (key, cache) = ([7; 32], PositionCache::default());
+        let key = [7; 32];
+        let cache = PositionCache::default();
         for index in [5, 5, 6] {
             let position = Position { epoch: 2, index };
             let text = cache.encode(position, &key);

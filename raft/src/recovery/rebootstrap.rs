@@ -86,7 +86,8 @@ impl Replay {
                 continue;
             }
             if index != self.index() + 1 {
-                let (first, last) = (self.index() + 1, index - 1);
+                let first = self.index() + 1;
+                let last = index - 1;
                 let reason = format!("entries {first} to {last} of the log are missing");
                 return Err(Fault(reason));
             }

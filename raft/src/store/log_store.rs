@@ -221,7 +221,8 @@ impl RaftLogStorage<Types> for Log {
         if let Some(indexes) = &indexes {
             self.times.begin(indexes.clone());
         }
-        let (times, operation) = (Arc::clone(&self.times), self.disk.begin_sync());
+        let times = Arc::clone(&self.times);
+        let operation = self.disk.begin_sync();
         // Only the store knows when the entries are on disk, so only it completes the callback.
         let done = Box::new(move |result: io::Result<()>| {
             drop(operation);

@@ -30,7 +30,8 @@ pub(crate) async fn run(core: Arc<Core>) {
     every.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     // What was applied when the last snapshot was requested. Bytes count from this start, so earlier ones are
     // below zero.
-    let (mut index, mut bytes) = (0, 0_u64.wrapping_sub(behind(&core)));
+    let mut index = 0;
+    let mut bytes = 0_u64.wrapping_sub(behind(&core));
     loop {
         tokio::select! {
             biased;

@@ -178,7 +178,8 @@ impl RaftStateMachine<Types> for StateMachine {
         let id = snapshot.info.id.clone();
         // A failure leaves the old state in place, so this is tried again, unless the snapshot was corrupt.
         let install = || async {
-            let (this, snapshot) = (Arc::clone(durability), snapshot.clone());
+            let this = Arc::clone(durability);
+            let snapshot = snapshot.clone();
             let installed = durability.work(move || this.install(&snapshot)).await;
             match installed {
                 Err(error) if !durability.holds(&id) => Ok(Err(error)),

@@ -25,7 +25,8 @@ impl Clock for SystemClock {
     fn since_boot(&self) -> Duration {
         let time = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
         // Neither part is ever negative.
-        let (seconds, nanos) = (time.tv_sec.unsigned_abs(), time.tv_nsec.unsigned_abs());
+        let seconds = time.tv_sec.unsigned_abs();
+        let nanos = time.tv_nsec.unsigned_abs();
         Duration::from_secs(seconds) + Duration::from_nanos(nanos)
     }
 }

@@ -112,7 +112,8 @@ impl EntryTimes {
         }
         let now = self.micros(Instant::now());
         let steps = STEPS.iter().filter_map(|&(name, from, to)| {
-            let (from, to) = (moments[from as usize], moments[to as usize]);
+            let from = moments[from as usize];
+            let to = moments[to as usize];
             (from > 0 && to > 0).then(|| EntryStep {
                 name,
                 began_ago: Duration::from_micros(now.saturating_sub(from)),

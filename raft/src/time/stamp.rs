@@ -229,7 +229,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn stamps_follow_the_clocks_by_half_an_hour_and_come_back() {
-        let (stamps, clock) = (Stamps::default(), TestClock::new());
+        let stamps = Stamps::default();
+        let clock = TestClock::new();
         let start = clock.now();
         assert_eq!(stamp(&stamps, &clock, start), Some(start));
         assert_eq!(look(&stamps, &clock), None);
@@ -250,7 +251,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_new_leader_after_a_weekend_leaps_before_it_stamps() {
-        let (stamps, clock) = (Stamps::default(), TestClock::new());
+        let stamps = Stamps::default();
+        let clock = TestClock::new();
         let friday = clock.now();
         clock.set_ahead(60 * HOUR_MS);
         assert_eq!(stamp(&stamps, &clock, friday), None);
@@ -272,7 +274,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn without_a_majority_of_clocks_writes_continue_by_log_time() {
-        let (stamps, clock) = (Stamps::default(), TestClock::new());
+        let stamps = Stamps::default();
+        let clock = TestClock::new();
         let friday = clock.now();
         clock.set_ahead(60 * HOUR_MS);
         assert_eq!(stamp(&stamps, &clock, friday), None);
@@ -283,7 +286,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn of_two_clocks_that_disagree_neither_moves_the_stamps() {
-        let (stamps, clock) = (Stamps::default(), TestClock::new());
+        let stamps = Stamps::default();
+        let clock = TestClock::new();
         let start = clock.now();
         assert_eq!(stamp(&stamps, &clock, start), Some(start));
         let doubt = MajorityClocks {

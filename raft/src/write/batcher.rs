@@ -95,7 +95,8 @@ fn gather(
     queue: &mut mpsc::Receiver<OutgoingWrite>,
 ) -> (Option<Request>, Option<OutgoingWrite>) {
     let limits = &core.options.limits;
-    let (leader, mut deadline) = (first.leader, first.deadline);
+    let leader = first.leader;
+    let mut deadline = first.deadline;
     let mut builder = SequenceBuilder::new();
     let mut responses = Vec::new();
     let mut next = Some(first);

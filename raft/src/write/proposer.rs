@@ -35,7 +35,9 @@ use crate::types::{CommandBatch, Types};
 /// Proposes `write` of a client of this node, if this node leads. Waits at most `timeout` for its outcome.
 pub(crate) async fn propose(core: &Core, write: Write, timeout: Duration) -> WriteOutcome {
     core.write_origins.note(core.me(), 1);
-    let (node, actor, deadline) = (core.me(), write.actor, Instant::now() + timeout);
+    let node = core.me();
+    let actor = write.actor;
+    let deadline = Instant::now() + timeout;
     let receiver = match enqueue(core, write) {
         ControlFlow::Continue(receiver) => receiver,
         ControlFlow::Break(outcome) => return outcome,
@@ -284,7 +286,8 @@ pub(crate) async fn command(
 /// 16 random bytes, and do not start like a small number.
 fn own_request(core: &Core) -> RequestId {
     let number = core.own_requests.fetch_add(1, Ordering::Relaxed);
-    let (term, number) = (core.leader().term.to_be_bytes(), number.to_be_bytes());
+    let term = core.leader().term.to_be_bytes();
+    let number = number.to_be_bytes();
     let mut request = [0; 16];
     request[..8].copy_from_slice(&term);
     request[8..].copy_from_slice(&number);

@@ -85,7 +85,8 @@ impl Cluster {
     }
 
     pub(crate) async fn with(count: u64, make: fn(NodeId) -> Options) -> Self {
-        let (hub, began) = (Hub::new(), Instant::now());
+        let hub = Hub::new();
+        let began = Instant::now();
         let log = MemoryLog::new(Syncing::AtOnce);
         let first = start(&hub, make(NodeId(1)), log, Place::New(began)).await;
         let address = address_of(PeerId(1));
@@ -187,7 +188,8 @@ impl Cluster {
     /// Ends a node like `kill -9` at the worst moment for its state, and restarts it on the remaining data.
     pub(crate) async fn restart(&mut self, id: u64) {
         let node = self.kill(id).await;
-        let (log, state) = (node.log.kill(), node.state.crash());
+        let log = node.log.kill();
+        let state = node.state.crash();
         self.start_again(node, log, state).await;
     }
 

@@ -42,7 +42,8 @@ impl Access {
     ///
     /// The one before the newest is accepted, because its node may not have the newest yet.
     pub(crate) fn rejection(&self, credential: &Credential) -> Option<String> {
-        let (peer, renewals) = (credential.peer, credential.renewals);
+        let peer = credential.peer;
+        let renewals = credential.renewals;
         let is_endorsed = self
             .issuer
             .is_none_or(|it| credential.endorsers.contains(&it.public));

@@ -222,7 +222,8 @@ mod tests {
 
     #[test]
     fn a_route_that_got_longer_is_no_queue_after_half_a_minute() {
-        let (start, mut line) = (Instant::now(), PathStats::default());
+        let start = Instant::now();
+        let mut line = PathStats::default();
         let mut pass = |seconds: std::ops::Range<u64>, round_trip_ms| {
             for second in seconds {
                 let now = start + Duration::from_secs(second);

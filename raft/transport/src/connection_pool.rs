@@ -98,7 +98,8 @@ impl Dialler {
 
     /// Returns the reason if this node must no longer send requests to that peer.
     fn rejection(&self, credential: &Credential) -> Option<String> {
-        let (peer, access) = (credential.peer, self.access.borrow());
+        let peer = credential.peer;
+        let access = self.access.borrow();
         if access.barred.contains(&peer) {
             return Some(format!("node {peer} was retired"));
         }
@@ -389,7 +390,9 @@ impl PoolEntry {
             state.round_trip = old.quic.rtt();
         }
         state.phase = Phase::Dialling(outcome.clone());
-        let (entry, address, moves) = (self.clone(), state.address, state.moves);
+        let entry = self.clone();
+        let address = state.address;
+        let moves = state.moves;
         let activity = state.activity.at(Instant::now());
         tokio::spawn(async move {
             let dialled = entry.dialler.dial(address, entry.expected, activity).await;

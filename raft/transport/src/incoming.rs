@@ -98,7 +98,8 @@ impl IncomingStream {
                 request = self.next(TrafficClass::Log, &mut reader), if is_open && has_place => {
                     match request? {
                         Some(request) => {
-                            let (shared, table) = (self.shared.clone(), table.clone());
+                            let shared = self.shared.clone();
+                            let table = table.clone();
                             let peer = self.peer;
                             let response =
                                 async move { shared.respond(&table, peer, request).await };
@@ -126,7 +127,9 @@ impl IncomingStream {
             let Some(request) = self.next(TrafficClass::Forward, &mut reader).await? else {
                 return Ok(());
             };
-            let (table, responses, peer) = (table.clone(), responses.clone(), self.peer);
+            let table = table.clone();
+            let responses = responses.clone();
+            let peer = self.peer;
             let shared = self.shared.clone();
             tokio::spawn(async move {
                 let response = shared.respond(&table, peer, request).await;
@@ -195,7 +198,8 @@ impl IncomingStream {
         mut send: SendStream,
     ) -> mpsc::Sender<OutgoingFrame> {
         let (responses, queue) = mpsc::channel(RESPONSES_WAITING);
-        let (shared, peer) = (self.shared.clone(), self.peer);
+        let shared = self.shared.clone();
+        let peer = self.peer;
         tokio::spawn(async move {
             let bytes = &shared.counters().class(class).bytes_sent;
             let written = |count: usize| bytes.increment(count as u64);

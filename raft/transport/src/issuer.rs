@@ -105,7 +105,8 @@ impl Credential {
 
     /// Returns the key that has endorsed the certificate itself.
     pub fn issuer(&self) -> Option<IssuerKey> {
-        let (rotation, public) = (self.rotation, *self.endorsers.first()?);
+        let rotation = self.rotation;
+        let public = *self.endorsers.first()?;
         Some(IssuerKey { rotation, public })
     }
 }

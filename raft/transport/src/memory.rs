@@ -252,7 +252,8 @@ impl Network for MemoryNetwork {
             let send = async {
                 loop {
                     let part = timeout(stalled, chunks.recv()).await.ok()?;
-                    let (is_last, until) = (part.is_none(), Instant::now() + stalled);
+                    let is_last = part.is_none();
+                    let until = Instant::now() + stalled;
                     let bytes = part.as_ref().map_or(0, Bytes::len);
                     if !self.hub.cross(&self.node, &node, bytes, until).await {
                         sleep_until(until).await;
@@ -284,7 +285,8 @@ impl Network for MemoryNetwork {
 
     fn message(&self, address: SocketAddr, body: Bytes) {
         self.counters.count_message();
-        let (hub, from) = (self.hub.clone(), self.node.clone());
+        let hub = self.hub.clone();
+        let from = self.node.clone();
         let nodes = hub.0.lock().nodes.values().cloned().collect::<Vec<_>>();
         let Some(to) = nodes
             .into_iter()
@@ -292,7 +294,8 @@ impl Network for MemoryNetwork {
         else {
             return;
         };
-        let (from_peer, own) = (from.peer, self.local_addr());
+        let from_peer = from.peer;
+        let own = self.local_addr();
         // Checked now, so that a message sent during a cut does not arrive after [`Hub::heal`].
         if hub.link(from_peer, to.peer).fault != LinkFault::None {
             return;

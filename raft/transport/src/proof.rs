@@ -64,11 +64,9 @@ mod tests {
 
     #[test]
     fn only_the_holder_of_the_key_can_prove_it() {
-        let (old, new, other) = (
-            CertificateRequest::generate().unwrap(),
-            CertificateRequest::generate().unwrap(),
-            CertificateRequest::generate().unwrap(),
-        );
+        let old = CertificateRequest::generate().unwrap();
+        let new = CertificateRequest::generate().unwrap();
+        let other = CertificateRequest::generate().unwrap();
         let digest = key_digest(&old.csr).unwrap();
         let proof = Proof::new(&old.key, &new.csr).unwrap();
         assert!(proof.is_of(&digest, &new.csr));

@@ -129,7 +129,8 @@ impl RelayNetwork {
             class => (class, None),
         };
         header.sequence = pending.as_deref().copied();
-        let (service, body) = (Service { class, ..FORWARD }, header.encode(&body));
+        let service = Service { class, ..FORWARD };
+        let body = header.encode(&body);
         let response = self.direct.request(relay, service, body, timeout).await;
         envelope::decode_response(peer, response)
     }

@@ -210,7 +210,8 @@ impl FeedIndex {
         if is_many && now.0 < until.0 + COUNT_DELAY_MS {
             return None;
         }
-        let (mut views, mut size) = (BTreeMap::new(), 0);
+        let mut views = BTreeMap::new();
+        let mut size = 0;
         for (batch, videos) in &self.uncounted {
             if views.len() >= BATCH_MAX || size >= COUNTED_MAX {
                 break;
@@ -221,7 +222,8 @@ impl FeedIndex {
             }
         }
         views.retain(|_, count| *count > 0);
-        let (batches, views) = ((self.counted, until), views.into_iter().collect());
+        let batches = (self.counted, until);
+        let views = views.into_iter().collect();
         Some(CountViews { batches, views })
     }
 
@@ -238,7 +240,8 @@ impl FeedIndex {
 
     /// Appends a signal to the user's `entries`, and counts it. Returns whether it is the first view of its video.
     fn push(&mut self, user: UserId, entries: &mut Vec<Entry>, entry: Entry) -> bool {
-        let (scale, taken) = ((self.tuning, self.epoch), roles(entry.signal));
+        let scale = (self.tuning, self.epoch);
+        let taken = roles(entry.signal);
         entry.count(&mut self.catalog, scale, 1);
         // Keeps the roles that no earlier signal had.
         let mut first = entry;
@@ -272,7 +275,8 @@ impl FeedIndex {
             return;
         }
         let weight = growth(entry.batch, self.epoch, self.tuning.link_half_life_s());
-        let (slot, strength) = (entry.slot, (f64::from(sign) * weight) as f32);
+        let slot = entry.slot;
+        let strength = (f64::from(sign) * weight) as f32;
         let latest = previous.iter().rev().take(8 * LINKED);
         let watched =
             latest.filter(|it| it.has(WEIGHT | LONG_VIEW) && it.generation == entry.generation);

@@ -13,7 +13,8 @@ const LABELS: &str = "gps home rtk lat lon lng latitude longitude longtitude";
 /// Returns whether a track is, or contains, a camera's log.
 #[must_use]
 pub fn is_log(cues: &[Cue]) -> bool {
-    let (mut readings, mut has_words) = (0, false);
+    let mut readings = 0;
+    let mut has_words = false;
     for cue in cues.iter().filter(|it| digits(it) >= 4) {
         let shape = shape(cue);
         let dense = shape.replace(['+', ' '], "").replace("-0", "0");

@@ -21,8 +21,11 @@ const SIGNALS: [Signal; 5] = [
 ];
 
 fn set(name: &str, value: &str) -> Operation {
-    let (name, value, seen) = (name.to_owned(), value.to_owned(), 0);
-    let (edits, (author, reason)) = (vec![SettingEdit { name, value, seen }], Default::default());
+    let name = name.to_owned();
+    let value = value.to_owned();
+    let seen = 0;
+    let edits = vec![SettingEdit { name, value, seen }];
+    let (author, reason) = Default::default();
     Operation::from(ChangeSettings {
         edits,
         author,
@@ -32,13 +35,15 @@ fn set(name: &str, value: &str) -> Operation {
 
 #[test]
 fn slow_a_rebuilt_index_has_the_same_ranks_after_repeats_expiry_and_new_settings() {
-    let (mut rng, mut state) = (Rng::new(harness::tier::seed()), Memory::default());
+    let mut rng = Rng::new(harness::tier::seed());
+    let mut state = Memory::default();
     let mut followed = FeedIndex::build(&state).unwrap();
     // The latest batch of each view that has not expired.
     let mut stored = BTreeMap::new();
     for step in 0..2_000_u64 {
         // The popular videos change, so that their slots are freed and reused.
-        let (user, video) = (UserId(rng.below(9)), VideoId(step / 50 + rng.below(6)));
+        let user = UserId(rng.below(9));
+        let video = VideoId(step / 50 + rng.below(6));
         let signal = SIGNALS[rng.index(SIGNALS.len())];
         let groups = vec![Group::new(user, 0, vec![(video, signal)])];
         let operation = match step {
@@ -84,7 +89,8 @@ fn slow_a_rebuilt_index_has_the_same_ranks_after_repeats_expiry_and_new_settings
 
 #[test]
 fn slow_clearing_the_history_does_not_lift_the_limit_per_user() {
-    let (mut index, mut stored) = (FeedIndex::build(&Memory::default()).unwrap(), 0);
+    let mut index = FeedIndex::build(&Memory::default()).unwrap();
+    let mut stored = 0;
     for generation in 0..150 {
         let signals = (0..100).map(|it| (VideoId(it), Signal::Watched));
         let mut group = Group::new(UserId(1), generation, signals.collect());
@@ -114,7 +120,9 @@ fn site(count: u64, topics: impl Fn(u64) -> (u64, u64)) -> FeedIndex {
 }
 
 fn page(index: &FeedIndex, viewer: Option<&Viewer>, seed: u64) -> Vec<(u64, Reason)> {
-    let (skip, shown, limit) = (&VideoSet::new(), &[], 10);
+    let skip = &VideoSet::new();
+    let shown = &[];
+    let limit = 10;
     let ranked = index.recommend(Request {
         viewer,
         skip,
@@ -144,7 +152,9 @@ fn fifty_uploads_get_no_more_exposure_than_one() {
 fn lasting_signals_reach_videos_far_from_the_best() {
     let index = site(2_000, |video| (video, (video - 1) / 2));
     let (preferences, recent) = Default::default();
-    let (user, liked, followed) = (UserId(9_999), vec![VideoId(1)], vec![UserId(7)]);
+    let user = UserId(9_999);
+    let liked = vec![VideoId(1)];
+    let followed = vec![UserId(7)];
     let mut viewer = Viewer {
         user,
         preferences,
@@ -191,7 +201,8 @@ fn a_cleared_view_is_not_linked_with_later_ones() {
         }
         index.refresh(Timestamp(0));
         let (preferences, recent, followed) = Default::default();
-        let (user, liked) = (UserId(98), vec![VideoId(2)]);
+        let user = UserId(98);
+        let liked = vec![VideoId(2)];
         let viewer = Viewer {
             user,
             preferences,

@@ -40,7 +40,9 @@ impl<T> Page<T> {
         limit: usize,
         mut resolve: impl FnMut(Vec<E>) -> Result<Vec<T>, Fault>,
     ) -> Result<Self, Fault> {
-        let (mut entries, mut page, mut scanned) = (entries.fuse(), Self::default(), 0);
+        let mut entries = entries.fuse();
+        let mut page = Self::default();
+        let mut scanned = 0;
         while page.items.len() < limit && page.may_skip(scanned - page.items.len()) {
             let wanted = limit - page.items.len();
             let mut batch = Vec::with_capacity(wanted.min(128));
@@ -100,7 +102,9 @@ mod tests {
     #[test]
     fn pages_have_every_visible_entry_once_and_skip_a_bounded_number() {
         let is_visible = |number: &u64| number.is_multiple_of(3) && !(10..150_000).contains(number);
-        let (mut seen, mut after, mut empty) = (Vec::new(), Some(0), 0);
+        let mut seen = Vec::new();
+        let mut after = Some(0);
+        let mut empty = 0;
         while let Some(last) = after {
             let mut scanned = 0;
             let entries = (last + 1..=150_020).map(|number| Ok((number, number)));

@@ -109,7 +109,8 @@ impl Comparison {
             return Ok(None);
         };
         let totals = restored.read(&key::Watermarks {})?.unwrap_or_default();
-        let (stamp, to) = (totals.stamped, level::of(latest)?);
+        let stamp = totals.stamped;
+        let to = level::of(latest)?;
         let mut tx = Transaction::new(Overlay::new(restored), totals, stamp, None);
         RaiseLevel { to }.apply(&mut tx)?;
         let keys = differences([restored, latest], rule.tag, &self.from, limit)?;

@@ -77,7 +77,8 @@ pub(crate) fn mentions<'a>(text: &'a str, own_domain: Option<&str>) -> Vec<&'a s
             .iter()
             .any(|it| (it.0..=it.1).contains(&character)),
     };
-    let (mut names, mut rest) = (Vec::new(), text);
+    let mut names = Vec::new();
+    let mut rest = text;
     while let Some((before, after)) = rest.split_once(['@', '＠']) {
         if before.ends_with(|it: char| it.is_ascii_alphanumeric() || matches!(it, '_' | '/')) {
             rest = after;

@@ -175,7 +175,8 @@ impl<'v, V: View> Audit<'v, V> {
         K: Key,
         K::Value: fmt::Debug + PartialEq + 'v,
     {
-        let (source, target) = (source.encode(), key.encode());
+        let source = source.encode();
+        let target = key.encode();
         self.lookup(key, move |audit, stored| {
             if stored.as_ref() != Some(&value) {
                 let what = format!(
@@ -201,7 +202,8 @@ impl<'v, V: View> Audit<'v, V> {
     where
         K::Value: fmt::Debug,
     {
-        let (source, target) = (source.encode(), key.encode());
+        let source = source.encode();
+        let target = key.encode();
         self.lookup(key, move |audit, stored| {
             if !stored.as_ref().is_some_and(test) {
                 let what = format!(

@@ -377,8 +377,10 @@ impl Publish {
         };
         let media = Media::new(self.properties, status);
         let tasks = [task, self.needs_cover.then_some(Task::Cover)];
-        let (is_current, trim) = (self.is_current, self.trim);
-        let (changes, captions) = (take(&mut self.details), take(&mut self.captions));
+        let is_current = self.is_current;
+        let trim = self.trim;
+        let changes = take(&mut self.details);
+        let captions = take(&mut self.captions);
         let (video, published) = self.insert(tx, Some(media))?;
         for task in tasks.into_iter().flatten() {
             job::enqueue(tx, task.of(author, video), None);

@@ -312,7 +312,8 @@ impl Blobs for S3Bucket {
                 }
                 found => found?,
             };
-            let (bytes, range) = (found.meta.size, found.range.clone());
+            let bytes = found.meta.size;
+            let range = found.range.clone();
             let stream = self.body(key, found.into_stream(), &range);
             Ok(Download {
                 bytes,
@@ -351,7 +352,8 @@ impl Blobs for S3Bucket {
             .rsplit_once('/')
             .map(|(directory, _)| Path::from(directory));
         let found = self.store().list(directory.as_ref());
-        let (limit, prefix) = (self.config().response_timeout, prefix.to_owned());
+        let limit = self.config().response_timeout;
+        let prefix = prefix.to_owned();
         let listed = stream::unfold(Some((found, Some(watch))), move |state| async move {
             let (mut found, watch) = state?;
             let next = within(limit, "", async { found.try_next().await });

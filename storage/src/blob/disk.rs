@@ -119,7 +119,8 @@ impl Disk {
         key: &str,
         guard: Option<OwnedRwLockReadGuard<()>>,
     ) -> Result<Box<dyn Writer>, Error> {
-        let (target, marker) = (self.path(key)?, self.marker(key));
+        let target = self.path(key)?;
+        let marker = self.marker(key);
         let number = self.written.fetch_add(1, Ordering::Relaxed);
         let path = self.root.join(UNFINISHED).join(number.to_string());
         let disk = self.clone();
@@ -148,7 +149,8 @@ impl Disk {
         let Some((metadata, file)) = blocking(open).await?.filter(|(it, _)| it.is_file()) else {
             return Ok(None);
         };
-        let (bytes, file) = (metadata.len(), Arc::new(file));
+        let bytes = metadata.len();
+        let file = Arc::new(file);
         let range = wanted.of(bytes);
         let end = range.end;
         let chunks = stream::iter(range.clone().step_by(READ_BYTES)).then(move |at| {
@@ -169,7 +171,9 @@ impl Disk {
 
     /// Returns whether the blob existed. Not synced: a blob that a power cut brings back is an orphan.
     pub(super) async fn delete(self: &Arc<Self>, key: &str) -> Result<bool, Error> {
-        let (disk, path, marker) = (self.clone(), self.path(key)?, self.marker(key));
+        let disk = self.clone();
+        let path = self.path(key)?;
+        let marker = self.marker(key);
         blocking(move || {
             let existed = if_found(fs::remove_file(&path))?.is_some();
             if_found(fs::remove_file(marker))?;
@@ -188,7 +192,8 @@ impl Disk {
     /// Returns the blobs whose keys begin with `prefix`, in no particular order.
     pub(super) async fn list(self: Arc<Self>, prefix: String) -> Result<Vec<StoredBlob>, Error> {
         blocking(move || {
-            let (mut found, mut folders) = (Vec::new(), vec![String::new()]);
+            let mut found = Vec::new();
+            let mut folders = vec![String::new()];
             while let Some(folder) = folders.pop() {
                 let entries = if_found(fs::read_dir(self.root.join(&folder)))?;
                 for entry in entries.into_iter().flatten() {

@@ -78,7 +78,8 @@ fn causes<'a>(
 
 /// Returns the error's text, with that of its last cause if it is missing there.
 pub(super) fn reason(error: &(dyn StdError + 'static)) -> String {
-    let (words, cause) = (error.to_string(), deepest(error));
+    let words = error.to_string();
+    let cause = deepest(error);
     if words.contains(&cause) {
         words
     } else {

@@ -187,7 +187,9 @@ impl Blobs for LocalBlobs {
     }
 
     fn list(&self, prefix: &str) -> BoxStream<'static, Result<(String, u64), Error>> {
-        let (disk, bucket, prefix) = (self.disk.clone(), self.bucket.clone(), prefix.to_owned());
+        let disk = self.disk.clone();
+        let bucket = self.bucket.clone();
+        let prefix = prefix.to_owned();
         let both = async move {
             let local = disk.list(prefix.clone()).await?;
             let keys: BTreeSet<_> = local.iter().map(|it| it.key.clone()).collect();

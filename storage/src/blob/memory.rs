@@ -233,7 +233,8 @@ impl Blobs for MemoryBlobs {
     }
 
     fn list(&self, prefix: &str) -> BoxStream<'static, Result<(String, u64), Error>> {
-        let (blobs, prefix) = (self.clone(), prefix.to_owned());
+        let blobs = self.clone();
+        let prefix = prefix.to_owned();
         let listed = async move {
             if let Err(error) = blobs.simulate_faults().await {
                 return vec![Err(error)];

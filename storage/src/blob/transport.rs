@@ -105,7 +105,8 @@ impl HttpService for AttemptService {
     async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
         trace_context::add_to(&mut request);
         let after = self.limit(&request);
-        let (range, is_completion) = (request.headers().get(RANGE).cloned(), completes(&request));
+        let range = request.headers().get(RANGE).cloned();
+        let is_completion = completes(&request);
         let attempt = async { evaluate(self.execute(request).await?).await };
         match tokio::time::timeout(after, attempt).await {
             Ok(response) => match range {
@@ -216,7 +217,8 @@ pub(super) fn rejected(rejection: StoreRejection) -> HttpError {
 }
 
 async fn beginning(body: HttpResponseBody) -> Result<Vec<u8>, HttpError> {
-    let (mut stream, mut beginning) = (body.bytes_stream(), Vec::new());
+    let mut stream = body.bytes_stream();
+    let mut beginning = Vec::new();
     while let Some(piece) = stream.next().await {
         let piece = piece?;
         let space = ERROR_BYTES_MAX - beginning.len();

@@ -90,11 +90,9 @@ impl BucketUpload {
         let payload = payload_of(self.filling.take());
         let bytes = payload.content_length() as u64;
         self.sent_bytes += bytes;
-        let (bucket, key, part) = (
-            self.bucket.clone(),
-            self.key.clone(),
-            parts.upload.put_part(payload),
-        );
+        let bucket = self.bucket.clone();
+        let key = self.key.clone();
+        let part = parts.upload.put_part(payload);
         let sending = async move { bucket.send(PUT, &key, bytes, part).await };
         parts.in_flight.spawn(inherited(sending));
         Ok(())

@@ -95,7 +95,8 @@ impl SalvagedLog {
 
     /// Returns the offset after the last valid frame.
     fn read_frames(&mut self, segment: u64, mut bytes: Vec<u8>) -> usize {
-        let (mut offset, mut end) = (HEADER_BYTES, HEADER_BYTES);
+        let mut offset = HEADER_BYTES;
+        let mut end = HEADER_BYTES;
         while let Some(rest) = bytes.get_mut(offset..) {
             let is_bad =
                 offset == end && frame::decode(rest, segment, offset as u64) == Decoded::Bad;

@@ -180,14 +180,16 @@ impl CacheShard {
     /// An entry with a new key is not cached if it is larger than `bytes_max / SHARE_OF_VALUE`.
     fn put(&mut self, entry: CacheEntry) {
         if let Some(old) = self.find(entry.hash, entry.key()) {
-            let (before, after) = (old.bytes(), entry.bytes());
+            let before = old.bytes();
+            let after = entry.bytes();
             *old = entry;
             self.bytes = self.bytes - before + after;
         } else {
             if entry.bytes() > self.bytes_max / SHARE_OF_VALUE {
                 return;
             }
-            let (hash, bytes) = (entry.hash, entry.bytes());
+            let hash = entry.hash;
+            let bytes = entry.bytes();
             let place = match self.free.pop() {
                 Some(place) => {
                     self.slots[place] = Some(entry);

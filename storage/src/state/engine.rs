@@ -135,7 +135,8 @@ impl StateEngine {
     /// While the disk accepts no files, commits continue in memory up to a limit, since a full disk or
     /// a lack of file handles may pass.
     pub(super) fn make_space(&self, last: &CommitRecord) -> Result<(), Fault> {
-        let (flusher, bytes) = (&self.flusher, self.flusher.tree.active_bytes());
+        let flusher = &self.flusher;
+        let bytes = self.flusher.tree.active_bytes();
         if bytes < self.options.write_buffer_bytes {
             return Ok(());
         }
@@ -149,7 +150,8 @@ impl StateEngine {
                 }
             };
         }
-        let (flusher, latest_view) = (Arc::clone(flusher), Arc::clone(&self.latest_view));
+        let flusher = Arc::clone(flusher);
+        let latest_view = Arc::clone(&self.latest_view);
         self.start("state-write", move || {
             if flusher.flush_with_retries().is_ok() {
                 forget(&latest_view);

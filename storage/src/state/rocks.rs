@@ -150,7 +150,8 @@ impl RocksState {
     /// When the disk fails. The receiver also gets an error if an old view keeps such data.
     pub fn scrub(&self) -> Result<oneshot::Receiver<Result<(), Fault>>, Fault> {
         self.engine.make_durable()?;
-        let (db, owner) = (Arc::clone(&self.engine.db), self.engine.owner.clone());
+        let db = Arc::clone(&self.engine.db);
+        let owner = self.engine.owner.clone();
         let (sender, receiver) = oneshot::channel();
         self.engine.start("state-scrub", move || {
             // The caller may have stopped waiting.
@@ -165,10 +166,8 @@ impl RocksState {
     /// # Errors
     /// As [`RocksState::scrub`]. The next call tries again.
     pub fn compact_lists(&self) -> Option<oneshot::Receiver<Result<(), Fault>>> {
-        let (db, counts) = (
-            Arc::clone(&self.engine.db),
-            Arc::clone(&self.engine.tombstones),
-        );
+        let db = Arc::clone(&self.engine.db);
+        let counts = Arc::clone(&self.engine.tombstones);
         let lists = Some(counts.lock().take_due()).filter(|it| !it.is_empty())?;
         let flushed = self.engine.make_durable();
         let (sender, receiver) = oneshot::channel();

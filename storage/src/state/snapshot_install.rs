@@ -107,7 +107,8 @@ mod tests {
         let make = |name: &str| {
             RocksState::create(&dir.path().join(name), &owner, Options::default()).unwrap()
         };
-        let (source, newcomer) = (make("source"), make("newcomer"));
+        let source = make("source");
+        let newcomer = make("newcomer");
         let changes = Changes::from([(vec![1], Some(vec![2]))]);
         source.commit(changes, Bytes::from_static(b"one")).unwrap();
         let built = source.build_snapshot().unwrap();

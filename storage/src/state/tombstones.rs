@@ -38,7 +38,8 @@ pub(super) struct Tombstones {
 impl Tombstones {
     /// Handles the deletions in `changes`, which `tree` has just committed.
     pub(super) fn commit(&mut self, changes: &Changes, tree: &LsmTree) {
-        let (waiting, mut retries) = (self.pinned.len(), RETRIES_MIN);
+        let waiting = self.pinned.len();
+        let mut retries = RETRIES_MIN;
         let deleted = changes.iter().filter(|(_, value)| value.is_none());
         for (key, list) in deleted.filter_map(|(key, _)| Some((key, list_prefix(key)?))) {
             let count = self.counts.entry(list.into()).or_default();

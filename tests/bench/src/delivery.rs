@@ -80,7 +80,8 @@ impl Delivery {
     }
 
     async fn measure(&self, dir: PathBuf) -> Result<String> {
-        let (s3, faults) = (free_address()?, FaultInjector::default());
+        let s3 = free_address()?;
+        let faults = FaultInjector::default();
         let _bucket = dev_s3::Server::start(dev_s3::Options {
             listen: s3,
             dir: dir.join("s3"),
@@ -125,7 +126,8 @@ impl Stage<'_> {
             stop(process)?;
             std::fs::remove_dir_all(self.node.data.join("cache"))?;
         }
-        let (config, dir) = (self.dir.join("yin.toml"), self.dir.display());
+        let config = self.dir.join("yin.toml");
+        let dir = self.dir.display();
         let text = format!(
             "[https]\ncertificate_file = '{dir}/tls.crt'\nkey_file = '{dir}/tls.key'\n[media]\njobs_max = 0\n\
              [api]\ntrusted_proxies = ['127.0.0.1']\n[storage]\n{storage}\n"
@@ -138,7 +140,9 @@ impl Stage<'_> {
     }
 
     async fn publish(&self) -> Result<Catalogue> {
-        let (client, mut rng, mut videos) = (self.node.client(), Rng::new(1), Vec::new());
+        let client = self.node.client();
+        let mut rng = Rng::new(1);
+        let mut videos = Vec::new();
         let author = client.register("author").await;
         for _ in 0..VIDEOS {
             let filler = vec![0xff; 500_000 + rng.index(4_500_000)];
@@ -157,7 +161,8 @@ impl Stage<'_> {
 
     /// Starts nginx as one process, which uses less CPU time than several workers.
     fn nginx(&self, plain: SocketAddr, secure: SocketAddr) -> Result<Process> {
-        let (dir, node) = (self.dir.display(), self.node.http);
+        let dir = self.dir.display();
+        let node = self.node.http;
         let kinds = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"];
         let temporary = kinds.map(|kind| format!("{kind}_temp_path {dir}/{kind};"));
         let text = format!(
@@ -180,7 +185,8 @@ impl Stage<'_> {
     }
 
     async fn warm(&self, videos: &Catalogue) -> Result<String> {
-        let (plain, secure) = (free_address()?, free_address()?);
+        let plain = free_address()?;
+        let secure = free_address()?;
         let nginx = self.nginx(plain, secure)?;
         let client = Client::new(format!("http://{plain}"));
         for (path, _) in videos {
@@ -200,7 +206,8 @@ impl Stage<'_> {
                     let mut costs = Vec::new();
                     for (pid, address) in [(yin, self.node.http), (nginx.pid(), peer)] {
                         let cpu = || load::cpu::of_family(pid).context("a server has ended");
-                        let (base, before) = (format!("{scheme}://{address}"), cpu()?);
+                        let base = format!("{scheme}://{address}");
+                        let before = cpu()?;
                         let bytes = play(&base, videos, is_http2, is_ranged, duration).await?;
                         costs.push((cpu()? - before).as_secs_f64() / bytes as f64 * 1e9);
                     }
@@ -235,7 +242,8 @@ impl Stage<'_> {
             }
             let yin = self.node.process.as_ref().context("the node runs")?.pid();
             let resident = || resident_bytes(yin).context("the node has ended");
-            let (before, mut players) = (resident()?, Vec::new());
+            let before = resident()?;
+            let mut players = Vec::new();
             for (_, (path, _)) in (0..PAUSED_PLAYERS).zip(videos.iter().cycle()) {
                 let client = player(is_http2).http2_initial_stream_window_size(128 << 10);
                 let response = client.build()?.get(format!("{base}{path}")).send().await?;
@@ -299,7 +307,8 @@ impl Stage<'_> {
 
 /// Returns the size of the response's body.
 async fn get(request: reqwest::RequestBuilder) -> Result<u64> {
-    let (mut response, mut bytes) = (request.send().await?.error_for_status()?, 0);
+    let mut response = request.send().await?.error_for_status()?;
+    let mut bytes = 0;
     while let Some(chunk) = response.chunk().await? {
         bytes += chunk.len() as u64;
     }
@@ -323,10 +332,13 @@ async fn play(
     is_ranged: bool,
     duration: Duration,
 ) -> Result<u64> {
-    let (until, mut clients) = (Instant::now() + duration, JoinSet::new());
+    let until = Instant::now() + duration;
+    let mut clients = JoinSet::new();
     for seed in 0..CLIENTS {
         let client = player(is_http2).build()?;
-        let (base, videos, mut rng) = (base.to_owned(), videos.clone(), Rng::new(seed));
+        let base = base.to_owned();
+        let videos = videos.clone();
+        let mut rng = Rng::new(seed);
         clients.spawn(async move {
             let mut received = 0;
             while Instant::now() < until {
@@ -336,7 +348,8 @@ async fn play(
                     continue;
                 }
                 let (path, bytes) = &videos[usize::try_from(rank)?];
-                let (mut request, mut wanted) = (client.get(format!("{base}{path}")), *bytes);
+                let mut request = client.get(format!("{base}{path}"));
+                let mut wanted = *bytes;
                 if is_ranged {
                     let size = RANGE_BYTES[rng.index(RANGE_BYTES.len())];
                     let start = rng.below(bytes - size);

@@ -40,7 +40,8 @@ impl Discovery {
     pub(crate) fn run(&self) -> Result<()> {
         std::fs::create_dir_all(&self.dir)?;
         let temporary = tempfile::tempdir_in(self.dir.canonicalize()?)?;
-        let (dir, mut memory) = (temporary.path(), String::new());
+        let dir = temporary.path();
+        let mut memory = String::new();
         let mut cluster = Cluster::start(&self.yin.canonicalize()?, dir, dir, 1)?;
         cluster.while_stopped(|data| {
             for part in ["discovery", "index-memory"] {
@@ -53,7 +54,8 @@ impl Discovery {
             }
             Ok(())
         })?;
-        let (started, address) = (Instant::now(), cluster.first_http());
+        let started = Instant::now();
+        let address = cluster.first_http();
         let roster = Arc::new(serde_json::from_slice(&std::fs::read(dir.join("roster"))?)?);
         let page = http::raw_response(address, "GET", "/v1/feeds/latest")?;
         let cursor = page.rsplit('"').nth(1).context("no cursor")?;
@@ -73,9 +75,11 @@ impl Discovery {
                 cursor.to_owned(),
             );
             let sample = sample::measure(&cluster.pids(), Disk::of(dir)?, &plan, &case)?;
-            let (stats, cpu_us) = (sample.stats, sample.server_cpu_us);
+            let stats = sample.stats;
+            let cpu_us = sample.server_cpu_us;
             ensure!(stats.errors.is_empty(), "{name}: {:?}", stats.errors);
-            let (rate, p99) = (stats.per_second, stats.latency.p99_us / 1e3);
+            let rate = stats.per_second;
+            let p99 = stats.latency.p99_us / 1e3;
             println!("{name:14} {cpu_us:7.1} µs of CPU time {rate:7.0}/s   p99 {p99:.1} ms");
             Ok(cpu_us)
         };
@@ -88,10 +92,12 @@ impl Discovery {
             std::thread::sleep(harness::wait::PAUSE);
         }
         println!("Both were built {:.1?} after the start.", started.elapsed());
-        let (first, latest) = (measure("latest, cached", 4)?, measure("latest", 4)?);
+        let first = measure("latest, cached", 4)?;
+        let latest = measure("latest", 4)?;
         for name in ["for-you", "search"] {
             let cost = measure(name, 4)?;
-            let (ratio, cached) = (cost / latest, cost / first);
+            let ratio = cost / latest;
+            let cached = cost / first;
             println!(
                 "  {ratio:.2} × latest (goal: at most 3); {cached:.2} × its cached first page"
             );

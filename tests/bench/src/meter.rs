@@ -104,7 +104,8 @@ mod tests {
     #[test]
     fn a_write_reaches_the_disk() {
         let folder = tempfile::tempdir_in(env!("CARGO_MANIFEST_DIR")).unwrap();
-        let (pids, disk) = ([std::process::id()], Disk::of(folder.path()).unwrap());
+        let pids = [std::process::id()];
+        let disk = Disk::of(folder.path()).unwrap();
         let before = Usage::of(&pids, disk);
         let path = folder.path().join("file");
         std::fs::write(&path, vec![7; 1 << 20]).unwrap();

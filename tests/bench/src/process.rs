@@ -94,7 +94,8 @@ mod tests {
 
     #[test]
     fn only_logs_of_dead_owners_are_removed() {
-        let (memory, processes) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let memory = tempfile::tempdir().unwrap();
+        let processes = tempfile::tempdir().unwrap();
         for name in ["yin-bench-7", "yin-bench-8", "yin-bench-x", "other"] {
             std::fs::create_dir(memory.path().join(name)).unwrap();
         }

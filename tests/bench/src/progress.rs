@@ -29,7 +29,8 @@ impl load::Progress for Bars {
         let is_over = Arc::new(AtomicBool::new(false));
         let painter = std::io::stderr().is_terminal().then(|| {
             let bar = bar(name, total);
-            let (done, is_over) = (Arc::clone(done), Arc::clone(&is_over));
+            let done = Arc::clone(done);
+            let is_over = Arc::clone(&is_over);
             std::thread::spawn(move || {
                 while !is_over.load(Ordering::Relaxed) {
                     bar.set_position(done.load(Ordering::Relaxed).min(total));

@@ -98,7 +98,8 @@ mod tests {
     #[test]
     fn the_response_is_given_again_byte_for_byte() {
         let folder = tempfile::tempdir().unwrap();
-        let (script, output) = (folder.path().join("it"), folder.path().join("out"));
+        let script = folder.path().join("it");
+        let output = folder.path().join("out");
         let picture: Vec<u8> = (0..=255).chain([0, 37, 92, 10]).collect();
         let report = r#"{"clip":"a %s, a \n and a $0"}"#;
         std::fs::write(&script, respond(report, &picture).unwrap()).unwrap();

@@ -58,7 +58,8 @@ fn measure(run: &Run, stage: Stage, dir: &Path, load_before: String) -> Result<R
     let began = Instant::now();
     let cases = case::cases(run, stage.has_etcd(), stage.stack.is_some());
     let mut samples: Vec<Vec<Sample>> = cases.iter().map(|_| Vec::new()).collect();
-    let (mut syncs, mut rates): (Vec<Sync>, _) = (Vec::new(), Rates::default());
+    let mut syncs: Vec<Sync> = Vec::new();
+    let mut rates = Rates::default();
     for round in 1..=run.rounds {
         syncs.push(disk::measure(dir)?);
         for (case, samples) in cases.iter().zip(&mut samples) {

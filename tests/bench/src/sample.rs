@@ -137,7 +137,8 @@ fn disturb(
 
 /// Runs the plan and reads the resources that these processes used in the window.
 pub(crate) fn measure<W: Work>(pids: &[u32], disk: Disk, plan: &Plan, work: &W) -> Result<Sample> {
-    let (mut before, mut used) = (Usage::default(), Usage::default());
+    let mut before = Usage::default();
+    let mut used = Usage::default();
     let stats = drive(plan, work, &mut |moment| {
         let now = Usage::of(pids, disk);
         match moment {

@@ -59,7 +59,8 @@ impl Stage {
             yin.display()
         );
         let mut cluster = Cluster::bootstrap(&yin, dir, logs, run.nodes)?;
-        let (nodes, bars) = (cluster.nodes(), Bars::default());
+        let nodes = cluster.nodes();
+        let bars = Bars::default();
         let world = World::load(
             &nodes[..1],
             LOAD_CONNECTIONS,

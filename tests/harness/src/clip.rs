@@ -26,7 +26,8 @@ pub fn around_filler(clip: &[u8], bytes: u64) -> (Vec<u8>, Vec<u8>) {
     };
     // The positions of a list's entries, given the position of its counter.
     let entries = |count: usize| (1..=word(count)).map(move |entry| count + 4 * entry);
-    let (sizes, video) = (find(b"stsz", 0) + 8, find(b"stco", 0) + 4);
+    let sizes = find(b"stsz", 0) + 8;
+    let video = find(b"stco", 0) + 4;
     let last_chunk = entries(video).map(word).max().expect("a frame");
     let audio = entries(find(b"stco", video) + 4);
     let later: Vec<_> = audio.filter(|at| word(*at) > last_chunk).collect();
@@ -35,7 +36,8 @@ pub fn around_filler(clip: &[u8], bytes: u64) -> (Vec<u8>, Vec<u8>) {
     // A NAL unit: its length, its type, the filler, and an end mark.
     let unit = u32::try_from(bytes + 2).expect("less than 4 GB");
     let mut head = clip[..end].to_vec();
-    let (last_size, mdat_size) = (sizes + 4 * word(sizes), find(b"mdat", video) - 8);
+    let last_size = sizes + 4 * word(sizes);
+    let mdat_size = find(b"mdat", video) - 8;
     for at in later.into_iter().chain([last_size, mdat_size]) {
         let grown = u32::try_from(word(at) + 4 + unit as usize).expect("less than 4 GB");
         head[at..at + 4].copy_from_slice(&grown.to_be_bytes());

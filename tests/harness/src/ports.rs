@@ -114,7 +114,8 @@ fn outgoing() -> RangeInclusive<u16> {
 /// `32768\t60999\n`
 fn parsed(text: &str) -> Option<RangeInclusive<u16>> {
     let mut ends = text.split_whitespace().map(str::parse::<u16>);
-    let (first, last) = (ends.next()?.ok()?, ends.next()?.ok()?);
+    let first = ends.next()?.ok()?;
+    let last = ends.next()?.ok()?;
     Some(first..=last)
 }
 

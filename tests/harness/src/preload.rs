@@ -7,7 +7,8 @@ use anyhow::{Context, Result, ensure};
 /// Builds a library into `dir`. A process that gets it in `LD_PRELOAD` calls its functions instead
 /// of the system's.
 pub fn build(dir: &Path, name: &str, source: &str) -> Result<PathBuf> {
-    let (code, library) = (dir.join(name).with_extension("c"), dir.join(name));
+    let code = dir.join(name).with_extension("c");
+    let library = dir.join(name);
     std::fs::write(&code, source).with_context(|| format!("writing {}", code.display()))?;
     let mut compiler = Command::new("cc");
     compiler.args(["-O2", "-shared", "-fPIC", "-o"]);

@@ -127,7 +127,8 @@ mod tests {
 
     #[test]
     fn an_empty_list_costs_a_number_only_where_documented() {
-        let (mut rng, mut same) = (Rng::new(7), Rng::new(7));
+        let mut rng = Rng::new(7);
+        let mut same = Rng::new(7);
         assert_eq!(rng.choose::<u8>(&[]), None);
         assert_eq!(rng.next_u64(), same.next_u64());
         assert_eq!(rng.pick::<u8>(&[]), None);

@@ -52,7 +52,8 @@ impl Scenario {
     ];
 
     pub async fn run(self, site: impl Site, seed: u64) -> Vec<Measure> {
-        let (rng, videos) = (Rng::new(seed), Vec::new());
+        let rng = Rng::new(seed);
+        let videos = Vec::new();
         let mut world = World {
             site,
             rng,
@@ -107,7 +108,8 @@ impl<S: Site> World<S> {
 
     async fn new_videos(&mut self, flood: usize) -> Vec<Measure> {
         self.establish().await;
-        let (good, bad) = (self.newcomers(3, 850).await, self.newcomers(3, 50).await);
+        let good = self.newcomers(3, 850).await;
+        let bad = self.newcomers(3, 50).await;
         let author = self.users(1).start;
         for _ in 0..flood {
             self.publish(author, 4, DURATION_MS, 400).await;
@@ -117,7 +119,8 @@ impl<S: Site> World<S> {
 
     async fn attack(&mut self) -> Vec<Measure> {
         self.establish().await;
-        let (good, bad) = (self.newcomers(1, 850).await, self.newcomers(1, 50).await);
+        let good = self.newcomers(1, 850).await;
+        let bad = self.newcomers(1, 50).await;
         let plays = [(good.start, SKIP_MS), (bad.start, DURATION_MS)];
         for user in self.users(10) {
             self.site.watch(user, &plays).await;
@@ -129,11 +132,15 @@ impl<S: Site> World<S> {
         let authors = self.users(40).len();
         for _ in 0..320 {
             let duration_ms = [8_000, 30_000, 60_000][self.rng.index(3)];
-            let (author, quality) = (self.rng.index(authors), self.rng.between(300, 1_300));
+            let author = self.rng.index(authors);
+            let quality = self.rng.between(300, 1_300);
             self.publish(author, 8, duration_ms, quality).await;
         }
-        let (users, videos, mut shown) = (self.users(40), self.videos.clone(), BTreeSet::new());
-        let (mut long, mut random) = (0, 0.0);
+        let users = self.users(40);
+        let videos = self.videos.clone();
+        let mut shown = BTreeSet::new();
+        let mut long = 0;
+        let mut random = 0.0;
         for (round, user) in (0..5).flat_map(|round| users.clone().map(move |it| (round, it))) {
             let tags = [user % 8, (user + 1 + user / 8 % 7) % 8];
             let percent = |video: usize| if tags.contains(&(video % 8)) { 75 } else { 20 };
@@ -176,7 +183,8 @@ impl<S: Site> World<S> {
         good: Range<usize>,
         bad: Range<usize>,
     ) -> Vec<Measure> {
-        let (videos, mut shown) = (self.videos.clone(), Vec::new());
+        let videos = self.videos.clone();
+        let mut shown = Vec::new();
         for (number, user) in self.users(pages).enumerate() {
             let page = self.site.page(user).await;
             self.play(user, &page, |it| videos[it].1).await;
@@ -209,7 +217,8 @@ impl<S: Site> World<S> {
         videos: &[usize],
         chance: impl Fn(usize) -> u64,
     ) -> usize {
-        let (mut plays, mut long) = (Vec::new(), 0);
+        let mut plays = Vec::new();
+        let mut long = 0;
         for &video in videos {
             let mut watched_ms = self.rng.between(500, 5_000);
             if self.rng.in_thousand(chance(video)) {

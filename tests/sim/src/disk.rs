@@ -227,7 +227,8 @@ impl Disk {
     /// Copies a dead process's disk. The copy gets its own `Monitor`, because nodes on old copies
     /// break the other invariants.
     pub(crate) fn copy(&self) -> Result<Self, String> {
-        let (log, state) = (self.log.memory().kill(), self.state.memory().crash());
+        let log = self.log.memory().kill();
+        let state = self.state.memory().crash();
         let (_, hash) = look(&state)?;
         let disk_state = DiskState {
             watch: Monitor::new(Trace::default()),

@@ -232,7 +232,8 @@ impl Net {
     }
 
     fn arrive(&self, packet: Packet) {
-        let (from, to) = (packet.from, packet.to);
+        let from = packet.from;
+        let to = packet.to;
         let what = packet.load.describe();
         let (handle, sim_transport) = {
             let mut inner = self.lock();
@@ -342,10 +343,8 @@ impl Net {
             return None;
         }
         let socket = inner.sockets.get(&to)?;
-        let (life, is_there) = (
-            socket.life,
-            sim_transport.address(PeerId(to)) == Some(socket.address),
-        );
+        let life = socket.life;
+        let is_there = sim_transport.address(PeerId(to)) == Some(socket.address);
         let link = inner.link(from, to);
         if link.cut == Cut::Rejecting || !is_there {
             return None;
@@ -435,7 +434,8 @@ impl Inner {
     }
 
     fn transmit(&mut self, packet: Packet) {
-        let (from, to) = (packet.from, packet.to);
+        let from = packet.from;
+        let to = packet.to;
         let link = self.link(from, to);
         let mut at = clock::now_ms() + link.takes_ms(&mut self.rng);
         if packet.load.is_ordered() {

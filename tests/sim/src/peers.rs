@@ -72,16 +72,15 @@ impl Peers {
     }
 
     fn apply(&self, inbox: &str, activity: &Value) {
-        let (kind, id) = (
-            activity["type"].as_str(),
-            activity["object"]["id"].to_string(),
-        );
+        let kind = activity["type"].as_str();
+        let id = activity["object"]["id"].to_string();
         note!(
             self.trace,
             "{inbox} applies {kind:?} {id} {:?}",
             title(activity)
         );
-        let (mut held, key) = (self.held.lock(), (inbox.to_owned(), id));
+        let mut held = self.held.lock();
+        let key = (inbox.to_owned(), id);
         match (kind, title(activity), held.contains_key(&key)) {
             (Some("Create"), Some(title), false) | (Some("Update"), Some(title), true) => {
                 held.insert(key, title.to_owned());
@@ -98,7 +97,8 @@ impl Peers {
 impl HttpClient for Peers {
     fn send(&self, request: Request) -> BoxFuture<'_, Result<Response, SendError>> {
         Box::pin(async move {
-            let (inbox, body) = (request.url.as_str(), request.body.unwrap_or_default());
+            let inbox = request.url.as_str();
+            let body = request.body.unwrap_or_default();
             let activity: Value = serde_json::from_slice(&body).expect("an activity is JSON");
             if let Some(title) = title(&activity) {
                 let known_ms = clock::now_ms().saturating_sub(REQUEST_MS / 2 + 1);

@@ -46,7 +46,8 @@ impl FakeProcessor {
             return Err(ProcessError::Transient("bad luck".to_owned()));
         }
         let name: String = name[..8].iter().map(|byte| format!("{byte:02x}")).collect();
-        let (key, content_type) = (format!("{CLUSTER}/v/{name}"), "video/mp4".to_owned());
+        let key = format!("{CLUSTER}/v/{name}");
+        let content_type = "video/mp4".to_owned();
         self.blobs.put(&key, &content_type, "x".into()).await?;
         Ok(BlobRef {
             key,
@@ -81,7 +82,8 @@ impl Processor for FakeProcessor {
                 end_ms: 1,
                 text: video.title.clone(),
             };
-            let (language, cues) = ("en".to_owned(), Cues(vec![cue]));
+            let language = "en".to_owned();
+            let cues = Cues(vec![cue]);
             Ok(Captions { language, cues })
         })
     }

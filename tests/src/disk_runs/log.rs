@@ -26,7 +26,8 @@ struct Acknowledged {
 }
 
 pub(super) fn play(rng: &mut Rng, dir: &Path) -> Result<Stats, Failure> {
-    let (live, killed) = (dir.join("live"), dir.join("killed"));
+    let live = dir.join("live");
+    let killed = dir.join("killed");
     let options = Options {
         segment_bytes: 8 << (10 + rng.below(4)),
         cache_bytes: 1024,
@@ -230,7 +231,8 @@ fn compare(log: &SegmentLog, known: &Acknowledged) -> Result<(), String> {
             Some(there) if there == entry => {}
             Some(_) => return Err(format!("entry {index} is another")),
             None => {
-                let (ends, last) = (status.last, known.next - 1);
+                let ends = status.last;
+                let last = known.next - 1;
                 return Err(format!(
                     "entry {index} is missing: it ends at {ends:?} of {last}"
                 ));

@@ -225,7 +225,8 @@ mod tests {
 
     #[test]
     fn frames_are_understood_and_some_break_the_rules() {
-        let (mut understood, mut broken) = (0, 0);
+        let mut understood = 0;
+        let mut broken = 0;
         for seed in 0..1_000 {
             let Stream { bytes, .. } = stream(4, &mut Rng::for_purpose(seed, "frames"));
             let mut buffer = BytesMut::from(&bytes[1..]);

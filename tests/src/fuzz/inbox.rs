@@ -123,7 +123,8 @@ impl Peer {
 
     fn activities(&self, actor: &str) -> [Value; 11] {
         let activity = |kind: &str, object: &Value| json!({"type": kind, "id": format!("{actor}/{kind}"), "actor": actor, "object": object, "content": "a text"});
-        let (video, author) = (&self.video["id"], &self.video["attributedTo"]);
+        let video = &self.video["id"];
+        let author = &self.video["attributedTo"];
         let note = json!({
             "type": "Note", "id": format!("{actor}/note"), "attributedTo": actor, "inReplyTo": video,
             "to": ["as:Public"], "summary": "a warning", "content": "<p>@creator 你好<br>&lt;#3</p>",

@@ -45,7 +45,9 @@ impl Operation {
     /// Without `rng`, the request is well-formed. With it, values, headers and framing are mutated.
     pub fn request(&self, known: &Value, rng: Option<&mut Rng>) -> Vec<u8> {
         let mut generator = Generator { known, rng };
-        let (mut path, mut query, mut headers) = (self.path.clone(), Vec::new(), Vec::new());
+        let mut path = self.path.clone();
+        let mut query = Vec::new();
+        let mut headers = Vec::new();
         for parameter in self.definition["parameters"]
             .as_array()
             .into_iter()
@@ -63,7 +65,8 @@ impl Operation {
             }
         }
         let (content_type, body) = generator.body(&self.definition["body"]["content"]);
-        let (method, query) = (&self.method, query.join("&"));
+        let method = &self.method;
+        let query = query.join("&");
         let token = known["token"].as_str().unwrap_or_default();
         let mut request = format!(
             "{method} {path}?{query} HTTP/1.1\r\nHost: yin\r\nConnection: close\r\n\

@@ -55,7 +55,8 @@ pub async fn fuzz(nodes: &[Node], record: &Record, seed: u64, rounds: u64) {
         }
         own.into_iter().zip(statuses)
     });
-    let (mut reached, mut succeeded) = (0, 0);
+    let mut reached = 0;
+    let mut succeeded = 0;
     for (Operation { method, path, .. }, status) in join_all(workers).await.into_iter().flatten() {
         match status {
             Some(..300) => succeeded += 1,
@@ -106,7 +107,8 @@ impl<'a> Fixture<'a> {
 
     /// Returns the status of the well-formed request, or `None` if that did not reach the operation.
     async fn fuzz(&mut self, operation: &Operation, record: &Record, rng: &mut Rng) -> Option<u16> {
-        let (from, to) = (self.address, self.node.http);
+        let from = self.address;
+        let to = self.node.http;
         let send = async |request: Vec<u8>, timeout| {
             record.sent(V1, &request);
             let response = exchange(from, to, &request, timeout).await;

@@ -331,7 +331,8 @@ fn check_no_effect(
     is_repeat: bool,
     is_keyed_repeat: bool,
 ) -> Result<(), Broken> {
-    let (issued, request) = (command.issued, command.request);
+    let issued = command.issued;
+    let request = command.request;
     let own_reply = key::Request { issued, request }.encode();
     let (law, allowed) = if is_repeat {
         ("exactly-once", vec![])

@@ -15,7 +15,8 @@ use super::{Broken, same};
 
 pub(super) fn operation(rng: &mut Rng, to: UserId, video: VideoId) -> Operation {
     let kind = [Kind::Like, Kind::Comment, Kind::Follow][rng.index(3)];
-    let (kinds, up_to) = (vec![(kind, rng.in_thousand(700))], Some(rng.below(200)));
+    let kinds = vec![(kind, rng.in_thousand(700))];
+    let up_to = Some(rng.below(200));
     let message = SendMessage {
         to,
         text: String::new(),

@@ -101,11 +101,9 @@ fn page<T: Copy + PartialEq>(all: &[T], after: Option<T>, limit: usize) -> Vec<T
 
 impl Query<'_> {
     fn known_profile(&self, id: UserId) -> Option<Profile> {
-        let (likes, follows, videos) = (
-            self.oracle.likes(),
-            self.oracle.follows(),
-            self.oracle.videos(),
-        );
+        let likes = self.oracle.likes();
+        let follows = self.oracle.follows();
+        let videos = self.oracle.videos();
         let is_own = |video| videos.iter().any(|it| it.id == video && it.author == id);
         let user = self.oracle.users().iter().find(|user| user.id == id)?;
         let relations = &self.oracle.relations;

@@ -184,7 +184,8 @@ fn difference<'a>(
     one: impl Iterator<Item = (&'a [u8], &'a [u8])>,
     other: impl Iterator<Item = (&'a [u8], &'a [u8])>,
 ) -> String {
-    let (mut one, mut other) = (one.peekable(), other.peekable());
+    let mut one = one.peekable();
+    let mut other = other.peekable();
     while one.peek().is_some() && one.peek() == other.peek() {
         one.next();
         other.next();

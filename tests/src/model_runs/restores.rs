@@ -30,7 +30,8 @@ pub(super) fn check(earlier: &Memory, latest: &Memory) -> Result<(), Broken> {
 }
 
 fn restore(earlier: &Memory, latest: &Memory, undeletes: bool) -> Result<Memory, Error> {
-    let (mut state, mut comparison) = (earlier.clone(), Comparison::default());
+    let mut state = earlier.clone();
+    let mut comparison = Comparison::default();
     let mut entries = journal::entries(
         latest,
         journal::length(earlier)? + 1..=journal::length(latest)?,
@@ -45,7 +46,8 @@ fn restore(earlier: &Memory, latest: &Memory, undeletes: bool) -> Result<Memory,
 
 #[rustfmt::skip]
 fn violations(earlier: &Memory, latest: &Memory) -> Result<Vec<String>, Error> {
-    let (restored, mut broken) = (restore(earlier, latest, false)?, Vec::new());
+    let restored = restore(earlier, latest, false)?;
+    let mut broken = Vec::new();
     for state in [&restored, &restore(earlier, latest, true)?] {
         broken.extend(verify::recount(state)?.differences.iter().map(|it| format!("{it:?}")));
     }
@@ -56,7 +58,9 @@ fn violations(earlier: &Memory, latest: &Memory) -> Result<Vec<String>, Error> {
         broken.extend((logins(&restored) != logins(latest)).then(|| format!("user {user} has outdated credentials")));
     }
     let [before, now, last] = [earlier, &restored, latest].map(|it| grants(it, earlier, &users));
-    let (before, now, last) = (before?, now?, last?);
+    let before = before?;
+    let now = now?;
+    let last = last?;
     for (grant, text) in &now {
         let found = last.range((grant.clone(), String::new())..).next();
         let is_kept = found.is_some_and(|it| it.0 == *grant && it.1.contains(text));
@@ -71,7 +75,8 @@ fn violations(earlier: &Memory, latest: &Memory) -> Result<Vec<String>, Error> {
 /// Returns what `state` grants to guests and to `users`, who have the share links of `earlier`.
 #[rustfmt::skip]
 fn grants(state: &Memory, earlier: &Memory, users: &[UserId]) -> Result<BTreeSet<Grant>, Error> {
-    let (mut facts, mut texts) = (Vec::new(), BTreeSet::new());
+    let mut facts = Vec::new();
+    let mut texts = BTreeSet::new();
     let mut grant = |is_granted: bool, what: String| facts.extend(is_granted.then_some(what));
     all::<key::Session>(state).for_each(|it| grant(true, format!("{it:?}")));
     all::<key::ExportLink>(state).for_each(|it| grant(true, format!("{it:?}")));
@@ -83,7 +88,8 @@ fn grants(state: &Memory, earlier: &Memory, users: &[UserId]) -> Result<BTreeSet
     registration::invitations(state, Timestamp(0))?.iter().for_each(|it| grant(true, format!("{it:?}")));
     grant(site::value(state, &site::REGISTRATION)?.as_deref() == Some("open"), "anybody registers".to_owned());
     for (key::UserById { user }, it) in all(state).filter(|it: &(key::UserById, _)| users.contains(&it.0.user)) {
-        let (standing, privacy) = (it.standing, it.standing.privacy);
+        let standing = it.standing;
+        let privacy = it.standing.privacy;
         Role::ALL.iter().for_each(|role| grant(standing.role >= *role, format!("{user} is {role:?}")));
         (0..3).for_each(|from| grant(privacy.messages_from as u8 <= from, format!("{user} gets messages {from}")));
         let is_personalized = !viewing::preferences(state, user)?.is_unpersonalized;

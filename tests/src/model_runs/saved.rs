@@ -31,7 +31,9 @@ pub(super) fn check(oracle: &Oracle, view: &Memory, me: UserId) -> Result<(), Br
         &known.map(|it| it.id).collect(),
     )?;
 
-    let (mut reposts, mut seen, mut after) = (Vec::new(), Vec::new(), None);
+    let mut reposts = Vec::new();
+    let mut seen = Vec::new();
+    let mut after = None;
     for _ in 0..=oracle.videos().len() {
         let sources = following::sources(view, me).map_err(faulty)?;
         let page = following::page(view, me, sources, &mut reposts, after, 2).map_err(faulty)?;

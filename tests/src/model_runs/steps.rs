@@ -109,7 +109,8 @@ impl Steps {
         } else if rng.in_thousand(100) {
             self.site_operation(rng, oracle)
         } else if rng.in_thousand(50) {
-            let (to, video) = (user(rng, oracle), video(rng, oracle));
+            let to = user(rng, oracle);
+            let video = video(rng, oracle);
             super::notifications::operation(rng, to, video)
         } else if rng.in_thousand(120) {
             let others = (user(rng, oracle), video(rng, oracle));
@@ -233,7 +234,8 @@ impl Steps {
     }
 
     fn operation(&mut self, rng: &mut Rng, oracle: &Oracle) -> Operation {
-        let (user, video) = (user(rng, oracle), video(rng, oracle));
+        let user = user(rng, oracle);
+        let video = video(rng, oracle);
         match rng.below(100) {
             0..8 => self.register(rng, oracle).into(),
             8..11 => self.login(rng, oracle).into(),
@@ -269,10 +271,11 @@ impl Steps {
     fn account_operation(&mut self, rng: &mut Rng, oracle: &Oracle, me: UserId) -> Operation {
         let user = user(rng, oracle);
         let known = oracle.password_of(me).filter(|_| rng.in_thousand(900));
-        let (verified_hash, password_hash) =
-            (known.unwrap_or_default(), format!("${}", rng.below(100)));
+        let verified_hash = known.unwrap_or_default();
+        let password_hash = format!("${}", rng.below(100));
         let byte = [1, 2, 3][rng.index(3)];
-        let (code, text) = (CodeHash([byte; 32]), format!("{}", rng.below(1000)));
+        let code = CodeHash([byte; 32]);
+        let text = format!("{}", rng.below(1000));
         let optional = rng.in_thousand(700).then(|| text.clone());
         let address = rng.in_thousand(850).then(|| format!("{}@x", rng.below(2)));
         match rng.below(32) {
@@ -365,7 +368,8 @@ impl Steps {
     }
 
     fn publish(&mut self, rng: &mut Rng) -> Publish {
-        let (mut video, mut cover) = (self.blob(rng), self.blob(rng));
+        let mut video = self.blob(rng);
+        let mut cover = self.blob(rng);
         // A node never gives both files the same key.
         if cover.key == video.key {
             cover.key.push('c');
@@ -480,7 +484,8 @@ fn social_operation(rng: &mut Rng, oracle: &Oracle, me: UserId) -> Operation {
             .into()
         }
         5 => {
-            let (video, title) = (video(rng, oracle), rng.in_thousand(800).then_some(text));
+            let video = video(rng, oracle);
+            let title = rng.in_thousand(800).then_some(text);
             model::engine::compat::EditTitle { video, title }.into()
         }
         _ => {

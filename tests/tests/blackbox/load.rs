@@ -69,8 +69,10 @@ impl Load {
     }
 
     fn spawn(&mut self, clients: &[Client], login: Login, n: usize) {
-        let (ledger, stop) = (self.ledger.clone(), self.stop.clone());
-        let (video, to) = (self.video, self.author.id);
+        let ledger = self.ledger.clone();
+        let stop = self.stop.clone();
+        let video = self.video;
+        let to = self.author.id;
         let clients: Vec<Client> = clients.iter().map(Client::once).collect();
         self.tasks.push(tokio::spawn(async move {
             for count in 0.. {
@@ -101,7 +103,8 @@ impl Load {
         let before_end = times.partition_point(|at| *at <= end);
         let times = times.iter().take(before_end + 1);
         let times = times.filter_map(|at| at.checked_duration_since(begin));
-        let (mut last, mut longest) = (Duration::ZERO, Duration::ZERO);
+        let mut last = Duration::ZERO;
+        let mut longest = Duration::ZERO;
         for at in times {
             longest = longest.max(at.saturating_sub(last));
             last = at;
@@ -151,7 +154,8 @@ impl Load {
 /// All that `author` got from `peer`, by polling, because one response has a limited size.
 async fn conversation(client: &Client, author: &Login, peer: u64) -> Vec<String> {
     let peer = peer.to_string();
-    let (mut all, mut since) = (Vec::new(), 1u64);
+    let mut all = Vec::new();
+    let mut since = 1u64;
     loop {
         let bound = since.to_string();
         let parameters = [

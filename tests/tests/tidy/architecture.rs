@@ -127,7 +127,8 @@ fn manifests() -> (BTreeMap<String, String>, BTreeSet<Dependency>) {
     let metadata: Value = serde_json::from_slice(&output.stdout).expect("cargo prints JSON");
     let text = |value: &Value, name: &str| value[name].as_str().unwrap_or_default().to_owned();
     let root = text(&metadata, "workspace_root");
-    let (mut packages, mut dependencies) = (BTreeMap::new(), BTreeSet::new());
+    let mut packages = BTreeMap::new();
+    let mut dependencies = BTreeSet::new();
     for package in metadata["packages"]
         .as_array()
         .expect("cargo lists packages")

@@ -38,7 +38,8 @@ fn wrong_events(path: &str, text: &str) -> Vec<String> {
 
 /// Splits the arguments of a macro. `code` begins behind its bracket.
 fn arguments(code: &str) -> Vec<&str> {
-    let (mut depth, mut begin) = (0_usize, 0);
+    let mut depth = 0_usize;
+    let mut begin = 0;
     let mut arguments = Vec::new();
     for (at, character) in code.char_indices() {
         match character {

@@ -163,7 +163,8 @@ mod rules_can_fail {
     #[test]
     fn a_sleeping_test() {
         let sleeps = |path: &str, text: &str| {
-            let (path, text) = (path.to_owned(), text.to_owned());
+            let path = path.to_owned();
+            let text = text.to_owned();
             sleeping_tests(&File { path, text }).len()
         };
         let long = "tokio::time::sleep(Duration::from_millis(2_000)).await;";

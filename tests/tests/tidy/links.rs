@@ -104,7 +104,8 @@ mod rules_can_fail {
 
 #[test]
 fn links_lead_somewhere() {
-    let (root, files) = (source::root(), source::files());
+    let root = source::root();
+    let files = source::files();
     let read = |path: &str| match files.iter().find(|file| file.path == path) {
         Some(file) => Some(file.text.clone()),
         // A directory or a binary file has no headings.

@@ -125,7 +125,9 @@ fn mentions(path: &str, text: &str) -> Vec<Mention> {
 
 /// Splits code behind the bracket that closes the current one, except brackets in strings.
 fn until_bracket(code: &str) -> (&str, &str) {
-    let (mut depth, mut is_string, mut is_escaped) = (0_usize, false, false);
+    let mut depth = 0_usize;
+    let mut is_string = false;
+    let mut is_escaped = false;
     for (at, character) in code.char_indices() {
         match character {
             _ if is_escaped => is_escaped = false,
@@ -242,7 +244,8 @@ mod rules_can_fail {
 
     #[test]
     fn a_wrong_table() {
-        let (table, code) = (("a/src/metric_table.rs", TABLE), ("a/src/b/c.rs", CODE));
+        let table = ("a/src/metric_table.rs", TABLE);
+        let code = ("a/src/b/c.rs", CODE);
         assert_none("good table", &violations(&[table, code]));
         assert_eq!(violations(&[code]).len(), 3, "no rows");
         assert_eq!(violations(&[table]).len(), 2, "never recorded");

@@ -93,7 +93,8 @@ fn wrong_panels(path: &str, text: &str) -> Vec<String> {
             violations.push(format!("{path}: it has no {field}"));
         }
     }
-    let (mut ids, mut taken) = (BTreeSet::new(), BTreeSet::new());
+    let mut ids = BTreeSet::new();
+    let mut taken = BTreeSet::new();
     for panel in dashboard["panels"].as_array().into_iter().flatten() {
         let title = panel["title"].as_str().unwrap_or_default();
         let mut report = |what: &str| violations.push(format!("{path}: {title:?}: {what}"));

@@ -14,7 +14,8 @@ const FOLDER: &str = "tests/mutants/";
 /// not apply.
 fn outdated(patches: &[File], tree: &[File]) -> Vec<String> {
     let scratch = tempfile::tempdir().expect("a directory for the copy");
-    let (copy, input) = (scratch.path().join("copy"), scratch.path().join("patch"));
+    let copy = scratch.path().join("copy");
+    let input = scratch.path().join("patch");
     let lines = patches.iter().flat_map(|patch| patch.text.lines());
     let changed: BTreeSet<&str> = lines
         .filter_map(|line| line.strip_prefix("+++ b/"))
@@ -110,7 +111,8 @@ mod rules_can_fail {
                          +mutants::is(\"early\")\n two\n three\n";
 
     fn file(path: &str, text: &str) -> File {
-        let (path, text) = (path.to_owned(), text.to_owned());
+        let path = path.to_owned();
+        let text = text.to_owned();
         File { path, text }
     }
 

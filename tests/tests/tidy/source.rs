@@ -109,7 +109,8 @@ pub(crate) fn code(text: &str) -> String {
 }
 
 fn block_comment_bytes(text: &str) -> usize {
-    let (mut depth, mut at) = (0_usize, 0);
+    let mut depth = 0_usize;
+    let mut at = 0;
     while at < text.len() {
         if text[at..].starts_with("/*") {
             depth += 1;

@@ -17,7 +17,8 @@ pub(super) fn parse(request: &Request<'_>) -> Result<Signature, Error> {
             .parse::<Dictionary>()
             .map_err(|_| malformed())
     };
-    let (inputs, signatures) = (dictionary("signature-input")?, dictionary("signature")?);
+    let inputs = dictionary("signature-input")?;
+    let signatures = dictionary("signature")?;
     let mut result = Err(malformed());
     for (label, input) in inputs.iter().take(MAX_SIGNATURES) {
         result = result.or_else(|_| parse_one(request, input, signatures.get(label)));

@@ -76,12 +76,12 @@ fn cavage_signatures_must_cover_the_whole_request() {
 
 #[test]
 fn rfc_9421_signatures_must_cover_the_whole_request() {
-    let (method, uri) = (
-        "@method: POST",
-        "@target-uri: https://yin.example/inbox?a=1",
-    );
-    let (authority, path) = ("@authority: yin.example", "@path: /inbox");
-    let (all, now) = (&[method, uri, CONTENT_DIGEST], ";created=1000000000");
+    let method = "@method: POST";
+    let uri = "@target-uri: https://yin.example/inbox?a=1";
+    let authority = "@authority: yin.example";
+    let path = "@path: /inbox";
+    let all = &[method, uri, CONTENT_DIGEST];
+    let now = ";created=1000000000";
     #[rustfmt::skip]
     let cases: &[(&[&str], &str, &str)] = &[
         (all, now, ""),

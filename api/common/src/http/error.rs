@@ -485,8 +485,11 @@ A number or name never changes its meaning. [`/v1`](v1.md) returns them as `code
     fn the_reference_page_is_current() {
         let mut table = String::from(HEAD);
         for code in Code::ALL {
-            let (v1, douyin) = (code.status().as_u16(), code.douyin_status().as_u16());
-            let (number, name, meaning) = (code.number(), code.name(), code.message());
+            let v1 = code.status().as_u16();
+            let douyin = code.douyin_status().as_u16();
+            let number = code.number();
+            let name = code.name();
+            let meaning = code.message();
             table.push_str(&format!(
                 "| {number} | `{name}` | {v1} | {douyin} | {meaning} |\n"
             ));

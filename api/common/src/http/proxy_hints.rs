@@ -143,7 +143,8 @@ mod tests {
         };
         let own = ("host", "10.0.0.2:8080");
         let name = ("host", "yin.example");
-        let (group, local) = (("host", "yin_nodes"), ("host", "localhost:8443"));
+        let group = ("host", "yin_nodes");
+        let local = ("host", "localhost:8443");
         let https = ("x-forwarded-proto", "https");
         let host = ("x-forwarded-host", "yin.example");
         let address = ("x-forwarded-for", "1.2.3.4");

@@ -195,7 +195,8 @@ impl AsyncWrite for PlainSocket {
                     let flags = libc::MSG_MORE | libc::MSG_NOSIGNAL;
                     return SockRef::from(stream).send_vectored_with_flags(&buffers[..at], flags);
                 }
-                let (offset, bytes) = (Some(&mut offset), buffers[at].len());
+                let offset = Some(&mut offset);
+                let bytes = buffers[at].len();
                 Ok(rustix::fs::sendfile(stream, &slice.file, offset, bytes)?)
             });
             match sent {

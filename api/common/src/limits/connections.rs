@@ -367,7 +367,8 @@ impl Usage {
     /// Returns when the connection has made no progress for [`STALL_MAX`], counted from this call on.
     pub async fn stalls(&self) {
         const CHECKS: u32 = 8;
-        let (mut mark, mut failed) = (self.progress.load(Ordering::Relaxed), 0);
+        let mut mark = self.progress.load(Ordering::Relaxed);
+        let mut failed = 0;
         while failed < CHECKS {
             tokio::time::sleep(STALL_MAX / CHECKS).await;
             let progress = self.progress.load(Ordering::Relaxed);

@@ -456,7 +456,8 @@ mod tests {
             &routes(),
         );
         assert!(write(&limiter, 1, 60));
-        let (key, nodes) = (LimitKey::User(UserId(1)), NonZeroU32::new(60).unwrap());
+        let key = LimitKey::User(UserId(1));
+        let nodes = NonZeroU32::new(60).unwrap();
         let rejected = limiter.count(LimitScope::WritePerUser, key, nodes);
         assert!(rejected.unwrap_err().wait > Duration::from_secs(30));
     }

@@ -139,7 +139,8 @@ impl FoldedText {
         let start = self.letters.partition_point(|it| it.at < found.start);
         let end = self.letters.partition_point(|it| it.at < found.end);
         let letters = self.letters.get(start..end)?;
-        let (first, last) = (letters.first()?, letters.last()?);
+        let first = letters.first()?;
+        let last = letters.last()?;
         let is_part = first.continues || self.letters.get(end).is_some_and(|it| it.continues);
         // `a b` is rarely meant as `ab`.
         let is_chance = letters.len() == 2 && first.is_single && last.is_single;

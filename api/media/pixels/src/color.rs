@@ -125,10 +125,8 @@ impl RgbConverter {
         } else {
             (16.0, 219.0, 224.0)
         };
-        let (by_blue, by_red) = (
-            2.0 * (1.0 - blue) * 255.0 / span,
-            2.0 * (1.0 - red) * 255.0 / span,
-        );
+        let by_blue = 2.0 * (1.0 - blue) * 255.0 / span;
+        let by_red = 2.0 * (1.0 - red) * 255.0 / span;
         let green = 1.0 - red - blue;
         Self {
             black,
@@ -142,7 +140,8 @@ impl RgbConverter {
 
     pub(crate) fn rgb(&self, light: u8, blue: u8, red: u8) -> [u8; 3] {
         let light = (f32::from(light) - self.black) * self.light;
-        let (blue, red) = (f32::from(blue) - 128.0, f32::from(red) - 128.0);
+        let blue = f32::from(blue) - 128.0;
+        let red = f32::from(red) - 128.0;
         let mixed = [
             light + red * self.red,
             light - blue * self.green.0 - red * self.green.1,
@@ -310,7 +309,9 @@ mod tests {
                     reason = "floats saturate"
                 )]
                 let part = |part: f32| (part + 0.5) as u8;
-                let (red, green, blue) = (f32::from(red), f32::from(green), f32::from(blue));
+                let red = f32::from(red);
+                let green = f32::from(green);
+                let blue = f32::from(blue);
                 let light = 0.299 * red + 0.587 * green + 0.114 * blue;
                 let blue = part((blue - light) / 1.772 + 128.0);
                 let red = part((red - light) / 1.402 + 128.0);

@@ -43,7 +43,8 @@ impl Picture {
 pub fn poster(seed: u64, width: u32, height: u32) -> Picture {
     let size = shape(width, height);
     let style = PictureStyle::new(seed);
-    let (x_mid, y_mid) = (size.0 as f32 / 2.0, size.1 as f32 / 2.0);
+    let x_mid = size.0 as f32 / 2.0;
+    let y_mid = size.1 as f32 / 2.0;
     let radius = 64.0 * size.0.min(size.1) as f32 / COVER_WIDTH_MAX as f32;
     let picture = RgbImage::from_fn(size.0, size.1, |x, y| {
         let (dx, dy) = (x as f32 - x_mid, y as f32 - y_mid);
@@ -68,7 +69,8 @@ fn shape(width: u32, height: u32) -> (u32, u32) {
     const LONGER_MAX: u32 = 4;
     let width = width.clamp(height / LONGER_MAX, height.saturating_mul(LONGER_MAX));
     let (width, height) = (u64::from(width.max(1)), u64::from(height.max(1)));
-    let (most_wide, most_high) = (u64::from(COVER_WIDTH_MAX), u64::from(COVER_HEIGHT_MAX));
+    let most_wide = u64::from(COVER_WIDTH_MAX);
+    let most_high = u64::from(COVER_HEIGHT_MAX);
     let side = |side: u64| u32::try_from(side).expect("within limits, which are u32");
     if width * most_high >= height * most_wide {
         (COVER_WIDTH_MAX, side(most_wide * height / width))

@@ -131,7 +131,8 @@ impl ColorCorrection {
         let (matrix, others) = colors.split_once('/').unwrap_or((colors, colors));
         if colors.contains("unknown") {
             // If the file says nothing, ffmpeg uses the matrix of older television.
-            let (was_hd, is_hd) = (matrix == "bt709", lines >= HD_LINES);
+            let was_hd = matrix == "bt709";
+            let is_hd = lines >= HD_LINES;
             // For these codecs browsers guess nothing.
             let is_guessed = !video.starts_with("vp9") && !video.starts_with("av1");
             let guess = if is_hd { "bt709" } else { "bt601" };
@@ -172,7 +173,8 @@ fn light() -> String {
             "signalstats,metadata=mode=select:key=lavfi.signalstats.YMAX:value={than}:function=greater"
         )
     };
-    let (first, later) = (lighter(DARK), lighter(LIGHT));
+    let first = lighter(DARK);
+    let later = lighter(LIGHT);
     format!(
         "trim=duration={FADE_S},split=3[one][all][rest];\
          [one]trim=end_frame=1,{first}[first];\

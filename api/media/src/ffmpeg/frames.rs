@@ -66,7 +66,8 @@ impl Transcoder {
 
 async fn hash_file(path: &Path) -> std::io::Result<Vec<[u8; 32]>> {
     let mut file = tokio::fs::File::open(path).await?;
-    let (mut hashes, mut frame) = (Vec::new(), vec![0; SIDE * SIDE]);
+    let mut hashes = Vec::new();
+    let mut frame = vec![0; SIDE * SIDE];
     for _ in 0..file.metadata().await?.len() / frame.len() as u64 {
         file.read_exact(&mut frame).await?;
         hashes.extend((gradient(&frame) >= GRADIENT_MIN).then(|| hash(&frame)));

@@ -78,7 +78,8 @@ impl Clip {
     /// Returns whether a file of `size_bytes` is unsuitable for playback as it is: some clients cannot play it, or
     /// its resolution or bit rate is too high for a phone.
     pub fn needs_transcoding(&self, size_bytes: u64, height_max: u32) -> bool {
-        let (short, long) = (self.width.min(self.height), self.width.max(self.height));
+        let short = self.width.min(self.height);
+        let long = self.width.max(self.height);
         !self.plays_everywhere
             || short > height_max
             || long > height_max.saturating_mul(3)
@@ -88,10 +89,8 @@ impl Clip {
 
 /// Returns the heights to pass to [`super::Transcoder::downscale`] for a file of this size, largest first.
 pub fn smaller_heights((width, height): (u32, u32), size_bytes: u64, duration_ms: u64) -> Vec<u32> {
-    let (short, is_heavy) = (
-        width.min(height),
-        size_bytes * 8 / duration_ms.max(1_000) > SMALL_ENOUGH.1,
-    );
+    let short = width.min(height);
+    let is_heavy = size_bytes * 8 / duration_ms.max(1_000) > SMALL_ENOUGH.1;
     let is_useful = |it: &u32| short > it + it / 4 || *it == SMALLER[3].0;
     let heights = SMALLER.iter().map(|it| it.0).filter(is_useful);
     heights
@@ -120,7 +119,8 @@ pub(super) fn bytes_max(height: u32, duration_ms: u64) -> u64 {
 
 /// Returns even sides in the proportions of `size`, within `height` and 16/9 of it. A picture is never enlarged.
 pub(super) fn fit(size: (u32, u32), height: u32) -> (u32, u32) {
-    let (short, long) = (f64::from(size.0.min(size.1)), f64::from(size.0.max(size.1)));
+    let short = f64::from(size.0.min(size.1));
+    let long = f64::from(size.0.max(size.1));
     let factor = (f64::from(height) / short)
         .min(f64::from(height) * 16.0 / 9.0 / long)
         .min(1.0);

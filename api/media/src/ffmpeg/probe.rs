@@ -91,7 +91,8 @@ impl Frame {
             let (first, second) = field(name)?.split_once(separator)?;
             Some((first.parse::<u32>().ok()?, second.parse::<u32>().ok()?))
         };
-        let (coded, pixel) = (pair(" s:", 'x')?, pair(" sar:", '/')?);
+        let coded = pair(" s:", 'x')?;
+        let pixel = pair(" sar:", '/')?;
         let format = field(" fmt:")?;
         Some(Self {
             time: field(" pts:")?
@@ -160,7 +161,9 @@ impl Packets {
                 .checked_div(denominator);
             time.filter(|it| (-TIME_MAX..TIME_MAX).contains(it))
         };
-        let (decoded, shown, duration) = (next(), next(), next().unwrap_or(0));
+        let decoded = next();
+        let shown = next();
+        let duration = next().unwrap_or(0);
         let time = shown.or(decoded)?;
         let flags = fields.find_map(|it| u8::from_str_radix(it.strip_prefix("F=0x")?, 16).ok());
         let is_early = stream == 0 && time < *self.first_key.get_or_insert(time);
@@ -292,10 +295,8 @@ impl Transcoder {
             "{} -map 0:V:0 -vf {SHOW_FRAMES} -frames:v 1 -f null -",
             open_args(&input, "")
         );
-        let (mut found, invocation) = (
-            Description::default(),
-            invocation(&args, OutputAccess::None),
-        );
+        let mut found = Description::default();
+        let invocation = invocation(&args, OutputAccess::None);
         let ran = self
             .run_job(&invocation, [path; 2], |line| _ = found.read_line(line))
             .await;
@@ -313,8 +314,8 @@ impl Transcoder {
             }
         };
         // ffmpeg calls the enabled tracks of a MOV default. In other containers, audio tracks are alternatives.
-        let (mut audio, is_default) =
-            (found.audio, |it: &(u32, String)| it.1.contains("(default)"));
+        let mut audio = found.audio;
+        let is_default = |it: &(u32, String)| it.1.contains("(default)");
         audio.sort_by_key(|it| !is_default(it));
         let mixed = audio
             .iter()

@@ -99,7 +99,8 @@ impl Plan<'_> {
 
     fn picture_filters(&self) -> String {
         const BT709: &str = "out_color_matrix=bt709:out_range=tv";
-        let ((width, height), (source, is_interlaced)) = (self.size(), self.picture);
+        let (width, height) = self.size();
+        let (source, is_interlaced) = self.picture;
         let paused = self.source.is_paused(0, [self.shift - ROUNDING; 2]);
         let deinterlace = match (is_interlaced, self.source.is_sideways) {
             (false, _) => "",
@@ -150,10 +151,8 @@ impl Plan<'_> {
                 sound::mix_args(&self.tracks, &timeline.span, self.gain_db())
             );
         }
-        let (trim, (moved, timing)) = (
-            timeline.trim_filter(self.shift),
-            timeline.output(self.shift),
-        );
+        let trim = timeline.trim_filter(self.shift);
+        let (moved, timing) = timeline.output(self.shift);
         args.extend([
             "-vf".to_owned(),
             format!("{SHOW_FRAMES},{trim},{},{moved}", self.picture_filters()),
@@ -246,7 +245,8 @@ impl Transcoder {
         progress: &(dyn Fn(u8) + Sync),
     ) -> Result<Rendition, TranscodeError> {
         let mut plan = self.plan(input, target, output).await?;
-        let (encoded, mut reported) = (ScratchFile::beside(output, "mp4"), 0);
+        let encoded = ScratchFile::beside(output, "mp4");
+        let mut reported = 0;
         // Only decoding all frames shows whether the first one is typical.
         for is_repeat in [false, true] {
             let mut frames = Vec::new();
@@ -301,7 +301,8 @@ impl Transcoder {
         height_max: u32,
         output: &Path,
     ) -> Result<Rendition, TranscodeError> {
-        let (clip, path) = (inspect_in_background(input).await?, input.to_owned());
+        let clip = inspect_in_background(input).await?;
+        let path = input.to_owned();
         let frames = in_background(move || mp4::frame_times_us(&path)).await?;
         let limit = if height_max < DEFAULT_HEIGHT_MAX {
             RateLimit::HALF
@@ -310,8 +311,8 @@ impl Transcoder {
         };
         let timeline = Timeline::new(&frames, 0..clip.duration_ms.cast_signed() * 1_000, limit);
         let timeline = timeline.ok_or_else(TranscodeError::undecodable)?;
-        let (source, (kbps, audio_kbps)) =
-            ((clip.width, clip.height), ladder::smaller_kbps(height_max));
+        let source = (clip.width, clip.height);
+        let (kbps, audio_kbps) = ladder::smaller_kbps(height_max);
         let (width, height) = ladder::fit(source, height_max);
         let audio = match audio_kbps {
             AUDIO_KBPS => "-c:a copy".to_owned(),
@@ -353,7 +354,8 @@ impl Transcoder {
         target: &'a Target,
         output: &Path,
     ) -> Result<Plan<'a>, TranscodeError> {
-        let (source, sound) = (self.open(input).await?, ScratchFile::beside(output, "mka"));
+        let source = self.open(input).await?;
+        let sound = ScratchFile::beside(output, "mka");
         let micros = |ms: u64| {
             i64::try_from(ms.saturating_mul(1_000)).map_or(TIME_MAX, |it| it.min(TIME_MAX))
         };

@@ -66,7 +66,9 @@ pub(super) fn extraction_args(
 
 /// Returns the options that mix the `tracks` of the second input into exactly the part `span_us`.
 pub(super) fn mix_args(tracks: &[usize], span_us: &Range<i64>, gain_db: f64) -> String {
-    let (start, duration, count) = (span_us.start, span_us.end - span_us.start, tracks.len());
+    let start = span_us.start;
+    let duration = span_us.end - span_us.start;
+    let count = tracks.len();
     let align = |it| {
         format!(
             "[1:{it}]asetpts=PTS-({start}/1000000/TB),aresample=async=1:first_pts=0,apad[a{it}];"

@@ -30,7 +30,8 @@ impl Transcoder {
         scratch: &Path,
     ) -> Result<Vec<Subtitles>, TranscodeError> {
         let source = input_args(kind, &format!("-codec_whitelist {DECODERS}"));
-        let (mut streams, mut tracks) = (Vec::new(), Vec::new());
+        let mut streams = Vec::new();
+        let mut tracks = Vec::new();
         // Without an output, ffmpeg describes the input and fails.
         let listing = invocation(&source, OutputAccess::None);
         let on_line = |line: &str| streams.extend(stream(line).filter(|_| streams.len() < count));

@@ -46,7 +46,8 @@ impl Timeline {
     /// Selects the part `span` of `frames`, which are in ascending order. Returns `None` if it shows nothing.
     pub(super) fn new(frames: &[i64], mut span: Range<i64>, limit: RateLimit) -> Option<Self> {
         let before = |time: i64| frames.partition_point(|it| *it <= time - ROUNDING);
-        let (mut first, end) = (before(span.start), before(span.end));
+        let mut first = before(span.start);
+        let end = before(span.end);
         match frames.get(first) {
             Some(&time) if first < end && time - span.start <= LEAD_MAX => span.start = time,
             // The frame that is on the screen at the start, or else the first one.
@@ -144,7 +145,8 @@ impl Timeline {
 
     /// Returns the last filters, which make the rendition begin at 0, and the output options that belong to them.
     pub(super) fn output(&self, shift: i64) -> (String, String) {
-        let (first, start) = (self.frames[0] + shift + ROUNDING, self.span.start + shift);
+        let first = self.frames[0] + shift + ROUNDING;
+        let start = self.span.start + shift;
         let moved = format!("if(lt(PTS,{first}),0,max(0,PTS-({start})))");
         if !self.has_pauses() {
             return (

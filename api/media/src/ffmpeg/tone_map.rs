@@ -86,7 +86,9 @@ fn dot(a: [f64; 3], b: [f64; 3]) -> f64 {
 
 /// A Möbius curve that continues the identity smoothly at [`KNEE`], and reaches 1 at [`PEAK_NITS`].
 fn mobius(light: f64) -> f64 {
-    let (over, range, space) = (light - KNEE, PEAK_NITS / WHITE_NITS - KNEE, 1.0 - KNEE);
+    let over = light - KNEE;
+    let range = PEAK_NITS / WHITE_NITS - KNEE;
+    let space = 1.0 - KNEE;
     KNEE + over / (1.0 + over * (1.0 / space - 1.0 / range))
 }
 

@@ -137,7 +137,8 @@ impl Transcoder {
         timeout: Duration,
         mut on_line: impl FnMut(&str),
     ) -> Result<ChildOutput, TranscodeError> {
-        let (began, mut video) = (Instant::now(), None);
+        let began = Instant::now();
+        let mut video = None;
         let first = self.run_once(invocation, files, timeout, |line| {
             video = video.take().or_else(|| video_stream(line));
             on_line(line);

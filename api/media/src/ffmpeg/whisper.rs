@@ -97,7 +97,8 @@ impl Whisper {
             .await?;
         // Whisper may stop at a change of speaker, and skip the rest of its 30-second window.
         for span in speech.omitted().into_iter().take(REPEATS_MAX) {
-            let (language, shift) = (language.or(speech.detected.as_deref()), span.start);
+            let language = language.or(speech.detected.as_deref());
+            let shift = span.start;
             let tokens = self
                 .run(ffmpeg, files, language, span)
                 .await?
@@ -159,7 +160,8 @@ impl Whisper {
         let mut invocation = self.invocation(&sound.0, "en");
         // The node waits for this check before it starts.
         invocation.limits.niceness = 0;
-        let (mut report, timeout) = (Report::default(), std::time::Duration::from_secs(60));
+        let mut report = Report::default();
+        let timeout = std::time::Duration::from_secs(60);
         let on_line = |line: &str| _ = report.read_line(line);
         let ran = self
             .program
@@ -262,7 +264,9 @@ fn time_ms(text: &str) -> Option<u64> {
 
 /// Parses lines of the form `[00:00:00.330 --> 00:00:00.680]  TOKEN`. A character may span several tokens.
 fn tokens(printed: &[u8]) -> Vec<(Range<u64>, String)> {
-    let (mut tokens, mut pending, mut start) = (Vec::new(), Vec::new(), None);
+    let mut tokens = Vec::new();
+    let mut pending = Vec::new();
+    let mut start = None;
     for line in printed.split(|it| *it == b'\n') {
         let parsed = line.split_at_checked(33).and_then(|(head, token)| {
             let head = str::from_utf8(head)

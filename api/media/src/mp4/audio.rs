@@ -53,7 +53,8 @@ pub(super) fn pcm_frame_bytes(stsd: &[u8]) -> Option<u32> {
     let mut reader = ByteReader::new(body.get(8..)?);
     let version = reader.u16().ok()?;
     reader.take(6).ok()?;
-    let (channels, bits) = (reader.u16().ok()?, reader.u16().ok()?);
+    let channels = reader.u16().ok()?;
+    let bits = reader.u16().ok()?;
     let bytes = match (version, fixed) {
         (2, _) => word(body, 14)?,
         (_, 0) => u32::from(channels) * u32::from(bits / 8),

@@ -75,7 +75,8 @@ impl SampleVisitor for SampleHasher<'_> {
         };
         let left = self.bytes_left.checked_sub(sample.bytes);
         self.bytes_left = left.ok_or_else(|| InvalidVideo::corrupt("its samples overlap"))?;
-        let (track, state) = (self.tracks[index], &mut self.states[index]);
+        let track = self.tracks[index];
+        let state = &mut self.states[index];
         let time = state
             .next
             .wrapping_sub(*state.first.get_or_insert(state.next));
@@ -83,12 +84,14 @@ impl SampleVisitor for SampleHasher<'_> {
         state.duration = time.saturating_add(sample.duration);
         // Audio may be read in whole chunks, whose boundaries can differ between the files.
         if track.is_video {
-            let (shift, is_key) = (sample.shift.cast_unsigned().into(), sample.is_key.into());
+            let shift = sample.shift.cast_unsigned().into();
+            let is_key = sample.is_key.into();
             state
                 .digest
                 .add_numbers(&[time, shift, is_key, sample.bytes]);
         }
-        let (range, format) = (sample.at..sample.at + sample.bytes, track.nal_format());
+        let range = sample.at..sample.at + sample.bytes;
+        let format = track.nal_format();
         Ok(self.copier.copy(range, format, &mut state.digest)?)
     }
 }

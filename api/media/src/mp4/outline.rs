@@ -24,8 +24,12 @@ impl Outline {
     pub(super) fn read(file: &mut File, limits: &VideoLimits) -> Result<Self, InvalidVideo> {
         let bytes = file.seek(SeekFrom::End(0))?;
         let mut headers = BoxHeaders::new(file)?;
-        let (mut at, mut parts, mut moof_bytes) = (0, 0, 0);
-        let (mut moov, mut mdat, mut moofs) = (None, None, Vec::new());
+        let mut at = 0;
+        let mut parts = 0;
+        let mut moof_bytes = 0;
+        let mut moov = None;
+        let mut mdat = None;
+        let mut moofs = Vec::new();
         while bytes - at >= 8 {
             parts += 1;
             InvalidVideo::at_most("the number of its parts", parts, limits.parts_max)?;

@@ -78,10 +78,8 @@ pub(crate) fn package(
         .zip(&fragments)
         .map(|(number, it)| it.header(number, &tracks))
         .collect();
-    let (init, index) = (
-        initialization(&moov, &tracks)?,
-        index(&fragments, &headers, &tracks),
-    );
+    let init = initialization(&moov, &tracks)?;
+    let index = index(&fragments, &headers, &tracks);
 
     // The offset and the number of samples of each track's chunks.
     let mut chunks = vec![Vec::new(); tracks.len()];
@@ -125,7 +123,8 @@ impl<'a> Samples<'a> {
             track.table.len().into(),
             samples_max,
         )?;
-        let (mut list, mut time) = (Vec::new(), 0_i64);
+        let mut list = Vec::new();
+        let mut time = 0_i64;
         for sample in track.table.samples() {
             let sample = sample?;
             list.push((time, sample));
@@ -166,10 +165,8 @@ impl<'a> Samples<'a> {
         let samples @ [(time, head), ..] = &self.list[first..run.end] else {
             return;
         };
-        let (count, offset) = (
-            word(samples.len()),
-            word(offset + self.bytes(run.start..first)),
-        );
+        let count = word(samples.len());
+        let offset = word(offset + self.bytes(run.start..first));
         let (time, fields): (_, Vec<_>) = if self.track.is_video {
             let shift = |it: &Sample| it.shift.cast_unsigned().wrapping_sub(word(self.delay()));
             let rows = samples
@@ -200,12 +197,14 @@ impl<'a> Samples<'a> {
 
 /// A fragment begins at each key frame, and in between only where no frames are reordered across the boundary.
 fn divide(tracks: &[Samples<'_>], duration_us: i64) -> Vec<Fragment> {
-    let (video, length_us) = (&tracks[0], FRAGMENT_US.max(duration_us / FRAGMENTS_MAX));
+    let video = &tracks[0];
+    let length_us = FRAGMENT_US.max(duration_us / FRAGMENTS_MAX);
     let mut earliest: Vec<_> = video.list.iter().map(|it| video.shown_us(it)).collect();
     for number in (1..earliest.len()).rev() {
         earliest[number - 1] = earliest[number - 1].min(earliest[number]);
     }
-    let (mut starts, mut latest) = (Vec::<(usize, i64)>::new(), i64::MIN);
+    let mut starts = Vec::<(usize, i64)>::new();
+    let mut latest = i64::MIN;
     for (number, (frame, time)) in video.list.iter().zip(earliest).enumerate() {
         let is_due = starts
             .last()
@@ -247,7 +246,8 @@ impl Fragment {
     /// Returns the `moof` and the header of the `mdat`.
     fn header(&self, number: u32, tracks: &[Samples<'_>]) -> Vec<u8> {
         let write = |mut offset: u64| {
-            let (mut moof, mut out) = (Vec::new(), Vec::new());
+            let mut moof = Vec::new();
+            let mut out = Vec::new();
             part(&mut moof, b"mfhd", &[0, number], &[]);
             for (samples, run) in tracks.iter().zip(&self.runs) {
                 samples.write_run(&mut moof, run, offset);
@@ -287,7 +287,8 @@ fn initialization(moov: &[u8], tracks: &[Samples<'_>]) -> Result<Vec<u8>, Invali
         b"edts" | b"ctts" | b"stss" | b"sdtp" | b"sgpd" | b"sbgp" => {}
         _ => part(out, name, &[], body),
     })?;
-    let (mut mvex, mut out) = (Vec::new(), FRAGMENTED_TYPE.to_vec());
+    let mut mvex = Vec::new();
+    let mut out = FRAGMENTED_TYPE.to_vec();
     for Samples { track, .. } in tracks {
         let (duration, flags) = if track.is_video {
             (0, NOT_KEY)
@@ -313,7 +314,8 @@ fn progressive_head(
     start: u64,
     bytes: u64,
 ) -> Result<Vec<u8>, InvalidVideo> {
-    let (mut tracks, is_long) = (chunks.iter(), bytes > 1 << 31);
+    let mut tracks = chunks.iter();
+    let is_long = bytes > 1 << 31;
     let body = rewrite(moov, 0, &mut |out, name, body| match name {
         b"stsc" => {}
         b"stco" | b"co64" => {

@@ -130,8 +130,13 @@ impl EditList {
         let mut reader = ByteReader::new(elst);
         let (version, _) = reader.version_and_flags()?;
         let mut edits = ByteReader::new(list(&mut reader, if version == 0 { 12 } else { 20 })?);
-        let (mut begins, mut delay, mut shown) = (None, 0_u64, 0_u64);
-        let (mut parts, mut end, mut pauses, mut is_complex) = (0, 0_u64, Vec::new(), false);
+        let mut begins = None;
+        let mut delay = 0_u64;
+        let mut shown = 0_u64;
+        let mut parts = 0;
+        let mut end = 0_u64;
+        let mut pauses = Vec::new();
+        let mut is_complex = false;
         while !edits.rest().is_empty() {
             let duration = edits.u32_or_u64(version)?;
             let from = if version == 0 {
@@ -139,7 +144,8 @@ impl EditList {
             } else {
                 edits.u64()?.cast_signed()
             };
-            let (speed, start) = (edits.u32()?, end);
+            let speed = edits.u32()?;
+            let start = end;
             end = end.saturating_add(duration);
             // A negative start means a pause.
             if from >= 0 {
@@ -251,7 +257,8 @@ mod tests {
 
     #[test]
     fn a_movie_turns_what_its_track_has_turned() {
-        let (quarter, mirrored) = (matrix(0, ONE, -ONE, 0), matrix(-ONE, 0, 0, ONE));
+        let quarter = matrix(0, ONE, -ONE, 0);
+        let mirrored = matrix(-ONE, 0, 0, ONE);
         assert_eq!(quarter.then(quarter).orientation(), Orientation::By180);
         assert_eq!(
             quarter.then(mirrored).orientation(),

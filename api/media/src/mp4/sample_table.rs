@@ -367,9 +367,12 @@ mod tests {
 
     #[test]
     fn samples_follow_chunks_runs_and_keys() {
-        let (sizes, chunks) = (words(&[10, 20, 30, 40, 50]), words(&[100, 500, 900]));
-        let (runs, keys) = (words(&[1, 2, 1, 3, 1, 1]), words(&[1, 4]));
-        let (durations, shifts) = (words(&[4, 100, 1, 50]), words(&[1, 0, 2, 300, 1, u32::MAX]));
+        let sizes = words(&[10, 20, 30, 40, 50]);
+        let chunks = words(&[100, 500, 900]);
+        let runs = words(&[1, 2, 1, 3, 1, 1]);
+        let keys = words(&[1, 4]);
+        let durations = words(&[4, 100, 1, 50]);
+        let shifts = words(&[1, 0, 2, 300, 1, u32::MAX]);
         let table = SampleTable {
             samples: 5,
             sizes: SampleSizes::Each(&sizes),
@@ -401,7 +404,8 @@ mod tests {
 
     #[test]
     fn a_count_that_lies_ends_in_one_error() {
-        let (chunks, runs) = (words(&[100]), words(&[1, 3, 1]));
+        let chunks = words(&[100]);
+        let runs = words(&[1, 3, 1]);
         let table = SampleTable {
             samples: u32::MAX,
             sizes: SampleSizes::Same(1),
@@ -419,7 +423,8 @@ mod tests {
 
     #[test]
     fn plain_sound_is_walked_by_the_chunk() {
-        let (chunks, runs) = (words(&[100, 5_000_000]), words(&[1, 1_000_000, 1]));
+        let chunks = words(&[100, 5_000_000]);
+        let runs = words(&[1, 1_000_000, 1]);
         let table = SampleTable {
             samples: 1_500_000,
             sizes: SampleSizes::Same(4),
@@ -453,7 +458,8 @@ mod tests {
 
     #[test]
     fn empty_chunks_and_missing_runs_end() {
-        let (chunks, runs) = (words(&[1, 2, 3]), words(&[1, 0, 1]));
+        let chunks = words(&[1, 2, 3]);
+        let runs = words(&[1, 0, 1]);
         for runs in [&runs[..], &[]] {
             let table = SampleTable {
                 samples: 1,

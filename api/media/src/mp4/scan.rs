@@ -155,7 +155,8 @@ impl<'b> SampleScan<'b> {
 
     /// Returns the time from the start of the first track to the end of the last one, as players count it.
     fn duration_ms(&self, tracks: &[Track<'_>]) -> u64 {
-        let (mut start, mut end) = (u64::MAX, 0);
+        let mut start = u64::MAX;
+        let mut end = 0;
         for track in tracks {
             let Some(times) = self.times.get(&track.id) else {
                 continue;

@@ -57,7 +57,8 @@ fn indexed(index: &[u8], mut offset: u64) -> Result<Vec<Segment>, InvalidVideo> 
     reader.take(20)?;
     let mut segments = Vec::<Segment>::new();
     for mut row in list(&mut reader, 12)?.chunks(12).map(ByteReader::new) {
-        let (end, duration_ms) = (offset + u64::from(row.u32()?), u64::from(row.u32()?));
+        let end = offset + u64::from(row.u32()?);
+        let duration_ms = u64::from(row.u32()?);
         let is_key = row.u32()? != 0;
         match segments.last_mut() {
             Some(last) if !is_key => {

@@ -123,7 +123,8 @@ fn kept_track(old: &[u8], new_number: u64) -> Result<KeptTrack, InvalidVideo> {
             "one of its tracks is encrypted, or compressed by the container",
         ));
     }
-    let (codec, private) = (letters(field(old, CODEC)), field(old, CODEC_PRIVATE));
+    let codec = letters(field(old, CODEC));
+    let private = field(old, CODEC_PRIVATE);
     let is_hevc = codec == b"V_MPEGH/ISO/HEVC";
     let nal_format =
         (is_hevc || codec == b"V_MPEG4/ISO/AVC").then(|| NalFormat::new(is_hevc, private));
@@ -166,6 +167,7 @@ fn vorbis_without_tags(private: &[u8]) -> Option<Vec<u8>> {
     let rest = private.strip_prefix(&[2, 30])?;
     let (size, rest) = rest.split_at(rest.iter().position(|byte| *byte != 255)? + 1);
     let comment_bytes: usize = size.iter().map(|byte| usize::from(*byte)).sum();
-    let (identification, setup) = (rest.get(..30)?, rest.get(30 + comment_bytes..)?);
+    let identification = rest.get(..30)?;
+    let setup = rest.get(30 + comment_bytes..)?;
     Some([&[2, 30, 16], identification, NO_COMMENTS, setup].concat())
 }

@@ -117,7 +117,8 @@ impl<'f> Elements<'f> {
 
     /// Reads the header of a block and skips its content; `None` if the header is incomplete.
     pub(super) fn block(&mut self, size: Option<u64>) -> Result<Option<Block>, InvalidVideo> {
-        let (start, end) = (self.at, self.end(size)?);
+        let start = self.at;
+        let end = self.end(size)?;
         let mut head = [0; Block::HEAD_BYTES_MAX];
         let bytes = usize::try_from(end - start).map_or(head.len(), |size| size.min(head.len()));
         let head = &mut head[..bytes];

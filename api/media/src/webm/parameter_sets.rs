@@ -81,7 +81,8 @@ fn record(picture: &[u8]) -> Option<Vec<u8>> {
             .take(31)
             .collect::<Vec<_>>()
     };
-    let (sequences, pictures) = (sets(SEQUENCE), sets(PICTURE));
+    let sequences = sets(SEQUENCE);
+    let pictures = sets(PICTURE);
     let profile = sequences.first()?.get(1..4)?;
     // The version, the profile, and a length size of four bytes.
     let mut record = [&[1][..], profile, &[0xff]].concat();

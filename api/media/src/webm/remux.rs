@@ -73,7 +73,8 @@ pub(crate) fn digests(
     let mut digests: [TrackDigest; 2] = Default::default();
     let mut copier = SampleCopier::new(file)?;
     source.walk(file, |packet| {
-        let (digest, block) = (&mut digests[packet.track], &packet.block);
+        let digest = &mut digests[packet.track];
+        let block = &packet.block;
         let tick_ns = source.scan.tick_ns;
         digest.add_numbers(&[tick_ns, packet.time(), block.is_key.into(), block.bytes]);
         source.copy(packet, &mut copier, digest)
@@ -128,11 +129,14 @@ impl Source {
         mut visit: impl FnMut(&Packet) -> Result<(), InvalidVideo>,
     ) -> Result<(), InvalidVideo> {
         let mut elements = Elements::new(file, &self.limits)?;
-        let (mut segment_end, mut cluster_time, mut opens_cluster) = (None, 0, true);
+        let mut segment_end = None;
+        let mut cluster_time = 0;
+        let mut opens_cluster = true;
         while segment_end.is_none_or(|end| elements.at < end)
             && let Some((id, size)) = elements.next()?
         {
-            let (mut block, mut group) = (None, None);
+            let mut block = None;
+            let mut group = None;
             match id {
                 SEGMENT if segment_end.is_some() => {
                     return Err(InvalidVideo::uncleanable("it contains several recordings"));
@@ -172,7 +176,8 @@ impl Source {
         kept: &mut Vec<u8>,
     ) -> Result<Option<Block>, InvalidVideo> {
         let end = elements.end(size)?;
-        let (mut block, mut is_key) = (None, true);
+        let mut block = None;
+        let mut is_key = true;
         while elements.at < end
             && let Some((id, size)) = elements.next()?
         {

@@ -39,7 +39,8 @@ pub(crate) fn read(
     if scan.pictures == 0 {
         return Err(InvalidVideo::corrupt("its video track is empty"));
     }
-    let (mut codec, mut avc) = (track.codec.to_owned(), None);
+    let mut codec = track.codec.to_owned();
+    let mut avc = None;
     if codec == "avc1"
         && !track.is_packed
         && let Some(parameters) = parameter_sets::parameters(file, &track.private, opening.first())?
@@ -233,7 +234,8 @@ impl SegmentScan {
 /// Returns the block of a group. It is a keyframe if the group refers to no other block.
 fn group(elements: &mut Elements<'_>, size: Option<u64>) -> Result<Option<Block>, InvalidVideo> {
     let end = elements.end(size)?;
-    let (mut block, mut is_key) = (None, true);
+    let mut block = None;
+    let mut is_key = true;
     while elements.at < end
         && let Some((id, size)) = elements.next()?
     {

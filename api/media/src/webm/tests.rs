@@ -361,7 +361,8 @@ fn child<'a>(body: &'a [u8], id: &[u8]) -> &'a [u8] {
 fn cleaned(segments: &[u8]) -> Result<Vec<u8>, InvalidVideo> {
     let header = element(&[0x1A, 0x45, 0xDF, 0xA3], &element(&[0x42, 0x82], b"webm"));
     let dir = tempfile::tempdir().unwrap();
-    let (old, new) = (dir.path().join("old"), dir.path().join("new"));
+    let old = dir.path().join("old");
+    let new = dir.path().join("new");
     std::fs::write(&old, [&header, segments].concat()).unwrap();
     clean_file(&old, &new)?;
     Ok(std::fs::read(new).unwrap())

@@ -61,8 +61,12 @@ impl VideoTrack {
     /// Returns `None` for other tracks, such as sound, and [`InvalidVideo::Codec`] for codecs that no player
     /// shows.
     pub(super) fn parse(entry: &[u8]) -> Result<Option<Self>, InvalidVideo> {
-        let (mut kind, mut track_number, mut is_packed) = (0, 0, false);
-        let (mut codec, mut private, mut video): (&[u8], &[u8], &[u8]) = (&[], &[], &[]);
+        let mut kind = 0;
+        let mut track_number = 0;
+        let mut is_packed = false;
+        let mut codec: &[u8] = &[];
+        let mut private: &[u8] = &[];
+        let mut video: &[u8] = &[];
         let mut is_encrypted = false;
         for part in parts(entry) {
             match part? {
@@ -144,9 +148,12 @@ pub(super) struct DisplaySettings {
 
 impl DisplaySettings {
     fn parse(video: &[u8]) -> Self {
-        let (mut coded, mut cropped) = ((0, 0), (0, 0));
-        let (mut shown, mut unit) = ((None, None), 0);
-        let (mut orientation, mut color) = (Orientation::Upright, None);
+        let mut coded = (0, 0);
+        let mut cropped = (0, 0);
+        let mut shown = (None, None);
+        let mut unit = 0;
+        let mut orientation = Orientation::Upright;
+        let mut color = None;
         for (id, value) in whole_parts(video) {
             let side = || u32::try_from(number(value)).unwrap_or(u32::MAX);
             match id {
@@ -212,7 +219,9 @@ fn square(coded: (u32, u32), shown: (u32, u32), left: (u32, u32)) -> Option<(u32
 fn color_of(body: &[u8]) -> Option<ColorSpace> {
     const UNKNOWN: u8 = 2;
     const FULL_RANGE: u64 = 2;
-    let (mut primaries, mut transfer, mut matrix) = (UNKNOWN, UNKNOWN, UNKNOWN);
+    let mut primaries = UNKNOWN;
+    let mut transfer = UNKNOWN;
+    let mut matrix = UNKNOWN;
     let mut is_full_range = false;
     for (id, value) in whole_parts(body) {
         let code = || u8::try_from(number(value)).unwrap_or(UNKNOWN);
@@ -230,7 +239,9 @@ fn color_of(body: &[u8]) -> Option<ColorSpace> {
 /// ffmpeg writes a phone's quarter turn as the roll of a flat projection, counterclockwise. It writes a
 /// mirrored picture as one that is seen from behind. Other projections are meant for a headset.
 fn orientation_of(projection: &[u8]) -> Orientation {
-    let (mut is_flat, mut is_mirrored, mut roll) = (true, false, 0.0);
+    let mut is_flat = true;
+    let mut is_mirrored = false;
+    let mut roll = 0.0;
     for part in whole_parts(projection) {
         match part {
             (id::PROJECTION_TYPE, value) => is_flat &= number(value) == 0,

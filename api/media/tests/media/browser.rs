@@ -71,7 +71,8 @@ impl Site {
             return Ok(());
         };
         let mut words = head.split_whitespace();
-        let (method, path) = (words.next().unwrap_or(""), words.next().unwrap_or(""));
+        let method = words.next().unwrap_or("");
+        let path = words.next().unwrap_or("");
         if method == "POST" {
             // The test stops listening when it has all responses.
             drop(self.posted.send(body).await);

@@ -37,7 +37,8 @@ fn samples(file: &[u8]) -> Vec<Vec<PlaybackResult>> {
 /// Returns the cleaned file, after the checks that hold for every file.
 pub(crate) fn cleaned(bytes: &[u8]) -> Result<Vec<u8>, InvalidVideo> {
     let (dir, old) = file_of(bytes);
-    let (new, again) = (dir.path().join("new"), dir.path().join("again"));
+    let new = dir.path().join("new");
+    let again = dir.path().join("again");
     let outcome = clean_file(&old, &new)?;
     let stored = std::fs::read(&new).unwrap();
     assert_eq!(outcome == Cleaned::Already, stored == bytes);

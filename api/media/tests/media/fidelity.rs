@@ -446,7 +446,9 @@ async fn slow_all_renditions_have_fragments_with_the_same_key_frames() {
         let bytes = std::fs::read(case.path(file)).unwrap();
         let [init, index, mut at] = [layout.init_start, layout.index.start, layout.index.end]
             .map(|it| usize::try_from(it).unwrap());
-        let (mut time_ms, mut keys, mut last_key) = (0, Vec::new(), 0);
+        let mut time_ms = 0;
+        let mut keys = Vec::new();
+        let mut last_key = 0;
         for entry in bytes[index + 32..at].as_chunks::<4>().0.as_chunks::<3>().0 {
             let [size, duration_ms, flags] = entry.map(u32::from_be_bytes);
             assert!(bytes[at + 4..].starts_with(b"moof") && duration_ms < 800);

@@ -230,7 +230,10 @@ fn slow_a_matrix_turns_and_mirrors_in_eight_ways() {
 fn a_clip_that_was_cut_without_encoding_shows_what_is_left() {
     // A green pixel of the test picture. Its hue turns by one radian per second. The file has one
     // keyframe.
-    let (x, y, start, later) = (180, 100, [15, 223, 5], [24, 165, 255]);
+    let x = 180;
+    let y = 100;
+    let start = [15, 223, 5];
+    let later = [24, 165, 255];
     let found = cover_of("clip2.mp4").get_pixel(x, y).0;
     assert!(is_near(found, start, 30), "{found:?}");
 
@@ -253,7 +256,8 @@ fn players_show_the_track_that_is_enabled() {
     };
     // Adds a second track with the same pictures, turned sideways. The index is the last box of
     // this file.
-    let (moov, trak) = (body(&bytes, b"moov") - 8, body(&bytes, b"trak") - 8);
+    let moov = body(&bytes, b"moov") - 8;
+    let trak = body(&bytes, b"trak") - 8;
     let mut second = bytes[trak..trak + size(&bytes, trak)].to_vec();
     let tkhd = body(&second, b"tkhd");
     put(&mut second, tkhd + TRACK_ID, &[9]);
@@ -269,7 +273,8 @@ fn players_show_the_track_that_is_enabled() {
         (clip.width, clip.height)
     };
     assert_eq!(shown(&bytes), (360, 640), "the first of two");
-    let (first, second) = (body(&bytes, b"tkhd"), end + tkhd);
+    let first = body(&bytes, b"tkhd");
+    let second = end + tkhd;
     put(&mut bytes, first, &[2]);
     assert_eq!(shown(&bytes), (640, 360), "the first is switched off");
     put(&mut bytes, second, &[2]);

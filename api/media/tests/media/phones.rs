@@ -40,7 +40,8 @@ fn slow_cleaning_removes_private_metadata_and_changes_no_packet() {
         assert_eq!(after, [""; 0], "{name}");
         assert!(!bytes.windows(6).any(|text| text == b"SECRET"), "{name}");
 
-        let (old, new) = (streams(old, &name), streams(&new, &name));
+        let old = streams(old, &name);
+        let new = streams(&new, &name);
         let is_audio = |stream: &Value| stream["codec_type"] == "audio";
         assert_eq!(
             new.len(),

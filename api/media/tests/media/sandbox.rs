@@ -189,7 +189,8 @@ fn a_decoder_that_is_compromised_can_do_nothing() {
         }
         let test = "sandbox::a_decoder_that_is_compromised_can_do_nothing";
         let done = without_syscalls(rejected, || run_again(test, folder.path()));
-        let (output, stderr) = (text(&done.stdout), text(&done.stderr));
+        let output = text(&done.stdout);
+        let stderr = text(&done.stderr);
         let possible = if rejected.contains(&SECCOMP) {
             beyond_landlock()
         } else {
@@ -232,7 +233,8 @@ async fn an_ffmpeg_that_is_compromised_reads_its_upload_and_changes_nothing() {
     fs::copy(fixture("hevc.mp4"), file("upload")).unwrap();
     fs::write(file("other"), "other").unwrap();
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/media/taken-over.sh");
-    let (transcoder, upload) = (transcoder(&script), file("upload"));
+    let transcoder = transcoder(&script);
+    let upload = file("upload");
     transcoder
         .cover(&upload, None, &file("cover"))
         .await

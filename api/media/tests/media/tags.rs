@@ -51,12 +51,15 @@ async fn results(
     command.args(["-metadata", &format!("service_name={text:.200}"), "in"]);
     assert!(command.status().unwrap().success());
 
-    let (transcoder, target) = (transcoder(ffmpeg), Target::default());
+    let transcoder = transcoder(ffmpeg);
+    let target = Target::default();
     let made = transcoder
         .transcode(&input, &target, &output, &|_| {})
         .await;
-    let (made, bytes) = (made.expect(format), std::fs::read(&output).unwrap());
-    let (parsed, mut cover) = (Input::inspect(&input).unwrap(), Vec::new());
+    let made = made.expect(format);
+    let bytes = std::fs::read(&output).unwrap();
+    let parsed = Input::inspect(&input).unwrap();
+    let mut cover = Vec::new();
     if matches!(parsed, Input::Parsed(_)) {
         transcoder.cover(&input, None, &output).await.unwrap();
         cover = std::fs::read(&output).unwrap();
@@ -94,7 +97,8 @@ async fn a_tagged_video_has_subtitles_frame_hashes_and_a_thumbnail() {
     );
     let transcoder = transcoder(&ffmpeg);
     let found = transcoder.subtitles((&input, Container::MP4), 4, &output);
-    let (language, srt) = ("deu".to_owned(), srt.into());
+    let language = "deu".to_owned();
+    let srt = srt.into();
     assert_eq!(found.await.unwrap(), [Subtitles { language, srt }]);
     let hashes = transcoder.frame_hashes(&input, 5, &output).await;
     assert_eq!(hashes.unwrap().len(), 5);
@@ -105,7 +109,8 @@ async fn a_tagged_video_has_subtitles_frame_hashes_and_a_thumbnail() {
 #[tokio::test]
 async fn slow_unusual_color_tags_are_accepted() {
     let Some(ffmpeg) = ffmpeg() else { return };
-    let (transcoder, target) = (transcoder(&ffmpeg), Target::default());
+    let transcoder = transcoder(&ffmpeg);
+    let target = Target::default();
     let folder = tempfile::tempdir().unwrap();
     let [input, output] = ["in", "out"].map(|it| folder.path().join(it));
     for (codec, tag) in [

@@ -79,7 +79,8 @@ fn chart(is_hlg: bool) -> Vec<u8> {
             false => nits.map(pq),
         };
         let y = luma(signal);
-        let (cb, cr) = ((signal[2] - y) / 1.8814, (signal[0] - y) / 1.4746);
+        let cb = (signal[2] - y) / 1.8814;
+        let cr = (signal[0] - y) / 1.4746;
         [64.0 + 876.0 * y, 512.0 + 896.0 * cb, 512.0 + 896.0 * cr].map(|it| it.round() as u16)
     });
     let plane = |plane: usize| {
@@ -104,7 +105,9 @@ async fn slow_hdr_charts_have_the_expected_colours() {
              -c:v libx265 -x265-params log-level=error:lossless=1 chart.mp4"
         );
         run(folder.path(), &encode);
-        let (source, rendition, cover) = (file("chart.mp4"), file("rendition"), file("cover"));
+        let source = file("chart.mp4");
+        let rendition = file("rendition");
+        let cover = file("cover");
         let transcoder = transcoder(ffmpeg);
         let target = Target::default();
         let made = transcoder.transcode(&source, &target, &rendition, &|_| {});
@@ -145,7 +148,9 @@ async fn slow_loud_sound_is_reduced_and_noise_is_not_amplified() {
             "-f lavfi -i color=gray:32x32 -f lavfi -i aevalsrc={tone}|{tone} -t 1 -c:v libx264 -c:a pcm_s16le tone.mov"
         );
         run(folder.path(), &encode);
-        let (transcoder, source, output) = (transcoder(ffmpeg), file("tone.mov"), file("out"));
+        let transcoder = transcoder(ffmpeg);
+        let source = file("tone.mov");
+        let output = file("out");
         let target = Target::default();
         let made = transcoder.transcode(&source, &target, &output, &|_| {});
         made.await.unwrap();
@@ -164,7 +169,8 @@ async fn slow_loud_sound_is_reduced_and_noise_is_not_amplified() {
 async fn a_chosen_cover_is_the_frame_displayed_at_that_time() {
     let Some(ffmpeg) = &ffmpeg() else { return };
     let folder = tempfile::tempdir().unwrap();
-    let (source, cover) = (folder.path().join("steps.mp4"), folder.path().join("cover"));
+    let source = folder.path().join("steps.mp4");
+    let cover = folder.path().join("cover");
     // One frame per second: black, and then brighter by 70 each. Only the first is a keyframe.
     let steps = "-f lavfi -i color=black:32x32:r=1:d=4,geq=16+60*N:128:128 -c:v libx264 -sc_threshold 0 steps.mp4";
     run(folder.path(), steps);
@@ -186,17 +192,20 @@ async fn a_chosen_cover_is_the_frame_displayed_at_that_time() {
 async fn a_rendition_is_scaled_down_and_has_no_metadata() {
     let Some(ffmpeg) = ffmpeg() else { return };
     let folder = tempfile::tempdir().unwrap();
-    let (source, output) = (folder.path().join("in.mp4"), folder.path().join("out"));
+    let source = folder.path().join("in.mp4");
+    let output = folder.path().join("out");
     let encode = "-f lavfi -i testsrc2=720x1280:d=0.2 -preset ultrafast -metadata location=+12.3456+012.3456/ in.mp4";
     run(folder.path(), encode);
-    let (transcoder, reports) = (transcoder(&ffmpeg), Mutex::new(Vec::new()));
+    let transcoder = transcoder(&ffmpeg);
+    let reports = Mutex::new(Vec::new());
     let progress = |percent| reports.lock().unwrap().push(percent);
     let target = Target {
         height_max: 360,
         ..Target::default()
     };
     let made = transcoder.transcode(&source, &target, &output, &progress);
-    let (made, bytes) = (made.await.unwrap(), std::fs::read(&output).unwrap());
+    let made = made.await.unwrap();
+    let bytes = std::fs::read(&output).unwrap();
     assert_eq!(
         (made.width, made.height, made.source.duration_ms),
         (360, 640, 200)
@@ -219,9 +228,11 @@ async fn faults_of_the_file_are_final_and_others_are_retried() {
     let mut bytes = std::fs::read(&good).unwrap();
     let samples = bytes.windows(4).position(|it| it == b"mdat").unwrap() + 4;
     bytes[samples..].fill(0);
-    let (corrupt, output) = (folder.path().join("corrupt"), folder.path().join("out"));
+    let corrupt = folder.path().join("corrupt");
+    let output = folder.path().join("out");
     std::fs::write(&corrupt, bytes).unwrap();
-    let (nowhere, full) = (Path::new("/nowhere/file"), &folder.path().join("full"));
+    let nowhere = Path::new("/nowhere/file");
+    let full = &folder.path().join("full");
     std::os::unix::fs::symlink("/dev/full", full.with_extension("mp4")).unwrap();
     for (ffmpeg, input, output, is_retried) in [
         (&*ffmpeg, &*corrupt, &*output, false),
@@ -245,7 +256,8 @@ async fn a_cover_whose_correction_was_interrupted_reports_it() {
         echo "Input #0, mov" >&2
         echo "  Stream #0:0: Video: hevc, yuv420p10le(tv, bt2020nc/bt2020/smpte2084)" >&2; printf '\377\330\377'"#;
     let ffmpeg = script(folder.path(), body);
-    let (source, cover) = (fixture("hevc.mp4"), folder.path().join("cover"));
+    let source = fixture("hevc.mp4");
+    let cover = folder.path().join("cover");
     let report = worker(&ffmpeg).make_cover(&source, &cover).await.unwrap();
     let expected = CoverReport::Clip {
         clip: media::inspect(&source).unwrap(),
@@ -261,7 +273,8 @@ async fn a_cover_whose_correction_was_interrupted_reports_it() {
 async fn ffmpeg_dies_with_the_server() {
     let folder = tempfile::tempdir().unwrap();
     let ffmpeg = script(folder.path(), "echo $$; exec sleep 60");
-    let (source, cover) = (fixture("hevc.mp4"), folder.path().join("cover"));
+    let source = fixture("hevc.mp4");
+    let cover = folder.path().join("cover");
     // The kernel sends the signal when the parent thread exits. The future is leaked, so it kills nothing.
     let server = || {
         let runtime = tokio::runtime::Builder::new_current_thread()
@@ -298,7 +311,8 @@ fn ffmpeg_on_the_path_is_used_only_in_a_sandbox() {
         folder.path(),
         "echo \"Codec 'libx264' is not recognized\" >&2",
     );
-    let (path, nowhere) = (ffmpeg.parent().unwrap().as_os_str(), OsStr::new("/nowhere"));
+    let path = ffmpeg.parent().unwrap().as_os_str();
+    let nowhere = OsStr::new("/nowhere");
     for (rejected, configured, path, makes_covers, problem) in [
         (&[][..], None, path, has_landlock(), usual),
         (&[LANDLOCK], None, path, false, "the sandbox lacks Landlock"),

@@ -194,7 +194,8 @@ impl Cursors {
     ) -> Result<(), Fault> {
         let mut ready = Vec::from_iter(self.ready(now).map(|(id, it)| (it.ready_at, id.clone())));
         ready.sort();
-        let (mut load, mut steps) = (self.load(), 0);
+        let mut load = self.load();
+        let mut steps = 0;
         for (_, id) in ready {
             if steps < STEPS_MAX
                 && load.admits(&id, &self.all[&id])
@@ -268,7 +269,8 @@ impl Cursors {
             .map(|(id, it)| id.name().len() + it.error.len())
             .sum();
         let has_details = bytes <= DETAILS_BYTES_MAX && behind.len() <= LAGGING_MAX;
-        let (mut cursor, mut lagging) = (self.end, BTreeMap::new());
+        let mut cursor = self.end;
+        let mut lagging = BTreeMap::new();
         for (id, it) in behind {
             let name = if has_details { id.name() } else { &id.host };
             if lagging.contains_key(name) {
@@ -302,7 +304,8 @@ impl Cursors {
         now: Instant,
         steps: &mut usize,
     ) -> Result<Option<Message>, Fault> {
-        let (separate, limit) = (self.inboxes(&id.host), *steps + CURSOR_STEPS_MAX);
+        let separate = self.inboxes(&id.host);
+        let limit = *steps + CURSOR_STEPS_MAX;
         let cursor = self.all.get_mut(id).expect("the caller has listed it");
         cursor.ready_at = now;
         while cursor.number < self.end && *steps < limit {

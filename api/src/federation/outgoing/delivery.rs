@@ -48,7 +48,8 @@ impl Job for Deliver {
 
     fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
         Box::pin(async move {
-            let (node, number) = (&self.node, self.node.replica.leader_term());
+            let node = &self.node;
+            let number = self.node.replica.leader_term();
             let mut term = match self.term.take().filter(|it| it.number == number) {
                 Some(term) => term,
                 None => Term::begin(node, number).await?,
@@ -79,7 +80,8 @@ impl Term {
             .read(Consistency::Linearizable, TIMEOUT)
             .await?
             .view;
-        let (stored, end) = (delivery::progress(&view)?, change::bounds(&view)?.next);
+        let stored = delivery::progress(&view)?;
+        let end = change::bounds(&view)?.next;
         Ok(Self {
             number,
             cursors: Cursors::resume(stored, end, node.timing, Instant::now()),

@@ -77,9 +77,11 @@ impl Sender {
     }
 
     async fn sign(&self, message: &Message, key: SigningKey) -> Result<Request, SendError> {
-        let (allow_private, now) = (self.allow_private, self.node.clock.now());
+        let allow_private = self.allow_private;
+        let now = self.node.clock.now();
         let url = client::parse_url(&message.inbox, allow_private)?;
-        let (key_id, body) = (message.key_id.clone(), message.body.clone());
+        let key_id = message.key_id.clone();
+        let body = message.body.clone();
         let signed = self.node.compute(move || {
             let key = PrivateKey::from_der(&key.0)?;
             anyhow::Ok(Request {

@@ -15,7 +15,8 @@ const TEXT_BYTES_MAX: usize = 3_993;
 pub(super) fn encrypt(device: &Subscription, text: &[u8]) -> Result<Vec<u8>, Unspecified> {
     let random = SystemRandom::new();
     let private = EphemeralPrivateKey::generate(&ECDH_P256, &random)?;
-    let (public, salt) = (private.compute_public_key()?, rand::generate(&random)?);
+    let public = private.compute_public_key()?;
+    let salt = rand::generate(&random)?;
     let peer = UnparsedPublicKey::new(&ECDH_P256, &device.public_key);
     agreement::agree_ephemeral(private, &peer, |shared| {
         seal(device, shared, public.as_ref(), salt.expose(), text)
@@ -74,7 +75,8 @@ mod tests {
             ..Subscription::default()
         };
         let text = b"When I grow up, I want to be a watermelon";
-        let (salt, own_key) = (body[..16].try_into().unwrap(), &body[21..86]);
+        let salt = body[..16].try_into().unwrap();
+        let own_key = &body[21..86];
         assert_eq!(seal(&device, &shared, own_key, salt, text).unwrap(), body);
         assert_eq!(encrypt(&device, &[0; TEXT_BYTES_MAX]).unwrap().len(), 4_096);
         assert!(encrypt(&device, &[0; TEXT_BYTES_MAX + 1]).is_err());

@@ -195,7 +195,8 @@ fn payload(view: &SharedView, PushEntry { user, subject }: PushEntry) -> Result<
         Subject::Notification { id } => {
             let unread = notification::get(view, user, id)?.filter(|it| !it.is_read);
             unread.map(|it| {
-                let (comment, title) = (it.comment.map(|it| it.text), it.video.map(|it| it.title));
+                let comment = it.comment.map(|it| it.text);
+                let title = it.video.map(|it| it.title);
                 Payload {
                     kind: it.alert.map_or(it.kind.name(), Alert::name),
                     actor_name: it.actor.as_ref().map(name),

@@ -105,7 +105,8 @@ impl Sender {
                 Ok(true) => "ok",
                 Ok(false) => "gone",
                 Err(error) => {
-                    let (error, host) = (format!("{error:#}"), device.endpoint.split('/').nth(2));
+                    let error = format!("{error:#}");
+                    let host = device.endpoint.split('/').nth(2);
                     tracing::info!(%user, host, error, "a push message was not delivered");
                     "failed"
                 }

@@ -126,7 +126,8 @@ impl<'a> Chain<'a> {
         {
             return None;
         }
-        let (top, before) = (self.top(), former.top().issuer());
+        let top = self.top();
+        let before = former.top().issuer();
         let issuer = top.issuer();
         Some(if is_self_signed(self.leaf()) {
             format!(
@@ -248,7 +249,8 @@ impl<'a> Chain<'a> {
                 format!("{issuer} may not sign certificates: get a chain from an authority");
             return Some(defect(DefectKind::Invalid, reason));
         };
-        let (this, next) = (self.describe(at), self.describe(at + 1));
+        let this = self.describe(at);
+        let next = self.describe(at + 1);
         // Most clients find their way through a file in which every certificate has its place.
         let path = self.path();
         let is_used = |it: &X509Certificate<'_>| path.iter().any(|on| on.as_raw() == it.as_raw());
@@ -301,7 +303,8 @@ impl<'a> Chain<'a> {
 
     /// Returns whether this chain reaches the authority at which `former` ends.
     fn continues(&self, former: &Chain<'_>) -> bool {
-        let (path, former_top) = (self.path(), former.top());
+        let path = self.path();
+        let former_top = former.top();
         if is_self_signed(former_top) {
             return path.iter().any(|it| signed(former_top, it));
         }

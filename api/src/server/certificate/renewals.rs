@@ -39,7 +39,8 @@ fn params(subject: &str, names: &[&str]) -> CertificateParams {
 }
 
 fn authority(name: &str, issuer: Option<&Authority>, change: Change) -> Authority {
-    let (mut params, key) = (params(name, &[]), KeyPair::generate().unwrap());
+    let mut params = params(name, &[]);
+    let key = KeyPair::generate().unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     change(&mut params);
     match issuer {
@@ -50,7 +51,8 @@ fn authority(name: &str, issuer: Option<&Authority>, change: Change) -> Authorit
 
 /// Returns a server's certificate from `issuer`, followed by `rest`.
 fn issue(names: &[&str], issuer: &Authority, rest: &[&Authority], change: Change) -> Pair {
-    let (mut params, key) = (params("server", names), KeyPair::generate().unwrap());
+    let mut params = params("server", names);
+    let key = KeyPair::generate().unwrap();
     change(&mut params);
     let leaf = params.signed_by(&key, issuer).unwrap().pem();
     let rest: String = rest.iter().map(|it| it.pem()).collect();
@@ -128,7 +130,8 @@ fn a_renewal_with_a_broken_chain_or_from_another_authority_is_rejected() {
     let private = authority("Private", None, SAME);
     for root in [&*PUBLIC, &private] {
         let below = |name, change| authority(name, Some(root), change);
-        let (middle, namesake) = (below("Middle", SAME), below("Middle", SAME));
+        let middle = below("Middle", SAME);
+        let namesake = below("Middle", SAME);
         let lower = authority("Lower", Some(&middle), SAME);
         let expired = below("Old", |it| it.not_after = date_time_ymd(2021, 1, 1));
         let no_authority = below("Server", |it| it.is_ca = IsCa::ExplicitNoCa);

@@ -143,7 +143,8 @@ async fn read_variant<'a>(
     rendition: &'a Rendition,
     fragments: &'a Fragments,
 ) -> Result<Option<Variant<'a>>, ApiError> {
-    let (app, Range { start, end }) = (request.app, fragments.index.clone());
+    let app = request.app;
+    let Range { start, end } = fragments.index.clone();
     let variant = |segments| {
         Some(Variant {
             rendition,
@@ -154,7 +155,8 @@ async fn read_variant<'a>(
     if let Some(segments) = app.segments.get(&rendition.file) {
         return Ok(variant(segments));
     }
-    let (method, headers) = (&Method::GET, &HeaderMap::new());
+    let method = &Method::GET;
+    let headers = &HeaderMap::new();
     let file = MediaFile {
         video: Some(video),
         blob: rendition.file.clone(),

@@ -100,10 +100,8 @@ pub(crate) async fn redeem(
     };
     // A provider that sees a code twice revokes what it has issued for it.
     call.write(None, ConsumeChallenge(used).into()).await?;
-    let (required, now) = (
-        site::value(&view, &site::REQUIRED_CLAIM)?,
-        call.app.parts.clock.now(),
-    );
+    let required = site::value(&view, &site::REQUIRED_CLAIM)?;
+    let now = call.app.parts.clock.now();
     let person = provider
         .identify(request, code, required.as_deref(), now)
         .await?;

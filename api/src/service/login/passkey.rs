@@ -59,10 +59,8 @@ pub(crate) async fn begin_registration(
     call.require_level(level::V0_10).await?;
     let hash = confirm_password(call, caller, password).await?;
     let view = call.read_locally().await?.view;
-    let (party, name) = (
-        RelyingParty::of(call, &view, app_url)?,
-        name_of(&view, caller.user)?,
-    );
+    let party = RelyingParty::of(call, &view, app_url)?;
+    let name = name_of(&view, caller.user)?;
     let stored = methods::of(&view, caller.user)?.passkeys;
     let known = stored
         .iter()
@@ -81,7 +79,8 @@ pub(crate) async fn begin_registration(
     options["authenticatorSelection"]["residentKey"] = json!("required");
     options["authenticatorSelection"]["requireResidentKey"] = json!(true);
     let ceremony = Ceremony::new(call, &view, (party, state))?;
-    let (purpose, holder) = (registration_purpose(caller, &hash), Holder::Caller(caller));
+    let purpose = registration_purpose(caller, &hash);
+    let holder = Holder::Caller(caller);
     Ok(Begun {
         options: options.to_string(),
         ceremony: ceremony.issue(call, &view, &purpose, holder).await?,
@@ -142,10 +141,12 @@ pub(crate) async fn log_in(
         party = RelyingParty::of(call, &view, Some(party.page.as_str()))?;
         (_, state) = party.login_request(challenge)?;
     }
-    let (verifier, response) = (party.verifier()?, parse::<PublicKeyCredential>(credential)?);
+    let verifier = party.verifier()?;
+    let response = parse::<PublicKeyCredential>(credential)?;
     let identified = verifier.identify_discoverable_authentication(&response);
     let (handle, id) = identified.map_err(rejected)?;
-    let (user, id) = (UserId(handle.as_u64_pair().1), short_hash(id));
+    let user = UserId(handle.as_u64_pair().1);
+    let id = short_hash(id);
     let mut stored = methods::of(&view, user)?.passkeys.into_iter();
     let stored = stored.find(|it| it.id == id && it.domain == party.domain);
     let stored = stored.ok_or(Code::PasskeyUnknown)?.credential;
@@ -205,7 +206,8 @@ impl RelyingParty {
     ) -> Result<(String, DiscoverableAuthentication), ApiError> {
         let begun = self.verifier()?.start_discoverable_authentication();
         let (options, state) = begun.map_err(rejected)?;
-        let (mut options, mut state) = (json!(options.public_key), json!(state));
+        let mut options = json!(options.public_key);
+        let mut state = json!(state);
         options["challenge"] = json!(URL_SAFE_NO_PAD.encode(Sha256::digest(to_json(&challenge))));
         state["ast"]["challenge"] = options["challenge"].clone();
         Ok((options.to_string(), parse(&state.to_string())?))

@@ -46,7 +46,9 @@ pub(crate) trait UploadForm: Send + Sync + 'static {
 }
 
 pub(super) fn not_a_form<F: UploadForm>(headers: &HeaderMap) -> ApiError {
-    let (body, file, texts) = (describe_body(headers), F::FILE, F::TEXTS.join(" and "));
+    let body = describe_body(headers);
+    let file = F::FILE;
+    let texts = F::TEXTS.join(" and ");
     let message = format!(
         "{body} is not supported: send {file}, {texts} as uncompressed multipart/form-data{}",
         F::ALTERNATIVE

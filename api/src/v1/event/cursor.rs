@@ -175,7 +175,8 @@ impl Cursor {
         may_scan: bool,
         may_ping: bool,
     ) -> Result<Vec<u8>, ApiError> {
-        let (view, user) = (&reader.view, self.user);
+        let view = &reader.view;
+        let user = self.user;
         let mut unread = self.unread.unwrap_or_default();
         if self.awaits_messages {
             self.messages(call, reader)?;
@@ -216,7 +217,8 @@ impl Cursor {
     }
 
     fn messages(&mut self, call: &Call, reader: &Reader) -> Result<(), ApiError> {
-        let (view, user) = (&reader.view, self.user);
+        let view = &reader.view;
+        let user = self.user;
         let found = conversation::messages_since(view, user, self.id.message, BATCH_MAX)?;
         if found.is_none() {
             self.id = EventId::head(view)?;
@@ -226,7 +228,8 @@ impl Cursor {
         self.awaits_messages = messages.len() == BATCH_MAX;
         for message in messages {
             self.id.message = message.id;
-            let (from, to) = (message.from, message.to);
+            let from = message.from;
+            let to = message.to;
             let peer = if to == user { from } else { to };
             let folder = Some(FOLDERS.name(conversation::folder(view, user, peer)?));
             let message = Some(Message::of(call, reader, message)?);
@@ -242,7 +245,8 @@ impl Cursor {
     }
 
     fn notifications(&mut self, call: &Call, reader: &Reader) -> Result<(), ApiError> {
-        let (view, user) = (&reader.view, self.user);
+        let view = &reader.view;
+        let user = self.user;
         let settings = notification::settings(view, user)?;
         if settings.trimmed > self.id.sequence {
             // Messages are still complete, and continue where they were.

@@ -98,7 +98,8 @@ pub(super) const LISTS: &[(&str, List)] = &[
 pub(super) fn account(view: &SharedView, user: UserId) -> Result<Document, Fault> {
     let missing = || Fault(format!("user {user} has an account but no record"));
     let record = view.read(&key::UserById { user })?.ok_or_else(missing)?;
-    let (recovery, privacy) = (account::recovery(view, user)?, record.standing.privacy);
+    let recovery = account::recovery(view, user)?;
+    let privacy = record.standing.privacy;
     let today = quota::today(view, user, time::log_time(view)?)?;
     let feed = viewing::preferences(view, user)?;
     let methods = account::methods::of(view, user)?;
@@ -175,10 +176,8 @@ pub(super) fn video(
         return Ok(None);
     };
     let counts = view.read(&key::VideoCount { video })?.unwrap_or_default();
-    let (item, now) = (
-        model::video::item(view, Some(user), video)?,
-        time::last_stamp(view)?,
-    );
+    let item = model::video::item(view, Some(user), video)?;
+    let now = time::last_stamp(view)?;
     let stored = details::get(view, video)?;
     let tracks = stored.tracks.iter();
     let tracks = tracks.map(|it| json!({"language": it.language, "automatic": it.is_automatic}));

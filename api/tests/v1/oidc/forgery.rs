@@ -50,7 +50,8 @@ async fn a_ticket_cannot_be_signed_altered_or_read_from_the_state() {
 #[tokio::test]
 async fn a_passkey_cannot_be_added_without_the_password_or_replayed() {
     for (level, forged) in LEVELS {
-        let (scene, random) = (Scene::at(level).await, SystemRandom::new());
+        let scene = Scene::at(level).await;
+        let random = SystemRandom::new();
         let anna = scene.guest.register("anna").await;
         let key = EcdsaKeyPair::generate_pkcs8(&ES256, &random).unwrap();
         let key = EcdsaKeyPair::from_pkcs8(&ES256, key.as_ref(), &random).unwrap();
@@ -79,7 +80,8 @@ async fn a_passkey_cannot_be_added_without_the_password_or_replayed() {
             .send("POST /passkey-challenges", json!({"app_url": PAGE}))
             .await
             .is(201);
-        let (client, data) = (client_data("get", &begun), authenticator_data(0x05));
+        let client = client_data("get", &begun);
+        let data = authenticator_data(0x05);
         let signature = key.sign(&random, &[&data[..], &Sha256::digest(&client)[..]].concat());
         let credential = credential(&json!({
             "clientDataJSON": BASE64.encode(client), "authenticatorData": BASE64.encode(data),

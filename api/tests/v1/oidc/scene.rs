@@ -50,11 +50,9 @@ impl Scene {
         ] {
             metadata[name] = json!(format!("{issuer}{name}"));
         }
-        let (guest, provider, documents) = (
-            Api::new(cluster.client()),
-            provider.unwrap(),
-            Arc::default(),
-        );
+        let guest = Api::new(cluster.client());
+        let provider = provider.unwrap();
+        let documents = Arc::default();
         let scene = Self {
             cluster,
             guest,
@@ -109,10 +107,8 @@ impl Scene {
             .await
             .is(201);
         let url = url::Url::parse(begun["url"].as_str().unwrap()).unwrap();
-        let (query, now) = (
-            url.query_pairs().collect::<HashMap<_, _>>(),
-            self.clock.now().0 / 1_000,
-        );
+        let query = url.query_pairs().collect::<HashMap<_, _>>();
+        let now = self.clock.now().0 / 1_000;
         let claims = json!({
             "iss": self.issuer, "aud": "yin", "sub": "pupil-7", "nonce": query["nonce"],
             "iat": now, "auth_time": now, "exp": 9_000_000_000_u64,
@@ -146,10 +142,8 @@ impl Scene {
     }
 
     pub(super) fn client(&self, id: &str, session: &Value) -> Api {
-        let (id, token) = (
-            id.parse().unwrap(),
-            session["token"].as_str().unwrap().to_owned(),
-        );
+        let id = id.parse().unwrap();
+        let token = session["token"].as_str().unwrap().to_owned();
         Api {
             user: Some(User { id, token }),
             ..self.guest.clone()

@@ -28,7 +28,8 @@ pub fn parse(file: &[u8]) -> Result<Cues, ApiError> {
             "this is a camera's telemetry, which can reveal where and when you filmed: send captions without it",
         ));
     }
-    let (mut cues, mut bytes) = (Vec::new(), 0);
+    let mut cues = Vec::new();
+    let mut bytes = 0;
     for (line, cue) in blocks {
         let cue = cue.map_err(|reason| invalid(line, reason))?;
         if !cue.text.is_empty() && !cues.last_mut().is_some_and(|last| absorb(last, &cue)) {

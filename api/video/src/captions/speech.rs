@@ -113,7 +113,8 @@ fn spoken(mut tokens: &[(Range<u64>, String)]) -> Vec<&(Range<u64>, String)> {
 
 /// Joins tokens to words, whose times ascend and lie within the voiced parts.
 fn words(Speech { voiced, tokens, .. }: &Speech) -> Vec<Word> {
-    let (mut words, mut part) = (Vec::<Word>::new(), 0);
+    let mut words = Vec::<Word>::new();
+    let mut part = 0;
     for (time, text) in spoken(tokens)
         .into_iter()
         .filter(|it| !voiced.is_empty() && it.1.len() < 100)
@@ -152,7 +153,8 @@ fn words(Speech { voiced, tokens, .. }: &Speech) -> Vec<Word> {
             words[at - 1].part = words[at].part;
         }
     }
-    let (mut previous, mut earliest) = (None, 0);
+    let mut previous = None;
+    let mut earliest = 0;
     for word in &mut words {
         let Range { start, end } = voiced[word.part];
         let is_first = previous.replace(word.part) != Some(word.part);
@@ -230,10 +232,8 @@ mod tests {
 
     #[test]
     fn chinese_has_the_script_of_its_language() {
-        let (voiced, tokens) = (
-            [0..900, 950..1_000],
-            [(0, 500, "著名"), (500, 999, "工廠"), (999, 999, "。")],
-        );
+        let voiced = [0..900, 950..1_000];
+        let tokens = [(0, 500, "著名"), (500, 999, "工廠"), (999, 999, "。")];
         assert_eq!(shown("zh", &voiced, &tokens), "0-1400 著名工厂。");
         assert_eq!(shown("zh-TW", &voiced, &tokens), "0-1400 著名工廠。");
     }

@@ -158,7 +158,8 @@ impl MediaCache {
 
     /// Returns a whole slice, or `None` for a miss. Always verifies its checksum, so that corruption does not spread.
     pub(super) async fn read_verified(&self, of: &MediaFile, index: u64) -> Option<Bytes> {
-        let (key, bytes) = (of.key(index), of.slice_bytes(index));
+        let key = of.key(index);
+        let bytes = of.slice_bytes(index);
         let file = self.0.state.lock().slices.get(&key).copied();
         let file = file.filter(|it| it.bytes == bytes)?;
         let read = self.on_disk(move |shared| {

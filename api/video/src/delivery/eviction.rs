@@ -174,7 +174,8 @@ mod tests {
 
     fn zipf_trace(seed: u64) -> Vec<Slice> {
         let urn = (0..VIDEOS).flat_map(|video| (0..10_000 / (video + 1)).map(move |_| video));
-        let (urn, mut rng): (Vec<u64>, _) = (urn.collect(), Rng::new(seed));
+        let urn: Vec<u64> = urn.collect();
+        let mut rng = Rng::new(seed);
         let plays = (0..5_000).map(|_| urn[rng.index(urn.len())]);
         plays.flat_map(slices).collect()
     }
@@ -208,8 +209,10 @@ mod tests {
     #[test]
     fn the_hit_ratio_beats_lru_and_a_scan_leaves_popular_videos() {
         for seed in 0..3 {
-            let (trace, mut index) = (zipf_trace(seed), Index::new());
-            let (own, lru) = (hits(&mut index, trace.clone()), lru_hits(&trace));
+            let trace = zipf_trace(seed);
+            let mut index = Index::new();
+            let own = hits(&mut index, trace.clone());
+            let lru = lru_hits(&trace);
             println!("of {} slices: {own} hits, LRU {lru}", trace.len());
             assert!(own > lru);
             hits(&mut index, (0..VIDEOS).flat_map(slices));

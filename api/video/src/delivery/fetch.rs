@@ -117,7 +117,8 @@ impl Fetcher {
 
     /// Returns the zone, if this file may come from there. After a wrong hash, peers might repeat the wrong bytes.
     fn zone(&self, file: &MediaFile) -> Option<&Zone> {
-        let (zone, cache) = (self.0.zone.get()?, self.cache(file)?);
+        let zone = self.0.zone.get()?;
+        let cache = self.cache(file)?;
         (!cache.has_mismatched(file.key(0))).then_some(zone)
     }
 
@@ -251,7 +252,8 @@ impl Fetcher {
             if *warmed_until >= now + WARM_BURST {
                 return;
             }
-            let (video, blob) = (Some(video), blob.clone());
+            let video = Some(video);
+            let blob = blob.clone();
             let fetch = self.prefetch(None, &MediaFile { video, blob }, 0);
             if fetch.is_some_and(|fetch| fetch.is_own) {
                 *warmed_until = now.max(*warmed_until) + cost;
@@ -386,7 +388,8 @@ impl RunningFetch {
     }
 
     async fn request(&self, range: Range<u64>) -> Result<(), Error> {
-        let (blobs, key) = (&self.fetcher.0.blobs, &self.file.blob.key);
+        let blobs = &self.fetcher.0.blobs;
+        let key = &self.file.blob.key;
         let wanted = ByteRange::Bounded(range.start, range.end - 1);
         let mut found = blobs.read(key, wanted).await?;
         if found.range.end < range.end {

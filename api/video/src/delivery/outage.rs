@@ -20,7 +20,8 @@ pub async fn check(
     if blobs.silence() >= silence_max {
         // "Not found" is a response too. The breaker admits one trial at a time, which outlives this request, and
         // records its result.
-        let (blobs, key) = (Arc::clone(blobs), format!("{cluster}/probe"));
+        let blobs = Arc::clone(blobs);
+        let key = format!("{cluster}/probe");
         let trial = tokio::spawn(async move { blobs.size(&key).await });
         drop(tokio::time::timeout(TRIAL_TIMEOUT, trial).await);
     }

@@ -135,7 +135,9 @@ impl Player {
     }
 
     async fn read(&mut self, index: u64, wanted: &Range<usize>) -> Result<Option<Bytes>, Error> {
-        let (fetcher, file, key) = (&self.fetcher, &self.file, self.file.key(index));
+        let fetcher = &self.fetcher;
+        let file = &self.file;
+        let key = self.file.key(index);
         if let Some(cache) = fetcher.cache(file)
             && self.unreadable != Some(index)
             && cache.contains(key)

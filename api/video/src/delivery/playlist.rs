@@ -155,7 +155,8 @@ impl Playlists<'_> {
     /// Returns a playlist with all captions in `language` as one segment.
     pub fn subtitles(&self, language: &str) -> String {
         let duration_ms: u64 = self.durations_ms().sum();
-        let (duration, url) = (thousandths(duration_ms), self.url(Name::Cues(language)));
+        let duration = thousandths(duration_ms);
+        let url = self.url(Name::Cues(language));
         complete(
             duration_ms.div_ceil(1_000),
             &format!("#EXTINF:{duration},\n{url}\n"),
@@ -196,7 +197,8 @@ impl Playlists<'_> {
     }
 
     fn attributes(&self, variant: &Variant<'_>, content: Content) -> String {
-        let (parts, target_s) = (self.parts(variant, content), self.target_s());
+        let parts = self.parts(variant, content);
+        let target_s = self.target_s();
         let ms = |run: &[(Range<u64>, u64)]| run.iter().map(|it| it.1).sum::<u64>();
         let rate = |run: &[(Range<u64>, u64)]| {
             let bytes: u64 = run.iter().map(|it| it.0.end - it.0.start).sum();

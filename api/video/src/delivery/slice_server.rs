@@ -64,10 +64,8 @@ impl SliceServer {
 
     async fn find(&self, key: SliceKey) -> Result<Option<MediaFile>, String> {
         let reading = self.replica.read(Consistency::Local, REQUEST_TIMEOUT).await;
-        let (view, video) = (
-            reading.map_err(|it| it.to_string())?.view,
-            VideoId(key.video),
-        );
+        let view = reading.map_err(|it| it.to_string())?.view;
+        let video = VideoId(key.video);
         let record = model::video::record(&view, video).map_err(|it| it.to_string())?;
         let Some(record) = record.filter(|it| it.access.state != VideoState::Deleted) else {
             return Ok(None);

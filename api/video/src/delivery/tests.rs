@@ -98,7 +98,8 @@ impl Node {
             requested: 0.into(),
             chunks_max: 99.into(),
         });
-        let (fetcher, cache) = (Fetcher::new(bucket.clone(), None), None);
+        let fetcher = Fetcher::new(bucket.clone(), None);
+        let cache = None;
         Self {
             bucket,
             fetcher,
@@ -162,7 +163,8 @@ impl Node {
 
     /// Checks the whole video and random ranges, with and without `sendfile`.
     async fn check_all(&self, video: &Video) {
-        let (bytes, mut rng) = (video.file.blob.bytes, Rng::new(7));
+        let bytes = video.file.blob.bytes;
+        let mut rng = Rng::new(7);
         for round in 0..20 {
             let start = rng.below(bytes);
             let end = bytes.min(start + 1 + rng.below(1 << round.max(4)));
@@ -188,7 +190,8 @@ fn files(directory: &Path) -> Vec<PathBuf> {
 
 #[tokio::test]
 async fn a_crowd_causes_one_fetch_and_the_cache_outlasts_the_node_and_the_bucket() {
-    let (mut node, directory) = (Node::new(), tempfile::tempdir().unwrap());
+    let mut node = Node::new();
+    let directory = tempfile::tempdir().unwrap();
     let cache = node.restart(directory.path(), 1 << 30, 0);
     let video = node.publish(1, 4_000_000).await;
     node.bucket.blobs.set_slow(Duration::from_millis(20));
@@ -205,7 +208,8 @@ async fn a_crowd_causes_one_fetch_and_the_cache_outlasts_the_node_and_the_bucket
 
 #[tokio::test]
 async fn read_ahead_grows_with_what_a_viewer_has_watched() {
-    let (mut node, directory) = (Node::new(), tempfile::tempdir().unwrap());
+    let mut node = Node::new();
+    let directory = tempfile::tempdir().unwrap();
     node.restart(directory.path(), 1 << 30, 0);
     for (watched, slices) in [(100_000, 1), (400_000, 2), (1_200_000, 5)] {
         let video = node.publish(watched, 20 * SLICE).await;
@@ -221,7 +225,8 @@ async fn read_ahead_grows_with_what_a_viewer_has_watched() {
 
 #[tokio::test]
 async fn corrupt_truncated_and_missing_files_are_misses() {
-    let (mut node, directory) = (Node::new(), tempfile::tempdir().unwrap());
+    let mut node = Node::new();
+    let directory = tempfile::tempdir().unwrap();
     node.restart(directory.path(), 1 << 30, 0);
     let video = node.publish(1, 5 * SLICE).await;
     node.check_all(&video).await;
@@ -252,7 +257,8 @@ async fn corrupt_truncated_and_missing_files_are_misses() {
 
 #[tokio::test]
 async fn a_blob_that_does_not_match_its_hash_is_not_kept() {
-    let (mut node, directory) = (Node::new(), tempfile::tempdir().unwrap());
+    let mut node = Node::new();
+    let directory = tempfile::tempdir().unwrap();
     let cache = node.restart(directory.path(), 1 << 30, 0);
     let mut video = node.publish(1, 2 * SLICE).await;
     video.file.blob.sha256[31] ^= 1;
@@ -264,7 +270,8 @@ async fn a_blob_that_does_not_match_its_hash_is_not_kept() {
 
 #[tokio::test]
 async fn the_cache_stays_within_its_limit_and_yields_to_the_reserve() {
-    let (mut node, directory) = (Node::new(), tempfile::tempdir().unwrap());
+    let mut node = Node::new();
+    let directory = tempfile::tempdir().unwrap();
     let video = node.publish(1, 12 * SLICE).await;
     for (bytes_max, reserve_bytes, kept) in [(4 * SLICE, 0, 4), (1 << 30, u64::MAX, 0)] {
         let cache = node.restart(directory.path(), bytes_max, reserve_bytes);
@@ -277,7 +284,8 @@ async fn the_cache_stays_within_its_limit_and_yields_to_the_reserve() {
 
 #[tokio::test]
 async fn warming_fetches_beginnings_within_its_budget() {
-    let (mut node, directory) = (Node::new(), tempfile::tempdir().unwrap());
+    let mut node = Node::new();
+    let directory = tempfile::tempdir().unwrap();
     node.restart(directory.path(), 1 << 30, 0);
     let videos = future::join_all((1..=9).map(|id| node.publish(id, 2 * SLICE))).await;
     let page = (1..)

@@ -44,7 +44,8 @@ fn write_file_name(id: VideoId, blob: &BlobRef, out: &mut Vec<u8>) {
 
 /// Returns the URL of the user's uploaded avatar, or of the generated one.
 pub fn avatar(base: &BaseUrl, profile: &Profile) -> String {
-    let (base, mut id) = (base.as_str(), itoa::Buffer::new());
+    let base = base.as_str();
+    let mut id = itoa::Buffer::new();
     match profile
         .avatar
         .filter(|_| profile.standing.state == UserState::Active)

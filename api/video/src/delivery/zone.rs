@@ -111,7 +111,8 @@ impl Zone {
     /// Appends what the owner of a slice delivers, unless that is this node.
     pub(super) async fn read_from_owner(&self, fetch: &RunningFetch) {
         let key = fetch.key();
-        let (own_rank, deadline) = (rank(self.me, key), Instant::now() + SLICE_TIMEOUT);
+        let own_rank = rank(self.me, key);
+        let deadline = Instant::now() + SLICE_TIMEOUT;
         let mut owners = self.ranked(key);
         owners.retain(|peer| rank(peer.id, key) > own_rank && peer.suspension().is_none());
         for peer in owners {
@@ -146,7 +147,8 @@ impl Zone {
         key: SliceKey,
         is_bucket_down: bool,
     ) -> Option<Arc<Peer>> {
-        let (mut peers, mut timeout) = (self.ranked(key), REQUEST_TIMEOUT);
+        let mut peers = self.ranked(key);
+        let mut timeout = REQUEST_TIMEOUT;
         if !is_bucket_down {
             peers.retain(|peer| peer.suspension() != Some(Failure::Error));
             peers.truncate(SEARCHED_MAX);

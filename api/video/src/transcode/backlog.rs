@@ -64,7 +64,8 @@ fn measure(view: &SharedView) -> Result<(), Fault> {
     let transcoders = job::transcoders(view, time::request_time(view)?)?;
     gauge!("yin_media_transcoders").set(transcoders.0.len() as f64);
     for task in Task::ALL {
-        let (queue, task) = (queue(view, task, MEASURED_MAX)?, task.name());
+        let queue = queue(view, task, MEASURED_MAX)?;
+        let task = task.name();
         gauge!("yin_media_jobs", "task" => task).set((queue.waiting + queue.running) as f64);
         gauge!("yin_media_job_age_seconds", "task" => task).set(queue.oldest_age_s as f64);
     }

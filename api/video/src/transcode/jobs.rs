@@ -63,7 +63,8 @@ impl MediaJobs {
     #[must_use]
     pub fn all(self, workers: usize) -> Vec<Box<dyn Job>> {
         let spec = |spec: Spec| spec.every(self.interval);
-        let (announcer, settler) = (self.clone(), self.clone());
+        let announcer = self.clone();
+        let settler = self.clone();
         let mut jobs = vec![
             spec(Spec::every_node("announce-transcoder"))
                 .run(move || announcer.clone().announce(workers > 0)),
@@ -108,11 +109,10 @@ impl MediaJobs {
     }
 
     async fn announce_transcriber(self) -> Result<()> {
-        let (view, node) = (self.read().await?.view, self.node);
-        let (seen, now) = (
-            details::transcribers(&view)?.0.remove(&node),
-            time::request_time(&view)?,
-        );
+        let view = self.read().await?.view;
+        let node = self.node;
+        let seen = details::transcribers(&view)?.0.remove(&node);
+        let now = time::request_time(&view)?;
         drop(view);
         let is_due = seen.is_none_or(|it| now.0 - it.0 >= job::TRANSCODER_MS / 3);
         if is_due && self.processor.capacity() != Capacity::None {
@@ -192,7 +192,8 @@ impl MediaJobs {
 
     /// Also replies `Done` if a try with an unknown outcome took the lease, which would otherwise have to expire.
     async fn claim(&self, job: JobId, lease: u64) -> Result<Option<Reply>> {
-        let (node, lease_ms) = (self.node, self.lease.as_millis().try_into()?);
+        let node = self.node;
+        let lease_ms = self.lease.as_millis().try_into()?;
         let claim = ClaimJob {
             job,
             node,
@@ -230,9 +231,11 @@ impl Job for Worker {
             drop(view);
             let mut lease = [0; 8];
             self.shared.random.fill_id(&mut lease);
-            let (job, lease) = (choice.job, u64::from_be_bytes(lease));
+            let job = choice.job;
+            let lease = u64::from_be_bytes(lease);
             let claimed = self.shared.claim(job, lease).await;
-            let (video, task) = (job.video.0, job.task.name());
+            let video = job.video.0;
+            let task = job.task.name();
             match claimed.context("claiming a job")? {
                 Some(Reply::Done) => {}
                 Some(_) => {
@@ -247,7 +250,8 @@ impl Job for Worker {
             }
             let entry = self.scheduler.begin(choice, lease);
 
-            let (percent, (pause, is_paused)) = (AtomicU8::new(0), watch::channel(false));
+            let percent = AtomicU8::new(0);
+            let (pause, is_paused) = watch::channel(false);
             let run = pausable(is_paused, self.run(job, lease, &percent));
             let is_committed = tokio::select! {
                 biased;
@@ -285,7 +289,8 @@ impl Worker {
             }
             Ok(result) => result,
             Err(ProcessError::Permanent(reason)) => {
-                let (video, task) = (job.video.0, job.task.name());
+                let video = job.video.0;
+                let task = job.task.name();
                 tracing::warn!(video, task, reason, "a media job has failed");
                 JobResult::Failed(reason)
             }
@@ -338,7 +343,8 @@ impl Worker {
 
     /// Returns the first removed video that the `samples` of `copy` match, and whose bar applies to it.
     async fn original_of(&self, copy: VideoId, samples: &[FrameHash]) -> Result<Option<VideoId>> {
-        let (view, mut after) = (self.shared.read().await?.view, VideoId(0));
+        let view = self.shared.read().await?.view;
+        let mut after = VideoId(0);
         while let Some((video, fingerprint)) = copies::next(&view, after)? {
             if fingerprint.matches(samples) && !bar::is_exempt(&view, copy, video)? {
                 return Ok(Some(video));

@@ -62,7 +62,8 @@ mod tests {
             let now = Timestamp(1_704_038_399_999);
             new("c1", BlobKind::Video, now, &SystemRandom, "mp4")
         };
-        let (one, other) = (key(), key());
+        let one = key();
+        let other = key();
         assert!(
             one.starts_with("c1/v/20231231/") && one.ends_with(".mp4"),
             "{one}"

@@ -200,7 +200,8 @@ impl Pictures {
     /// Validates the video at `input` and writes it to `output` without metadata; see [`media::clean_file`].
     pub(crate) async fn clean(&self, input: &Path, output: &Path) -> Result<Cleaned, ApiError> {
         let slot = Arc::clone(&self.cleaning).acquire_owned().await;
-        let (input, output) = (input.to_owned(), output.to_owned());
+        let input = input.to_owned();
+        let output = output.to_owned();
         let clean = move || {
             let _slot = slot;
             media::clean_file(&input, &output)
@@ -303,7 +304,8 @@ impl DefaultPictures {
         if let Some(cover) = self.drawn[place].get() {
             return Ok(cover.clone());
         }
-        let (draw, drawn) = (self.draw, Arc::clone(&self.drawn));
+        let draw = self.draw;
+        let drawn = Arc::clone(&self.drawn);
         let cover = move || drawn[place].get_or_init(|| draw(seed).into()).clone();
         Ok(runtime::run(blocking, cover).await?)
     }

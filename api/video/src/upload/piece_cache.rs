@@ -52,7 +52,8 @@ impl PieceCache {
 
     /// Keeps a copy, unless disk space is short.
     pub(super) async fn insert(&self, spool: &Spool, space: UploadSpace, key: String, data: Bytes) {
-        let (spool, bytes) = (spool.clone(), data.len());
+        let spool = spool.clone();
+        let bytes = data.len();
         if bytes as u64 > limit_bytes(space) {
             return;
         }
@@ -102,7 +103,8 @@ impl PieceCache {
 
     /// Deletes the copies that exceed a limit.
     pub(crate) fn trim(&self, space: UploadSpace) {
-        let (mut files, mut bytes) = (0, 0);
+        let mut files = 0;
+        let mut bytes = 0;
         self.retain(|it| {
             files += 1;
             bytes += it.bytes as u64;
@@ -178,10 +180,8 @@ mod tests {
     async fn copies_are_limited_by_disk_space_and_age() {
         let cache = PieceCache::new(Arc::new(runtime::ThreadPool));
         let directory = tempfile::tempdir().unwrap();
-        let (spool, mut space) = (
-            Spool::open(directory.path()).unwrap(),
-            UploadSpace::UNLIMITED,
-        );
+        let spool = Spool::open(directory.path()).unwrap();
+        let mut space = UploadSpace::UNLIMITED;
         space.spare_bytes = 8;
         for key in ["a", "b", "c", "too large"] {
             cache.insert(&spool, space, key.into(), key.into()).await;

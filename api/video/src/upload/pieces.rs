@@ -70,7 +70,8 @@ impl<'a> Pieces<'a> {
             bytes: bytes.len() as u64,
             checksum: checksum(&bytes),
         };
-        let (key, kind) = (self.key(piece), "application/octet-stream");
+        let key = self.key(piece);
+        let kind = "application/octet-stream";
         video::put_bytes(self.uploads, &key, kind, bytes.clone(), bucket_wait).await?;
         let Uploads {
             parts,

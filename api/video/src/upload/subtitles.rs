@@ -29,7 +29,8 @@ pub(super) async fn extract(
     if !may_have_subtitles(video).await? {
         return Ok(all);
     }
-    let (pictures, scratch) = (&uploads.parts.pictures, uploads.spool.scratch()?);
+    let pictures = &uploads.parts.pictures;
+    let scratch = uploads.spool.scratch()?;
     let kind = pictures.classify(video).await?.kind();
     for track in pictures
         .subtitles((video, kind), TRACKS_MAX, &scratch)
@@ -51,7 +52,8 @@ pub(super) async fn extract(
 
 /// Few uploads have subtitles, and this is much faster than starting ffmpeg.
 async fn may_have_subtitles(path: &Path) -> io::Result<bool> {
-    let (mut file, mut ends) = (tokio::fs::File::open(path).await?, Vec::new());
+    let mut file = tokio::fs::File::open(path).await?;
+    let mut ends = Vec::new();
     let last = file
         .metadata()
         .await?

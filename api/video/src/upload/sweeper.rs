@@ -181,7 +181,9 @@ impl Sweeper {
         if backlog_ms < gain_min {
             return Ok(());
         }
-        let (now, mut oldest_ms, mut after) = (time::log_time(&view)?, 0, None);
+        let now = time::log_time(&view)?;
+        let mut oldest_ms = 0;
+        let mut after = None;
         loop {
             let page = view.list::<key::ReplacedBlob>((), after.as_ref());
             let page: Vec<_> = page.take(REPLACED_AT_ONCE).collect::<Result<_, _>>()?;

@@ -171,20 +171,12 @@ impl ReceivedVideo {
         trim: Trim,
     ) -> Result<StoredVideo, ApiError> {
         uploads.check_space(tokio::fs::metadata(&self.file.path).await?.len())?;
-        let (pictures, scratch) = (&uploads.parts.pictures, uploads.spool.scratch()?);
+        let pictures = &uploads.parts.pictures;
+        let scratch = uploads.spool.scratch()?;
         let (input, examined) = self.check(uploads).await?;
-        let (mut cleaned, mut clip) = (self.file.path, None);
-        let media::Dimensions {
-            width,
-            height,
-            duration_ms,
-        } = examined.unwrap_or_default();
-        let mut properties = Properties {
-            width,
-            height,
-            duration_ms,
-            need: Need::Withheld,
-        };
+        let mut cleaned = self.file.path;
+        let mut clip = None;
+        let mut properties = withheld(examined.unwrap_or_default());
         if let Input::Parsed(_) = input {
             let uploaded = std::mem::replace(&mut cleaned, uploads.spool.scratch()?);
             trace
@@ -240,6 +232,21 @@ impl ReceivedVideo {
                 Err(error)
             }
         }
+    }
+}
+
+/// Returns what the state records about a file that is never served.
+fn withheld(dimensions: media::Dimensions) -> Properties {
+    let media::Dimensions {
+        width,
+        height,
+        duration_ms,
+    } = dimensions;
+    Properties {
+        width,
+        height,
+        duration_ms,
+        need: Need::Withheld,
     }
 }
 
@@ -377,7 +384,8 @@ async fn send(
 
 /// Returns the size and the SHA-256 of the file.
 async fn copy(path: &Path, writer: &mut dyn Writer) -> Result<(u64, [u8; 32]), StoreError> {
-    let (mut bytes, mut hash) = (0, Sha256::new());
+    let mut bytes = 0;
+    let mut hash = Sha256::new();
     let mut chunks = ReaderStream::with_capacity(tokio::fs::File::open(path).await?, COPY_BYTES);
     while let Some(chunk) = chunks.next().await {
         let chunk = chunk?;

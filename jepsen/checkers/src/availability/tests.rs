@@ -139,7 +139,8 @@ fn the_manual_states_each_budget() {
         .chain(&more)
     {
         let it = kind.budget(false);
-        let (gap, recovery) = (it.gap_ms / 1_000, it.recovery_ms / 1_000);
+        let gap = it.gap_ms / 1_000;
+        let recovery = it.recovery_ms / 1_000;
         let row = format!("|{kind:?}|{gap}s|{recovery}s|{}%|", it.failed_percent);
         assert!(page.replace(' ', "").contains(&row.to_lowercase()), "{row}");
     }

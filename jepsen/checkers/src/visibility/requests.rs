@@ -149,14 +149,18 @@ impl Subject {
 
     /// Returns read `number`, modulo [`Subject::PROBES`].
     pub fn probe(&self, number: usize) -> Probe {
-        let (video, author, viewer) = (&self.video, &self.author.id, &self.viewer.id);
+        let video = &self.video;
+        let author = &self.author.id;
+        let viewer = &self.viewer.id;
         let cover = format!("/media/cover/{video}-");
-        let (cover, any) = (cover.as_str(), "");
+        let cover = cover.as_str();
+        let any = "";
         let [play_path, cover_path] = self.media.each_ref().map(|url| {
             let start = url.find("/media/").unwrap_or_default();
             url[start..].to_owned()
         });
-        let (viewing, guest) = (Some(&self.viewer.token), None);
+        let viewing = Some(&self.viewer.token);
+        let guest = None;
         let probes: [_; Self::PROBES] = [
             (viewing, format!("/v1/videos/{video}"), any),
             (viewing, format!("/v1/videos/{video}/comments"), any),

@@ -13,7 +13,8 @@ fn slow_ten_thousand_clean_histories_raise_no_alarm() {
     for seed in 0..HISTORIES {
         let subject = SUBJECTS[usize::try_from(seed).unwrap() % SUBJECTS.len()];
         let mut rng = Rng::new(seed);
-        let (steps, clients) = (20 + rng.index(180), 1 + rng.index(7));
+        let steps = 20 + rng.index(180);
+        let clients = 1 + rng.index(7);
         let history = history(subject, steps, clients, ROUGH, &mut rng);
         match evaluate(subject, &history) {
             Verdict::Valid => {}

@@ -19,7 +19,8 @@ fn slow_a_hundred_thousand_operations_are_evaluated_in_time() {
         while events.len() < 200_000 {
             let mut rng = Rng::new(part);
             let more = history(subject, 900, 6, ROUGH, &mut rng);
-            let (first, processes) = (events.len(), part * 1_000_000);
+            let first = events.len();
+            let processes = part * 1_000_000;
             for mut event in more {
                 event.index += first;
                 event.process += processes;

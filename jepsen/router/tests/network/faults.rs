@@ -78,7 +78,8 @@ fn delays_of_in_both_directions_add_up() {
         tier::assert_fast(before, delay);
         assert!(during >= 2 * delay, "during: {during:?}");
         tier::assert_fast(during, 3 * delay);
-        let (there, back) = (network.count(N1, N2), network.count(N2, N1));
+        let there = network.count(N1, N2);
+        let back = network.count(N2, N1);
         assert_eq!((there.delayed, back.delayed), (10, 10));
         assert_healed(network, &line);
         let after = round_trip(&line);
@@ -88,11 +89,10 @@ fn delays_of_in_both_directions_add_up() {
 
 /// Returns the quickest of ten echoes, because the machine may be busy.
 fn round_trip(line: &Line) -> Duration {
-    let (a, b) = (&line.sender, &line.receiver);
-    let (to_a, to_b) = (
-        a.local_addr().expect("bound"),
-        b.local_addr().expect("bound"),
-    );
+    let a = &line.sender;
+    let b = &line.receiver;
+    let to_a = a.local_addr().expect("bound");
+    let to_b = b.local_addr().expect("bound");
     let unhurried = Some(Duration::from_secs(5));
     a.set_read_timeout(unhurried).expect("set");
     b.set_read_timeout(unhurried).expect("set");

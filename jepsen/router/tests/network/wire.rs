@@ -117,7 +117,9 @@ fn a_round_trip_is_short() {
             .collect();
         echo.join().expect("it does not panic");
         took.sort_unstable();
-        let (least, median, p99) = (took[0], took[ROUNDS / 2], took[ROUNDS * 99 / 100]);
+        let least = took[0];
+        let median = took[ROUNDS / 2];
+        let p99 = took[ROUNDS * 99 / 100];
         println!("round trip: least {least:?}, median {median:?}, p99 {p99:?}");
         if tier::is_long() {
             assert!(median < Duration::from_millis(10), "{median:?}");

@@ -27,7 +27,8 @@ impl BackupJob {
     /// Returns the first living node of: `backup.node`, the previous archiver if it votes, the voters that do
     /// not lead, and the leader. A directory may exist on one node only, so the choice should seldom change.
     fn archiver(&self, options: &BackupOptions, previous: Option<NodeId>) -> Option<NodeId> {
-        let (status, members) = (self.source.replica.status(), self.members.borrow());
+        let status = self.source.replica.status();
+        let members = self.members.borrow();
         let is_alive = |node: &NodeId| match members.get(&PeerId(node.0)) {
             _ if *node == self.source.me => true,
             Some(member) if member.is_alive => true,

@@ -21,7 +21,8 @@ impl Backups {
         job: &BackupJob,
         attempted: &mut Option<Instant>,
     ) -> Result<()> {
-        let (source, options) = (&job.source, job.options());
+        let source = &job.source;
+        let options = job.options();
         let location = options.location().map_err(anyhow::Error::msg)?;
         let survey = self.shared.survey.borrow().clone();
         // While the latest writes cannot be restored, an older backup may be the best one.

@@ -159,7 +159,8 @@ impl Candidate {
         {
             replay.apply(entries.to_vec())?;
         }
-        let (rebuilt, index) = (state.read()?, replay.index());
+        let rebuilt = state.read()?;
+        let index = replay.index();
         let cluster = cluster::identity(&rebuilt.view)?.context("it is empty")?;
         // This reads every key, and so verifies every checksum.
         let report = verify::recount(&rebuilt.view)?;

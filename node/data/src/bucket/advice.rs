@@ -17,7 +17,8 @@ pub(super) fn of_invalid(invalid: &BucketConfigError) -> String {
 
 /// Explains a problem that a check found.
 pub(super) fn of(problem: &Problem, s3: &S3Config) -> String {
-    let (bucket, region) = (&s3.bucket, &s3.region);
+    let bucket = &s3.bucket;
+    let region = &s3.region;
     let server = match s3.endpoint.as_deref() {
         None | Some("") => format!("AWS in {region}"),
         Some(endpoint) => endpoint.to_owned(),

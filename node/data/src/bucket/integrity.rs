@@ -73,7 +73,8 @@ impl Integrity {
 
     /// Returns the warnings for `yin status`. `videos` is the directory of local videos.
     pub fn warnings(&self, videos: &Path) -> Vec<String> {
-        let (record, unknown) = (self.record.lock(), self.unknown.lock());
+        let record = self.record.lock();
+        let unknown = self.unknown.lock();
         let count = |keys: &BTreeSet<String>| match keys.len() {
             KEYS_MAX => format!("at least {KEYS_MAX}"),
             count => count.to_string(),

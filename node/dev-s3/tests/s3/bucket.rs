@@ -66,7 +66,8 @@ async fn within<T>(limit: Duration, work: impl Future<Output = T>) -> T {
 #[tokio::test]
 async fn the_bucket_and_the_memory_store_agree() {
     let running = Running::start().await;
-    let (bucket, reference) = (running.bucket(), MemoryBlobs::new(64 * MIB));
+    let bucket = running.bucket();
+    let reference = MemoryBlobs::new(64 * MIB);
     let parts = [
         ByteRange::Whole,
         ByteRange::Bounded(0, 0),
@@ -100,12 +101,11 @@ async fn the_bucket_and_the_memory_store_agree() {
     ] {
         assert_eq!(bucket.size(key).await, reference.size(key).await, "{key}");
         for part in parts {
-            let (found, expected) = (
-                bucket.read(key, part).await,
-                reference.read(key, part).await,
-            );
+            let found = bucket.read(key, part).await;
+            let expected = reference.read(key, part).await;
             let facts = |reading: &storage::blob::Download| (reading.bytes, reading.range.clone());
-            let (found, expected) = (found.as_ref().map(facts), expected.as_ref().map(facts));
+            let found = found.as_ref().map(facts);
+            let expected = expected.as_ref().map(facts);
             assert_eq!(found, expected, "{key} {part:?}");
             assert_eq!(
                 body(&bucket, key, part).await,
@@ -115,7 +115,8 @@ async fn the_bucket_and_the_memory_store_agree() {
         }
     }
     for prefix in ["", "v/", "v", "w/e", "v/1", "x"] {
-        let (mut found, mut expected) = (Vec::new(), Vec::new());
+        let mut found = Vec::new();
+        let mut expected = Vec::new();
         for (blobs, keys) in [
             (&bucket as &dyn Blobs, &mut found),
             (&reference, &mut expected),
@@ -132,7 +133,8 @@ async fn the_bucket_and_the_memory_store_agree() {
 #[tokio::test]
 async fn slow_uneven_chunks_make_the_same_blob() {
     let running = Running::start().await;
-    let (bucket, whole) = (running.bucket(), pattern(20 * MIB + 12_345));
+    let bucket = running.bucket();
+    let whole = pattern(20 * MIB + 12_345);
     for (key, size) in [
         ("by-small", 100_000),
         ("by-part", 8 * MIB),
@@ -174,7 +176,9 @@ async fn the_content_type_travels_along() {
 #[tokio::test]
 async fn slow_transient_errors_are_retried() {
     let running = Running::start().await;
-    let (bucket, small, large) = (running.bucket(), pattern(1000), pattern(20 * MIB));
+    let bucket = running.bucket();
+    let small = pattern(1000);
+    let large = pattern(20 * MIB);
     for fault in [
         InjectedFault::Busy,
         InjectedFault::Broken,
@@ -214,7 +218,8 @@ async fn slow_transient_errors_are_retried() {
 #[tokio::test]
 async fn slow_a_persistent_failure_is_an_error_in_bounded_time() {
     let running = Running::start().await;
-    let (bucket, unhurried) = (S3Bucket::new(hasty(&running)).unwrap(), running.bucket());
+    let bucket = S3Bucket::new(hasty(&running)).unwrap();
+    let unhurried = running.bucket();
     unhurried
         .put("v/1", "x", pattern(3 * MIB).into())
         .await
@@ -263,7 +268,8 @@ async fn slow_a_persistent_failure_is_an_error_in_bounded_time() {
 #[tokio::test]
 async fn a_body_is_whole_or_an_error() {
     let running = Running::start().await;
-    let (bucket, unhurried) = (S3Bucket::new(hasty(&running)).unwrap(), running.bucket());
+    let bucket = S3Bucket::new(hasty(&running)).unwrap();
+    let unhurried = running.bucket();
     unhurried
         .put("v/1", "x", pattern(3 * MIB).into())
         .await

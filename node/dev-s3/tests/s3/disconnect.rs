@@ -16,7 +16,8 @@ use crate::{ACCESS_KEY, BUCKET, Running, SECRET_KEY};
 #[test]
 fn a_part_that_is_stored_after_the_abort_is_removed() {
     run(async |running| {
-        let (client, key) = (running.client(), Path::from("a"));
+        let client = running.client();
+        let key = Path::from("a");
         let id = client.create_multipart(&key).await.unwrap();
         let mut part = begin_put(&running, &format!("a?partNumber=1&uploadId={id}")).await;
         drop(pause_when(|| has_file(&running, ".tmp")).await);
@@ -79,7 +80,8 @@ async fn pause_when(condition: impl Fn() -> bool) -> Option<oneshot::Sender<()>>
     let mut pause = None;
     while !condition() {
         assert!(Instant::now() < deadline, "the file never appeared");
-        let ((start, started), (resume, resumed)) = (oneshot::channel(), oneshot::channel());
+        let (start, started) = oneshot::channel();
+        let (resume, resumed) = oneshot::channel();
         tokio::task::spawn_blocking(move || (start.send(()), resumed.blocking_recv()));
         // Ends the previous pause. Only what was queued during it runs before this one.
         pause = Some(resume);

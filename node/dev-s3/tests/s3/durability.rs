@@ -48,7 +48,8 @@ async fn every_file_and_every_directory_of_an_object_is_synced() {
         ["", BUCKET].map(String::from).into(),
         "at the start"
     );
-    let (client, root) = (running.client(), running.dir.path());
+    let client = running.client();
+    let root = running.dir.path();
     let expected = |key: &str| -> BTreeSet<String> {
         let directories = [
             "".into(),
@@ -111,16 +112,19 @@ impl Disk for Held {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_response_waits_for_the_disk() {
-    let ((entered, has_entered), (release, released)) = (channel(), channel());
+    let (entered, has_entered) = channel();
+    let (release, released) = channel();
     let disk = Held {
         name: "held",
         entered: Mutex::new(entered),
         released: Mutex::new(released),
     };
     let running = Running::on(Arc::new(disk)).await;
-    let (client, bytes) = (running.client(), pattern(6 << 20));
+    let client = running.client();
+    let bytes = pattern(6 << 20);
     for is_in_parts in [false, true] {
-        let (client, bytes) = (client.clone(), bytes.clone());
+        let client = client.clone();
+        let bytes = bytes.clone();
         let put = tokio::spawn(async move {
             if is_in_parts {
                 let mut upload = client.put_multipart(&"held".into()).await.unwrap();

@@ -58,7 +58,8 @@ fn secrets_are_not_printed() {
 #[tokio::test]
 async fn a_request_in_flight_ends_before_the_server_does() {
     let running = Running::start().await;
-    let (client, faults) = (running.client(), running.faults.clone());
+    let client = running.client();
+    let faults = running.faults.clone();
     faults.next(1, InjectedFault::Delay(Duration::from_millis(500)));
     let put = tokio::spawn(async move { client.put(&"a".into(), "x".into()).await });
     while faults.left() > 0 {
@@ -74,7 +75,8 @@ async fn a_request_in_flight_ends_before_the_server_does() {
 #[tokio::test]
 async fn a_request_that_hangs_does_not_hold_the_server_up_permanently() {
     let running = Running::start().await;
-    let (client, faults) = (running.client(), running.faults.clone());
+    let client = running.client();
+    let faults = running.faults.clone();
     faults.next(1, InjectedFault::Hang);
     let get = tokio::spawn(async move { client.get(&"a".into()).await.map(|_| ()) });
     while faults.left() > 0 {

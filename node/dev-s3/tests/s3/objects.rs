@@ -34,7 +34,9 @@ async fn range(client: &impl ObjectStore, key: &Path, range: GetRange) -> Result
 #[tokio::test]
 async fn a_stored_object_can_be_read_in_any_part() {
     let running = Running::start().await;
-    let (client, key, body) = (running.client(), Path::from("v/1/a.mp4"), pattern(700_000));
+    let client = running.client();
+    let key = Path::from("v/1/a.mp4");
+    let body = pattern(700_000);
     client
         .put_opts(&key, body.clone().into(), typed("video/mp4"))
         .await
@@ -90,7 +92,8 @@ async fn a_stored_object_can_be_read_in_any_part() {
 #[tokio::test]
 async fn a_known_version_is_not_sent_again() {
     let running = Running::start().await;
-    let (client, key) = (running.client(), Path::from("a"));
+    let client = running.client();
+    let key = Path::from("a");
     let put = client.put(&key, "hello".into()).await.unwrap();
     let known = GetOptions {
         if_none_match: put.e_tag,
@@ -209,7 +212,9 @@ async fn copies_keep_content_and_type() {
 async fn slow_forty_mebibytes_in_parts() {
     const PART: usize = 8 << 20;
     let running = Running::start().await;
-    let (client, key, body) = (running.client(), Path::from("v/big"), pattern(40 << 20));
+    let client = running.client();
+    let key = Path::from("v/big");
+    let body = pattern(40 << 20);
     let mut upload = client.put_multipart(&key).await.unwrap();
     let parts: Vec<_> = body
         .chunks(PART)
@@ -233,7 +238,8 @@ async fn slow_forty_mebibytes_in_parts() {
 #[tokio::test]
 async fn an_aborted_upload_leaves_nothing_and_takes_no_further_part() {
     let running = Running::start().await;
-    let (client, key) = (running.client(), Path::from("v/aborted"));
+    let client = running.client();
+    let key = Path::from("v/aborted");
     let mut upload = client.put_multipart(&key).await.unwrap();
     upload.put_part(pattern(6 << 20).into()).await.unwrap();
     assert!(!running.beside().is_empty());
@@ -269,7 +275,8 @@ async fn a_part_that_is_too_small_fails_the_upload_and_leaves_nothing() {
 #[tokio::test]
 async fn outsiders_are_rejected() {
     let running = Running::start().await;
-    let (client, key) = (running.client(), Path::from("v/1"));
+    let client = running.client();
+    let key = Path::from("v/1");
     client.put(&key, "x".into()).await.unwrap();
     let liar = running.client_of(BUCKET, "wrong");
     assert!(matches!(
@@ -319,7 +326,8 @@ async fn outsiders_are_rejected() {
 #[tokio::test]
 async fn keys_can_not_leave_their_bucket() {
     let running = Running::start().await;
-    let (client, http) = (running.client(), reqwest::Client::new());
+    let client = running.client();
+    let http = reqwest::Client::new();
     // Requests without a signature, for keys that are paths outside of the bucket or have an empty
     // part.
     for key in [
@@ -359,7 +367,8 @@ async fn a_bucket_is_not_made_by_writing_to_it() {
 #[tokio::test]
 async fn an_empty_object_is_one() {
     let running = Running::start().await;
-    let (client, key) = (running.client(), Path::from("empty"));
+    let client = running.client();
+    let key = Path::from("empty");
     client.put(&key, "".into()).await.unwrap();
     assert_eq!(client.get(&key).await.unwrap().bytes().await.unwrap(), "");
     assert!(range(&client, &key, GetRange::Offset(0)).await.is_err());
@@ -429,7 +438,8 @@ async fn send(
 #[tokio::test]
 async fn a_body_that_was_not_signed_is_the_senders_fault() {
     let running = Running::start().await;
-    let (client, key) = (running.client(), Path::from("a"));
+    let client = running.client();
+    let key = Path::from("a");
     let wrong = send(&running, Method::PUT, "/a", "x", Some(&[7; 32])).await;
     assert_eq!(wrong.0, 400, "{}", wrong.1);
     assert!(matches!(

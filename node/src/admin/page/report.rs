@@ -76,7 +76,8 @@ pub(crate) async fn of_others(admin: &AdminContext) -> Vec<(u64, Option<PageRepo
 
 async fn problems(state: &AdminState, admin: &AdminContext) -> anyhow::Result<Vec<ProblemCount>> {
     let folder = admin.directory.path().join(disk::FOLDER);
-    let (log, node) = (Arc::clone(&state.log_problems), admin.me.0);
+    let log = Arc::clone(&state.log_problems);
+    let node = admin.me.0;
     let counting = async {
         // While the disk hangs, only one thread waits for it.
         let mut log = log.lock_owned().await;

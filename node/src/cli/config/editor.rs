@@ -91,7 +91,8 @@ fn to_edits(all: &SettingsResponse, text: &str) -> Result<Vec<EditRequest>> {
         let Some((name, value)) = line.split_once('=') else {
             bail!("{line:?} is not of the form `name = value`");
         };
-        let (name, value) = (name.trim(), value.trim());
+        let name = name.trim();
+        let value = value.trim();
         if all.settings.iter().all(|setting| setting.name != name) {
             bail!(cluster_settings::unknown(name));
         }

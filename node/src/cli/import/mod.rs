@@ -59,7 +59,8 @@ pub(crate) async fn run(flags: &GoyinArgs) -> Result<()> {
     // Fails early if the node is not running.
     client::get::<StatusResponse>(&flags.admin.data, "/status").await?;
     let files = VideoFiles::open(&flags.videos)?;
-    let (mysql, redis) = (flags.mysql.clone(), flags.redis.clone());
+    let mysql = flags.mysql.clone();
+    let redis = flags.redis.clone();
     let reading = tokio::task::spawn_blocking(move || import::read(&mysql, &redis));
     let data = reading.await.context("reading GoYin's data")??;
     if let Some(name) = &flags.try_login {

@@ -173,7 +173,8 @@ impl Transfer<'_> {
             let names: Vec<String> = new.iter().map(GoyinVideo::name).collect();
             let stored = stream::iter(new).map(|video| self.store(video));
             let stored: Vec<_> = stored.buffered(VIDEOS_PARALLEL).try_collect().await?;
-            let (mut records, mut sent) = (Vec::new(), Vec::new());
+            let mut records = Vec::new();
+            let mut sent = Vec::new();
             for (name, video) in names.into_iter().zip(stored) {
                 match video {
                     Ok(video) => {

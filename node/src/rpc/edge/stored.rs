@@ -70,7 +70,8 @@ impl Job for StoreUrls {
             let mut urls = BTreeMap::new();
             for (id, it) in &self.edge.nodes().nodes {
                 if *id != self.me && !it.url.is_empty() {
-                    let (url, zone) = (it.url.clone(), it.zone.clone());
+                    let url = it.url.clone();
+                    let zone = it.zone.clone();
                     let source = url_source_name(it.url_source).to_owned();
                     urls.insert(id.0, StoredUrl { url, source, zone });
                 }

@@ -54,8 +54,10 @@ impl RunningNode {
 
     /// Connects the search index and the media cache with those of other nodes.
     pub(super) fn connect_to_peers(&self, api: &api::App) {
-        let (services, members) = (&self.services, || self.gossip.members());
-        let (network, endpoint) = (self.network.clone(), self.endpoint.clone());
+        let services = &self.services;
+        let members = || self.gossip.members();
+        let network = self.network.clone();
+        let endpoint = self.endpoint.clone();
         services.search.connect(&api.search, network, members());
         services
             .slices
@@ -127,7 +129,8 @@ impl RunningNode {
         http_api: &HttpApi,
         state: &AdminState,
     ) {
-        let (tasks, stop) = (&self.tasks.tracker, &self.tasks.stop);
+        let tasks = &self.tasks.tracker;
+        let stop = &self.tasks.stop;
         let mut jobs = self.jobs(config, http, http_api);
         if let Some(admin) = state.running().cloned() {
             jobs.push(crate::admin::rotation::deferred_job(admin.clone()));
@@ -195,7 +198,8 @@ impl RunningNode {
         let media_jobs_max = config.media.jobs_max.unwrap_or(1);
         jobs.extend(api::background::jobs(&http_api.app, media_jobs_max.into()));
         jobs.push(jobs::freshness::job(replica()));
-        let (members, directory) = (self.gossip.members(), self.directory.clone());
+        let members = self.gossip.members();
+        let directory = self.directory.clone();
         jobs.extend(self.services.edge.jobs(members, replica(), directory));
         jobs.extend(self.bucket.check_job());
         let disks = UploadDisks::new(self.directory.path(), &config.storage);

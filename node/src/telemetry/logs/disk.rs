@@ -335,10 +335,8 @@ mod tests {
         }
         let kept = text(folder.path());
         let bytes = u64::try_from(kept.len()).unwrap();
-        let (least, most) = (
-            (FILES - 2) * FILE_BYTES_MIN,
-            FILES * FILE_BYTES_MIN + 2_000 * FILES,
-        );
+        let least = (FILES - 2) * FILE_BYTES_MIN;
+        let most = FILES * FILE_BYTES_MIN + 2_000 * FILES;
         assert!((least..most).contains(&bytes), "{bytes}");
         let numbers = kept.lines().map(|line| line.split_once(' ').unwrap().0);
         let numbers: Vec<u32> = numbers.map(|number| number.parse().unwrap()).collect();

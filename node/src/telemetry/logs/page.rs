@@ -64,7 +64,8 @@ pub(crate) fn read(folder: &Path, query: &LogQuery) -> io::Result<LogPage> {
         next: query.after,
         ..LogPage::default()
     };
-    let (mut page_bytes, mut read_bytes) = (0, 0);
+    let mut page_bytes = 0;
+    let mut read_bytes = 0;
     for (number, path) in disk::files(folder)? {
         if number < query.after.file {
             continue;

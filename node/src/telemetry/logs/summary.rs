@@ -39,7 +39,9 @@ impl LogSummary {
             return;
         };
         let text = |name: &str| line[name].as_str().unwrap_or_default();
-        let (level, target, message) = (text("level"), text("target"), text("message"));
+        let level = text("level");
+        let target = text("target");
+        let message = text("message");
         let kind = match (target, level) {
             // Earlier builds wrote the second message.
             ("access", _)

@@ -108,7 +108,8 @@ async fn block(
     Query(query): Query<PprofQuery>,
 ) -> Result<Response, ErrorResponse> {
     let read = || Waits::read(&state.metrics.render());
-    let (mut before, mut lasted) = (Waits::default(), Duration::ZERO);
+    let mut before = Waits::default();
+    let mut lasted = Duration::ZERO;
     let time = query.time()?;
     let guard = state.begin()?;
     if query.seconds.is_some() {

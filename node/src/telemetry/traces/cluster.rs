@@ -248,7 +248,8 @@ impl Job for BuildTraces {
             let members = self.members.borrow().clone();
             let steps = self.traces.steps(&batch, &members).await;
             for request in batch {
-                let (is_exported, is_shown) = (request.is_exported, request.is_shown);
+                let is_exported = request.is_exported;
+                let is_shown = request.is_shown;
                 let trace = Trace::new(self.traces.network.me().0, request, &steps, now_us());
                 if let Some((exporter, _)) = self.exporter.as_ref().filter(|_| is_exported) {
                     exporter.send(trace.clone());

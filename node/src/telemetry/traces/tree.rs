@@ -135,7 +135,9 @@ fn entry_spans(
     began: Instant,
     nodes: &[NodeSteps],
 ) -> Vec<Span> {
-    let (mut lead, mut syncs, mut others) = (Vec::new(), Vec::new(), Vec::new());
+    let mut lead = Vec::new();
+    let mut syncs = Vec::new();
+    let mut others = Vec::new();
     for node in nodes {
         let announced_to_us = signed(micros(node.reported.saturating_duration_since(began)));
         for step in node.steps.iter().filter(|step| step.entry == entry.index) {
@@ -257,7 +259,8 @@ mod tests {
 
     fn lines(span: &Span, depth: usize) -> String {
         let Span { name, node, .. } = span;
-        let (after, took) = (span.after_us / 1_000, span.took_us / 1_000);
+        let after = span.after_us / 1_000;
+        let took = span.took_us / 1_000;
         let own = format!("{}{name} @{node} {after}+{took}\n", " ".repeat(depth));
         let children = span.children.iter().map(|child| lines(child, depth + 1));
         own + &children.collect::<String>()

@@ -368,7 +368,8 @@ async fn revoke_at(core: &Core, node: u64, revocation: Revocation) -> Option<Rev
 
 /// Waits until no node can use what leaders before `term` granted, then opens the table.
 async fn open(core: &Core, term: u64) {
-    let (wait, clock) = (core.sessions.timing.wait, &core.clock);
+    let wait = core.sessions.timing.wait;
+    let clock = &core.clock;
     let (members, voters) = electorate(core, term);
     let requested = members.clone().unwrap_or_default();
     let mut opening = TermOpening::new(clock.since_boot(), wait, members, voters);
@@ -377,7 +378,8 @@ async fn open(core: &Core, term: u64) {
         .map(|node| async move { (node, yield_at(core, node, term).await) })
         .collect();
     loop {
-        let (now, opens_at) = (clock.since_boot(), opening.opens_at());
+        let now = clock.since_boot();
+        let opens_at = opening.opens_at();
         if now >= opens_at {
             break;
         }

@@ -100,7 +100,8 @@ pub(crate) async fn read(
 async fn read_if_renewed(core: &Core, session: SessionKey) -> Option<Result<Reading, Error>> {
     let held = || core.sessions.lock().held.last_permission(session);
     let permission = held().filter(|it| it.index <= core.applied.progress.applied())?;
-    let (reading, viewed) = (core.reading(), core.clock.since_boot());
+    let reading = core.reading();
+    let viewed = core.clock.since_boot();
     let is_valid = || {
         let state = core.sessions.lock();
         state.held.is_valid(session, &permission, viewed)
@@ -329,7 +330,8 @@ async fn query_leader(
     Leadership { leader, .. }: Leadership,
     sessions: &[SessionKey],
 ) -> Option<SessionResponse> {
-    let (leader, timeout) = (leader?, core.election() + core.slack(leader?));
+    let timeout = core.election() + core.slack(leader?);
+    let leader = leader?;
     if leader == core.me() {
         return Some(leader::respond(core, leader, sessions, timeout).await);
     }

@@ -136,7 +136,8 @@ impl Route {
         if std::mem::replace(&mut self.state.lock().is_reported, is_broken) == is_broken {
             return;
         }
-        let (peer, gauge) = (self.peer, metrics::gauge!("yin_transport_relayed_peers"));
+        let peer = self.peer;
+        let gauge = metrics::gauge!("yin_transport_relayed_peers");
         if let Some(relay) = self.reported_relay() {
             tracing::warn!(%peer, %relay, "the link to a peer is broken; using a relay");
             gauge.increment(1);
@@ -172,7 +173,8 @@ impl RelayNetwork {
     /// Checks the path, and continues until it is the direct one.
     async fn monitor(self: Arc<Self>, route: Arc<Route>) {
         self.check(&route).await;
-        let (mut failures, mut successes) = (0, 0);
+        let mut failures = 0;
+        let mut successes = 0;
         while route.path() != Path::Direct {
             let probe = self.ping(&route, Path::Direct, self.response_time(route.peer));
             let interval = sleep(self.silence_max() * 2);
@@ -192,7 +194,8 @@ impl RelayNetwork {
 
     /// Replaces the current path if it does not respond. If none does, the direct one fails fastest.
     async fn check(&self, route: &Route) {
-        let (current, began) = (route.path(), Instant::now());
+        let current = route.path();
+        let began = Instant::now();
         let next = tokio::select! {
             biased;
             true = self.responds(route, current) => return route.on_response(current),
@@ -210,7 +213,8 @@ impl RelayNetwork {
     /// Returns the fastest other path that responds twice.
     async fn find_alternative(&self, route: &Route, current: Path) -> Option<Path> {
         sleep(self.silence_max() / 2).await;
-        let (trust, me) = (self.trust(), self.direct.me());
+        let trust = self.trust();
+        let me = self.direct.me();
         let relays = trust.voters.iter().copied();
         let relays = relays.filter(|it| *it != me && trust.allows(*it, route.peer));
         let is_flapping = current == Path::Direct && self.has_stalled_recently(route);

@@ -79,7 +79,8 @@ impl Handler for Relay {
         Box::pin(async move {
             let network = running(&self.network)?;
             let (header, body) = readdress(&network, from, &body)?;
-            let (to, class) = (header.peer, header.class);
+            let to = header.peer;
+            let class = header.class;
             let service = Service { class, ..DELIVER };
             let request = network.direct.request(to, service, body, left);
             let Some(sequence) = header.sequence else {
@@ -138,7 +139,8 @@ impl Destination {
     fn accept(&self, relay: PeerId, envelope: &Bytes) -> Result<(Header, Bytes), HandlerError> {
         let network = running(&self.network)?;
         let (header, body) = Header::decode(envelope)?;
-        let (trust, origin) = (network.trust(), header.peer);
+        let trust = network.trust();
+        let origin = header.peer;
         if origin == network.direct.me() || !trust.allows(relay, origin) {
             let reason = format!("node {relay} may not relay requests of node {origin}");
             return Err(HandlerError(reason));

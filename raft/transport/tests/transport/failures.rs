@@ -53,7 +53,8 @@ async fn a_dead_peer_is_unreachable_soon_and_then_at_once() {
 #[tokio::test]
 async fn a_peer_that_was_closed_and_started_again_is_found() {
     let cluster = Cluster::new();
-    let (identity, one) = (cluster.identity(2), cluster.node(1));
+    let identity = cluster.identity(2);
+    let one = cluster.node(1);
     let mut two = bind(identity.clone(), LOOPBACK).unwrap();
     let address = two.local_addr();
     one.set_address(PeerId(2), address);
@@ -78,7 +79,8 @@ async fn a_peer_that_crashed_and_started_again_is_found_before_the_idle_time() {
 /// Returns how long a node takes to reach a peer that crashed and started again.
 async fn found_after_a_crash() -> Duration {
     let cluster = Cluster::new();
-    let (identity, one) = (cluster.identity(2), cluster.node(1));
+    let identity = cluster.identity(2);
+    let one = cluster.node(1);
     // A separate runtime stops without a last message, as a killed process does.
     let (report, reported) = blocking::channel();
     let first = identity.clone();

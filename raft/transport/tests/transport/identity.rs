@@ -48,7 +48,8 @@ fn a_sealed_key_opens_with_its_seal_only() {
 fn sealing_twice_gives_different_bytes_and_never_the_key() {
     let authority = Authority::generate(CLUSTER).unwrap();
     let seal = SealKey::generate();
-    let (one, two) = (authority.seal(&seal), authority.seal(&seal));
+    let one = authority.seal(&seal);
+    let two = authority.seal(&seal);
     assert_ne!(one, two);
     // A PKCS#8 key begins with a sequence and its version.
     assert!(

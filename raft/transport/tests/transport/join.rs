@@ -188,7 +188,8 @@ async fn a_wrong_secret_is_rejected_with_a_reason() {
 #[tokio::test]
 async fn joining_waits_for_a_node_that_is_still_starting() {
     let server = JoinServer::new(Duration::ZERO);
-    let (node, keeper) = (server.node.clone(), server.keeper.clone());
+    let node = server.node.clone();
+    let keeper = server.keeper.clone();
     tokio::spawn(async move {
         sleep(Duration::from_millis(600)).await;
         node.set_admission(keeper);
@@ -256,7 +257,8 @@ async fn a_crowd_gets_in_a_few_at_a_time() {
 async fn junk_and_endless_requests_are_broken_off() {
     let server = JoinServer::open();
     let connect = || async {
-        let (cluster, to) = (&server.keeper.cluster, server.node.local_addr());
+        let cluster = &server.keeper.cluster;
+        let to = server.node.local_addr();
         raw_client(cluster, None, b"yin-join/1", to).await.unwrap()
     };
     let connection = connect().await;
@@ -287,7 +289,8 @@ impl Admission for FixedGrant {
 async fn a_grant_that_does_not_fit_is_not_taken() {
     let cluster = Cluster::new();
     let token = PlainJoinToken::generate(&cluster.authority.certificate());
-    let (node, new) = (cluster.node(1), CertificateRequest::generate().unwrap());
+    let node = cluster.node(1);
+    let new = CertificateRequest::generate().unwrap();
     let good = JoinGrant {
         cluster_id: CLUSTER.into(),
         peer: PeerId(5),

@@ -13,7 +13,8 @@ use crate::support::{BULK, FORWARD, LOG, PLENTY, SERVICES, bounded, echo, handle
 
 fn pair(handlers: Handlers) -> (Hub, Arc<MemoryNetwork>, Arc<MemoryNetwork>) {
     let hub = Hub::new();
-    let (one, two) = (hub.join(PeerId(1)), hub.join(PeerId(2)));
+    let one = hub.join(PeerId(1));
+    let two = hub.join(PeerId(2));
     two.serve(handlers);
     (hub, one, two)
 }
@@ -120,7 +121,8 @@ async fn log_requests_begin_in_order_and_none_waits_for_the_one_before_it() {
     // Every handler waits until all requests have arrived.
     let barrier = Arc::new(Barrier::new(10));
     let (_hub, one, _two) = pair(handlers(move |_, body, _| {
-        let (seen, barrier) = (seen.clone(), barrier.clone());
+        let seen = seen.clone();
+        let barrier = barrier.clone();
         async move {
             seen.lock().push(body[0]);
             barrier.wait().await;

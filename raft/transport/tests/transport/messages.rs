@@ -11,7 +11,8 @@ use crate::support::*;
 #[tokio::test]
 async fn a_message_reaches_an_address_whose_node_is_not_known() {
     let cluster = Cluster::new();
-    let (one, two) = (cluster.node(1), cluster.node(2));
+    let one = cluster.node(1);
+    let two = cluster.node(2);
     let mut inbox = two.messages().unwrap();
     assert!(two.messages().is_none());
     one.message(two.local_addr(), "first".into());
@@ -31,7 +32,8 @@ async fn a_message_reaches_an_address_whose_node_is_not_known() {
 #[tokio::test]
 async fn a_connection_by_address_continues_when_the_node_becomes_known() {
     let cluster = Cluster::new();
-    let (one, two) = (cluster.node(1), cluster.node(2));
+    let one = cluster.node(1);
+    let two = cluster.node(2);
     two.serve(echo());
     let mut inbox = two.messages().unwrap();
     one.message(two.local_addr(), "hello".into());
@@ -47,7 +49,8 @@ async fn a_connection_by_address_continues_when_the_node_becomes_known() {
 #[tokio::test]
 async fn a_node_that_claims_an_address_does_not_get_its_messages() {
     let cluster = Cluster::new();
-    let (one, two) = (cluster.node(1), cluster.node(2));
+    let one = cluster.node(1);
+    let two = cluster.node(2);
     two.serve(echo());
     let mut inbox = two.messages().unwrap();
     for is_connected in [false, true] {
@@ -71,7 +74,8 @@ async fn a_node_that_claims_an_address_does_not_get_its_messages() {
 #[tokio::test]
 async fn long_messages_pass_and_too_long_ones_are_dropped() {
     let cluster = Cluster::new();
-    let (one, two) = (cluster.node(1), cluster.node(2));
+    let one = cluster.node(1);
+    let two = cluster.node(2);
     let mut inbox = two.messages().unwrap();
     one.message(two.local_addr(), Bytes::from(vec![1; 70_001]));
     let long = Bytes::from(vec![2; 65_507]);
@@ -132,7 +136,8 @@ async fn a_node_that_reads_no_messages_keeps_a_bounded_number() {
 #[tokio::test]
 async fn a_quiet_connection_carries_messages_and_is_replaced_without_a_failed_request() {
     let cluster = Cluster::new();
-    let (one, two) = (cluster.node(1), cluster.node(2));
+    let one = cluster.node(1);
+    let two = cluster.node(2);
     two.serve(echo());
     let mut inbox = two.messages().unwrap();
     one.set_address(PeerId(2), two.local_addr());

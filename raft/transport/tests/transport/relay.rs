@@ -25,7 +25,9 @@ struct Mesh {
 
 impl Mesh {
     fn new(handlers: &Handlers) -> Self {
-        let (hub, mut nodes, mut trust) = (Hub::new(), BTreeMap::new(), BTreeMap::new());
+        let hub = Hub::new();
+        let mut nodes = BTreeMap::new();
+        let mut trust = BTreeMap::new();
         for id in 1..=5 {
             let node = RelayNetwork::new(hub.join(PeerId(id)), ROUND_TRIP);
             (1..=5).for_each(|it| node.set_address(PeerId(it), address_of(PeerId(it))));
@@ -66,7 +68,8 @@ impl Mesh {
 
     /// Sends requests for `seconds`, and returns the longest time without a success.
     async fn longest_gap(&self, seconds: u32) -> Duration {
-        let (mut last, mut gap) = (Instant::now(), Duration::ZERO);
+        let mut last = Instant::now();
+        let mut gap = Duration::ZERO;
         let end = last + SECOND * seconds;
         while Instant::now() < end {
             let response = self.call(FORWARD, "").await;
@@ -140,7 +143,8 @@ async fn a_broken_link_without_requests_is_no_longer_probed() {
 #[tokio::test(start_paused = true)]
 async fn errors_keep_their_meaning() {
     let mesh = Mesh::relayed(&identify()).await;
-    let (peer, reason) = (PeerId(2), "no".to_owned());
+    let peer = PeerId(2);
+    let reason = "no".to_owned();
     let rejected = mesh.call(FORWARD, "reject").await;
     assert_eq!(rejected, Err(Error::Rejected { peer, reason }));
     let late = mesh.call(FORWARD, "hang").await;

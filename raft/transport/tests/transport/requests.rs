@@ -82,7 +82,8 @@ async fn an_unknown_service_is_rejected_with_a_reason() {
 #[tokio::test]
 async fn requests_wait_until_the_peer_serves() {
     let cluster = Cluster::new();
-    let (one, two) = (cluster.node(1), cluster.node(2));
+    let one = cluster.node(1);
+    let two = cluster.node(2);
     meet(&[&one, &two]);
     let requested = tokio::spawn(async move { call_peer(&one, 2, FORWARD, b"early").await });
     sleep(Duration::from_millis(100)).await;
@@ -99,7 +100,8 @@ async fn log_requests_begin_in_order_and_none_waits_for_the_one_before_it() {
     // Each of these waits until `AT_ONCE` requests have arrived.
     let barrier = Arc::new(Barrier::new(usize::from(AT_ONCE)));
     let (one, _two) = Cluster::new().pair(handlers(move |_, body, _| {
-        let (seen, barrier) = (seen.clone(), barrier.clone());
+        let seen = seen.clone();
+        let barrier = barrier.clone();
         async move {
             let number = body[0];
             seen.lock().push(number);
@@ -152,7 +154,8 @@ async fn more_forwarded_requests_than_fit_wait_their_turn() {
     let most = Arc::new(AtomicUsize::new(0));
     let peak = most.clone();
     let (one, _two) = Cluster::new().pair(handlers(move |_, body, _| {
-        let (busy, most) = (busy.clone(), most.clone());
+        let busy = busy.clone();
+        let most = most.clone();
         async move {
             most.fetch_max(busy.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
             until("a hundred at once", || most.load(Ordering::SeqCst) >= 100).await;
@@ -204,7 +207,8 @@ async fn a_slow_forwarded_request_holds_up_no_other() {
 /// does not even begin if this machine stalls for the whole time.
 async fn unacknowledged(service: Service, timeout: Duration) -> Option<(Duration, Duration)> {
     let (dropped, was_dropped) = oneshot::channel::<()>();
-    let (dropped, begun) = (Mutex::new(Some(dropped)), Arc::new(Mutex::new(None)));
+    let dropped = Mutex::new(Some(dropped));
+    let begun = Arc::new(Mutex::new(None));
     let seen = begun.clone();
     let (one, _two) = Cluster::new().pair(handlers(move |_, _, left| {
         *seen.lock() = Some(left);

@@ -27,9 +27,11 @@ async fn connect(one: &Arc<Endpoint>, other: &Arc<Endpoint>) -> [bool; 2] {
 #[tokio::test]
 async fn an_absent_node_returns_to_unknown_peers_and_a_thief_does_not() {
     let mut cluster = Cluster::new();
-    let (mut absent, mut thieves) = (Vec::new(), Vec::new());
+    let mut absent = Vec::new();
+    let mut thieves = Vec::new();
     for rotation in 1..=3 {
-        let (seal, ca) = (SealKey::generate(), cluster.authority.certificate());
+        let seal = SealKey::generate();
+        let ca = cluster.authority.certificate();
         let sealed = cluster.authority.seal(&seal);
         let authority = Authority::unseal(CLUSTER, &ca, &sealed, &seal).unwrap();
         thieves.push(Cluster { authority });

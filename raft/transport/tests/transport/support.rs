@@ -69,7 +69,8 @@ impl Cluster {
 
     /// Makes two nodes that know each other. The second one responds.
     pub(crate) fn pair(&self, handlers: Handlers) -> (Arc<Endpoint>, Arc<Endpoint>) {
-        let (one, two) = (self.node(1), self.node(2));
+        let one = self.node(1);
+        let two = self.node(2);
         meet(&[&one, &two]);
         two.serve(handlers);
         (one, two)
@@ -255,7 +256,8 @@ impl Wire {
         let cut = is_cut.clone();
         let task = tokio::spawn(async move {
             let mut client = None;
-            let (mut there, mut back) = (vec![0; 65_536], vec![0; 65_536]);
+            let mut there = vec![0; 65_536];
+            let mut back = vec![0; 65_536];
             loop {
                 // Errors of UDP sockets are lost packets.
                 tokio::select! {

@@ -76,7 +76,8 @@ async fn nobody_without_a_certificate_gets_a_byte_in() {
 
 #[tokio::test]
 async fn a_node_of_another_authority_gets_nowhere() {
-    let (ours, theirs) = (Cluster::new(), Cluster::new());
+    let ours = Cluster::new();
+    let theirs = Cluster::new();
     let (handlers, calls) = counting();
     let (_one, two) = ours.pair(handlers);
     // Same cluster id, but another CA.
@@ -104,7 +105,8 @@ async fn a_node_of_another_authority_gets_nowhere() {
 async fn a_node_at_anothers_address_is_not_taken_for_it() {
     let cluster = Cluster::new();
     let (handlers, calls) = counting();
-    let (one, three) = (cluster.node(1), cluster.node(3));
+    let one = cluster.node(1);
+    let three = cluster.node(3);
     three.serve(handlers);
     one.set_address(PeerId(2), three.local_addr());
     let response = bounded(call_peer(&one, 2, FORWARD, b"for two only")).await;
@@ -194,7 +196,8 @@ async fn a_malformed_message_costs_the_connection() {
 #[tokio::test]
 async fn an_identity_whose_parts_do_not_fit_does_not_start() {
     let cluster = Cluster::new();
-    let (good, other) = (cluster.identity(1), cluster.identity(2));
+    let good = cluster.identity(1);
+    let other = cluster.identity(2);
     let foreign = Cluster::new().identity(1);
     let mut wrong = vec![good.clone(); 5];
     wrong[0].key = other.key.clone();

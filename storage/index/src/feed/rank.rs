@@ -108,7 +108,8 @@ impl FeedIndex {
     /// Returns the scores by which [`Self::recommend`] sorts these videos; 0 for one that is not indexed.
     #[must_use]
     pub fn scores(&self, viewer: Option<&Viewer>, videos: &[VideoId]) -> Vec<f64> {
-        let (catalog, taste) = (&self.catalog, self.taste(viewer));
+        let catalog = &self.catalog;
+        let taste = self.taste(viewer);
         let slots = videos.iter().map(|it| catalog.find(*it));
         slots
             .map(|it| it.map_or(0.0, |slot| score(catalog, &taste, slot).0))
@@ -119,7 +120,8 @@ impl FeedIndex {
 impl<'a> Page<'a> {
     /// Returns the candidates, best first.
     fn candidates(&self) -> Vec<Scored<'a>> {
-        let (catalog, Request { limit, seed, .. }) = (&self.index.catalog, self.request);
+        let catalog = &self.index.catalog;
+        let Request { limit, seed, .. } = self.request;
         let best_of = |list| catalog.list(list).filter_map(|it| self.candidate(it));
         let mut missing = CANDIDATES_MIN.max(limit);
         let mut found = Vec::<Scored<'a>>::with_capacity(4 * missing);
@@ -240,7 +242,8 @@ impl<'a> Page<'a> {
         if self.below(2) == 0 {
             return None;
         }
-        let (catalog, mut authors) = (&self.index.catalog, SmallVec::<[UserId; 16]>::new());
+        let catalog = &self.index.catalog;
+        let mut authors = SmallVec::<[UserId; 16]>::new();
         for id in catalog.list(List::SECOND_TRIALS).take(SCANNED_MAX) {
             if let Some(video) = self
                 .for_trial(id)
@@ -291,7 +294,8 @@ impl<'a> Page<'a> {
 
 fn score<'a>(catalog: &'a Catalog, taste: &Taste, slot: u32) -> Scored<'a> {
     let video = &catalog[slot];
-    let (quality, (affinity, reason)) = (catalog.quality(video), taste.of(catalog, slot));
+    let quality = catalog.quality(video);
+    let (affinity, reason) = taste.of(catalog, slot);
     let reason = match reason {
         Some(reason) if affinity > quality.max(0.0) / 2.0 => reason,
         _ if quality > 0.0 => Reason::Trending,

@@ -66,11 +66,13 @@ impl FeedIndex {
     }
 
     pub(super) fn taste(&self, viewer: Option<&Viewer>) -> Taste {
-        let (mut taste, catalog) = (Taste::default(), &self.catalog);
+        let mut taste = Taste::default();
+        let catalog = &self.catalog;
         let Some(viewer) = viewer.filter(|it| !it.preferences.is_unpersonalized) else {
             return taste;
         };
-        let (impressions, dismissed) = (self.impressions(viewer), &viewer.preferences.dismissed);
+        let impressions = self.impressions(viewer);
+        let dismissed = &viewer.preferences.dismissed;
         let liked = viewer.liked.iter().filter(|it| !dismissed.contains(it));
         let liked = weighted(liked.filter_map(|it| catalog.get(*it)), 1.0);
         let dismissed = dismissed.iter().rev().take(SOURCES_MAX);
@@ -105,7 +107,8 @@ impl FeedIndex {
         let recent = recent.filter_map(|it| Some((self.catalog.find(it.0)?, it.1)));
         let signals = recent.chain(self.stored(viewer));
         let count = SIGNALS_MAX.min(viewer.recent.len() + self.entries(viewer.user).len());
-        let (mut slots, mut all) = (Vec::with_capacity(count), HashMap::with_capacity(count));
+        let mut slots = Vec::with_capacity(count);
+        let mut all = HashMap::with_capacity(count);
         for (slot, signal) in signals.filter(|it| it.1 != Signal::Repeated).take(count) {
             *all.entry(slot).or_insert_with(|| {
                 slots.push(slot);
@@ -117,7 +120,8 @@ impl FeedIndex {
             all.remove(&slot);
         }
         let outcome = |slot: &u32| {
-            let (video, roles) = (&self.catalog[*slot], all.get(slot)? & (LIKE | LONG_VIEW));
+            let video = &self.catalog[*slot];
+            let roles = all.get(slot)? & (LIKE | LONG_VIEW);
             // A liked video was not skipped. The like itself counts through `Viewer::liked`, until it is removed.
             (roles != LIKE && !video.is_by(viewer.user)).then_some((video, roles != 0))
         };
@@ -129,7 +133,8 @@ impl Taste {
     /// Returns what the taste adds to the score of a video, and the reason for the largest positive part.
     pub(super) fn of(&self, catalog: &Catalog, slot: u32) -> (f64, Option<Reason>) {
         let video = &catalog[slot];
-        let (mut sum, mut largest) = (0.0, (0.0, None));
+        let mut sum = 0.0;
+        let mut largest = (0.0, None);
         let mut add = |part: f64, reason: Option<Reason>| {
             sum += part;
             if part > largest.0 && reason.is_some() {
@@ -164,7 +169,8 @@ impl Taste {
     }
 
     fn set_affinities(&mut self, catalog: &Catalog, impressions: &[(&Video, bool)]) {
-        let (mut weight, mut overall) = (1.0, Interest::default());
+        let mut weight = 1.0;
+        let mut overall = Interest::default();
         for &(video, is_long) in impressions {
             let surplus = f64::from(is_long) - catalog.rate(video);
             let add = |it: &mut Interest| {

@@ -16,7 +16,8 @@ impl FeedIndex {
 
     fn trends(&self) -> &[(f64, (u32, VideoId))] {
         self.trending.get_or_init(|| {
-            let (factors, slots) = (self.factors(), (0..).take(self.catalog.videos.len()));
+            let factors = self.factors();
+            let slots = (0..).take(self.catalog.videos.len());
             let scored = slots.map(|slot| (self.trend(slot, factors), (slot, self.id(slot))));
             let mut scored: Vec<_> = scored.filter(|it| it.0 > 0.0).collect();
             keep_best(&mut scored, TRENDING_MAX, |it| it.1.0);

@@ -24,7 +24,8 @@ impl Index for FeedIndex {
         let mut index = Self::default();
         for entry in view.list::<key::PublishedBy>((), None) {
             let (key, ()) = entry?;
-            let (author, video) = (key.author, key.video.0);
+            let author = key.author;
+            let video = key.video.0;
             if index.newest.contains_key(&author)
                 || (dates::is_indexed(view, author)? && import::is_import(view, video)?)
             {
@@ -160,10 +161,8 @@ impl FeedIndex {
         video: VideoId,
         record: &record::Video,
     ) -> Result<(), Fault> {
-        let (author, media) = (
-            visibility::standing(view, record.author)?,
-            record.media.as_ref(),
-        );
+        let author = visibility::standing(view, record.author)?;
+        let media = record.media.as_ref();
         let context = Context::Feed(Labels::default());
         // A video that nobody can see would never end its trial.
         let is_listed = Viewpoint::default().sees_video(&record.access, &author, context)

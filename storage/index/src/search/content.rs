@@ -20,7 +20,8 @@ const READ_BYTES_MAX: usize = 12_000;
 /// a video that has only a title.
 pub(super) fn document(view: &impl View, video: VideoId, title: &str) -> Result<String, Fault> {
     let details = details::get(view, video)?;
-    let (mut document, mut seen) = (String::new(), BTreeSet::new());
+    let mut document = String::new();
+    let mut seen = BTreeSet::new();
     let mut add = |text: &str, bytes_max: usize| {
         for word in fold(text).split_whitespace() {
             // Chinese has no spaces, so a word may be a paragraph.
@@ -53,7 +54,8 @@ impl Query {
         if (self.check(&text::document(title, []), Kind::Titles)).is_some() {
             return Ok(None);
         }
-        let (mut best, mut most) = (None, 0);
+        let mut best = None;
+        let mut most = 0;
         for (language, cue) in cues(view, video, details::get(view, video)?)? {
             let (found, missing) = self.count_terms(&fold(&cue.text));
             if found > most {
@@ -76,9 +78,11 @@ fn fold(text: &str) -> String {
 
 /// Returns the cues that are searched, with their languages. The spoken language comes first.
 fn cues(view: &impl View, video: VideoId, details: Details) -> Result<Vec<(String, Cue)>, Fault> {
-    let (mut tracks, spoken) = (details.tracks, details::primary(&details.language));
+    let mut tracks = details.tracks;
+    let spoken = details::primary(&details.language);
     tracks.sort_by_key(|it| !it.is_automatic && details::primary(&it.language) != spoken);
-    let (mut cues, mut bytes) = (Vec::new(), 0);
+    let mut cues = Vec::new();
+    let mut bytes = 0;
     for track in tracks {
         let stored = details::cues(view, video, &track.language)?.0;
         if crate::telemetry::is_log(&stored) {

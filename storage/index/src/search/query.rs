@@ -33,7 +33,8 @@ impl Query {
         for word in folded.split_whitespace() {
             // `iphone15手机壳` is three terms, but `t恤` and `ps5` are one.
             let letters: Vec<_> = word.chars().collect();
-            let (mut term, mut previous) = (String::new(), 0);
+            let mut term = String::new();
+            let mut previous = 0;
             for run in letters.chunk_by(|a, b| Class::of(*a) == Class::of(*b)) {
                 if previous > 1 && run.len() > 1 {
                     terms.push(std::mem::take(&mut term));

@@ -61,7 +61,8 @@ impl Table {
         self.grow(slot);
         if *self.texts[slot] != *new {
             let number = u32::try_from(slot).expect("the capacity is small");
-            let (old, mut grams) = (self.grams(&self.texts[slot]), self.grams(&new));
+            let old = self.grams(&self.texts[slot]);
+            let mut grams = self.grams(&new);
             grams.sort_unstable();
             // The longest lists are of grams that both have, and each change moves half of a list.
             for gram in old
@@ -128,7 +129,8 @@ impl Table {
         after: Option<u64>,
         limit: usize,
     ) -> Page<Hit> {
-        let (mut page, grams) = (Page::default(), [text::key_gram(key)]);
+        let mut page = Page::default();
+        let grams = [text::key_gram(key)];
         let has_key = |slot| text::keys(self.text(slot)).any(|it| it == key);
         self.fill(&mut page, &grams, |it| it & mask, (after, limit), has_key);
         page
@@ -182,7 +184,8 @@ impl Table {
         let Some((shortest, others)) = lists.split_first_mut() else {
             return Vec::new();
         };
-        let (mut best, mut keys) = (BinaryHeap::new(), 0..after.unwrap_or(u64::MAX));
+        let mut best = BinaryHeap::new();
+        let mut keys = 0..after.unwrap_or(u64::MAX);
         for &slot in shortest.iter().rev() {
             let key = sort_key(self.ranks[slot as usize]);
             if keys.contains(&key) && others.iter_mut().all(|it| cut_after(it, slot)) {

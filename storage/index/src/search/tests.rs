@@ -81,10 +81,8 @@ impl World {
             end_ms: second * 1_000 + 900,
             text: (*text).to_owned(),
         };
-        let (language, cues) = (
-            language.to_owned(),
-            Cues((0..).zip(texts).map(cue).collect()),
-        );
+        let language = language.to_owned();
+        let cues = Cues((0..).zip(texts).map(cue).collect());
         let captions = Captions { language, cues };
         self.run(Some(0), SetCaptions { video, captions });
     }
@@ -106,7 +104,8 @@ impl World {
 
     /// Returns the titles, the names and the tags that `words` finds.
     fn find(&self, words: &str) -> [String; 3] {
-        let (query, state) = (Query::new(words), &self.state);
+        let query = Query::new(words);
+        let state = &self.state;
         let title = |id| video::record(state, id).unwrap().unwrap().title;
         let name = |user| state.read(&key::UserById { user }).unwrap().unwrap().name;
         let spelling = |it: &Tag| it.name(state).unwrap().unwrap();
@@ -160,10 +159,12 @@ fn results_follow_likes_edits_and_deletions() {
     world.run(Some(1), model::social::relation::Follow { user });
     check(&world, "mao", ";猫王|猫;");
 
-    let (video, title) = (videos[2], Some("#狗".to_owned()));
+    let video = videos[2];
+    let title = Some("#狗".to_owned());
     world.run(Some(0), EditVideo::title(video, title));
     world.run(Some(0), DeleteVideo { video: videos[0] });
-    let (display_name, bio) = (Some("小狗".to_owned()), None);
+    let display_name = Some("小狗".to_owned());
+    let bio = None;
     world.run(Some(1), EditProfile { display_name, bio });
     check(&world, "猫", "#猫#貓|猫1;猫|猫王;猫 1");
     check(&world, "狗", "#狗;猫;狗 1");
@@ -180,7 +181,8 @@ fn remote_accounts_are_not_found_and_do_not_rank() {
 
     let (mut world, videos) = World::new(&["cat1", "cat2"], &["cat 1", "cat 2"]);
     world.run(None, ChangeSettings::one("federation.mode", "open", 0));
-    let (origin, key) = ("https://yin.example".to_owned(), SigningKey(vec![1]));
+    let origin = "https://yin.example".to_owned();
+    let key = SigningKey(vec![1]);
     world.run(
         None,
         SetFederationKey {
@@ -189,7 +191,8 @@ fn remote_accounts_are_not_found_and_do_not_rank() {
             rotation: 0,
         },
     );
-    let (handle, forms) = (Some("cat1".to_owned()), Default::default());
+    let handle = Some("cat1".to_owned());
+    let forms = Default::default();
     world.run(Some(0), Federate { handle, forms });
     let user = model::account::user::named(&world.state, "cat1")
         .unwrap()
@@ -308,7 +311,8 @@ fn a_restore_keeps_older_videos_and_users_searchable() {
 fn slow_the_oldest_videos_make_space() {
     let (mut world, videos) = World::new(&["a"], &["#first", "#first too"]);
     (1..CAPACITY).for_each(|_| _ = world.publish("x"));
-    let (video, title) = (videos[0], Some("#first again".to_owned()));
+    let video = videos[0];
+    let title = Some("#first again".to_owned());
     world.run(Some(0), EditVideo::title(video, title));
     assert_eq!(world.find("first"), ["#first too", "", "first 1"]);
 }
@@ -367,9 +371,12 @@ fn pages_have_every_title_that_a_scan_finds() {
         let is_chinese = part.iter().all(|it| ('\u{4e00}'..='\u{9fff}').contains(it));
         is_chinese.then(|| String::from_iter(part))
     };
-    let (mut queries, mut scanned) = (0, 0);
+    let mut queries = 0;
+    let mut scanned = 0;
     for words in Vec::from_iter((0..100_000).filter_map(random).take(1_000)) {
-        let (query, mut found, mut after) = (Query::new(&words), BTreeSet::new(), None);
+        let query = Query::new(&words);
+        let mut found = BTreeSet::new();
+        let mut after = None;
         for _ in 0..titles.len() {
             let page = world.index.videos(&query, after, 1 + rng.index(50));
             assert!(page.iter().all(|id| found.insert(*id)), "{words} repeats");

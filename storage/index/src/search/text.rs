@@ -60,7 +60,8 @@ pub fn tags(title: &str) -> Vec<&str> {
     let is_inner = |it: char| {
         it.is_alphanumeric() || is_combining_mark(it) || matches!(it, '_' | '\u{200c}' | '\u{200d}')
     };
-    let (mut tags, mut parts) = (Vec::new(), title.split(['#', '＃']));
+    let mut tags = Vec::new();
+    let mut parts = title.split(['#', '＃']);
     let mut before = parts.next().unwrap_or_default();
     for part in parts {
         let mut word = before.rsplit(|it: char| !it.is_ascii_graphic()).take(1);
@@ -79,7 +80,8 @@ pub fn tags(title: &str) -> Vec<&str> {
 /// Returns the distinct hashtags of a video: all in its title, and the first in its description, up to 30 or 400 bytes.
 #[must_use]
 pub fn video_tags<'a>(title: &'a str, description: &'a str) -> Vec<&'a str> {
-    let (mut all, mut bytes) = (tags(title), 0);
+    let mut all = tags(title);
+    let mut bytes = 0;
     for tag in tags(description).into_iter().take(30) {
         bytes += tag.len();
         if bytes <= 400 && !all.contains(&tag) {
@@ -199,7 +201,9 @@ pub(super) fn keys(document: &str) -> impl Iterator<Item = &str> {
 /// Returns each dense character, each pair of them, and the beginnings of other words, in the order of the text.
 pub(super) fn word_grams(folded: &str) -> Vec<Gram> {
     let mut grams = Vec::with_capacity(folded.len());
-    let (mut previous, mut state, mut length) = (Class::Separator, SEED, 0);
+    let mut previous = Class::Separator;
+    let mut state = SEED;
+    let mut length = 0;
     for character in folded.chars() {
         let class = Class::of(character);
         if class != std::mem::replace(&mut previous, class) {
@@ -229,7 +233,8 @@ where
     R: IntoIterator<Item = &'static str>,
 {
     let pair = |first, second| gram(mix(mix(!SEED, first), second));
-    let (mut grams, mut ends) = (Vec::new(), Vec::new());
+    let mut grams = Vec::new();
+    let mut ends = Vec::new();
     for character in name.chars() {
         let before = std::mem::take(&mut ends);
         if Class::of(character) == Class::Dense {

@@ -65,10 +65,8 @@ pub fn is_recent(view: &impl View, token: TokenHash) -> Result<bool, Fault> {
     let created = view
         .read(&key::SessionStart { token })?
         .map(|it| it.created);
-    let (login, now) = (
-        provider_login(view, token)?.or(created),
-        time::last_stamp(view)?,
-    );
+    let login = provider_login(view, token)?.or(created);
+    let now = time::last_stamp(view)?;
     Ok(login.is_some_and(|it| now.0.abs_diff(it.0) <= RECENT_LOGIN_MS))
 }
 
@@ -96,11 +94,10 @@ impl Challenge {
         self,
         tx: &mut Transaction<'_, impl View>,
     ) -> Result<Option<Ticket>, Error> {
-        let (issued, request) = (self.issued, self.id);
-        let (key, age) = (
-            key::Request { issued, request },
-            tx.request_time.0.checked_sub(issued.0),
-        );
+        let issued = self.issued;
+        let request = self.id;
+        let key = key::Request { issued, request };
+        let age = tx.request_time.0.checked_sub(issued.0);
         if age.is_none_or(|age| age > CHALLENGE_LIFETIME_MS) || tx.db.has(&key)? {
             return Err(Rejection::ChallengeExpired.into());
         }
@@ -168,7 +165,8 @@ impl Login {
 
 impl ConfirmSession {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let ((current, user), token) = (tx.session()?, self.token);
+        let (current, user) = tx.session()?;
+        let token = self.token;
         let other = tx.db.read(&key::Session { token })?;
         let is_valid = other.is_some_and(|it| it.user == user && it.scopes.is_session());
         let origin = tx.db.read(&key::SessionStart { token })?;

@@ -142,7 +142,8 @@ impl ExternalIdentity {
 impl ChangeLoginMethod {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let user = account::verified_actor(tx, &self.verified_hash)?;
-        let (old, (current, _)) = (of(&tx.db, user)?, tx.token()?);
+        let old = of(&tx.db, user)?;
+        let (current, _) = tx.token()?;
         let mut new = old.clone();
         let is_announced = !matches!(self.change, MethodChange::BeginTotp(_));
         self.change.apply(tx, &mut new)?;

@@ -94,7 +94,8 @@ pub(super) fn admit_reset(
     // An older code may be an admin's.
     let code = operator_code.filter(|it| it.expires.0.saturating_sub(CODE_LIFETIME_MS) >= since.0);
     code.ok_or(Rejection::ProviderRequired)?;
-    let (until, exempt_until) = (end(tx.now), end(tx.now));
+    let until = end(tx.now);
+    let exempt_until = end(tx.now);
     tx.db.put(
         &key::AdmissionOf { user },
         &Admission {

@@ -234,7 +234,8 @@ fn count(
 ) -> Result<(), Fault> {
     let user = record.author;
     let key = key::SizeOf { user, video };
-    let (old, new) = (tx.db.read(&key)?, counted_size(record));
+    let old = tx.db.read(&key)?;
+    let new = counted_size(record);
     match new {
         _ if new == old => return Ok(()),
         Some(size) => tx.db.put(&key, &size),

@@ -91,7 +91,8 @@ pub(super) fn take_all(
     tx: &mut Transaction<'_, impl View>,
     identity: &ExternalIdentity,
 ) -> Result<bool, Fault> {
-    let (mut own, holder) = (unexpired(tx)?, identity.digest());
+    let mut own = unexpired(tx)?;
+    let holder = identity.digest();
     own.retain(|(_, it)| it.holder == holder);
     for (key, _) in &own {
         tx.db.delete(key);

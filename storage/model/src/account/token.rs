@@ -75,7 +75,8 @@ fn unexpired(
     limit: usize,
     is_listed: impl Fn(TokenHash, &Token) -> bool,
 ) -> Result<Vec<SessionItem>, Fault> {
-    let (now, all) = (crate::time::log_time(view)?, all(view, user)?.into_iter());
+    let now = crate::time::log_time(view)?;
+    let all = all(view, user)?.into_iter();
     let page = all
         .rev()
         .filter(|(hash, it)| it.expires > now && is_listed(*hash, it));

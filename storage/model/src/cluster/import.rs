@@ -173,7 +173,8 @@ fn take(
         }
         OldRecord::Comment(it) => {
             let key = OldNoun::Comment.key(it.old);
-            let (video, text) = (video_of(tx, it.video)?, it.text);
+            let video = video_of(tx, it.video)?;
+            let text = it.text;
             let comment = AddComment { video, text };
             create(tx, &key, it.author, it.created.min(stamp), |tx| {
                 comment.apply(tx)
@@ -181,7 +182,8 @@ fn take(
         }
         OldRecord::Message(it) => {
             let key = OldNoun::Message.key(it.old);
-            let (to, text) = (user_of(tx, it.to)?, it.text);
+            let to = user_of(tx, it.to)?;
+            let text = it.text;
             let message = SendMessage {
                 to,
                 text,
@@ -192,7 +194,8 @@ fn take(
             })
         }
         OldRecord::Like { user, video } => {
-            let (user, video) = (user_of(tx, user)?, video_of(tx, video)?);
+            let user = user_of(tx, user)?;
+            let video = video_of(tx, video)?;
             if favorite::place(&tx.db, user, video)?.is_some() {
                 return Ok(ImportResult::Known);
             }
@@ -201,7 +204,8 @@ fn take(
             Ok(ImportResult::Taken)
         }
         OldRecord::Follow { follower, followee } => {
-            let (follower, followee) = (user_of(tx, follower)?, user_of(tx, followee)?);
+            let follower = user_of(tx, follower)?;
+            let followee = user_of(tx, followee)?;
             if relation::place(&tx.db, follower, followee)?.is_some() {
                 return Ok(ImportResult::Known);
             }

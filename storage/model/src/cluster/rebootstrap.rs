@@ -41,7 +41,8 @@ pub fn rebootstrap(
     if timeline.cause == Cause::Restore && policy::is_on(view)? {
         setting::restrict(&mut tx, policy::MODE.name, "off")?;
     }
-    let (mut db, mut totals) = (tx.db, tx.totals);
+    let mut db = tx.db;
+    let mut totals = tx.totals;
     // First, so that the parent timeline names the old cluster.
     timeline.start(&mut db, &mut totals)?;
     db.put(&key::Backups {}, &BackupStatus::default());

@@ -147,7 +147,8 @@ impl Rotation {
 impl RequestRotation {
     /// Replies with the number of the rotation.
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let (Self {}, mut state) = (self, rotation(&tx.db)?);
+        let Self {} = self;
+        let mut state = rotation(&tx.db)?;
         state.requested += 1;
         tx.db.put(&key::RotatedKeys {}, &state);
         Ok(Reply::Recorded {
@@ -193,7 +194,8 @@ impl RotateKeys {
 
 impl MarkExposedTotp {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let (Self {}, mut state) = (self, rotation(&tx.db)?);
+        let Self {} = self;
+        let mut state = rotation(&tx.db)?;
         let Some(after) = state.unmarked_after.map(|user| key::MethodsOf { user }) else {
             return Ok(Reply::Done);
         };

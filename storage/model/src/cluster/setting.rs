@@ -337,7 +337,8 @@ impl ChangeSettings {
     /// Returns a change of one setting, without an author or a reason.
     #[must_use]
     pub fn one(name: &str, value: &str, seen: u64) -> Self {
-        let (name, value) = (name.to_owned(), value.to_owned());
+        let name = name.to_owned();
+        let value = value.to_owned();
         Self {
             edits: vec![SettingEdit { name, value, seen }],
             author: String::new(),

@@ -47,7 +47,8 @@ pub struct KeyedReply {
 
 impl Idempotent {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let (key, operation) = (self.key, self.operation);
+        let key = self.key;
+        let operation = self.operation;
         let fingerprint = self.fingerprint.unwrap_or_else(|| fingerprint(&operation));
         let user = tx.actor()?;
         let used = key::UsedKey { user, key };
@@ -134,7 +135,8 @@ pub fn fingerprint(operation: &Operation) -> u64 {
         Operation::CreateUpload(it) => hash(&(it.length, &it.metadata)),
         Operation::SetAvatar(SetAvatar { image: Some(it) }) => hash(&it.sha256),
         Operation::EditVideo(it) => {
-            let (audience, comments_off) = (it.sharing.audience, it.sharing.comments_off);
+            let audience = it.sharing.audience;
+            let comments_off = it.sharing.comments_off;
             let edit = hash(&(it.video, &it.title, audience, comments_off, it.labels));
             let edit = it.publish_at.map_or(edit, |at| hash(&(at, edit)));
             it.details

@@ -68,7 +68,8 @@ impl Operation {
     pub fn level(&self) -> u32 {
         // A loop, and no recursion with `max`: rustc 1.95 miscompiles that in release builds
         // (findings/rustc-recursive-max.sh).
-        let (mut level, mut operation) = (self.own_level(), self);
+        let mut level = self.own_level();
+        let mut operation = self;
         while let Some(inner) = operation.inner() {
             operation = inner;
             level = level.max(operation.own_level());

@@ -85,7 +85,8 @@ impl Progress {
 
 impl SettleDeliveries {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let (new, bounds) = (self.progress, change::bounds(&tx.db)?);
+        let new = self.progress;
+        let bounds = change::bounds(&tx.db)?;
         if (progress(&tx.db)?.cursor..=bounds.next).contains(&new.cursor) {
             tx.db.put(&key::DeliveryProgress {}, &new);
             change::remove_before(tx, new.lowest().max(bounds.first))?;

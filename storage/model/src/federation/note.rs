@@ -68,7 +68,8 @@ pub fn get(view: &impl View, comment: CommentId) -> Result<Option<RemoteNote>, F
 /// Returns up to `limit` notes that were not checked for a quarter of the erasure deadline, longest first.
 pub fn due(view: &impl View, limit: usize) -> Result<Vec<(CommentId, RemoteNote)>, Fault> {
     let interval_ms = erasure::deadline_ms(view)? / CHECKS_PER_DEADLINE;
-    let (now, mut notes) = (time::request_time(view)?, Vec::new());
+    let now = time::request_time(view)?;
+    let mut notes = Vec::new();
     for entry in view.list((), None).take(limit) {
         let (key::NoteAge { checked, comment }, ()) = entry?;
         if checked.0.saturating_add(interval_ms) > now.0 {
@@ -117,7 +118,8 @@ impl Note {
             return Ok(false);
         }
         let note = self.prepare(tx, parent.video)?;
-        let (video, text) = (parent.video, self.text);
+        let video = parent.video;
+        let text = self.text;
         let reply = match parent.comment {
             Some(reply_to) => AddReply {
                 video,
@@ -144,7 +146,8 @@ impl Note {
         if is_older || comment::referenced(&tx.db, video, comment)?.text == self.text {
             return Ok(false);
         }
-        let (mut note, text) = (self.prepare(tx, video)?, self.text);
+        let mut note = self.prepare(tx, video)?;
+        let text = self.text;
         note.updated = note.updated.or(updated);
         EditComment {
             video,

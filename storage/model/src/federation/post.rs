@@ -104,7 +104,8 @@ impl Post {
     }
 
     pub(crate) fn key(self) -> key::PublicationOf {
-        let (video, comment) = (self.video, self.comment.unwrap_or(CommentId(0)));
+        let video = self.video;
+        let comment = self.comment.unwrap_or(CommentId(0));
         key::PublicationOf { video, comment }
     }
 
@@ -188,7 +189,8 @@ fn evaluate_video(view: &impl View, video: VideoId) -> Result<Option<Eligible>, 
         if file.is_none() && awaits_file(view, record.author, video)? {
             return Ok(None);
         }
-        let (details, labels) = (details::get(view, video)?, record.access.labels);
+        let details = details::get(view, video)?;
+        let labels = record.access.labels;
         let text = hash(&(&record.title, details.description, details.language, labels));
         let files = hash(&(file, media::tag(&record.cover)));
         return Ok(Some(Eligible {
@@ -227,10 +229,8 @@ pub(super) fn reconcile(
     post: Post,
     cause: Cause,
 ) -> Result<(), Fault> {
-    let (is_video, marker) = (
-        post.comment.is_none(),
-        key::WithdrawnVideo { video: post.video },
-    );
+    let is_video = post.comment.is_none();
+    let marker = key::WithdrawnVideo { video: post.video };
     if cause == Cause::Shared && is_video && tx.db.has(&marker)? {
         tx.db.delete(&marker);
     }
@@ -245,7 +245,8 @@ pub(super) fn reconcile(
     let Some(eligible) = eligible.filter(|_| may_start) else {
         return Ok(());
     };
-    let (author, id) = (eligible.author, tx.next_sequence());
+    let author = eligible.author;
+    let id = tx.next_sequence();
     let publication = Publication {
         author,
         id,
@@ -312,7 +313,8 @@ fn withdraw(
     post: Post,
     stored: Publication,
 ) -> Result<(), Fault> {
-    let (Publication { author, id, .. }, video) = (stored, post.video);
+    let Publication { author, id, .. } = stored;
+    let video = post.video;
     tx.db.delete(&post.key());
     tx.db.delete(&post.index_key(author));
     change::push(tx, Kind::Delete { author, post, id })?;

@@ -279,7 +279,8 @@ fn report(
     subject: Subject,
     text: &str,
 ) -> Result<bool, Error> {
-    let (user, open) = (tx.active_actor()?, subject.open_case());
+    let user = tx.active_actor()?;
+    let open = subject.open_case();
     let hash = remote::short_hash(&format!("{} {} {id} {text}", open.kind, open.object));
     let case = tx.db.read(&open)?.map(key::Newest);
     if tx.db.has(&key::FlagBy { user, hash })?

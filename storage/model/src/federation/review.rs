@@ -70,7 +70,8 @@ pub(super) fn count_withdrawal(
     user: UserId,
 ) -> Result<(), Fault> {
     if let Some(mut member) = member::of(&tx.db, user)? {
-        let (today, (day, count)) = (tx.now.0 / DAY_MS, member.withdrawals);
+        let today = tx.now.0 / DAY_MS;
+        let (day, count) = member.withdrawals;
         member.withdrawals = (today, if day == today { count + 1 } else { 1 });
         tx.db.put(&key::MemberOf { user }, &member);
     }

@@ -296,7 +296,8 @@ pub fn notices(
 
 impl FileAppeal {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let (user, id) = (tx.actor()?, self.action);
+        let user = tx.actor()?;
+        let id = self.action;
         let action = Newest(id);
         if !tx.db.has(&key::Notice { user, action })? {
             return Err(Rejection::ActionNotFound.into());

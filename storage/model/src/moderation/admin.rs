@@ -165,10 +165,8 @@ impl Administer {
 impl ReportWarnings {
     /// Returns whether the report has a new topic, or one that would otherwise be forgotten soon.
     pub fn is_due(&self, view: &impl View) -> Result<bool, Fault> {
-        let (known, now) = (
-            view.read(&key::Warned {})?.unwrap_or_default(),
-            time::log_time(view)?,
-        );
+        let known = view.read(&key::Warned {})?.unwrap_or_default();
+        let now = time::log_time(view)?;
         let is_recent = |topic| {
             known
                 .0

@@ -47,7 +47,8 @@ pub fn is_exempt(view: &impl View, video: VideoId, original: VideoId) -> Result<
 
 /// Returns the videos whose bars apply to the file of `video`.
 pub(super) fn against(view: &impl View, video: VideoId) -> Result<Vec<VideoId>, Fault> {
-    let (record, mut found) = (named(view, &key::VideoById { video })?, Vec::new());
+    let record = named(view, &key::VideoById { video })?;
+    let mut found = Vec::new();
     for original in first(on_file(view, record.video.sha256), usize::MAX)? {
         found.extend((!is_exempt(view, video, original)?).then_some(original));
     }
@@ -125,10 +126,8 @@ pub(super) fn change(
     video: VideoId,
     is_barred: bool,
 ) -> Result<bool, Fault> {
-    let (record, key) = (
-        named(&tx.db, &key::VideoById { video })?,
-        key::BarOf { video },
-    );
+    let record = named(&tx.db, &key::VideoById { video })?;
+    let key = key::BarOf { video };
     let was_barred = tx.db.has(&key)?;
     match is_barred {
         true => impose(tx, video, &record)?,

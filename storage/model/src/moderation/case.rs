@@ -140,7 +140,8 @@ pub(super) fn copy(
         .into_iter()
         .chain(avatar.map(|tag| (tag, String::new(), avatar)))
     {
-        let (key, since) = (key::EvidenceOf { user, case, tag }, tx.now);
+        let key = key::EvidenceOf { user, case, tag };
+        let since = tx.now;
         if !tx.db.has(&key)? {
             put(
                 tx,

@@ -72,10 +72,8 @@ pub(super) fn track(
     video: VideoId,
     record: &Video,
 ) -> Result<(), Fault> {
-    let (key, id) = (
-        key::FingerprintOf { video },
-        Task::Fingerprint.of(record.author, video),
-    );
+    let key = key::FingerprintOf { video };
+    let id = Task::Fingerprint.of(record.author, video);
     match (record.access.state, tx.db.has(&key)?) {
         (VideoState::TakenDown, false) if !tx.db.has(&id.key())? => job::enqueue(tx, id, None),
         (VideoState::TakenDown | VideoState::Deleted, _) => {}
@@ -117,7 +115,8 @@ pub(super) fn hold(
     original: VideoId,
 ) -> Result<(), Error> {
     let record = named(&tx.db, &key::VideoById { video })?;
-    let (user, subject) = (record.author, Subject::Video(video));
+    let user = record.author;
+    let subject = Subject::Video(video);
     let standing = visibility::standing(&tx.db, user)?;
     // A second hold would replace the first, whose appeal could then release nothing.
     let has_hold = tx.has_v0_11()

@@ -45,10 +45,8 @@ fn video(
     video: VideoId,
     is_user_deleted: bool,
 ) -> Result<bool, Fault> {
-    let (mut record, subject) = (
-        named(&tx.db, &key::VideoById { video })?,
-        Subject::Video(video),
-    );
+    let mut record = named(&tx.db, &key::VideoById { video })?;
+    let subject = Subject::Video(video);
     let state = record.access.state;
     if state != VideoState::Deleted && !is_user_deleted {
         return Ok(false);

@@ -162,7 +162,8 @@ fn moderate_video(
 ) -> Result<(), Error> {
     use VideoState::{Deleted, Held, Live, TakenDown};
     let mut record = named(&tx.db, &key::VideoById { video })?;
-    let (mut access, subject) = (record.access, Subject::Video(video));
+    let mut access = record.access;
+    let subject = Subject::Video(video);
     match (measure, access.state) {
         (_, Deleted) => return Err(Rejection::VideoNotFound.into()),
         (Measure::Label(labels), _) => access.labels = labels,
@@ -261,8 +262,10 @@ pub(super) fn close_case(
 
 /// Appends to the audit log, and returns the id of the entry.
 pub(super) fn record(tx: &mut Transaction<'_, impl View>, entry: &Action) -> Result<u64, Fault> {
-    let (id, target) = (next_id(tx)?, entry.target);
-    let (user, action) = (target.user, Newest(id));
+    let id = next_id(tx)?;
+    let target = entry.target;
+    let user = target.user;
+    let action = Newest(id);
     tx.db.put(&key::ActionById { action }, entry);
     tx.db.put(&key::ActionOn { user, action }, &());
     if entry.has_notice() && visibility::standing(&tx.db, user)?.state != UserState::Deleted {
@@ -275,7 +278,8 @@ pub(super) fn record(tx: &mut Transaction<'_, impl View>, entry: &Action) -> Res
     if let Some(expires) = entry.expires {
         tx.db.put(&key::SuspensionEnd { expires, user }, &());
     }
-    let (action, kind) = (id, entry.measure.name());
+    let action = id;
+    let kind = entry.measure.name();
     tx.emit(Event::Decided {
         action,
         kind,

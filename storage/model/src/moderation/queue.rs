@@ -181,7 +181,8 @@ impl Queue {
             }
             Self::Review => {
                 let record = named(view, &key::VideoById { video: VideoId(id) })?;
-                let (user, subject) = (record.author, Subject::Video(VideoId(id)));
+                let user = record.author;
+                let subject = Subject::Video(VideoId(id));
                 let case = view.read(&subject.open_case())?;
                 let arrived = record.origin.imported().unwrap_or(record.published);
                 (Target { user, subject }, arrived, case, None)

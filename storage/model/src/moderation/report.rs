@@ -213,7 +213,8 @@ impl FileReport {
         text: String,
     ) -> Result<(), Fault> {
         let mut record = named(&tx.db, &key::ReportById { report })?;
-        let (user, case) = (target.user, record.case);
+        let user = target.user;
+        let case = record.case;
         let mut summary = named(&tx.db, &key::OpenCaseOf { user, case })?;
         summary.versions += case::copy(tx, target, case, text)?;
         if self.category.is_urgent() && !record.category.is_urgent() {

@@ -33,10 +33,8 @@ pub(crate) fn action_in_force<V: View>(
         }
     }
     if let Some(id) = latest.read(&key)? {
-        let (mut new, mut prior) = (
-            action::get(latest, id)?.action,
-            Prior::of(latest, Some(id))?,
-        );
+        let mut new = action::get(latest, id)?.action;
+        let mut prior = Prior::of(latest, Some(id))?;
         // The restored state may lack what the action refers to.
         (new.case, new.appeal, prior.action) = (None, None, None);
         if let Some(user) = new.by
@@ -64,7 +62,8 @@ pub(crate) fn bar<V: View>(
 
 /// Returns the discriminant of the state of the key's user or video; `None` if that is missing or deleted.
 fn state(view: &impl View, key: &key::InForce) -> Result<Option<u8>, Fault> {
-    let (user, video) = (UserId(key.object), VideoId(key.object));
+    let user = UserId(key.object);
+    let video = VideoId(key.object);
     Ok(if *key == Subject::User(user).in_force() {
         let state = view
             .read(&key::UserById { user })?

@@ -70,10 +70,8 @@ pub(super) fn labels_without(
     video: VideoId,
     set: Labels,
 ) -> Result<Labels, Fault> {
-    let (before, now) = (
-        Prior::of(view, Some(id))?.labels,
-        named(view, &key::VideoById { video })?.access.labels,
-    );
+    let before = Prior::of(view, Some(id))?.labels;
+    let now = named(view, &key::VideoById { video })?.access.labels;
     let undo = |label: fn(Labels) -> bool| {
         label(if label(before) == label(set) {
             now
@@ -91,7 +89,8 @@ pub(super) fn labels_without(
 /// there was one.
 pub(super) fn reinstate(tx: &mut Transaction<'_, impl View>, id: u64) -> Result<bool, Fault> {
     let reversed = action::get(&tx.db, id)?.action;
-    let (user, mut current) = (reversed.target.user, id);
+    let user = reversed.target.user;
+    let mut current = id;
     while let Some(earlier) = Prior::of(&tx.db, Some(current))?.action {
         let item = action::get(&tx.db, earlier)?;
         let stands = item

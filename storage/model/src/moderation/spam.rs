@@ -104,7 +104,8 @@ pub fn accounts(
             (end, user)
         }))
     });
-    let (invitation, text) = (filter.invitation, user::fold_name(filter.text));
+    let invitation = filter.invitation;
+    let text = user::fold_name(filter.text);
     Page::collect(ids, limit, |users| {
         let mut items = Vec::new();
         for user in users {
@@ -164,7 +165,8 @@ pub(crate) fn take_down(tx: &mut Transaction<'_, impl View>, video: VideoId) -> 
         state: VideoState::TakenDown,
         ..record.access
     };
-    let (user, subject) = (record.author, Subject::Video(video));
+    let user = record.author;
+    let subject = Subject::Video(video);
     let reason = "The account was suspended for spam.".to_owned();
     let action = enforce::automated(
         Target { user, subject },
@@ -206,7 +208,9 @@ impl RemoveSpam {
 /// Returns the last user whose number is below `end`. Views scan only forwards, and a recovery leaves gaps in the
 /// numbers, so a gap is bisected.
 fn last_before(view: &impl View, mut end: u64) -> Result<Option<UserId>, Fault> {
-    let (mut low, mut probe, mut found) = (0, end.saturating_sub(1), None);
+    let mut low = 0;
+    let mut probe = end.saturating_sub(1);
+    let mut found = None;
     while probe > low {
         let next = view
             .list_from::<key::UserById>((), key::UserById::prefix(probe << SLOT_BITS))

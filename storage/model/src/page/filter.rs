@@ -231,7 +231,8 @@ impl<V: View> Scan<'_, V> {
         subject: impl Fn(&K, &K::Value) -> Subject,
     ) -> Result<Option<(K, K::Value)>, Fault> {
         while let Some((bytes, value)) = self.pairs.next().transpose()? {
-            let (key, value) = (K::decode(&bytes)?, decode::<K>(&value)?);
+            let key = K::decode(&bytes)?;
+            let value = decode::<K>(&value)?;
             if !self.skips(&bytes, subject(&key, &value))? {
                 self.end_run(Some(&bytes));
                 return Ok(Some((key, value)));
@@ -275,7 +276,9 @@ impl<V: View> Scan<'_, V> {
         }
         self.budget = Some(budget - 1);
         let (gap, length) = self.run.get_or_insert_with(|| {
-            let (start, end, dependencies) = (key.into(), KeyBytes::new(), Vec::new());
+            let start = key.into();
+            let end = KeyBytes::new();
+            let dependencies = Vec::new();
             (
                 Gap {
                     scope,
@@ -293,7 +296,8 @@ impl<V: View> Scan<'_, V> {
 
     /// Returns the end of the adjoining gaps of which the first contains `key`.
     fn end_of_gaps(&self, key: &[u8]) -> Option<KeyBytes> {
-        let (gaps, filter) = (self.view.gaps()?, self.filter);
+        let gaps = self.view.gaps()?;
+        let filter = self.filter;
         // Users see their own entries.
         let own = filter.viewer.map(|user| key::UserById { user }.bytes());
         let end_of = |key: &[u8]| {

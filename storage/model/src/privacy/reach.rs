@@ -49,7 +49,8 @@ pub fn is_embeddable(view: &impl View, item: &VideoItem) -> Result<bool, Fault> 
 
 /// Returns whether a video belongs in feeds, in the sitemap and in the indexes of search engines.
 pub fn is_listed(view: &impl View, item: &VideoItem) -> Result<bool, Fault> {
-    let (guest, context) = (Viewpoint::default(), Context::Feed(Labels::default()));
+    let guest = Viewpoint::default();
+    let context = Context::Feed(Labels::default());
     Ok(
         guest.sees_video(&item.access, &item.author.standing, context)
             && is_embeddable(view, item)?,

@@ -355,7 +355,8 @@ pub fn video(
     let Some(record) = view.read(&key::VideoById { video })? else {
         return Ok(None);
     };
-    let (access, author) = (&record.access, standing(view, record.author)?);
+    let access = &record.access;
+    let author = standing(view, record.author)?;
     let mut from = Viewpoint::read(view, viewer, record.author)?;
     from.has_link = access.link != 0 && link == Some(access.link);
     // Most requests need no further reads.
@@ -404,12 +405,10 @@ pub(crate) fn is_reviewable(
     video: VideoId,
     record: &record::Video,
 ) -> Result<bool, Fault> {
-    let (
-        Access {
-            audience, state, ..
-        },
-        subject,
-    ) = (record.access, Subject::Video(video));
+    let Access {
+        audience, state, ..
+    } = record.access;
+    let subject = Subject::Video(video);
     let is_appealed = |action| view.has(&Queue::Appeals.key(action));
     Ok(
         (audience == Audience::Public && !standing(view, record.author)?.privacy.is_private)

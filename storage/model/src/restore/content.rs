@@ -22,7 +22,8 @@ pub(super) fn user<V: View>(
     latest: &V,
     key: key::UserById,
 ) -> Result<(), Error> {
-    let (user, records) = (key.user, tx.db.read(&key)?.zip(latest.read(&key)?));
+    let user = key.user;
+    let records = tx.db.read(&key)?.zip(latest.read(&key)?);
     let (Some((mut record, new)), true) = (records, has_user(tx, latest, user)?) else {
         return Ok(());
     };

@@ -36,7 +36,8 @@ pub(super) fn session<V: View>(
     key: key::Session,
 ) -> Result<(), Error> {
     if let Some(session) = tx.db.read(&key)? {
-        let (user, mut account) = (session.user, account::of(&tx.db, session.user)?);
+        let user = session.user;
+        let mut account = account::of(&tx.db, session.user)?;
         token::remove(tx, key.token, user, session.expires)?;
         account.tokens = account.tokens.saturating_sub(1);
         tx.db.put(&key::AccountOf { user }, &account);

@@ -40,7 +40,8 @@ pub(super) fn publication<V: View>(
     latest: &V,
     key: key::PublicationOf,
 ) -> Result<(), Error> {
-    let (post, video) = (Post::comment(key.video, key.comment), key.video);
+    let post = Post::comment(key.video, key.comment);
+    let video = key.video;
     if let Some(mut kept) = latest.read(&key)?.or(tx.db.read(&key)?)
         && tx.db.has(&key::VideoById { video })?
         && member::of(&tx.db, kept.author)?.is_some()

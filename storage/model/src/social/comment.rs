@@ -164,7 +164,8 @@ pub fn replies(
     let Some(record) = visibility::video(view, viewer, video, Context::Direct)? else {
         return Ok(None);
     };
-    let (video, is_host) = (video.id, viewer == Some(record.author));
+    let video = video.id;
+    let is_host = viewer == Some(record.author);
     let top = view.read(&comment_key(video, parent))?;
     if items(
         view,

@@ -269,7 +269,8 @@ pub(crate) fn move_to(
 
 impl ResolveMessageRequest {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let (user, peer) = (tx.actor()?, self.peer);
+        let user = tx.actor()?;
+        let peer = self.peer;
         if !message::is_readable(&tx.db, user, peer)?
             || !tx.db.has(&UserPair::of(user, peer).head())?
         {
@@ -291,11 +292,13 @@ impl ResolveMessageRequest {
 
 impl MarkRead {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let (user, peer) = (tx.actor()?, self.peer);
+        let user = tx.actor()?;
+        let peer = self.peer;
         if !message::is_readable(&tx.db, user, peer)? {
             return Err(Rejection::UserNotFound.into());
         }
-        let (key, pair) = (key::UnreadFrom { user, peer }, UserPair::of(user, peer));
+        let key = key::UnreadFrom { user, peer };
+        let pair = UserPair::of(user, peer);
         let (Some(unread), Some(head)) = (tx.db.read(&key)?, tx.db.read(&pair.head())?) else {
             return Ok(Reply::Done);
         };

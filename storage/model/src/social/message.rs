@@ -244,7 +244,9 @@ pub(crate) fn first_with(
         return Ok(head.messages + 1);
     }
     // Always: `after` is late, and `not_after` is not (or is 0, before the first).
-    let (mut not_after, mut after, mut stride) = (0, head.messages, 1);
+    let mut not_after = 0;
+    let mut after = head.messages;
+    let mut stride = 1;
     while after > stride {
         let number = after - stride;
         if !is_after(number)? {
@@ -293,11 +295,13 @@ impl SendMessage {
 
     /// Returns the sender, if the recipient accepts this message.
     fn sender(&self, tx: &Transaction<'_, impl View>) -> Result<UserId, Error> {
-        let (from, to) = (tx.active_actor()?, self.to);
+        let from = tx.active_actor()?;
+        let to = self.to;
         if from == to {
             return Err(Rejection::CannotMessageSelf.into());
         }
-        let (follower, followee) = (to, from);
+        let follower = to;
+        let followee = from;
         let is_accepted = match tx.reachable_user(from, to)?.0.privacy.messages_from {
             MessagesFrom::Everyone => true,
             MessagesFrom::Following => tx.db.has(&key::Follows { follower, followee })?,

@@ -281,7 +281,9 @@ fn join(
         }
     }
 
-    let (key, sequence, was_stored) = (topic.key(user), tx.next_sequence(), group.is_some());
+    let key = topic.key(user);
+    let sequence = tx.next_sequence();
+    let was_stored = group.is_some();
     // A hidden group is replaced, so that this action is reported as new. So is an alert, at a limited rate.
     let group = match group {
         Some(it) if topic.kind == Kind::Alert && it.created.0 + ALERT_INTERVAL_MS <= tx.stamp.0 => {
@@ -310,7 +312,8 @@ fn join(
         group.counted_likes = Some(query::like_count(&tx.db, topic)?);
     }
     tx.db.put(&key, &group);
-    let (id, is_new) = (group.id, group.id == sequence);
+    let id = group.id;
+    let is_new = group.id == sequence;
     if !was_stored {
         up(&mut summary.count)?;
         if summary.count > STORED_MAX {
@@ -374,7 +377,8 @@ fn trim(
     summary: &mut Summary,
     kept: usize,
 ) -> Result<(), Fault> {
-    let (mut all, mut newer) = (query::stored(&tx.db, user)?, BTreeMap::new());
+    let mut all = query::stored(&tx.db, user)?;
+    let mut newer = BTreeMap::new();
     let mut rank = |kind: Kind| {
         *newer
             .entry(kind as u64)

@@ -154,7 +154,8 @@ pub(crate) fn follow_events(tx: &mut Transaction<'_, impl View>) -> Result<(), F
             tx.db.delete(&key::QueuedPush { number: first });
             first += 1;
         }
-        let (key, next) = (key::QueuedPush { number: next }, next + 1);
+        let key = key::QueuedPush { number: next };
+        let next = next + 1;
         tx.db.put(&key, &PushEntry { user, subject });
         tx.db.put(&key::PushQueue {}, &PushBounds { first, next });
     }

@@ -164,7 +164,8 @@ impl RemoveFollower {
 
 impl AcceptFollower {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let (follower, followee) = (self.user, tx.active_actor()?);
+        let follower = self.user;
+        let followee = tx.active_actor()?;
         tx.reachable_user(followee, follower)?;
         if tx.db.has(&key::Requested { follower, followee })? {
             add_follow(tx, follower, followee)?;
@@ -244,7 +245,8 @@ pub(crate) fn end_follow(
         followee: follower,
     })?;
     tx.db.delete(&edge);
-    let (user, sequence) = (follower, Newest(number));
+    let user = follower;
+    let sequence = Newest(number);
     tx.db.delete(&key::Following { user, sequence });
     let user = followee;
     tx.db.delete(&key::Follower { user, sequence });

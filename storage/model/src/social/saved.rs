@@ -47,7 +47,9 @@ pub fn list(
     after: Option<u64>,
     limit: usize,
 ) -> Result<Page<VideoItem>, Fault> {
-    let (viewer, context, may_follow) = (Some(user), Context::List, true);
+    let viewer = Some(user);
+    let context = Context::List;
+    let may_follow = true;
     let filter = Filter::new(
         viewer,
         Rule::Videos {
@@ -165,7 +167,8 @@ impl Saved {
 
 impl SetSaved {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let (user, video) = (tx.actor()?, self.video);
+        let user = tx.actor()?;
+        let video = self.video;
         if !self.is_on {
             // An entry can be removed even if its video is hidden now.
             if !remove(tx, user, self.collection, video)? {

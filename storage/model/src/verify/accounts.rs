@@ -122,7 +122,8 @@ fn avatars<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     }
     for entry in audit.view.list::<key::UsedAvatar>((), None) {
         let (key, AvatarId { user, tag }) = entry?;
-        let (blob, avatar) = (key.key.clone(), key::AvatarOf { user, tag });
+        let blob = key.key.clone();
+        let avatar = key::AvatarOf { user, tag };
         let claim = "an avatar that references this blob";
         audit.expect_that(&key, &avatar, claim, move |image| image.key == blob)?;
         let retired = key::RetiredBlob { key: key.key };

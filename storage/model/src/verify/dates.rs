@@ -66,7 +66,8 @@ fn index<V: View, K: Key<Value = VideoId> + 'static>(
 ) -> Result<(), Fault> {
     for entry in audit.view.list::<K>((), None) {
         let (key, video) = entry?;
-        let (bytes, claim) = (key.bytes(), "a video with this index entry");
+        let bytes = key.bytes();
+        let claim = "a video with this index entry";
         audit.expect_that(&key, &key::VideoById { video }, claim, move |it| {
             it.access.state != VideoState::Deleted
                 && key_of(it).is_some_and(|key| key.bytes() == bytes)
@@ -86,6 +87,7 @@ fn release_key(record: &Video) -> Option<key::ReleasedBy> {
     let Origin::Released { position } = record.origin else {
         return None;
     };
-    let (author, position) = (record.author, Newest(position));
+    let author = record.author;
+    let position = Newest(position);
     Some(key::ReleasedBy { author, position })
 }

@@ -13,7 +13,8 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list((), None) {
         let (key @ key::CommentBy { author, comment }, video) = entry?;
         let comment = Newest(comment);
-        let (stored, claim) = (key::CommentOn { video, comment }, "a comment by this user");
+        let stored = key::CommentOn { video, comment };
+        let claim = "a comment by this user";
         audit.expect_that(&key, &stored, claim, move |it| it.author == author)?;
     }
     for entry in audit.view.list((), None) {

@@ -20,7 +20,8 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         let follow = key::Follows { follower, followee };
         audit.expect_that(&key, &follow, "a follow", |_| true)?;
     }
-    let (bounds, mut deletions) = (change::bounds(audit.view)?, 0);
+    let bounds = change::bounds(audit.view)?;
+    let mut deletions = 0;
     for entry in change::list(audit.view, 0) {
         let (number, change) = entry?;
         deletions += u64::from(change.is_deletion());
@@ -38,14 +39,16 @@ fn members<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     let view = audit.view;
     for entry in view.list::<key::UserByHandle>((), None) {
         let (key, user) = entry?;
-        let (handle, owner) = (key.handle.clone(), key::MemberOf { user });
+        let handle = key.handle.clone();
+        let owner = key::MemberOf { user };
         let named = user::named(view, &handle)?.unwrap_or(user);
         audit.compare(|| format!("owner of the name {handle}"), &named, &user);
         audit.expect_that(&key, &owner, "this handle", move |it| it.handle == handle)?;
     }
     for entry in view.list::<key::MemberOf>((), None) {
         let (key @ key::MemberOf { user }, member) = entry?;
-        let (is_deleted, handle) = (member.handle.is_empty(), member.handle);
+        let is_deleted = member.handle.is_empty();
+        let handle = member.handle;
         let claim = "a user who has a handle unless deleted";
         audit.expect_that(&key, &key::UserById { user }, claim, move |it| {
             (it.standing.state == UserState::Deleted) == is_deleted
@@ -76,7 +79,8 @@ fn publications<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     let view = audit.view;
     for entry in view.list::<key::PublicationBy>((), None) {
         let key = entry?.0;
-        let (author, post) = (key.author, Post::comment(key.video, key.comment).key());
+        let author = key.author;
+        let post = Post::comment(key.video, key.comment).key();
         audit.expect_that(&key, &post, "this author", move |it| it.author == author)?;
     }
     for entry in view.list::<key::PublicationOf>((), None) {

@@ -86,7 +86,8 @@ fn captions<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     }
     for entry in audit.view.list::<key::CaptionsOf>((), None) {
         let (key, _) = entry?;
-        let (details, language) = (key::DetailsOf { video: key.video }, key.language.clone());
+        let details = key::DetailsOf { video: key.video };
+        let language = key.language.clone();
         audit.expect_that(&key, &details, "a list with this language", move |it| {
             it.tracks.iter().any(|it| it.language == language)
         })?;

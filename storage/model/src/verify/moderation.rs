@@ -35,7 +35,8 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
 
 /// Checks that each index has what the records require. Returns the latest id.
 fn reports<V: View>(audit: &mut Audit<'_, V>) -> Result<u64, Fault> {
-    let (view, mut last) = (audit.view, 0);
+    let view = audit.view;
+    let mut last = 0;
     for entry in view.list::<key::CaseById>((), None) {
         let (key, case) = entry?;
         let mut reports = view.list::<key::ReportIn>(key.case, None);
@@ -49,7 +50,8 @@ fn reports<V: View>(audit: &mut Audit<'_, V>) -> Result<u64, Fault> {
     }
     for entry in view.list::<key::ReportById>((), None) {
         let (key, record) = entry?;
-        let (case, report) = (record.case, key.report);
+        let case = record.case;
+        let report = key.report;
         audit.expect_that(&key, &key::CaseById { case }, "a case", |_| true)?;
         audit.expect(&key, &key::ReportIn { case, report }, ())?;
         if let Some(user) = record.reporter {
@@ -63,10 +65,12 @@ fn reports<V: View>(audit: &mut Audit<'_, V>) -> Result<u64, Fault> {
 
 /// Like [`reports`].
 fn actions<V: View>(audit: &mut Audit<'_, V>) -> Result<u64, Fault> {
-    let (view, mut last) = (audit.view, 0);
+    let view = audit.view;
+    let mut last = 0;
     for entry in view.list::<key::ActionById>((), None) {
         let (key, record) = entry?;
-        let (user, action) = (record.target.user, key.action);
+        let user = record.target.user;
+        let action = key.action;
         audit.expect(&key, &key::ActionOn { user, action }, ())?;
         let owner = view.read(&key::UserById { user })?;
         if record.has_notice() && owner.is_none_or(|it| it.standing.state != UserState::Deleted) {
@@ -165,7 +169,8 @@ fn cases<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in view.list::<key::CaseById>((), None) {
         let (key @ key::CaseById { case }, record) = entry?;
         if record.status == CaseStatus::Open {
-            let (user, summary) = (record.target.user, CaseSummary::recount(view, case)?);
+            let user = record.target.user;
+            let summary = CaseSummary::recount(view, case)?;
             if summary.is_urgent() {
                 audit.expect(&key, &Queue::urgent_key(case), ())?;
             }

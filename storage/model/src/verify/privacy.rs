@@ -8,10 +8,12 @@ use crate::error::Fault;
 pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list::<key::BarrierOf>((), None) {
         let (key, barrier) = entry?;
-        let (user, other) = (key.other, key.user);
+        let user = key.other;
+        let other = key.user;
         audit.expect(&key, &key::BarrierOf { user, other }, barrier.reversed())?;
         if barrier.separates() {
-            let (follower, followee) = (user, other);
+            let follower = user;
+            let followee = other;
             let follow = key::Follows { follower, followee };
             let what = key::describe(&follow.encode());
             audit.lookup(&follow, move |audit, stored| {
@@ -22,12 +24,14 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     }
     for entry in audit.view.list((), None) {
         let (key @ key::LimitedReach { user }, ()) = entry?;
-        let (owner, claim) = (key::UserById { user }, "a user who is not purged");
+        let owner = key::UserById { user };
+        let claim = "a user who is not purged";
         audit.expect_that(&key, &owner, claim, |it| !it.name.is_empty())?;
     }
     for entry in audit.view.list((), None) {
         let (key @ key::LanguageOf { user }, _) = entry?;
-        let (owner, claim) = (key::UserById { user }, "a user who is not purged");
+        let owner = key::UserById { user };
+        let claim = "a user who is not purged";
         audit.expect_that(&key, &owner, claim, |it| !it.name.is_empty())?;
     }
     for entry in audit.view.list::<key::FollowRequest>((), None) {

@@ -13,7 +13,8 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         let what = || format!("user {user} has a valid number of push subscriptions");
         audit.compare(what, &is_valid, &true);
         for (token, _) in all.0 {
-            let (session, claim) = (key::Session { token }, "a session of this user");
+            let session = key::Session { token };
+            let claim = "a session of this user";
             audit.expect_that(&key, &session, claim, move |it| it.user == user)?;
         }
     }

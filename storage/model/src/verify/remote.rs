@@ -47,7 +47,8 @@ fn edges<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     }
     for entry in audit.view.list::<key::RemoteFollower>((), None) {
         let (key, ()) = entry?;
-        let (follower, followee) = (key.follower, key.user);
+        let follower = key.follower;
+        let followee = key.user;
         let is_same = remote::follower_key(audit.view, follower, followee)?.as_ref() == Some(&key);
         let follow = key::Follows { follower, followee };
         audit.expect_that(&key, &follow, "a follow from this host", move |_| is_same)?;
@@ -68,7 +69,9 @@ fn notes<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     }
     for entry in audit.view.list::<key::NoteOf>((), None) {
         let (key, it) = entry?;
-        let (comment, author, checked) = (key.comment, it.author, it.checked);
+        let comment = key.comment;
+        let author = it.author;
+        let checked = it.checked;
         audit.expect(&key, &key::CommentBy { author, comment }, it.video)?;
         audit.expect(&key, &key::NoteAge { checked, comment }, ())?;
         audit.expect(&key, &note::id_key(&it.id), comment)?;

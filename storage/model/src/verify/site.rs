@@ -24,7 +24,8 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         let (key @ key::UsedToday { user }, _) = entry?;
         audit.expect_that(&key, &key::UserById { user }, "a user", |_| true)?;
     }
-    let (tag, hash) = (audit.view.read(&key::IconTag {})?, icon_hash(audit.view)?);
+    let tag = audit.view.read(&key::IconTag {})?;
+    let hash = icon_hash(audit.view)?;
     let [tag, hash] = [tag, hash].map(Option::unwrap_or_default);
     audit.compare(|| "hash of the site's icon".to_owned(), &tag, &hash);
     stored_bytes(audit)?;
@@ -36,7 +37,8 @@ fn stored_bytes<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     let mut sums = Cursor::<key::StoredBy, _>::new(audit.view, |key| key.user);
     for entry in audit.view.list::<key::UserById>((), None) {
         let user = entry?.0.user;
-        let (mut stored, mut uploaded) = (0, 0_u64);
+        let mut stored = 0;
+        let mut uploaded = 0_u64;
         sizes.of(&user, audit, |audit, key, size| {
             uploaded = uploaded.saturating_add(size);
             let video = key::VideoById { video: key.video };

@@ -13,7 +13,8 @@ pub(super) fn comment<V: View>(
     key: &key::CommentOn,
     record: &Comment,
 ) -> Result<(), Fault> {
-    let (video, id) = (key.video, key.comment.0);
+    let video = key.video;
+    let id = key.comment.0;
     if let Some(parent) = record.reply_to {
         audit.expect(
             key,

@@ -13,7 +13,8 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list::<key::ConfiguredAt>((), None) {
         let (key, change) = entry?;
         audit.seen.revision += 1;
-        let (revision, name) = (key.revision.0, change.name);
+        let revision = key.revision.0;
+        let name = change.name;
         let setting = key::Configured { name };
         audit.expect_that(
             &key,
@@ -36,7 +37,8 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
 }
 
 fn compare<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
-    let (stored, mut seen) = (audit.totals.clone(), audit.seen.clone());
+    let stored = audit.totals.clone();
+    let mut seen = audit.seen.clone();
     let bootstrapped = audit.view.read(&key::ClusterIdentity {})?;
     let has_branched = audit.view.has(&key::CurrentTimeline {})?;
     if has_branched {

@@ -19,7 +19,9 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     }
     for entry in audit.view.list::<key::UploadExpiry>((), None) {
         let (key, ()) = entry?;
-        let (expires, user, upload) = (key.expires, key.user, key.upload);
+        let expires = key.expires;
+        let user = key.user;
+        let upload = key.upload;
         let stored = key::UploadOf { user, upload };
         audit.expect_that(&key, &stored, "this expiry", move |it| {
             it.expires == expires

@@ -10,7 +10,8 @@ use crate::privacy::visibility::VideoRef;
 use crate::video::viewing;
 
 pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
-    let (progress, mut stored) = (viewing::progress(audit.view)?, 0);
+    let progress = viewing::progress(audit.view)?;
+    let mut stored = 0;
     for entry in audit.view.list::<key::ViewBatch>((), None) {
         stored += viewing::size(&entry?.1.groups);
     }
@@ -18,7 +19,8 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list((), None) {
         let (key @ key::FeedOf { user }, _) = entry?;
         // The purge removes the name and the preferences together.
-        let (owner, claim) = (key::UserById { user }, "a user who is not purged");
+        let owner = key::UserById { user };
+        let claim = "a user who is not purged";
         audit.expect_that(&key, &owner, claim, |it| !it.name.is_empty())?;
     }
     for entry in audit.view.list((), None) {

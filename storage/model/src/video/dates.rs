@@ -136,7 +136,8 @@ pub(super) fn unlist(
     video: VideoId,
     record: &Video,
 ) -> Result<(), Fault> {
-    let (author, video) = (record.author, Newest(video));
+    let author = record.author;
+    let video = Newest(video);
     tx.db.delete(&key::PublishedBy { author, video });
     if let Some(mut count) = tx.db.read(&key::DatedCount { author })? {
         tx.db.delete(&entry(author, record.published));

@@ -141,7 +141,8 @@ pub fn transcribers(view: &impl View) -> Result<Transcoders, Fault> {
 
 /// Returns all that the author has written: the title, the description and the captions that are not automatic.
 pub(crate) fn written(view: &impl View, video: VideoId, title: String) -> Result<String, Fault> {
-    let (details, mut text) = (get(view, video)?, title);
+    let details = get(view, video)?;
+    let mut text = title;
     if !details.description.is_empty() {
         text.extend(["\n\n", &details.description]);
     }
@@ -240,7 +241,8 @@ fn set_track(
         is_automatic,
         tag: cues.tag(),
     });
-    let (key, end) = (key::CaptionsOf { video, language }, details.tracks.len());
+    let key = key::CaptionsOf { video, language };
+    let end = details.tracks.len();
     match (&track, place) {
         (Some(_), _) => tx.db.put(&key, &cues),
         (None, Some(_)) => tx.db.delete(&key),
@@ -295,7 +297,8 @@ impl Changes {
         details.language = self.language.unwrap_or_else(|| before.0.clone());
         details.is_opted_out = self.is_opted_out.unwrap_or(before.1);
         if (&details.language, details.is_opted_out) != (&before.0, before.1) {
-            let (stated, is_opted_out) = (details.language.clone(), details.is_opted_out);
+            let stated = details.language.clone();
+            let is_opted_out = details.is_opted_out;
             remove_automatic(tx, video, details, |it| {
                 is_opted_out || ![it, ""].contains(&&*stated)
             });
@@ -312,7 +315,8 @@ pub(super) fn edit(
     video: VideoId,
     changes: Changes,
 ) -> RuleResult {
-    let (mut record, mut details) = (video::own(tx, video)?, get(&tx.db, video)?);
+    let mut record = video::own(tx, video)?;
+    let mut details = get(&tx.db, video)?;
 
     let description = changes.description.as_ref();
     if description.is_some_and(|it| !it.is_empty() && *it != details.description) {
@@ -329,7 +333,8 @@ impl SetCaptions {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let Self { video, captions } = self;
         tx.active_actor()?;
-        let (mut record, mut details) = (video::own(tx, video)?, get(&tx.db, video)?);
+        let mut record = video::own(tx, video)?;
+        let mut details = get(&tx.db, video)?;
 
         let has_text = !captions.cues.0.is_empty();
         if has_text {

@@ -242,7 +242,8 @@ mod tests {
 
     #[test]
     fn a_head_does_not_cover_another_revision() {
-        let (full, mut without) = (feed_of(5), feed_of(5));
+        let full = feed_of(5);
+        let mut without = feed_of(5);
         let mut changes = Overlay::new(&full);
         let published = Newest(Timestamp(30));
         changes.delete(&key::Feed { published });

@@ -53,7 +53,8 @@ pub fn sources(view: &impl View, viewer: UserId) -> Result<Vec<Source>, Fault> {
         filter.scan::<key::Following>(view, viewer, None, |_, other| Subject::User(*other));
     let mut sources = Vec::new();
     for entry in listed.take(FOLLOWS_MAX) {
-        let (bound, user) = (u64::MAX, entry?.1);
+        let bound = u64::MAX;
+        let user = entry?.1;
         sources.extend([false, true].map(|is_reposts| Source {
             bound,
             user,
@@ -89,7 +90,8 @@ pub fn page(
         entries(view, filter, source, after)
     };
     let heads = sources.into_iter().map(|it| (it, None));
-    let (mut heads, mut lists) = (BinaryHeap::from_iter(heads), BTreeMap::new());
+    let mut heads = BinaryHeap::from_iter(heads);
+    let mut lists = BTreeMap::new();
     let mut next = || {
         while let Some((source, video)) = heads.pop() {
             if video.is_none() && !is_shown(view, viewer, source)? {
@@ -164,7 +166,8 @@ fn entries(view: &impl View, filter: Filter, source: Source, after: Option<u64>)
     }
     let listed = filter.scan(view, author, released, |_, video| Subject::Video(*video));
     let released = listed.map(|entry| entry.map(|(key, video)| (key.position.0, video)));
-    let (mut uploads, mut released) = (uploads.peekable(), released.peekable());
+    let mut uploads = uploads.peekable();
+    let mut released = released.peekable();
     Box::new(std::iter::from_fn(move || {
         match (uploads.peek(), released.peek()) {
             (Some(Ok(upload)), Some(Ok(other))) if upload < other => released.next(),

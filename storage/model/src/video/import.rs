@@ -66,7 +66,8 @@ impl Source {
         video: VideoId,
         record: &mut Video,
     ) -> Result<(), Fault> {
-        let (Self { key, created }, arrived) = (self, record.published);
+        let Self { key, created } = self;
+        let arrived = record.published;
         tx.db.put(&index_key(record.author, &key), &video);
         record.origin = Origin::Import { key, arrived };
         dates::place(tx, video, record, created.unwrap_or(arrived).min(arrived))?;

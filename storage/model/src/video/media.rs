@@ -232,7 +232,8 @@ pub(crate) fn detach(
     video: VideoId,
     old: BlobRef,
 ) -> Result<(), Error> {
-    let (key, tag) = (old.key.clone(), tag(&old));
+    let key = old.key.clone();
+    let tag = tag(&old);
     tx.db.delete(&key::UsedBlob { key });
     tx.db.put(&key::FormerFile { video, tag }, &());
     replaced::add(tx, old.key);

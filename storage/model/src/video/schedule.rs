@@ -70,7 +70,8 @@ pub(super) fn edit(
             let author = visibility::standing(&tx.db, record.author)?;
             let default = author.privacy.default_audience;
             let earlier = record.schedule.map_or(default, |it| it.audience);
-            let (audience, link) = (sharing.audience.take().unwrap_or(earlier), sharing.link);
+            let audience = sharing.audience.take().unwrap_or(earlier);
+            let link = sharing.link;
             (audience != Audience::Private).then_some(Schedule { at, audience, link })
         }
     };
@@ -112,7 +113,8 @@ impl PublishDue {
 fn release(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Result<(), Error> {
     let mut record = video::named(&tx.db, video)?;
     let missing = || Fault(format!("video {video} is due but has no schedule"));
-    let (schedule, author) = (record.schedule.ok_or_else(missing)?, record.author);
+    let schedule = record.schedule.ok_or_else(missing)?;
+    let author = record.author;
     set(tx, video, &mut record, None);
     if visibility::standing(&tx.db, author)?.state != UserState::Active
         || record.access.state == VideoState::TakenDown

@@ -74,7 +74,8 @@ pub(super) fn take(
     tx: &mut Transaction<'_, impl View>,
     (after, until): (Timestamp, Timestamp),
 ) -> Result<BTreeMap<VideoId, Plays>, Fault> {
-    let (mut sums, mut keys) = (BTreeMap::<_, Plays>::new(), Vec::new());
+    let mut sums = BTreeMap::<_, Plays>::new();
+    let mut keys = Vec::new();
     for entry in tx.db.list((), Some(&key::PlayBatch { id: after })) {
         let (key, PlayList(list)) = entry?;
         if key.id > until {
@@ -95,7 +96,8 @@ pub(super) fn add(
     views: u64,
     plays: &Plays,
 ) -> Result<(), Fault> {
-    let (mut statistics, today) = (of(&tx.db, video)?, tx.stamp.0 / DAY_MS);
+    let mut statistics = of(&tx.db, video)?;
+    let today = tx.stamp.0 / DAY_MS;
     statistics.plays.add(plays);
     let counts = statistics.days.entry(today).or_default();
     *counts = (counts.0 + views, counts.1 + plays.guests);

@@ -105,7 +105,8 @@ impl Upload {
     /// # Errors
     /// `UploadOffset` if the upload is at another offset. `UploadLength` if its length would change or be exceeded.
     pub fn after(&self, append: AppendUpload) -> Result<Self, Rejection> {
-        let (offset, mut next) = (self.offset(), self.clone());
+        let offset = self.offset();
+        let mut next = self.clone();
         next.length = self.length.or(append.length);
         if let Some(piece) = append.piece {
             next.pieces.pop_if(|_| self.tail().is_some());
@@ -170,7 +171,8 @@ pub(crate) fn forget(
 pub(crate) fn sweep(tx: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
     let first = tx.db.list::<key::UploadExpiry>((), None).take(SWEPT_MAX);
     for (key, ()) in first.collect::<Result<Vec<_>, _>>()? {
-        let (user, upload) = (key.user, key.upload);
+        let user = key.user;
+        let upload = key.upload;
         if key.expires <= tx.now {
             remove(&mut tx.db, &key::UploadOf { user, upload }, key.expires);
         }
@@ -205,12 +207,14 @@ fn own(tx: &Transaction<'_, impl View>, upload: u64) -> Result<(key::UploadOf, U
 
 impl CreateUpload {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let (user, upload) = (tx.active_actor()?, self.upload);
+        let user = tx.active_actor()?;
+        let upload = self.upload;
         let key = key::UploadOf { user, upload };
         if tx.db.has(&key)? {
             return Err(Rejection::RequestExpired.into());
         }
-        let (mut own, bytes) = (list(&tx.db, user)?, self.length.unwrap_or(0));
+        let mut own = list(&tx.db, user)?;
+        let bytes = self.length.unwrap_or(0);
         own.sort_by_key(|(_, it)| (it.is_unfinished(), it.expires));
         for (index, (key, old)) in own.iter().enumerate() {
             let fits = match quota::check_storage(&tx.db, user, bytes, tx.now) {

@@ -154,7 +154,8 @@ pub(crate) fn sweep(tx: &mut Transaction<'_, impl View>, limit: usize) -> Result
     let Some(mut progress) = tx.db.read(&key::ViewProgress {})? else {
         return Ok(0);
     };
-    let (retention_ms, mut due) = (retention_ms(&tx.db)?, Vec::new());
+    let retention_ms = retention_ms(&tx.db)?;
+    let mut due = Vec::new();
     for entry in batches(&tx.db, progress.expired).take(limit) {
         let (key, batch) = entry?;
         if key.id.0 + retention_ms > tx.request_time.0 && progress.stored <= STORED_MAX {
@@ -235,7 +236,9 @@ impl Group {
 
 impl RecordViews {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let (mut progress, created, groups) = (progress(&tx.db)?, tx.stamp, self.groups);
+        let mut progress = progress(&tx.db)?;
+        let created = tx.stamp;
+        let groups = self.groups;
         let id = tx.request_time.max(Timestamp(progress.last.0 + 1));
         (progress.last, progress.stored) = (id, progress.stored + size(&groups));
         tx.db
@@ -250,7 +253,8 @@ impl RecordViews {
 
 impl CountViews {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let (mut progress, (after, until)) = (progress(&tx.db)?, self.batches);
+        let mut progress = progress(&tx.db)?;
+        let (after, until) = self.batches;
         if after != progress.counted || !(after..=progress.last).contains(&until) {
             return Err(Rejection::JobTaken.into());
         }

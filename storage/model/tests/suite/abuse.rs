@@ -35,7 +35,8 @@ pub(crate) const REJECTIONS: [Rejection; 5] = [
 ];
 
 pub(crate) fn operations() -> [Operation; 4] {
-    let (user, created) = (UserId(300), Timestamp(9));
+    let user = UserId(300);
+    let created = Timestamp(9);
     let decision = decision(Subject::User(user), M::Dismiss);
     [
         Decide {
@@ -55,7 +56,8 @@ pub(crate) fn operations() -> [Operation; 4] {
 }
 
 pub(crate) fn records(out: &mut String) {
-    let (time, text) = (Timestamp(9), || "t".to_owned());
+    let time = Timestamp(9);
+    let text = || "t".to_owned();
     line(
         out,
         "CaseSummary",
@@ -102,7 +104,8 @@ pub(crate) fn records(out: &mut String) {
         },
     );
     line(out, "Fingerprint", &Fingerprint::new(vec![[1; 32]]));
-    let (files, since) = ([[1; 32]].into(), 300);
+    let files = [[1; 32]].into();
+    let since = 300;
     line(out, "Bar", &Bar { files, since });
 }
 
@@ -112,7 +115,9 @@ pub(crate) fn add_data(world: &mut World, author: UserId, video: VideoId) {
         is_operator: true,
         ..decision(Subject::Video(video), measure)
     };
-    let (task, lease, code) = (Task::Fingerprint, 1, CodeHash([4; 32]));
+    let task = Task::Fingerprint;
+    let lease = 1;
+    let code = CodeHash([4; 32]);
     let job = JobId {
         task,
         author,
@@ -181,7 +186,8 @@ pub(crate) fn decision(subject: Subject, measure: M) -> Decide {
 }
 
 pub(crate) fn spam(user: UserId) -> Operation {
-    let (users, reason) = (vec![user], "r".to_owned());
+    let users = vec![user];
+    let reason = "r".to_owned();
     RemoveSpam { users, reason }.into()
 }
 

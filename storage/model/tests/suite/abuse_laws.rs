@@ -92,7 +92,8 @@ impl History {
     /// Returns the laws that the history of `seed` violates. At the latest level, every fourth one begins with what
     /// release 0.10.0 has stored.
     fn run(seed: u64, at_level: u32) -> BTreeSet<&'static str> {
-        let (mut rng, mut world) = (Rng::new(seed), World::at(1_000));
+        let mut rng = Rng::new(seed);
+        let mut world = World::at(1_000);
         let upgrades = at_level == level::LATEST && seed.is_multiple_of(4);
         let first_level = if upgrades { level::V0_10 } else { at_level };
         world.run("", level::raise(first_level));
@@ -151,12 +152,15 @@ impl History {
 
     #[rustfmt::skip]
     fn choose(&self, rng: &mut Rng, now: &Snapshot) -> (usize, Operation) {
-        let (anybody, user, video) = (rng.index(4), self.users[rng.index(4)], self.videos[rng.index(3)]);
+        let anybody = rng.index(4);
+        let user = self.users[rng.index(4)];
+        let video = self.videos[rng.index(3)];
         let owner = self.index(now.videos[&video].0);
         let is_hidden = now.videos[&video].1.state != VideoState::Live;
         let other = self.texts[rng.index(self.texts.len())].target.subject;
         let subject = if rng.in_thousand(600) { Subject::Video(video) } else { other };
-        let (is_on, text) = (rng.in_thousand(600), rng.below(9).to_string());
+        let is_on = rng.in_thousand(600);
+        let text = rng.below(9).to_string();
         let labels = Labels { is_sensitive: is_on, is_ai_generated: rng.in_thousand(500) };
         let contested = match self.reversible {
             Some((action, target, _)) if rng.in_thousand(600) => Some((action, target, self.world.memory.has(&key::AppealOf { action }).unwrap())),
@@ -176,7 +180,8 @@ impl History {
         let mut edit = EditVideo { labels, ..EditVideo::title(video, Some(text.clone())) };
         let audiences = [Audience::Public, Audience::Unlisted, Audience::Followers, Audience::Private];
         (edit.sharing.audience, edit.sharing.link) = (audiences.get(rng.index(6)).copied(), 7);
-        let (category, link) = (Category::NAMED[rng.index(11)].1, is_on.then_some(7));
+        let category = Category::NAMED[rng.index(11)].1;
+        let link = is_on.then_some(7);
         let purge = purge::next(&self.world.memory, Part::ALL[rng.index(6)], user).unwrap();
         match (rng.below(130), purge) {
             (_, Some(id)) => (0, Purge { id, limit: PURGE_MAX }.into()),
@@ -199,7 +204,8 @@ impl History {
     }
 
     fn snapshot(&self) -> Snapshot {
-        let (view, mut snapshot) = (&self.world.memory, Snapshot::default());
+        let view = &self.world.memory;
+        let mut snapshot = Snapshot::default();
         for user in self.users {
             snapshot.users.insert(
                 user,
@@ -236,8 +242,10 @@ impl History {
         for (&video, &(followee, access, _)) in &after.videos {
             let is_open = after.plays.contains(&(None, video));
             for follower in self.users.into_iter().filter(|it| *it != followee) {
-                let (pair, role) = ((Some(follower), video), after.role(follower));
-                let (plays, is_staff) = (after.plays.contains(&pair), role > Some(Role::User));
+                let pair = (Some(follower), video);
+                let role = after.role(follower);
+                let plays = after.plays.contains(&pair);
+                let is_staff = role > Some(Role::User);
                 self.require("nobody hides", plays || !(is_staff && is_open));
                 let follows = role.is_some()
                     && matches!(access.audience, Audience::Public | Audience::Followers)
@@ -384,7 +392,8 @@ fn assert_laws_hold(histories: u64) {
 }
 
 fn assert_laws_fail(at_level: u32, laws: &[&str]) {
-    let (mut unbroken, mut seeds) = (laws.to_vec(), 0..5_000);
+    let mut unbroken = laws.to_vec();
+    let mut seeds = 0..5_000;
     while !unbroken.is_empty()
         && let Some(seed) = seeds.next()
     {

@@ -55,7 +55,8 @@ fn purge_all(world: &mut World, part: Part) {
 
 #[rustfmt::skip]
 fn finish(world: &mut World, task: Task, author: UserId, video: VideoId, result: JobResult) {
-    let (job, lease) = (JobId { task, author, video }, 1);
+    let job = JobId { task, author, video };
+    let lease = 1;
     world.run("", ClaimJob { job, node: NodeId(1), lease, lease_ms: 9 }.into());
     assert_eq!(world.run("", FinishJob { job, lease, result }.into()), Reply::Done);
 }
@@ -85,7 +86,8 @@ fn old_bars_of_purged_videos_end_with_the_upgrade_or_can_be_lifted() {
 #[test]
 fn a_bar_holds_the_original_once() {
     let (mut world, [ann, bot], [own, copy, _]) = stolen(level::LATEST);
-    let (node, is_available) = (NodeId(1), true);
+    let node = NodeId(1);
+    let is_available = true;
     world.run("", AnnounceTranscoder { node, is_available }.into());
     decide(&mut world, copy, M::TakeDown, None);
     let result = JobResult::Fingerprint(Fingerprint::default());
@@ -110,7 +112,8 @@ fn a_bar_holds_the_original_once() {
 #[test]
 fn a_restore_repeats_the_scope_and_leaves_appeals_decidable() {
     let (mut world, _, [own, post, content]) = stolen(level::LATEST);
-    let (action, text) = (decide(&mut world, own, M::TakeDown, None), String::new());
+    let action = decide(&mut world, own, M::TakeDown, None);
+    let text = String::new();
     world.run("ann", FileAppeal { action, text }.into());
     let mut restored = world.memory.clone();
     decide(&mut world, own, M::Restore, Some(action));

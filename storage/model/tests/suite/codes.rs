@@ -45,7 +45,8 @@ fn a_first_second_factor_ends_all_codes() {
             for change in ["begin_totp", factor] {
                 run(world, "anna", parse(&format!("change_login_method {change} hash=$h"), user));
             }
-            let (left, now) = (account::recovery(&world.memory, user).unwrap(), Timestamp(world.now));
+            let left = account::recovery(&world.memory, user).unwrap();
+            let now = Timestamp(world.now);
             assert_eq!([recovery, mailed, operators].map(|it| left.accepts_reset(it, now)), [level == level::V0_10; 3]);
             assert_eq!(left.accepts_verification(code, now), level == level::V0_10);
             assert_eq!(left.email.as_deref(), Some("anna@x"));

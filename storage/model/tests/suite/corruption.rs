@@ -48,14 +48,16 @@ fn world() -> World {
         for user in &users {
             world.run(name, Operation::Follow(Follow { user: *user }));
             for text in ["one", "two"] {
-                let (to, text) = (*user, text.to_owned());
+                let to = *user;
+                let text = text.to_owned();
                 let video = None;
                 world.run(name, SendMessage { to, text, video }.into());
             }
         }
         for video in &videos {
             world.run(name, Operation::Like(Like { video: *video }));
-            let (video, text) = (*video, "hm".to_owned());
+            let video = *video;
+            let text = "hm".to_owned();
             world.run(name, Operation::AddComment(AddComment { video, text }));
         }
     }
@@ -105,7 +107,9 @@ fn world() -> World {
 /// Cleans a video of `author` and gives it a rendition, and adds a video that is processing.
 fn add_media_data(world: &mut World, author: UserId, video: VideoId) {
     world.remove_media(video);
-    let (node, lease, task) = (NodeId(1), 1, Task::Backfill);
+    let node = NodeId(1);
+    let lease = 1;
+    let task = Task::Backfill;
     let job = JobId {
         task,
         author,
@@ -200,7 +204,8 @@ fn bootstrap_and_configure(world: &mut World) {
             node: node(1),
         }),
     );
-    let (expires, uses) = (Timestamp(1_000_000), 3);
+    let expires = Timestamp(1_000_000);
+    let uses = 3;
     let create = CreateJoinToken {
         token: token("join"),
         expires,
@@ -226,7 +231,8 @@ fn bootstrap_and_configure(world: &mut World) {
     world.run("", Operation::ReportBackup(crate::samples::report_backup()));
     let mark = Mark([1; 16]);
     world.run("", Operation::MarkBucket(MarkBucket { mark }));
-    let (node, renewal) = (NodeId(1), renewal(1));
+    let node = NodeId(1);
+    let renewal = renewal(1);
     world.run("", Operation::RenewNode(RenewNode { node, renewal }));
 }
 
@@ -502,7 +508,8 @@ fn slow_every_stray_key_is_found() {
 #[test]
 fn wrong_sums_of_traffic_are_found() {
     let memory = world().memory;
-    let (node, part) = (NodeId(3), 9);
+    let node = NodeId(3);
+    let part = 9;
     let key = |hour| key::FeedTraffic { hour, node, part }.encode();
     assert!(found(&memory, (key(1), Some(traffic().encode()))).is_some());
     let mut wrong = traffic();

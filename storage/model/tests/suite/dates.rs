@@ -28,9 +28,12 @@ pub(crate) fn operations() -> [Operation; 3] {
 }
 
 pub(crate) fn records(out: &mut String, mut video: record::Video) {
-    let (at, audience, link) = (Timestamp(300), Audience::Unlisted, 7);
+    let at = Timestamp(300);
+    let audience = Audience::Unlisted;
+    let link = 7;
     video.schedule = Some(Schedule { at, audience, link });
-    let (key, arrived) = ("k".to_owned(), Timestamp(8));
+    let key = "k".to_owned();
+    let arrived = Timestamp(8);
     for origin in [
         Origin::Import { key, arrived },
         Origin::Released { position: 6 },
@@ -124,13 +127,15 @@ fn a_restore_keeps_later_changes_of_a_schedule() {
 fn site() -> (World, UserId, UserId) {
     let mut world = World::at(NOW);
     world.run("", level::raise(level::V0_11));
-    let (alice, bob) = (world.register("alice"), world.register("bob"));
+    let alice = world.register("alice");
+    let bob = world.register("bob");
     (world, alice, bob)
 }
 
 /// Returns a video that is an import if it has `created`.
 pub(crate) fn dated(name: &str, created: Option<u64>, at: Option<u64>) -> Publish {
-    let (key, created) = (name.to_owned(), created.map(Timestamp));
+    let key = name.to_owned();
+    let created = created.map(Timestamp);
     let mut video = blob(&format!("{name}.mp4"), "video/mp4");
     // Not the file that other tests bar.
     video.sha256 = [94; 32];

@@ -29,7 +29,9 @@ use crate::world::{World, idempotency_key};
 const CODE: CodeHash = CodeHash([1; 32]);
 
 pub(crate) fn operations() -> Vec<Operation> {
-    let (user, video, verified_hash) = (UserId(1025), VideoId(2049), "$h".to_owned());
+    let user = UserId(1025);
+    let video = VideoId(2049);
+    let verified_hash = "$h".to_owned();
     let id = PurgeId::of_video(user, video);
     vec![
         DeleteVideo { video }.into(),
@@ -54,7 +56,8 @@ pub(crate) fn pending() -> Pending {
 
 /// Adds a deleted account whose purges have not begun.
 pub(crate) fn add_data(world: &mut World, video: VideoId) {
-    let (user, text) = (world.register("leaver"), "bye".to_owned());
+    let user = world.register("leaver");
+    let text = "bye".to_owned();
     world.run("leaver", AddComment { video, text }.into());
     world.run("", ForceDelete::Account(user).into());
 }
@@ -73,10 +76,8 @@ impl Fixture {
         let mut world = World::at(1000);
         let [gone, bob, carol, dora] =
             ["gone", "bob", "carol", "dora"].map(|it| world.register(it));
-        let (video, bobs) = (
-            world.publish("gone", "gone-1"),
-            world.publish("bob", "bob-1"),
-        );
+        let video = world.publish("gone", "gone-1");
+        let bobs = world.publish("bob", "bob-1");
         let second = world.publish("gone", "gone-2");
         let mut fixture = Self {
             world,
@@ -102,10 +103,8 @@ impl Fixture {
             },
         );
         fixture.world.remove_media(video);
-        let (cleaned, properties) = (
-            Some(blob("gone-clean", "video/mp4")),
-            properties(Need::Playable),
-        );
+        let cleaned = Some(blob("gone-clean", "video/mp4"));
+        let properties = properties(Need::Playable);
         fixture.run(
             "",
             RecordCleaning {
@@ -359,7 +358,8 @@ fn commands_that_race_with_a_purge_are_rejected() {
             author: user,
             video,
         };
-        let (cleaned, properties) = (None, properties(Need::Smaller));
+        let cleaned = None;
+        let properties = properties(Need::Smaller);
         let media = [
             ClaimJob {
                 job,
@@ -394,7 +394,8 @@ fn commands_that_race_with_a_purge_are_rejected() {
 #[test]
 fn slow_others_may_undo_their_own_actions_at_any_step() {
     for undo_at in 0..60 {
-        let (mut fixture, mut step) = (Fixture::new(), 0);
+        let mut fixture = Fixture::new();
+        let mut step = 0;
         let Fixture {
             gone: user, video, ..
         } = fixture;
@@ -448,7 +449,8 @@ fn a_legal_hold_keeps_everything_that_its_user_owns_or_wrote() {
 fn an_import_adds_nothing_for_a_deleted_user() {
     let mut fixture = Fixture::new();
     let user = |old, name: &str| {
-        let (name, password_hash) = (name.to_owned(), String::new());
+        let name = name.to_owned();
+        let password_hash = String::new();
         OldRecord::User(OldUser {
             old,
             name,
@@ -456,7 +458,8 @@ fn an_import_adds_nothing_for_a_deleted_user() {
             registered: Timestamp(1),
         })
     };
-    let (text, created) = ("left".to_owned(), Timestamp(1));
+    let text = "left".to_owned();
+    let created = Timestamp(1);
     let message = |old, from, to| {
         OldRecord::Message(OldMessage {
             old,

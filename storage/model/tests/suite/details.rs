@@ -27,7 +27,8 @@ pub(crate) fn operations(video: VideoId) -> [Operation; 3] {
         language: Some("de".to_owned()),
         is_opted_out: Some(true),
     };
-    let (edit, captions) = (EditVideo::title(video, None), captions("en", Some("c")));
+    let edit = EditVideo::title(video, None);
+    let captions = captions("en", Some("c"));
     [
         EditVideo {
             details: Some(changes),

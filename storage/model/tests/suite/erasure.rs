@@ -15,7 +15,8 @@ use model::verify;
 use crate::world::{World, idempotency_key};
 
 pub(crate) fn report() -> Operation {
-    let (place, clean_before) = (Place::Node(NodeId(2)), Timestamp(9));
+    let place = Place::Node(NodeId(2));
+    let clean_before = Timestamp(9);
     ReportErasure {
         place,
         clean_before,
@@ -24,7 +25,9 @@ pub(crate) fn report() -> Operation {
 }
 
 pub(crate) fn records() -> (ErasureProgress, JournalEntry) {
-    let (since, time, user) = (Timestamp(5), Timestamp(9), UserId(1025));
+    let since = Timestamp(5);
+    let time = Timestamp(9);
+    let user = UserId(1025);
     let clean_before = [(Place::Node(NodeId(2)), time), (Place::Bucket, since)].into();
     let change = Change::LegalHold {
         user,
@@ -52,7 +55,8 @@ fn a_restored_state_repeats_later_changes_in_order() {
     let Reply::Commented { comment } = world.run("ben", AddComment { video, text }.into()) else {
         panic!("no comment");
     };
-    let (mut restored, comment) = (world.memory.clone(), comment.id);
+    let mut restored = world.memory.clone();
+    let comment = comment.id;
     world.run("ben", level::raise(level::LATEST));
     let later = world.publish("ben", "unknown to the restored state");
     world.run("ben", DeleteComment { video, comment }.into());

@@ -54,7 +54,8 @@ pub(crate) fn operations(name: Option<&str>, number: u64) -> [Operation; 4] {
 }
 
 pub(crate) fn operation(word: &str, args: &Args) -> Option<Operation> {
-    let (name, number) = (args.words.first().map(String::as_str), args.number("n"));
+    let name = args.words.first().map(String::as_str);
+    let number = args.number("n");
     let mut all = operations(name, number.unwrap_or(0)).into_iter();
     all.find(|it| samples::word(it) == word)
 }
@@ -63,7 +64,8 @@ pub(crate) fn operation(word: &str, args: &Args) -> Option<Operation> {
 pub(crate) fn records(out: &mut String) {
     let mut site = Site::new();
     site.run("set_federation_key o; alice: edit_video v1 title=t; settle_deliveries h n=1");
-    let (view, publication) = (&site.0.world.memory, site.publication().unwrap());
+    let view = &site.0.world.memory;
+    let publication = site.publication().unwrap();
     line(out, "site::Site", &site::stored(view).unwrap().unwrap());
     line(out, "member::Member", &member::of(view, publication.author).unwrap().unwrap());
     line(out, "post::Publication", &publication);
@@ -71,7 +73,10 @@ pub(crate) fn records(out: &mut String) {
     line(out, "change::Bounds", &change::bounds(view).unwrap());
     line(out, "delivery::Progress", &model::federation::delivery::progress(view).unwrap());
     line(out, "delivery::Host", &Host { inbox: "i".into(), since: 300 });
-    let (author, user, post, id) = (UserId(1), UserId(2), Post::comment(VideoId(3), CommentId(4)), 300);
+    let author = UserId(1);
+    let user = UserId(2);
+    let post = Post::comment(VideoId(3), CommentId(4));
+    let id = 300;
     for kind in [
         Kind::Create { author, post, id }, Kind::Update { author, post, id }, Kind::Delete { author, post, id },
         Kind::Profile { user }, Kind::AccountDeleted { user },
@@ -94,7 +99,8 @@ pub(crate) fn add_data(world: &mut World) {
     for value in ["false", "true"] {
         world.run("", world.setting("site.reach", value));
     }
-    let (user, video) = (UserId(0), VideoId(1));
+    let user = UserId(0);
+    let video = VideoId(1);
     put(
         world,
         &key::QueuedReview { user, video },
@@ -287,7 +293,8 @@ fn a_restore_adopts_what_peers_know_and_turns_the_mode_off() {
     site.run("request_rotation; rotate_keys n=1; set_federation_key p n=1");
     let known = site.publication();
     site.0.world.restore();
-    let (memory, mut timeline) = (&mut site.0.world.memory, samples::start_timeline(2));
+    let memory = &mut site.0.world.memory;
+    let mut timeline = samples::start_timeline(2);
     timeline.cause = Cause::Restore;
     let changes = rebootstrap(
         memory,
@@ -329,7 +336,8 @@ fn the_attachment_is_the_largest_playable_file_below_40_mib() {
 fn a_large_video_leaves_as_a_link_once_no_job_can_make_a_smaller_file() {
     let mut site = Site::new();
     site.run("alice: publish b need=smaller audience=private");
-    let (video, world) = (site.0.video("v2"), &mut site.0.world);
+    let video = site.0.video("v2");
+    let world = &mut site.0.world;
     let mut record = model::video::record(&world.memory, video).unwrap().unwrap();
     let user = record.author;
     record.video.bytes = 40 << 20;

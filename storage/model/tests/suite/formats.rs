@@ -196,7 +196,9 @@ fn backups(out: &mut String) {
 }
 
 fn accounts(out: &mut String) {
-    let (user, created, text) = (UserId(1025), Timestamp(9), str::to_owned);
+    let user = UserId(1025);
+    let created = Timestamp(9);
+    let text = str::to_owned;
     let profile = record::User {
         display_name: text("d"),
         bio: text("b"),
@@ -252,7 +254,8 @@ fn accounts(out: &mut String) {
 }
 
 fn media_records(out: &mut String) {
-    let (time, node) = (Timestamp(9), NodeId(3));
+    let time = Timestamp(9);
+    let node = NodeId(3);
     let video = record::Video {
         origin: Default::default(),
         schedule: None,
@@ -393,7 +396,8 @@ fn rights(out: &mut String) {
 }
 
 fn interaction_records(out: &mut String) {
-    let (video, time) = (VideoId(2049), Timestamp(9));
+    let video = VideoId(2049);
+    let time = Timestamp(9);
     line(
         out,
         "Saved",
@@ -438,7 +442,9 @@ fn interaction_records(out: &mut String) {
             ..Default::default()
         },
     );
-    let (author, text, edited) = (UserId(1025), "e".to_owned(), Some(time));
+    let author = UserId(1025);
+    let text = "e".to_owned();
+    let edited = Some(time);
     line(
         out,
         "Comment",
@@ -476,7 +482,8 @@ fn content_records(out: &mut String) {
             ..Default::default()
         },
     );
-    let (author, created) = (UserId(1025), Timestamp(9));
+    let author = UserId(1025);
+    let created = Timestamp(9);
     line(
         out,
         "Comment",

@@ -74,7 +74,8 @@ fn a_key_can_be_given_as_text() {
         let row = key::row(&key).unwrap();
         assert_eq!(row.prefix(&parts), Ok(key), "{}", row.name);
     };
-    let (video, user) = (VideoId(1025), UserId(2049));
+    let video = VideoId(1025);
+    let user = UserId(2049);
     same(key::Favorite { video, user }.encode(), &["1025", "2049"]);
     same(key::Favorite::prefix(video), &["1025"]);
     let sequence = Newest(7);
@@ -175,7 +176,9 @@ proptest! {
         hash in any::<[u8; 32]>(),
         id in any::<[u8; 16]>(),
     ) {
-        let (user, video, time) = (UserId(a), VideoId(b), Timestamp(c));
+        let user = UserId(a);
+        let video = VideoId(b);
+        let time = Timestamp(c);
         let token = TokenHash(hash);
         round_trip(&key::Watermarks {})?;
         round_trip(&key::ClusterIdentity {})?;

@@ -40,7 +40,8 @@ proptest! {
                 publish(&mut world, stamp);
             }
         }
-        let (mut seen, mut bound) = (Vec::new(), None);
+        let mut seen = Vec::new();
+        let mut bound = None;
         loop {
             let items = feed::before(&world.memory, None, bound, page).unwrap();
             let Some(last) = items.last() else { break };
@@ -66,7 +67,8 @@ proptest! {
         limit in 1..9_usize,
     ) {
         let mut world = World::default();
-        let (alice, bob) = (world.register("alice"), world.register("bob"));
+        let alice = world.register("alice");
+        let bob = world.register("bob");
         let mut sent = Vec::new();
         for (number, (now, is_alice)) in timed.into_iter().enumerate() {
             world.now = now;
@@ -77,7 +79,8 @@ proptest! {
             sent.push((is_alice, text));
         }
         for includes_own in [false, true] {
-            let (mut got, mut time) = (Vec::new(), Timestamp(0));
+            let mut got = Vec::new();
+            let mut time = Timestamp(0);
             loop {
                 let part = Part::After { time, includes_own };
                 let some = message::between(&world.memory, alice, bob, part, limit).unwrap().unwrap();

@@ -38,7 +38,8 @@ fn threads_are_limited_and_the_first_page_skips_them() {
     let mut world = World::default();
     world.run("", level::raise(level::LATEST));
     world.register("alice");
-    let (video, text) = (world.publish("alice", "one"), String::new);
+    let video = world.publish("alice", "one");
+    let text = String::new;
     let parents = [(); 3].map(|()| {
         match world.run(
             "alice",
@@ -91,7 +92,8 @@ fn threads_are_limited_and_the_first_page_skips_them() {
 fn a_read_mark_in_a_long_backlog_advances_in_bounded_steps() {
     let mut world = World::default();
     world.run("", level::raise(level::LATEST));
-    let (to, peer) = (world.register("alice"), world.register("bob"));
+    let to = world.register("alice");
+    let peer = world.register("bob");
     let send = |_| match world.run(
         "bob",
         SendMessage {
@@ -123,7 +125,8 @@ fn a_read_mark_in_a_long_backlog_advances_in_bounded_steps() {
 #[test]
 fn one_session_too_many_ends_the_first() {
     let mut world = World::default();
-    let (alice, bob) = (world.register("alice"), world.register("bob"));
+    let alice = world.register("alice");
+    let bob = world.register("bob");
     let is_valid = |world: &World, label: &str| {
         token::user(&world.memory, token_of(label))
             .unwrap()
@@ -282,7 +285,8 @@ fn authors_take_turns_in_the_job_queue() {
     let mut served = vec![alice];
     for lease in 0..5 {
         let next = job::next(&world.memory, Task::Backfill, *served.last().unwrap());
-        let (job, node) = (next.unwrap().unwrap(), model::id::NodeId(1));
+        let job = next.unwrap().unwrap();
+        let node = model::id::NodeId(1);
         let claim = ClaimJob {
             job,
             node,

@@ -56,7 +56,8 @@ pub(crate) fn records(out: &mut String) {
         identity: Some(identity("s")),
     };
     line(out, "LoginMethods", &methods);
-    let (user, expires) = (UserId(1025), Timestamp(9));
+    let user = UserId(1025);
+    let expires = Timestamp(9);
     let scopes = [Scope::Read, Scope::Moderate].into_iter().collect();
     line(
         out,
@@ -219,13 +220,15 @@ pub(crate) fn parse(command: &str, user: UserId) -> Operation {
 }
 
 fn identity(subject: &str) -> ExternalIdentity {
-    let (issuer, subject) = ("https://i".to_owned(), subject.to_owned());
+    let issuer = "https://i".to_owned();
+    let subject = subject.to_owned();
     ExternalIdentity { issuer, subject }
 }
 
 fn passkey(id: u64) -> Passkey {
     let [name, domain, credential] = ["n", "d", "c"].map(str::to_owned);
-    let (created, last_used) = (Timestamp(9), None);
+    let created = Timestamp(9);
+    let last_used = None;
     Passkey {
         id,
         name,

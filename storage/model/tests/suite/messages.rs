@@ -28,7 +28,8 @@ pub(crate) fn operation(
 
 /// Alice deletes a message to `to`, and declines their conversation.
 pub(crate) fn add_data(world: &mut World, to: UserId) {
-    let (text, video) = ("deleted".to_owned(), None);
+    let text = "deleted".to_owned();
+    let video = None;
     let Reply::Sent { message, .. } = world.run("alice", SendMessage { to, text, video }.into())
     else {
         panic!("the message was not sent");
@@ -42,7 +43,8 @@ pub(crate) fn add_data(world: &mut World, to: UserId) {
 fn a_restore_deletes_a_message_again() {
     let mut world = World::at(1_000);
     world.run("", level::raise(level::LATEST));
-    let (alice, to) = (world.register("alice"), world.register("bob"));
+    let alice = world.register("alice");
+    let to = world.register("bob");
     let Reply::Sent { message, .. } = world.run(
         "alice",
         SendMessage {

@@ -31,7 +31,8 @@ pub(crate) fn operations() -> Vec<Operation> {
 
 /// Leaves every kind of key of moderation, and no counter changed. `video` must be alice's, and bob must exist.
 pub(crate) fn populate(world: &mut World, alice: UserId, video: VideoId) {
-    let (user, video) = (Subject::User(alice), Subject::Video(video));
+    let user = Subject::User(alice);
+    let video = Subject::Video(video);
     world.run("bob", report(video));
     world.run("bob", report(user));
     world.run("", decide(user, Measure::LegalHold));

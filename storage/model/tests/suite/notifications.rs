@@ -20,15 +20,15 @@ use crate::scripts::line::Args;
 use crate::world::World;
 
 pub(crate) fn operations() -> Vec<Operation> {
-    let (to, video, text) = (UserId(1025), VideoId(2049), "m".to_owned());
-    let (message, kinds) = (
-        SendMessage {
-            to,
-            text,
-            video: None,
-        },
-        vec![(Kind::Upload, false)],
-    );
+    let to = UserId(1025);
+    let video = VideoId(2049);
+    let text = "m".to_owned();
+    let message = SendMessage {
+        to,
+        text,
+        video: None,
+    };
+    let kinds = vec![(Kind::Upload, false)];
     vec![
         ReadNotifications { up_to: Some(300) }.into(),
         SetNotifications { kinds }.into(),
@@ -44,7 +44,8 @@ pub(crate) fn operations() -> Vec<Operation> {
 pub(crate) fn operation(word: &str, args: &Args, to: UserId, video: VideoId) -> Option<Operation> {
     let kinds = [Kind::Like, Kind::Reply, Kind::Upload, Kind::Moderation].into_iter();
     let kinds = kinds.filter_map(|it| Some((it, args.option(it.name())? == "yes")));
-    let (kinds, up_to) = (kinds.collect(), args.number("up_to"));
+    let kinds = kinds.collect();
+    let up_to = args.number("up_to");
     let text = args.words.get(1).cloned().unwrap_or_default();
     let message = SendMessage {
         to,
@@ -67,19 +68,26 @@ pub(crate) fn query(view: &Memory, user: UserId) -> String {
     let unread = notification::unread_count(view, user).unwrap();
     let items = notification::list(view, user, None, 100).unwrap();
     let lines = items.into_iter().map(|it| {
-        let (actor, text) = (it.actor.map(|it| it.name), it.comment.map(|it| it.text));
-        let (title, read) = (it.video.map(|it| it.title), "read".to_owned());
+        let actor = it.actor.map(|it| it.name);
+        let text = it.comment.map(|it| it.text);
+        let title = it.video.map(|it| it.title);
+        let read = "read".to_owned();
         let words = [actor, title, text, it.is_read.then_some(read)];
         let words = words.into_iter().flatten().collect::<Vec<_>>().join(", ");
-        let (kind, count) = (it.kind.name(), it.actor_count);
+        let kind = it.kind.name();
+        let count = it.actor_count;
         format!("\n{} {kind} by {count}: {words}", it.id)
     });
     lines.fold(format!("{unread} unread"), |all, it| all + it.trim_end())
 }
 
 pub(crate) fn records(out: &mut String) {
-    let (user, id, created) = (UserId(1025), VideoId(2049), Timestamp(9));
-    let (kind, video, comment) = (Kind::Moderation, Some(id), Some(CommentId(3073)));
+    let user = UserId(1025);
+    let id = VideoId(2049);
+    let created = Timestamp(9);
+    let kind = Kind::Moderation;
+    let video = Some(id);
+    let comment = Some(CommentId(3073));
     let group = Notification {
         id: 300,
         sequence: 301,
@@ -111,7 +119,8 @@ pub(crate) fn records(out: &mut String) {
 fn start() -> (World, UserId, VideoId) {
     let mut world = World::at(1000);
     world.run("", level::raise(level::LATEST));
-    let (ann, video) = (world.register("ann"), world.publish("ann", "viral"));
+    let ann = world.register("ann");
+    let video = world.publish("ann", "viral");
     (world, ann, video)
 }
 
@@ -121,7 +130,8 @@ fn is_notification(key: &[u8]) -> bool {
 
 /// Returns how many notification keys are stored after `likes` likes, and how many of the likes wrote one.
 fn go_viral(likes: u64, read_every: u64) -> (usize, usize) {
-    let ((mut world, ann, video), mut writers) = (start(), 0);
+    let (mut world, ann, video) = start();
+    let mut writers = 0;
     world.register("friend");
     world.run(
         "friend",

@@ -33,7 +33,9 @@ pub(crate) const REJECTIONS: [Rejection; 5] = [
 ];
 
 pub(crate) fn operations() -> Vec<Operation> {
-    let (user, video, link) = (UserId(1025), VideoId(2049), 300);
+    let user = UserId(1025);
+    let video = VideoId(2049);
+    let link = 300;
     let sharing = Sharing {
         audience: Some(Audience::Unlisted),
         comments_off: Some(true),

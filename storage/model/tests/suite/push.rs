@@ -18,7 +18,8 @@ use crate::world::{World, token};
 
 /// One of each, in the order of variants.
 pub(crate) fn operations() -> Vec<Operation> {
-    let (endpoint, gone) = ("e".to_owned(), vec![(UserId(1025), "e".to_owned())]);
+    let endpoint = "e".to_owned();
+    let gone = vec![(UserId(1025), "e".to_owned())];
     let settle = SettlePushes { until: 300, gone }.into();
     vec![subscribe("e"), UnsubscribePush { endpoint }.into(), settle]
 }
@@ -27,7 +28,9 @@ pub(crate) fn records(out: &mut String) {
     let all = Subscriptions(vec![(token("a"), subscription("e"))]);
     line(out, "Subscriptions", &all);
     line(out, "PushBounds", &PushBounds { first: 1, next: 9 });
-    let (user, from, id) = (UserId(1025), UserId(2049), MessageId(300));
+    let user = UserId(1025);
+    let from = UserId(2049);
+    let id = MessageId(300);
     let subject = Subject::Message { from, id };
     line(out, "PushEntry", &PushEntry { user, subject });
 }
@@ -64,14 +67,16 @@ fn subscriptions_and_the_queue_are_bounded() {
     assert_eq!((kept.len(), &*kept[0].endpoint), (SUBSCRIPTIONS_MAX, "1"));
 
     world.run("bob", message(alice, "oldest"));
-    let (first, next) = (0, QUEUED_MAX);
+    let first = 0;
+    let next = QUEUED_MAX;
     let full = Some(PushBounds { first, next }.encode());
     let changes = [(key::PushQueue {}.encode(), full)];
     world.memory.commit(changes.into());
     world.run("bob", message(alice, "newest"));
     let numbers = push::queued(&world.memory, 0).map(|it| it.unwrap().0);
     assert_eq!(Vec::from_iter(numbers), [QUEUED_MAX]);
-    let (until, gone) = (u64::MAX, Vec::new());
+    let until = u64::MAX;
+    let gone = Vec::new();
     world.run("", SettlePushes { until, gone }.into());
     assert_eq!(push::bounds(&world.memory).unwrap().first, 1 + SETTLED_MAX);
 
@@ -87,7 +92,8 @@ fn a_message_is_pushed_only_while_it_is_unread_and_wanted() {
     let Reply::Sent { message: id, .. } = world.run("bob", message(alice, "first")) else {
         panic!("the message was rejected");
     };
-    let (peer, up_to) = (user, None);
+    let peer = user;
+    let up_to = None;
     let mute = |is_on| SetMute { user, is_on }.into();
     let block = |is_on| SetBlock { user, is_on }.into();
     let steps = [
@@ -125,7 +131,8 @@ fn deleting_a_message_cancels_only_its_own_push() {
 fn two_users() -> (World, UserId, UserId) {
     let mut world = World::at(1_000);
     world.run("", level::raise(level::LATEST));
-    let (alice, bob) = (world.register("alice"), world.register("bob"));
+    let alice = world.register("alice");
+    let bob = world.register("bob");
     world.run(
         "alice",
         model::social::relation::Follow { user: bob }.into(),

@@ -12,7 +12,8 @@ use crate::world::{World, token};
 #[test]
 fn users_stay_and_nodes_go() {
     let mut world = World::at(1000);
-    let (identity, info) = (identity(), node(1));
+    let identity = identity();
+    let info = node(1);
     let found = Bootstrap {
         identity: identity.clone(),
         node: info,

@@ -32,7 +32,8 @@ struct Site {
 }
 
 pub(crate) fn operations() -> [Operation; 2] {
-    let (kept, gone) = (vec![CommentId(3)], vec![CommentId(300)]);
+    let kept = vec![CommentId(3)];
+    let gone = vec![CommentId(300)];
     [
         from(ANN, reply(Post::Video(VideoId(2)), ANN, "1")).into(),
         CheckNotes { kept, gone }.into(),
@@ -173,7 +174,8 @@ impl Site {
         };
         site.set("federation.mode", "open");
         let rotation = needs_key(&site.world.memory).unwrap().unwrap();
-        let (origin, key) = ("https://yin.example".to_owned(), SigningKey(vec![1]));
+        let origin = "https://yin.example".to_owned();
+        let key = SigningKey(vec![1]);
         site.run(
             "",
             SetFederationKey {
@@ -190,7 +192,8 @@ impl Site {
     /// Registers a user who opts in.
     fn member(&mut self, name: &str) -> UserId {
         let user = self.world.register(name);
-        let (handle, forms) = (Some(name.to_owned()), Default::default());
+        let handle = Some(name.to_owned());
+        let forms = Default::default();
         self.run(name, Federate { handle, forms });
         user
     }

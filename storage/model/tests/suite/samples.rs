@@ -253,13 +253,17 @@ pub(crate) fn publish_video() -> Publish {
 }
 
 fn media_operations() -> Vec<Operation> {
-    let (author, video, node, lease) = (UserId(1025), VideoId(2049), NodeId(3), 300);
+    let author = UserId(1025);
+    let video = VideoId(2049);
+    let node = NodeId(3);
+    let lease = 300;
     let job = JobId {
         task: Task::Backfill,
         author,
         video,
     };
-    let (cleaned, properties) = (Some(blob("w", "video/mp4")), properties(Need::Smaller));
+    let cleaned = Some(blob("w", "video/mp4"));
+    let properties = properties(Need::Smaller);
     vec![
         RecordCleaning {
             video,
@@ -307,7 +311,9 @@ fn media_operations() -> Vec<Operation> {
 }
 
 fn social_operations() -> Vec<Operation> {
-    let (user, video, text) = (UserId(1025), VideoId(2049), str::to_owned);
+    let user = UserId(1025);
+    let video = VideoId(2049);
+    let text = str::to_owned;
     vec![
         AddReply {
             video,
@@ -329,7 +335,8 @@ fn social_operations() -> Vec<Operation> {
 }
 
 fn account_operations() -> Vec<Operation> {
-    let (user, code) = (UserId(1025), CodeHash([8; 32]));
+    let user = UserId(1025);
+    let code = CodeHash([8; 32]);
     let text = str::to_owned;
     vec![
         Login {
@@ -388,7 +395,9 @@ fn account_operations() -> Vec<Operation> {
 
 /// The first variants: `Register` to `SendMessage`.
 fn operations_of_users() -> Vec<Operation> {
-    let (user, video, comment) = (UserId(1025), VideoId(2049), CommentId(3073));
+    let user = UserId(1025);
+    let video = VideoId(2049);
+    let comment = CommentId(3073);
     vec![
         Operation::Logout(Logout { everywhere: true }),
         Operation::Like(Like { video }),
@@ -463,7 +472,10 @@ pub(crate) fn start_timeline(number: u32) -> StartTimeline {
 
 /// One event of each kind.
 pub(crate) fn report_backup() -> ReportBackup {
-    let (location, node, index, written) = ("/b".to_owned(), NodeId(3), 300, Timestamp(9));
+    let location = "/b".to_owned();
+    let node = NodeId(3);
+    let index = 300;
+    let written = Timestamp(9);
     let backup = CompletedBackup {
         location: location.clone(),
         name: "n".to_owned(),

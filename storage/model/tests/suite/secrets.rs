@@ -94,10 +94,8 @@ fn every_authenticator_app_is_exposed_until_it_is_replaced() {
 fn the_replaced_secret_plays_only_earlier_videos_and_only_briefly() {
     let mut world = world();
     world.register("alice");
-    let (earlier, old) = (
-        world.publish("alice", "1"),
-        secrets::signing_secret(&world.memory).unwrap(),
-    );
+    let earlier = world.publish("alice", "1");
+    let old = secrets::signing_secret(&world.memory).unwrap();
     rotate(&mut world, "");
     let later = world.publish("alice", "2");
     assert_ne!(secrets::signing_secret(&world.memory).unwrap(), old);
@@ -110,7 +108,8 @@ fn the_replaced_secret_plays_only_earlier_videos_and_only_briefly() {
 
 fn world() -> World {
     let mut world = World::at(0);
-    let (identity, node) = (samples::identity(), samples::node(1));
+    let identity = samples::identity();
+    let node = samples::node(1);
     world.run("", Bootstrap { identity, node }.into());
     world.run("", level::raise(level::LATEST));
     world

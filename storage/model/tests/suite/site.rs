@@ -27,7 +27,9 @@ use crate::world::{World, token};
 
 /// One of each, in the order of variants.
 pub(crate) fn operations() -> Vec<Operation> {
-    let (hook, last, forms) = (Hook::Cdn, UserId(1025), vec![300]);
+    let hook = Hook::Cdn;
+    let last = UserId(1025);
+    let forms = vec![300];
     vec![
         join("Al", Some("i1"), Some(300)),
         IndexNames { last, forms }.into(),
@@ -40,7 +42,9 @@ pub(crate) fn operations() -> Vec<Operation> {
 }
 
 pub(crate) fn rejections() -> Vec<Rejection> {
-    let (quota, limit, retry_ms) = (Daily::Comments, 2, 300);
+    let quota = Daily::Comments;
+    let limit = 2;
+    let retry_ms = 300;
     vec![
         Rejection::RegistrationClosed,
         Rejection::InvitationRequired,
@@ -58,7 +62,9 @@ pub(crate) fn rejections() -> Vec<Rejection> {
 }
 
 pub(crate) fn records(out: &mut String) {
-    let (code, time, note) = (CodeHash([1; 32]), Timestamp(9), "n".to_owned());
+    let code = CodeHash([1; 32]);
+    let time = Timestamp(9);
+    let note = "n".to_owned();
     line(
         out,
         "Invitation",
@@ -149,7 +155,8 @@ pub(crate) fn prepare(world: &mut World) {
         seen: 0,
     }];
     let (author, reason) = Default::default();
-    let (last, forms) = (UserId(0), vec![300]);
+    let last = UserId(0);
+    let forms = vec![300];
     for operation in [
         ChangeSettings {
             edits,
@@ -186,7 +193,8 @@ fn the_upgrade_limits_imports_where_uploads_are_limited() {
 
 #[test]
 fn slow_invitations_and_queues_are_bounded() {
-    let (mut world, hook) = (World::default(), Hook::Moderation);
+    let mut world = World::default();
+    let hook = Hook::Moderation;
     world.run("", level::raise(level::LATEST));
     for number in 0..=INVITATIONS_MAX {
         let reply = world.run("", invite(&number.to_string(), 1, 5_000, true));
@@ -228,7 +236,9 @@ fn only_the_first_user_with_the_marked_invitation_becomes_an_admin() {
     for (note, first) in [(FIRST_ADMIN, Role::Admin), ("a friend", Role::User)] {
         let mut world = World::default();
         world.run("", level::raise(level::LATEST));
-        let (name, value, seen) = ("registration".to_owned(), "invite".to_owned(), 0);
+        let name = "registration".to_owned();
+        let value = "invite".to_owned();
+        let seen = 0;
         let change = ChangeSettings {
             edits: vec![SettingEdit { name, value, seen }],
             author: String::new(),
@@ -269,7 +279,8 @@ fn join(name: &str, invitation: Option<&str>, form: Option<u64>) -> Operation {
 }
 
 fn invite(label: &str, uses: u64, lifetime_ms: u64, is_operator: bool) -> Operation {
-    let (code, note) = (CodeHash(token(label).0), "n".to_owned());
+    let code = CodeHash(token(label).0);
+    let note = "n".to_owned();
     CreateInvitation {
         code,
         uses,

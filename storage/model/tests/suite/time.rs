@@ -52,12 +52,14 @@ proptest! {
     #[test]
     fn both_times_only_rise(steps in stamps()) {
         let (mut world, video) = raised();
-        let (mut before, mut requested) = (Timestamp(0), Timestamp(0));
+        let mut before = Timestamp(0);
+        let mut requested = Timestamp(0);
         for step in steps {
             world.now = world.now.saturating_add_signed(step);
             let like = world.command(Some("alice"), Operation::Like(Like { video }));
             world.apply(like);
-            let (now, request) = (log_time(&world.memory).unwrap(), request_time(&world.memory).unwrap());
+            let now = log_time(&world.memory).unwrap();
+            let request = request_time(&world.memory).unwrap();
             prop_assert!(now >= before && request >= requested);
             prop_assert!(requested == Timestamp(0) || request.0 - requested.0 <= 60_000);
             (before, requested) = (now, request);

@@ -45,12 +45,14 @@ pub(crate) fn record_impressions(video: VideoId) -> Operation {
 }
 
 pub(crate) fn mute_words() -> Operation {
-    let (words, personalize) = (vec!["w".to_owned()], None);
+    let words = vec!["w".to_owned()];
+    let personalize = None;
     MuteWords { words, personalize }.into()
 }
 
 fn count(video: VideoId, after: u64, until: u64) -> Operation {
-    let (batches, views) = ((Timestamp(after), Timestamp(until)), vec![(video, 2)]);
+    let batches = (Timestamp(after), Timestamp(until));
+    let views = vec![(video, 2)];
     CountViews { batches, views }.into()
 }
 
@@ -81,7 +83,8 @@ pub(crate) fn add_data(world: &mut World) {
 pub(crate) fn add_plays(world: &mut World, video: VideoId, user: UserId) {
     assert_eq!(world.run("", record_plays(video, user)), Reply::Done);
     let last = viewing::progress(&world.memory).unwrap().last;
-    let (batches, views) = ((Timestamp(0), last), Vec::new());
+    let batches = (Timestamp(0), last);
+    let views = Vec::new();
     world.run("", CountViews { batches, views }.into());
     world.run("", record_plays(video, user));
 }

@@ -15,7 +15,8 @@ use crate::zipf::skewed;
 /// Adds `videos` videos and likes, a tenth as many users, and ten times as many views. Returns tokens, video ids and
 /// queries. As on Kuaishou, a title has about 34 Chinese characters, half of them in hashtags.
 pub fn fill(filler: &mut Filler, videos: usize) -> Result<Value> {
-    let (mut rng, users) = (Rng::new(1), videos.div_ceil(10));
+    let mut rng = Rng::new(1);
+    let users = videos.div_ceil(10);
     filler.push(
         None,
         model::engine::level::raise(model::engine::level::LATEST),
@@ -47,7 +48,8 @@ pub fn fill(filler: &mut Filler, videos: usize) -> Result<Value> {
     // On a running node, no view stays uncounted for more than a minute.
     filler.flush()?;
     let progress = viewing::progress(&filler.store.view()?)?;
-    let (batches, views) = ((progress.counted, progress.last), Vec::new());
+    let batches = (progress.counted, progress.last);
+    let views = Vec::new();
     filler.push(None, CountViews { batches, views }.into())?;
     let tokens = Vec::from_iter((0..users).map(crate::roster::token));
     let queries = Vec::from_iter((0..1_000).map(|_| word(&mut rng)));

@@ -180,7 +180,8 @@ fn happening(
     count: usize,
     rng: &mut Rng,
 ) -> (usize, Operation) {
-    let (user, step) = (count % plan.users, count / plan.users);
+    let user = count % plan.users;
+    let step = count / plan.users;
     let operation = match kind {
         Kind::Like => Operation::Like(Like {
             video: world.videos[plan.likes.target(user, step)],

@@ -46,7 +46,9 @@ const FIRST_BOT: usize = PAGE + 2;
 
 /// Returns the ids on a first page of user 0, or of the first video.
 fn page(view: &impl View, world: &World, list: &str, me: UserId, limit: usize) -> Result<Vec<u64>> {
-    let (owner, video, viewer) = (world.users[0], world.videos[0], Some(me));
+    let owner = world.users[0];
+    let video = world.videos[0];
+    let viewer = Some(me);
     macro_rules! ids {
         ($page:expr $(, $field:ident)?) => {
             $page.into_iter().flatten().map(|it| it$(.$field)?.id.0).collect()
@@ -90,7 +92,9 @@ fn add_entries(filler: &mut Filler, users: impl Iterator<Item = usize> + Clone) 
         filler.push(Some(token(author)), publish(number))?;
     }
     let world = filler.world(0, 0)?;
-    let (owner, video, text) = (world.users[0], world.videos[0], || "hello".to_owned());
+    let owner = world.users[0];
+    let video = world.videos[0];
+    let text = || "hello".to_owned();
     for (user, videos) in users.zip(world.videos[first..].chunks(2)) {
         filler.push(Some(token(0)), Like { video: videos[1] }.into())?;
         filler.push(
@@ -232,7 +236,8 @@ fn check_following(filler: &mut Filler, world: &World, reader: usize) -> Result<
         }
         filler.flush()?;
         storage::state::StateStore::make_durable(filler.store.state())?;
-        let (view, me) = (filler.store.view()?, world.users[reader]);
+        let view = filler.store.view()?;
+        let me = world.users[reader];
         let index = FeedIndex::build(&view)?;
         let read = |sources| following::page(&view, me, sources, &mut Vec::new(), None, 20);
         let expected = read(following::sources(&view, me)?)?;
@@ -256,20 +261,17 @@ fn first_pages_stay_full_behind_hidden_and_deleted_entries() {
 /// An overlay has no gaps, and a page longer than its list is not filtered.
 #[test]
 fn gaps_hide_nothing_from_any_viewer_in_current_or_old_views() {
-    let (dir, mut rng) = (
-        tempfile::tempdir().unwrap(),
-        Rng::new(harness::tier::seed()),
-    );
+    let dir = tempfile::tempdir().unwrap();
+    let mut rng = Rng::new(harness::tier::seed());
     let mut filler = Filler::new(Store::create(dir.path()).unwrap(), 0).unwrap();
     filler.world(4, 0).unwrap();
     let world = add_entries(&mut filler, (0..150).map(|n| 1 + n / 50)).unwrap();
-    let (mut views, mut with_gaps) = (Vec::new(), 0);
+    let mut views = Vec::new();
+    let mut with_gaps = 0;
     for step in 0..300 {
-        let (actor, user, is_on) = (
-            rng.index(4),
-            world.users[rng.index(4)],
-            rng.in_thousand(400),
-        );
+        let actor = rng.index(4);
+        let user = world.users[rng.index(4)];
+        let is_on = rng.in_thousand(400);
         let audience = [Audience::Public, Audience::Followers, Audience::Private][rng.index(3)];
         let operations = match rng.below(9) {
             0 | 1 => vec![decide(
@@ -309,10 +311,8 @@ fn gaps_hide_nothing_from_any_viewer_in_current_or_old_views() {
         }
         views.push(filler.store.view().unwrap());
         for list in &LISTS[..5] {
-            let (view, me) = (
-                &views[views.len().saturating_sub(1 + rng.index(3))],
-                world.users[rng.index(4)],
-            );
+            let view = &views[views.len().saturating_sub(1 + rng.index(3))];
+            let me = world.users[rng.index(4)];
             let mut expected = page(&Overlay::new(view), &world, list, me, 999).unwrap();
             let limit = [5, 999][rng.index(2)];
             expected.truncate(limit);

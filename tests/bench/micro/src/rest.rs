@@ -18,7 +18,8 @@ pub fn settle() {
     const LOOKS_MAX: usize = 6_000;
     const LOOK_EVERY: Duration = Duration::from_millis(100);
     const QUIET: Duration = Duration::from_millis(2);
-    let (mut quiet, mut last) = (0, process_time());
+    let mut quiet = 0;
+    let mut last = process_time();
     for _ in 0..LOOKS_MAX {
         if quiet == 10 {
             return;

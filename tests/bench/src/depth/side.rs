@@ -72,7 +72,8 @@ impl Side {
         logs: &Path,
     ) -> Result<Self> {
         let name = format!("depth-{objects}");
-        let (dir, logs) = (dir.join(&name), logs.join(&name));
+        let dir = dir.join(&name);
+        let logs = logs.join(&name);
         for folder in [&dir, &logs] {
             std::fs::create_dir_all(folder)
                 .with_context(|| format!("making {}", folder.display()))?;
@@ -147,7 +148,8 @@ impl Side {
             let until = Until::Time(Duration::from_secs_f64(seconds));
             return Ok(vec![self.drive(case, until, seconds / 5.0, seed)?]);
         }
-        let (mut samples, mut measured) = (Vec::new(), 0.0);
+        let mut samples = Vec::new();
+        let mut measured = 0.0;
         while measured < seconds && samples.len() < TURNS_MAX {
             let likes = self.drive(case, Until::Count(self.turn), 0.0, seed)?;
             measured += likes.stats.seconds;
@@ -196,7 +198,8 @@ impl Side {
     /// a profile is right. Each call uses another profile.
     pub(super) fn restart(&mut self, time: usize) -> Result<f64> {
         let user = &self.probes[time % self.probes.len()];
-        let (path, expected) = (profile(user), &self.expected);
+        let path = profile(user);
+        let expected = &self.expected;
         let took = self.cluster.kill_and_start(0, |node| {
             raw_response(node, "GET", &path).is_ok_and(|response| is_right(&response, expected))
         })?;

@@ -57,7 +57,8 @@ pub(super) fn cases(results: &Results) -> String {
     let mut text = table.to_string();
     for line in &results.cases {
         for (what, count) in errors(line) {
-            let (name, connections) = (&line.name, line.connections);
+            let name = &line.name;
+            let connections = line.connections;
             write!(text, "\n{name} at {connections}: {count} × {what}")
                 .expect("a string takes everything");
         }

@@ -61,7 +61,8 @@ impl Creator {
         peers: Arc<Peers>,
         seed: u64,
     ) -> Result<Vec<Self>, String> {
-        let (mut rng, mut creators) = (Rng::for_purpose(seed, "federation"), Vec::new());
+        let mut rng = Rng::for_purpose(seed, "federation");
+        let mut creators = Vec::new();
         for (name, value) in [(ALLOW_PRIVATE.name, "true"), (MODE.name, "open")] {
             let change = ChangeSettings::one(name, value, 0);
             context.propose(proposal(&mut rng, change.into())).await?;
@@ -190,9 +191,11 @@ impl Creator {
             actor: has_actor.then_some(self.token),
             ..proposal(&mut self.rng, operation)
         };
-        let (endpoints, limit) = (&self.context.endpoints, Duration::from_millis(500));
+        let endpoints = &self.context.endpoints;
+        let limit = Duration::from_millis(500);
         let reply = loop {
-            let (node, proposal) = (self.rng.pick(&endpoints.nodes()).copied(), proposal.clone());
+            let node = self.rng.pick(&endpoints.nodes()).copied();
+            let proposal = proposal.clone();
             let writing = endpoints.on(node.unwrap_or(1), move |replica| async move {
                 replica.write(proposal, limit).await
             });

@@ -50,8 +50,10 @@ impl Prober {
         while clock::now_ms() < end_ms {
             for (node, token) in &self.tokens {
                 for service in Service::ALL {
-                    let (node, endpoints) = (*node, self.endpoints.clone());
-                    let (request, from_ms) = (self.request(service, token), clock::now_ms());
+                    let node = *node;
+                    let endpoints = self.endpoints.clone();
+                    let request = self.request(service, token);
+                    let from_ms = clock::now_ms();
                     sent.spawn(async move {
                         let got = endpoints.send_request(node, request, TIMEOUT).await;
                         let probe = Probe {

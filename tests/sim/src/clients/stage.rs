@@ -92,7 +92,8 @@ impl ClientContext {
     }
 
     async fn form(&self) -> Step<()> {
-        let (nodes, voters) = (self.run_config.nodes, self.run_config.voters);
+        let nodes = self.run_config.nodes;
+        let voters = self.run_config.voters;
         for id in 2..=nodes {
             self.on(1, move |replica| async move {
                 replica

@@ -10,7 +10,8 @@ use crate::endpoints::CallResult;
 impl Client {
     pub(super) async fn upload(&mut self) -> Option<()> {
         let created = self.tus(Method::POST, "uploads", 0).await?;
-        let (path, mut acknowledged) = (header(&created, "location")?, 0);
+        let path = header(&created, "location")?;
+        let mut acknowledged = 0;
         for method in [Method::PATCH, Method::HEAD].into_iter().cycle().take(6) {
             let headers = self.tus(method, path, acknowledged).await;
             let offset = headers.and_then(|it| header(&it, "upload-offset")?.parse().ok());

@@ -23,7 +23,8 @@ impl Client {
     /// Like the router, but without a temporary file.
     pub(super) async fn publish(&mut self, node: u64) {
         let mut title = self.text();
-        let (is_import, is_scheduled) = (self.texts % 4 == 1, self.texts % 4 == 2);
+        let is_import = self.texts % 4 == 1;
+        let is_scheduled = self.texts % 4 == 2;
         if is_scheduled {
             // Its author sees it earlier than others, so the history omits it.
             title.insert_str(0, "video");
@@ -35,7 +36,8 @@ impl Client {
             return;
         };
         // All imports have one date, and all schedules are due at once.
-        let (key, created) = (title.clone(), Some(Timestamp(1_000_000)));
+        let key = title.clone();
+        let created = Some(Timestamp(1_000_000));
         publish.is_current = is_import || is_scheduled;
         publish.import = is_import.then_some(Source { key, created });
         publish.publish_at = created.filter(|_| is_scheduled);

@@ -108,8 +108,10 @@ impl Client {
 
     /// Registers an author and a viewer, who likes the author's video. Returns `None` if a step fails.
     async fn create_subject(&mut self, node: u64) -> Option<Subject> {
-        let (author, viewer) = (self.account(node).await?, self.account(node).await?);
-        let (folder, title) = (format!("{CLUSTER}/"), self.text());
+        let author = self.account(node).await?;
+        let viewer = self.account(node).await?;
+        let folder = format!("{CLUSTER}/");
+        let title = self.text();
         let operation = self.context.upload(&folder, &title).await.ok()?;
         let publish = Proposal {
             actor: token_hash(&author.token).ok(),

@@ -66,7 +66,9 @@ mod tests {
     use super::*;
 
     fn finished_with(key: &str) -> Changes {
-        let (width, height, need) = (16, 9, Need::Playable);
+        let width = 16;
+        let height = 9;
+        let need = Need::Playable;
         let file = BlobRef {
             key: key.to_owned(),
             bytes: 1,

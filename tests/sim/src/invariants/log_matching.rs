@@ -91,7 +91,8 @@ mod tests {
         let mut it = LogMatching::default();
         assert_eq!(it.on_applied(1, 7, &held(2, 5)), Ok(true));
         assert_eq!(it.on_applied(2, 7, &held(2, 5)), Ok(false));
-        let (right, other) = (held(2, 5), held(1, 4));
+        let right = held(2, 5);
+        let other = held(1, 4);
         assert!(it.on_truncate(1, 8, None).is_ok());
         assert!(it.on_truncate(1, 7, Some(&right)).is_err());
         assert!(it.on_truncate(1, 7, Some(&other)).is_ok());

@@ -22,7 +22,8 @@ impl World {
         scenario: &Scenario,
         stage: &Setup,
     ) -> StepResult<Timeline> {
-        let (context, video) = (self.context.clone(), stage.videos[0]);
+        let context = self.context.clone();
+        let video = stage.videos[0];
         let preparing = self.outside.spawn(context.prober(video));
         let prober = self.wait_for(preparing, STAGE_TIMEOUT_MS, "preparing the probes")?;
         let from_ms = clock::now_ms() + QUIET_MS + self.faults.below(QUIET_MS);

@@ -37,7 +37,8 @@ impl World {
                 .map_err(Stop::Broken)?;
         }
         peers.have_returned.store(true, Ordering::Relaxed);
-        let (began, mut wrong_at) = (clock::now_ms(), clock::now_ms());
+        let began = clock::now_ms();
+        let mut wrong_at = clock::now_ms();
         while clock::now_ms() < wrong_at + STABLE_MS {
             if let wrong @ Err(_) = peers.check() {
                 wrong_at = clock::now_ms();

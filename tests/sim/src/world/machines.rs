@@ -137,10 +137,8 @@ impl World {
     fn call_newcomer(&mut self, address: SocketAddr) {
         self.machines.calls += 1;
         let purpose = format!("newcomer {}", self.machines.calls);
-        let (context, rng) = (
-            self.context.clone(),
-            Rng::for_purpose(self.options.seed, &purpose),
-        );
+        let context = self.context.clone();
+        let rng = Rng::for_purpose(self.options.seed, &purpose);
         let joining = self.outside.spawn(async move { context.admit(rng).await });
         self.machines.newcomers.push((address, joining));
     }
@@ -248,7 +246,8 @@ impl World {
     /// Records each node's address, through the leader or another node. Ends a node that learns
     /// that it was retired.
     fn greet(&mut self) -> StepResult {
-        let (now, awake) = (clock::now_ms(), self.awake());
+        let now = clock::now_ms();
+        let awake = self.awake();
         for node in awake.iter().copied() {
             if let Some(greeting) = self.machines.greetings.remove(&node) {
                 if !greeting.is_finished() {
@@ -309,7 +308,8 @@ impl World {
                 continue;
             };
             note!(self.trace, "n{node} plans {step:?}");
-            let (endpoints, trace) = (self.context.endpoints.clone(), self.trace.clone());
+            let endpoints = self.context.endpoints.clone();
+            let trace = self.trace.clone();
             let stepping = self.outside.spawn(async move {
                 let done = endpoints.on(node, move |replica| async move {
                     match step {
@@ -350,7 +350,8 @@ impl World {
         if self.awake().len() < self.hosts.len() {
             return Err("not all nodes are running".to_owned());
         }
-        let (newcomers, leaving) = (self.machines.newcomers.len(), &self.machines.leaving);
+        let newcomers = self.machines.newcomers.len();
+        let leaving = &self.machines.leaving;
         if newcomers > 0 || !leaving.is_empty() {
             return Err(format!("{newcomers} newcomers, {leaving:?} leave"));
         }

@@ -161,7 +161,8 @@ impl Finders {
         let mut command = Command::new("timeout");
         command.args(["--kill-after=10", finder.seconds_max()]);
         command.arg(self.bin.join(program));
-        let (from, count) = (from.to_string(), count.to_string());
+        let from = from.to_string();
+        let count = count.to_string();
         match finder {
             Finder::Model | Finder::Disk => command.args(["--from", &from, "--seeds", &count]),
             Finder::Sim => command.args(["--seed", &from]),
@@ -228,7 +229,8 @@ mod tests {
     use super::{ProcessOutput, law_of};
 
     fn output_of(code: i32, text: &str) -> ProcessOutput {
-        let (code, text) = (Some(code), text.to_owned());
+        let code = Some(code);
+        let text = text.to_owned();
         ProcessOutput { code, text }
     }
 

@@ -170,7 +170,8 @@ fn median(found: &[&Try]) -> Option<String> {
     let mut seconds: Vec<_> = found.iter().map(|it| it.seconds).collect();
     seeds.sort_unstable();
     seconds.sort_by(f64::total_cmp);
-    let (seeds, seconds) = (seeds.get(seeds.len() / 2)?, seconds.get(seconds.len() / 2)?);
+    let seeds = seeds.get(seeds.len() / 2)?;
+    let seconds = seconds.get(seconds.len() / 2)?;
     let plural = if *seeds == 1 { "" } else { "s" };
     Some(format!("{seeds} seed{plural}, {seconds:.1} s"))
 }

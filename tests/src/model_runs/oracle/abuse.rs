@@ -37,7 +37,8 @@ impl Oracle {
     }
 
     pub(super) fn is_reviewable(&self, video: &Video) -> bool {
-        let (audience, subject) = (video.access.audience, Subject::Video(video.id));
+        let audience = video.access.audience;
+        let subject = Subject::Video(video.id);
         audience == Audience::Public && !self.standing(video.author).privacy.is_private
             || audience != Audience::Private && video.access.state == VideoState::Held
             || self.is_reported(subject)
@@ -108,7 +109,8 @@ impl Oracle {
                 && access.audience != Audience::Private
                 && matches!(access.state, VideoState::Live | VideoState::Held)
             {
-                let (subject, now) = (Subject::Video(id), self.site.now);
+                let subject = Subject::Video(id);
+                let now = self.site.now;
                 let mut action = self.action(Measure::TakeDown, subject, owner, now);
                 self.lift(subject, false);
                 (action.id, action.restricts) = (self.next_moderation_id(now), Some(subject));

@@ -21,7 +21,8 @@ impl Oracle {
         if self.role(by) < Role::Admin || self.is_service(Some(by)) {
             return Err(Rejection::RoleRequired);
         }
-        let (now, actor) = (times.0, Ok(by));
+        let now = times.0;
+        let actor = Ok(by);
         let has_effect = match *it {
             Administer::Setting {
                 ref name,

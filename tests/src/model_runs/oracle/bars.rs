@@ -42,7 +42,8 @@ impl Oracle {
         let reply = self.apply_decision(&plain, by, stamp, now)?;
 
         let has_bars = self.has_v0_11();
-        let (video, known) = (&mut self.videos[index], &mut self.moderation);
+        let video = &mut self.videos[index];
+        let known = &mut self.moderation;
         match it.measure {
             M::TakeDown => known.barring.push((id, known.last)),
             M::TakeDownPost => video.is_barred = is_barred,
@@ -133,7 +134,8 @@ impl Oracle {
     }
 
     pub(super) fn hold_copy(&mut self, id: VideoId) {
-        let (subject, now) = (Subject::Video(id), self.site.now);
+        let subject = Subject::Video(id);
+        let now = self.site.now;
         if self.bars_against(id).next().is_some()
             && self.in_force(subject).is_none()
             && let Some(video) = self.videos.iter_mut().find(|it| it.id == id)

@@ -33,13 +33,15 @@ impl Oracle {
         let found = self
             .videos_of(me)
             .find(|it| it.import.as_ref() == Some(key))?;
-        let (video, published) = (found.id, found.published);
+        let video = found.id;
+        let published = found.published;
         Some(Reply::Published { video, published })
     }
 
     /// Applies the author's choices to the newest video.
     pub(super) fn share_new(&mut self, it: &Publish) {
-        let (index, mut sharing) = (self.videos.len() - 1, it.sharing);
+        let index = self.videos.len() - 1;
+        let mut sharing = it.sharing;
         if let Some(at) = it.publish_at {
             self.videos[index].schedule = self.schedule(&self.videos[index], at, sharing);
             sharing.audience = Some(Audience::Private);

@@ -114,8 +114,8 @@ impl Oracle {
     ) -> Expected {
         self.moderator(by)?;
         for &user in users {
-            let (Standing { role, state, .. }, subject) =
-                (self.standing(user), Subject::User(user));
+            let Standing { role, state, .. } = self.standing(user);
+            let subject = Subject::User(user);
             if role != Role::User || state == UserState::Deleted {
                 continue;
             }
@@ -176,7 +176,8 @@ impl Oracle {
     /// Returns the measure that undoes `old`; `None` if there is nothing to undo, or an earlier action takes its place.
     fn reverse(&mut self, old: Action, now: u64) -> Option<M> {
         if let M::Label(set) = old.measure {
-            let (mut labels, before) = (self.video_of(old.subject)?.access.labels, old.prior.0);
+            let mut labels = self.video_of(old.subject)?.access.labels;
+            let before = old.prior.0;
             if set.is_sensitive != before.is_sensitive {
                 labels.is_sensitive = before.is_sensitive;
             }
@@ -189,7 +190,8 @@ impl Oracle {
                 Labels::default()
             }));
         }
-        let (restricted, mut id) = (old.restricts?, old.prior.2);
+        let restricted = old.restricts?;
+        let mut id = old.prior.2;
         while let Some(index) = self
             .moderation
             .actions

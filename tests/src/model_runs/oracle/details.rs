@@ -84,7 +84,8 @@ impl Oracle {
         details.description = changes.description.unwrap_or(old.description.clone());
         details.choices.0 = changes.language.unwrap_or(old.choices.0.clone());
         details.choices.1 = changes.is_opted_out.unwrap_or(old.choices.1);
-        let (is_changed, (language, is_opted_out)) = (*details != old, details.choices.clone());
+        let is_changed = *details != old;
+        let (language, is_opted_out) = details.choices.clone();
         let has_new_text = ![&old.description, ""].contains(&&*details.description);
         if details.choices != old.choices {
             details.is_transcribed = false;
@@ -102,8 +103,8 @@ impl Oracle {
 
     fn set_captions(&mut self, me: UserId, it: &SetCaptions) -> Result<(), Rejection> {
         self.owns(me, it.video)?;
-        let (details, Captions { language, cues }) =
-            (&mut self.video(it.video)?.details, it.captions.clone());
+        let details = &mut self.video(it.video)?.details;
+        let Captions { language, cues } = it.captions.clone();
         let new = (!cues.0.is_empty()).then_some((false, cues));
         let has_new_text = details.captions.remove(&language) != new && new.is_some();
         details.captions.extend(new.map(|it| (language, it)));

@@ -80,7 +80,8 @@ impl Oracle {
             Operation::Login(it) => return self.authenticate(it, fresh, now),
             Operation::ChangeLoginMethod(it) => {
                 let user = self.verified(actor?, &it.verified_hash)?;
-                let (user, old) = (user.id, user.account.methods.clone());
+                let old = user.account.methods.clone();
+                let user = user.id;
                 let new = self.changed(user, old.clone(), &it.change, fresh)?;
                 let is_first = new.is_strong() && !old.is_strong();
                 self.set_methods(user, new, is_first)?;

@@ -160,10 +160,8 @@ impl Oracle {
     /// Covers are small and views are few in histories, so only a backfill or a transcript can be missing.
     fn queue_jobs(&mut self, it: &QueueJobs) -> Expected {
         let video = self.video(it.video)?;
-        let (backfill, is_up) = (
-            Task::Backfill.of(video.author, video.id),
-            video.access.state != VideoState::TakenDown,
-        );
+        let backfill = Task::Backfill.of(video.author, video.id);
+        let is_up = video.access.state != VideoState::TakenDown;
         let is_old = video
             .media
             .as_ref()

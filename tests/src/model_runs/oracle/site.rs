@@ -116,7 +116,8 @@ impl Oracle {
         quota: Daily,
         text: Option<&str>,
     ) -> Result<(), Rejection> {
-        let (day, retry_ms) = (self.site.now / DAY_MS, DAY_MS - self.site.now % DAY_MS);
+        let day = self.site.now / DAY_MS;
+        let retry_ms = DAY_MS - self.site.now % DAY_MS;
         let name = ["uploads", "comments", "conversations", "imports"][quota as usize];
         let daily = self.limit(&format!("quota.{name}_per_day"));
         let daily = daily.map(|limit| {

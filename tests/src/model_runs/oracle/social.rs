@@ -174,10 +174,8 @@ impl Oracle {
         let is_it = |comment: &Comment| comment.id == it.comment && comment.video == it.video;
         let index = self.comments.iter().position(is_it);
         let index = index.ok_or(Rejection::CommentNotFound)?;
-        let (author, video) = (
-            self.comments[index].author,
-            self.open(Some(actor), it.video),
-        );
+        let author = self.comments[index].author;
+        let video = self.open(Some(actor), it.video);
         if author != actor && !video.as_ref().is_ok_and(|video| video.author == actor) {
             return Err(match video.is_ok() && self.reach(actor, author).is_ok() {
                 true => Rejection::NotTheAuthor,

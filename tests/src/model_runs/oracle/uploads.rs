@@ -103,7 +103,8 @@ impl Oracle {
         }
         // The daily quota is checked now, and spent by the publication.
         let spent = self.site.actions.len();
-        let (before, bytes) = (self.uploads.clone(), it.length.unwrap_or(0));
+        let before = self.uploads.clone();
+        let bytes = it.length.unwrap_or(0);
         // There are two ids, so at most one other upload can make space.
         if self.check_storage(me, bytes).is_err() {
             self.uploads

@@ -21,7 +21,8 @@ impl Oracle {
         now: u64,
         time: u64,
     ) -> Option<Expected> {
-        let (actor, Batches(last, counted)) = (self.actor(command.actor, now), self.batches);
+        let actor = self.actor(command.actor, now);
+        let Batches(last, counted) = self.batches;
         match &command.operation {
             Operation::RecordViews(_) => {
                 self.batches.0.0 = time.max(last.0 + 1);
@@ -44,7 +45,8 @@ impl Oracle {
     pub(crate) fn views_operation(&self, rng: &mut Rng, video: VideoId) -> Operation {
         let Batches(last, counted) = self.batches;
         let [after, until] = [counted, last].map(|it| Timestamp(it.0 + rng.below(5) / 4));
-        let (batches, views) = ((after, until), vec![(video, 1)]);
+        let batches = (after, until);
+        let views = vec![(video, 1)];
         let choice = rng.index(24);
         let signal = [
             Signal::Watched,

@@ -18,7 +18,8 @@ impl Steps {
         oracle: &Oracle,
         me: UserId,
     ) -> Operation {
-        let (kind, at) = (rng.below(10), Timestamp(self.now + rng.below(5_000)));
+        let kind = rng.below(10);
+        let at = Timestamp(self.now + rng.below(5_000));
         let mut publish = self.publish(rng);
         publish.sharing.audience = [Public, Unlisted, Followers, Private]
             .get(rng.index(8))
@@ -27,7 +28,8 @@ impl Steps {
         match (kind, oracle.videos().iter().rfind(|it| it.author == me)) {
             (0..5, _) => {
                 let created = Timestamp(self.now - rng.below(20 * DAY_MS));
-                let (key, created) = (rng.below(3).to_string(), (kind > 0).then_some(created));
+                let key = rng.below(3).to_string();
+                let created = (kind > 0).then_some(created);
                 publish.import = (kind < 3).then_some(Source { key, created });
                 (publish.is_current, publish.publish_at) = (true, (kind > 1).then_some(at));
                 publish.into()

@@ -9,7 +9,8 @@ use super::{Oracle, user, video};
 
 /// `me` is the actor. Names are few and stay barred, so some accounts are spared.
 pub(super) fn operation(rng: &mut Rng, oracle: &Oracle, me: UserId) -> Operation {
-    let (user, video) = (user(rng, oracle), video(rng, oracle));
+    let user = user(rng, oracle);
+    let video = video(rng, oracle);
     let living = oracle
         .user_ids()
         .into_iter()
@@ -26,7 +27,8 @@ pub(super) fn operation(rng: &mut Rng, oracle: &Oracle, me: UserId) -> Operation
         }
         _ => {
             let id = rng.choose(&Vec::from_iter(&oracle.purges)).map(|it| **it);
-            let (id, limit) = (id.unwrap_or(PurgeId::of_video(user, video)), PURGE_MAX);
+            let id = id.unwrap_or(PurgeId::of_video(user, video));
+            let limit = PURGE_MAX;
             Purge { id, limit }.into()
         }
     }

@@ -23,10 +23,13 @@ impl Steps {
         let minute = oracle.request_time().unwrap_or(0) / MINUTE_MS;
         let issued = Timestamp((minute + [1, 16, 16, 16, 17][rng.index(5)]).saturating_sub(16) * MINUTE_MS);
         let challenge = Challenge { issued, id: RequestId([0xfc + [0, 1, 2][rng.index(3)]; 16]) };
-        let (secret, id, text) = (TotpSecret([1; 20]), rng.below(2), String::new);
+        let secret = TotpSecret([1; 20]);
+        let id = rng.below(2);
+        let text = String::new;
         let totp = Totp { secret, step: rng.below(9) };
         let named = |subject: u64| ExternalIdentity { issuer: text(), subject: subject.to_string() };
-        let (identity, verified_hash) = (named(id), oracle.password_of(me).unwrap_or_default());
+        let identity = named(id);
+        let verified_hash = oracle.password_of(me).unwrap_or_default();
         let passkey = Passkey { id, name: text(), domain: text(), credential: text(), created: issued, last_used: None };
         let change = |change| ChangeLoginMethod { verified_hash: verified_hash.clone(), change }.into();
         match rng.below(25) {
@@ -42,7 +45,8 @@ impl Steps {
             11 => Register { identity: Some((named(2 + self.requests), challenge)), ..self.register(rng, oracle) }.into(),
             12..15 => ConfirmSession { token: rng.choose(&oracle.tokens()).copied().unwrap_or_else(|| self.token()) }.into(),
             15 => {
-                let (token, scopes) = (self.some_token(rng, oracle), [Scope::ALL[rng.index(4)]].into_iter().collect());
+                let token = self.some_token(rng, oracle);
+                let scopes = [Scope::ALL[rng.index(4)]].into_iter().collect();
                 CreateApiToken { verified_hash, token, name: text(), scopes, lifetime_days: (id == 0).then_some(1) }.into()
             }
             16 | 17 => IssueTicket { challenge, identity: Some(identity), login_age_ms: Some(id) }.into(),

@@ -23,7 +23,8 @@ use super::{MINUTE_MS, Oracle, Steps, video};
 impl Steps {
     /// Imports a user and a new video of that user. Only imported videos need cleaning.
     fn import(&mut self, rng: &mut Rng) -> Operation {
-        let (name, password_hash) = ("imported".to_owned(), "$0".to_owned());
+        let name = "imported".to_owned();
+        let password_hash = "$0".to_owned();
         let Publish {
             title,
             video,
@@ -50,7 +51,8 @@ impl Steps {
 
     /// There are so few nodes and lease ids that they often match.
     pub(super) fn media_operation(&mut self, rng: &mut Rng, oracle: &Oracle) -> Operation {
-        let (video, file) = (video(rng, oracle), self.blob(rng));
+        let video = video(rng, oracle);
+        let file = self.blob(rng);
         let need = [Need::Nothing, Need::Smaller, Need::Playable, Need::Playable][rng.index(4)];
         let properties = Properties {
             width: 16,
@@ -64,7 +66,9 @@ impl Steps {
             author: UserId(1),
             video,
         });
-        let (node, lease, flag) = (NodeId(rng.below(2)), rng.below(2), rng.in_thousand(700));
+        let node = NodeId(rng.below(2));
+        let lease = rng.below(2);
+        let flag = rng.in_thousand(700);
         if oracle.has_v0_10() && rng.in_thousand(200) {
             return details_operation(rng, video, node);
         }
@@ -169,7 +173,8 @@ fn details_operation(rng: &mut Rng, video: VideoId, node: NodeId) -> Operation {
         language: text(["", "en", "de"]),
         is_opted_out: [None, Some(false), Some(true)][rng.index(3)],
     };
-    let (edit, captions) = (EditVideo::title(video, None), captions(rng));
+    let edit = EditVideo::title(video, None);
+    let captions = captions(rng);
     match rng.below(3) {
         0 => EditVideo {
             details: Some(changes),

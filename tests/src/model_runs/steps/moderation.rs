@@ -20,7 +20,8 @@ impl Steps {
             1 => Subject::User(user(rng, oracle)),
             _ => Subject::Video(video(rng, oracle)),
         };
-        let (text, flag) = (String::new(), rng.in_thousand(400));
+        let text = String::new();
+        let flag = rng.in_thousand(400);
         let (action, is_appealed) = rng
             .choose(&oracle.adverse_actions())
             .copied()
@@ -80,7 +81,8 @@ impl Steps {
 }
 
 fn rare_operation(rng: &mut Rng, oracle: &Oracle, subject: Subject) -> Operation {
-    let (user, created) = (user(rng, oracle), Timestamp(0));
+    let user = user(rng, oracle);
+    let created = Timestamp(0);
     let decision = Decide {
         subject: Some(subject),
         appeal: None,

@@ -21,7 +21,9 @@ impl Steps {
         oracle: &Oracle,
         me: UserId,
     ) -> Operation {
-        let (user, video, link) = (user(rng, oracle), video(rng, oracle), rng.below(3));
+        let user = user(rng, oracle);
+        let video = video(rng, oracle);
+        let link = rng.below(3);
         let audiences = [
             Audience::Public,
             Audience::Unlisted,

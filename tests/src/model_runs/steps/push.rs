@@ -9,7 +9,8 @@ pub(super) fn operation(rng: &mut Rng, me: UserId) -> Operation {
     match rng.below(5) {
         0 => UnsubscribePush { endpoint }.into(),
         1 => {
-            let (until, gone) = (rng.below(10), vec![(me, endpoint)]);
+            let until = rng.below(10);
+            let gone = vec![(me, endpoint)];
             SettlePushes { until, gone }.into()
         }
         _ => {

@@ -12,7 +12,8 @@ use super::Oracle;
 
 #[rustfmt::skip]
 pub(super) fn operation(rng: &mut Rng, oracle: &Oracle) -> Operation {
-    let (rotation, bytes) = (oracle.requested_rotations().saturating_sub(rng.below(2)), [1; 32]);
+    let rotation = oracle.requested_rotations().saturating_sub(rng.below(2));
+    let bytes = [1; 32];
     match rng.below(5) {
         0 => RequestRotation {}.into(),
         1 => RotateKeys { rotation, signing: SigningSecret(bytes), issuer: bytes, sealed_ca_key: Vec::new() }.into(),

@@ -29,8 +29,10 @@ const SETTINGS: [(&str, &str); 10] = [
 impl Steps {
     /// There are so few codes and forms that they often match.
     pub(super) fn site_operation(&mut self, rng: &mut Rng, oracle: &Oracle) -> Operation {
-        let (code, forms) = (CodeHash([[1, 2][rng.index(2)]; 32]), vec![rng.below(8)]);
-        let (hook, flag) = (Hook::ALL[rng.index(2)], rng.in_thousand(800));
+        let code = CodeHash([[1, 2][rng.index(2)]; 32]);
+        let forms = vec![rng.below(8)];
+        let hook = Hook::ALL[rng.index(2)];
+        let flag = rng.in_thousand(800);
         match rng.below(17) {
             0..3 => Register {
                 invitation: flag.then_some(code),

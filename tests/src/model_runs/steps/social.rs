@@ -21,7 +21,8 @@ pub(super) fn operation(
     let message = rng
         .choose(&oracle.between(me, peer))
         .map_or(MessageId(3), |it| it.id);
-    let (is_on, text) = (rng.in_thousand(750), rng.below(3).to_string());
+    let is_on = rng.in_thousand(750);
+    let text = rng.below(3).to_string();
     let collection = [
         Collection::Bookmarks,
         Collection::Reposts,

@@ -10,7 +10,8 @@ use super::{MINUTE_MS, Oracle, Steps};
 impl Steps {
     #[rustfmt::skip]
     pub(super) fn upload_operation(&mut self, rng: &mut Rng, oracle: &Oracle, me: UserId) -> Operation {
-        let (upload, length) = (rng.below(2), rng.in_thousand(500).then(|| 10 * rng.below(3)));
+        let upload = rng.below(2);
+        let length = rng.in_thousand(500).then(|| 10 * rng.below(3));
         let known = oracle.uploads.get(&(me, upload)).map(|it| it.offset);
         let offset = known.filter(|_| rng.in_thousand(900)).unwrap_or(0);
         let piece = rng.in_thousand(800).then(|| Piece { tag: 0, bytes: offset + 10 * rng.below(2), checksum: 0 });

@@ -194,7 +194,8 @@ async fn beside_ten_thousand_connections_others_are_at_most_twice_as_slow() {
     for (kind, text) in hostile_texts(&outsider, &anna, &video) {
         settle(node).await;
         let alone = medians(&client, &anna).await;
-        let (mut held, begun) = (Vec::with_capacity(CONNECTIONS), Instant::now());
+        let mut held = Vec::with_capacity(CONNECTIONS);
+        let begun = Instant::now();
         for _ in 0..CONNECTIONS {
             held.push(send_and_stop(node, OUTSIDER, &text).await);
         }
@@ -238,7 +239,8 @@ async fn five_thousand_paused_players_take_little_time_and_memory() {
     const PLAYERS: usize = 5_000;
     let pinned = start().await;
     let node = &pinned.cluster.nodes[0];
-    let (client, process) = (node.client(), node.process.as_ref().expect("it runs"));
+    let client = node.client();
+    let process = node.process.as_ref().expect("it runs");
     let anna = client.register("anna").await;
     let mut videos = Vec::new();
     for number in 0..=50 {
@@ -291,7 +293,8 @@ async fn a_new_user_logs_in_beside_a_hundred_addresses_that_never_pause() {
     let responses = Arc::<AtomicUsize>::default();
     let mut crowd = JoinSet::new();
     for network in 1..=100 {
-        let (client, responses) = (at([127, 1, network, 1]), Arc::clone(&responses));
+        let client = at([127, 1, network, 1]);
+        let responses = Arc::clone(&responses);
         crowd.spawn(async move {
             let parameters = [("username", "outsider"), ("password", "secret-1")];
             loop {

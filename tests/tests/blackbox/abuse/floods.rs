@@ -84,7 +84,8 @@ impl CheapClient {
             .ok_or(io::ErrorKind::InvalidData)?;
         let length = head.split_once("content-length: ");
         let length = length.and_then(|(_, rest)| rest.lines().next()?.parse::<usize>().ok());
-        let (mut received, mut tail) = (0, Vec::new());
+        let mut received = 0;
+        let mut tail = Vec::new();
         loop {
             received += count;
             tail.extend(&buffer[count.saturating_sub(LAST_CHUNK.len())..count]);
@@ -136,7 +137,8 @@ impl Stage {
         };
         let mut writers = JoinSet::new();
         for writer in 0..16 {
-            let (client, anna) = (client.clone(), stage.anna.clone());
+            let client = client.clone();
+            let anna = stage.anna.clone();
             writers.spawn(async move {
                 for number in (writer..comments).step_by(16) {
                     let text = format!("comment number {number}");
@@ -229,7 +231,8 @@ impl Stage {
 
     /// Sends one of the usual requests, each kind in turn. Returns whether it succeeded.
     async fn usual(&self, number: usize) -> bool {
-        let (Login { id, token }, video) = (&self.anna, self.video);
+        let Login { id, token } = &self.anna;
+        let video = self.video;
         let action = if number % 8 == 2 { 1 } else { 2 };
         let request = match number % 4 {
             0 => "GET /douyin/feed/".to_owned(),

@@ -48,7 +48,8 @@ fn rounds() -> u64 {
 
 #[tokio::test]
 async fn slow_mutated_input_harms_only_its_sender() {
-    let (seed, rounds) = (tier::seed(), rounds());
+    let seed = tier::seed();
+    let rounds = rounds();
     println!("YIN_SEED={seed} YIN_FUZZ_ROUNDS={rounds}");
     let place = |dir: &Path, n| dir.join(format!("n{n}"));
     let cluster = Cluster::start_as(3, CONFIG, place, |_, node| {

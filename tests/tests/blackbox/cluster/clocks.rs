@@ -77,7 +77,8 @@ async fn writes_pass(node: &Node, old: &Login, name: &str) {
 #[tokio::test]
 async fn slow_one_node_accepts_writes_while_its_clock_is_wrong_and_after() {
     let (cluster, clocks) = with_clocks(1).await;
-    let (node, clock) = (&cluster.nodes[0], &clocks[0]);
+    let node = &cluster.nodes[0];
+    let clock = &clocks[0];
     let login = node.client().register("anna").await;
     for (number, hours) in [8, 0, -8, 0, 2].into_iter().enumerate() {
         clock.set_ahead(hours * HOUR_S).expect("it is set");

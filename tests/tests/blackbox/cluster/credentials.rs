@@ -77,7 +77,8 @@ async fn slow_a_revoked_node_is_rejected_by_every_other() {
         let response = peek(&thief, &cluster.nodes[*n], *n as u64 + 1).await;
         assert!(response.is_ok(), "still a member: {response:?}");
     }
-    let (requested, number) = (&cluster.nodes[others[0]], (gone + 1).to_string());
+    let requested = &cluster.nodes[others[0]];
+    let number = (gone + 1).to_string();
     let (is_done, output) = command(requested, &["revoke", &number]);
     assert!(is_done, "{output}");
     // The stolen machine has the token with which it joined.

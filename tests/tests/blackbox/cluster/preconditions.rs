@@ -37,7 +37,8 @@ async fn slow_no_drain_or_transfer_stops_the_writes_unless_it_is_forced() {
     });
 
     // Gossip has not noticed it yet.
-    let (node, number) = (&cluster.nodes[0], (gone + 1).to_string());
+    let node = &cluster.nodes[0];
+    let number = (gone + 1).to_string();
     let silent = format!("node {number} does not respond");
     let reason = rejected(node, &drain);
     assert!(

@@ -393,7 +393,8 @@ async fn slow_an_address_of_another_node_or_of_none_is_rejected_with_a_reason() 
     // Nodes count as dead after some seconds of silence. If this machine stalls, that may happen for a
     // moment.
     let end = Instant::now() + Duration::from_secs(10);
-    let (mut right, mut all) = (0, 0);
+    let mut right = 0;
+    let mut all = 0;
     while Instant::now() < end {
         for node in &cluster.nodes[..3] {
             let status = node.query("status").expect("status responds");

@@ -74,7 +74,8 @@ impl<'a> Thief<'a> {
     }
 
     fn forge(&self, node: u64) -> Option<NodeIdentity> {
-        let (peer, request) = (PeerId(node), CertificateRequest::generate().unwrap());
+        let peer = PeerId(node);
+        let request = CertificateRequest::generate().unwrap();
         let certificate = self
             .authority
             .as_ref()?
@@ -125,9 +126,12 @@ impl<'a> Thief<'a> {
     }
 
     async fn read_later_data(&self, victim: &Login) -> [(&'static str, bool); 3] {
-        let (node, user, expires_ms) = (self.target, victim.id, now_ms() + 600_000);
+        let node = self.target;
+        let user = victim.id;
+        let expires_ms = now_ms() + 600_000;
         let (video, url) = publish_privately(node, victim).await;
-        let (file, expires) = (url.split('?').next().unwrap(), expires_ms / 1_000);
+        let file = url.split('?').next().unwrap();
+        let expires = expires_ms / 1_000;
         let signature = self.sign(
             "media",
             [video, 0, user, expires]
@@ -269,7 +273,8 @@ async fn slow_a_revocation_survives_the_leaders_death_and_an_offline_voter_retur
     let seal_file = |cluster: &Cluster, n: usize| {
         std::fs::read(cluster.nodes[n].data.join("seal.json")).unwrap()
     };
-    let (old_seal, leader) = (seal_file(&cluster, offline), cluster.leader().await);
+    let old_seal = seal_file(&cluster, offline);
+    let leader = cluster.leader().await;
     let revoke = words(&[
         "revoke",
         &(revoked + 1).to_string(),

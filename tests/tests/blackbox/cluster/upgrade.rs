@@ -109,7 +109,8 @@ async fn rollback_is_rejected(cluster: &mut Cluster, old: PathBuf) {
     let log = cluster.nodes[2].log();
     assert!(log.contains("start the newer build again"), "{log}");
 
-    let (first, token) = (cluster.nodes[0].cluster.to_string(), cluster.token.clone());
+    let first = cluster.nodes[0].cluster.to_string();
+    let token = cluster.token.clone();
     let data = cluster.dir.path().join("late");
     let join = words(&[
         "serve",
@@ -218,33 +219,39 @@ async fn open_and_replay(version: &str) {
     std::fs::remove_dir_all(repaired.join("state")).expect("removed");
     execute("repair --yes", &repaired);
     for (old, new) in [(&restored, &replayed), (&data, &repaired)] {
-        let (old, new) = (pairs(old), pairs(new));
+        let old = pairs(old);
+        let new = pairs(new);
         let different: Vec<_> = old.symmetric_difference(&new).map(|it| &it.0).collect();
         assert!(old.len() > 300 && different.is_empty(), "{different:#?}");
     }
 
     for data in [data, restored] {
         let mut node = Node::new(data.clone(), data.with_extension("log")).expect("ports");
-        let (http, cluster) = (node.http, node.cluster);
+        let http = node.http;
+        let cluster = node.cluster;
         let up = format!("up --config yin.toml --http-listen {http} --cluster-listen {cluster}");
         node.start(command(&up, &data)).expect("started");
         node.ready().await;
         level_when(&node, "the new level", |it| it["level"] == LATEST).await;
         execute("verify --blobs", &data);
-        let client = node.client();
-        let credentials = [("username", "ben ali"), ("password", "correct horse")];
-        let ben = login_of(&client.post("/douyin/user/login/", &credentials).await);
-        let feed = client.get("/douyin/feed/", &[]).await;
-        let video = &feed["video_list"][0];
-        assert_eq!(video["title"], "Paper lanterns #night");
-        contract::media_is_reachable(video).await;
-        // In 0.9.0, the setting has the value `refuse`.
-        let comment = client.comment(&ben, video["id"].as_u64().expect("an id"), "forbidden");
-        assert_eq!(
-            expect_response("comment", comment.await)["status_code"],
-            1010
-        );
+        serves_the_old_site(&node).await;
     }
+}
+
+async fn serves_the_old_site(node: &Node) {
+    let client = node.client();
+    let credentials = [("username", "ben ali"), ("password", "correct horse")];
+    let ben = login_of(&client.post("/douyin/user/login/", &credentials).await);
+    let feed = client.get("/douyin/feed/", &[]).await;
+    let video = &feed["video_list"][0];
+    assert_eq!(video["title"], "Paper lanterns #night");
+    contract::media_is_reachable(video).await;
+    // In 0.9.0, the setting has the value `refuse`.
+    let comment = client.comment(&ben, video["id"].as_u64().expect("an id"), "forbidden");
+    assert_eq!(
+        expect_response("comment", comment.await)["status_code"],
+        1010
+    );
 }
 
 #[test]

@@ -39,7 +39,8 @@ fn restore<'a>(from: &'a str, data: &'a Path) -> Vec<&'a str> {
 #[tokio::test]
 async fn slow_a_copy_of_a_cluster_is_kept_out_and_both_alert() {
     let mut cluster = Cluster::start(1).await;
-    let (dir, data) = (cluster.dir.path().to_owned(), cluster.nodes[0].data.clone());
+    let dir = cluster.dir.path().to_owned();
+    let data = cluster.nodes[0].data.clone();
     has_risen(&cluster.nodes[0]).await;
     for broken in [
         data.join("backup"),
@@ -105,7 +106,8 @@ async fn slow_a_copy_of_a_cluster_is_kept_out_and_both_alert() {
 
 /// Restores the contested location, which then holds two clusters. A claim ends the original's warning.
 async fn restores_the_owner(cluster: &Cluster, location: &Path, anna: &Login, ben: &Login) {
-    let (dir, data) = (cluster.dir.path(), &cluster.nodes[0].data);
+    let dir = cluster.dir.path();
+    let data = &cluster.nodes[0].data;
     let new = dir.join("new");
     let printed = run(&restore(path(location), &new))
         .await
@@ -140,7 +142,8 @@ async fn slow_a_recovery_fetches_what_the_backup_and_a_learner_have() {
     let learner = cluster.add_with(&["--may-vote", "false"]);
     cluster.nodes[learner].ready().await;
     let dir = cluster.dir.path().to_owned();
-    let (location, client) = (dir.join("backups"), cluster.nodes[0].client());
+    let location = dir.join("backups");
+    let client = cluster.nodes[0].client();
     let [anna, ben] = [client.register("anna").await, client.register("ben").await];
     config(&cluster.nodes[0], &["set", "backup.node", "3"]).expect("it is set");
     config(&cluster.nodes[0], &["set", "backup.to", path(&location)]).expect("it is set");
@@ -194,7 +197,8 @@ async fn slow_a_recovery_fetches_what_the_backup_and_a_learner_have() {
 async fn use_second_server(cluster: &Cluster, key: &Path) -> S3 {
     let dir = cluster.dir.path();
     let mut second = S3::new(dir.join("second"), dir.join("second.log")).expect("a port");
-    let (address, secret) = (second.address, dir.join("secret"));
+    let address = second.address;
+    let secret = dir.join("secret");
     fs::write(&secret, "second-secret").expect("written");
     let mut command = server();
     command
@@ -218,7 +222,9 @@ async fn use_second_server(cluster: &Cluster, key: &Path) -> S3 {
 async fn slow_an_encrypted_backup_on_a_second_server_outlives_the_first() {
     let mut cluster = Cluster::start(1).await;
     let dir = cluster.dir.path().to_owned();
-    let (key, wrong, config_file) = (dir.join("key"), dir.join("wrong"), dir.join("yin.toml"));
+    let key = dir.join("key");
+    let wrong = dir.join("wrong");
+    let config_file = dir.join("yin.toml");
     for file in [&key, &wrong] {
         let printed = run(&["backup", "keygen", "--key-file", path(file)])
             .await
@@ -252,7 +258,8 @@ async fn slow_an_encrypted_backup_on_a_second_server_outlives_the_first() {
     cluster.s3.kill();
     fs::remove_dir_all(dir.join("s3")).expect("the first server is deleted");
     cluster.start_s3().await;
-    let (new, endpoint) = (dir.join("new"), format!("http://{}", cluster.s3.address));
+    let new = dir.join("new");
+    let endpoint = format!("http://{}", cluster.s3.address);
     let mut words = restore("s3://yin/safe", &new);
     words.extend([
         "--with-blobs",
@@ -275,7 +282,8 @@ async fn slow_an_encrypted_backup_on_a_second_server_outlives_the_first() {
 #[tokio::test]
 async fn slow_files_that_are_truncated_or_gone_are_reported() {
     let mut cluster = Cluster::start(1).await;
-    let (location, node) = (cluster.dir.path().join("backups"), &cluster.nodes[0]);
+    let location = cluster.dir.path().join("backups");
+    let node = &cluster.nodes[0];
     config(node, &["set", "backup.to", path(&location)]).expect("it is set");
     is_saved(node).await;
     // As if a network file system had been unmounted.

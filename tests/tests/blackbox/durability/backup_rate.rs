@@ -52,7 +52,8 @@ fn write_dump(file: &Path) {
 
 /// Returns how many writes there were during some work, and how many seconds that took.
 async fn counted(written: &Cell<u64>, work: impl Future<Output = ()>) -> [f64; 2] {
-    let (before, began) = (written.get(), Instant::now());
+    let before = written.get();
+    let began = Instant::now();
     work.await;
     let writes = written.get() - before;
     [writes as f64, began.elapsed().as_secs_f64()]
@@ -64,8 +65,10 @@ async fn a_million_records_are_backed_up_beside_writes() {
     let quick_hashes = "[api.password]\nmemory_kib = 64\npasses = 1\n";
     let cluster = Cluster::start_configured(1, quick_hashes).await;
     has_risen(&cluster.nodes[0]).await;
-    let (dir, old) = (cluster.dir.path(), &cluster.nodes[0]);
-    let (dump, data) = (dir.join("dump.sql"), path(&old.data));
+    let dir = cluster.dir.path();
+    let old = &cluster.nodes[0];
+    let dump = dir.join("dump.sql");
+    let data = path(&old.data);
     write_dump(&dump);
     let import = ["import", "goyin", "--salt", "salt", "--data", data];
     let sources = ["--mysql", path(&dump), "--videos", path(dir)];
@@ -78,7 +81,8 @@ async fn a_million_records_are_backed_up_beside_writes() {
 
     let reader = old.client().register("reader").await;
     // Nothing is written any more, so old and new must be equal.
-    let (place, new) = (dir.join("backups"), dir.join("new"));
+    let place = dir.join("backups");
+    let new = dir.join("new");
     let backup = ["backup", "--data", data, "--to", path(&place)];
     run_for(LIMIT, &backup).await.expect("a backup");
     let restore = ["restore", "--from", path(&place), "--data", path(&new)];
@@ -132,7 +136,8 @@ async fn rates(cluster: &Cluster) -> [f64; 2] {
         let [from, to] = ["from", "to"].map(|name| format!("{name}-{n}"));
         pairs.push([client.register(&from).await, client.register(&to).await]);
     }
-    let (written, is_done) = (Cell::new(0), Cell::new(false));
+    let written = Cell::new(0);
+    let is_done = Cell::new(false);
     let writing = join_all(pairs.iter().map(async |[from, to]| {
         while !is_done.get() {
             send_message(&client, from, to, "hello").await;

@@ -341,7 +341,8 @@ async fn slow_a_backup_that_is_interrupted_is_marked_and_never_restored() {
     let data = path(&cluster.nodes[0].data).to_owned();
     let endpoint = format!("http://{}", cluster.s3.address);
     let server = ["--s3-path-style", "--s3-endpoint", &endpoint];
-    let (folder, new) = (dir.join("backups"), dir.join("new"));
+    let folder = dir.join("backups");
+    let new = dir.join("new");
     for (place, files) in [
         (path(&folder), folder.clone()),
         ("s3://yin/safe", dir.join("s3/yin/safe")),
@@ -398,7 +399,8 @@ async fn slow_scheduled_backups_are_tried_and_old_ones_deleted() {
     let node = &cluster.nodes[0];
     has_risen(node).await;
     let place = cluster.dir.path().join("backups");
-    let (place, data) = (path(&place), path(&node.data));
+    let place = path(&place);
+    let data = path(&node.data);
     config(node, &["set", "backup.to", place]).expect("it is set");
     let latest = || async { Some(node.query("status").ok()?["backup"].clone()) };
     wait::until("a scheduled backup", TIMEOUT, || async {
@@ -450,7 +452,8 @@ async fn slow_videos_are_restored_and_one_old_disk_is_enough() {
     let client = cluster.nodes[0].client();
     let [anna, ben] = [client.register("anna").await, client.register("ben").await];
     let dir = cluster.dir.path().to_owned();
-    let (place, new) = (dir.join("backups"), dir.join("new"));
+    let place = dir.join("backups");
+    let new = dir.join("new");
     let data = path(&cluster.nodes[0].data).to_owned();
     let backup = ["backup", "--with-blobs", "--data", &data, "--to"];
     let backup = [&backup[..], &[path(&place)]].concat();

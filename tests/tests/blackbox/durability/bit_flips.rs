@@ -93,8 +93,10 @@ impl Readers {
             tasks: Vec::new(),
         };
         for client in clients {
-            let (wrong, right) = (readers.wrong.clone(), readers.right.clone());
-            let (stop, users) = (readers.stop.clone(), users.clone());
+            let wrong = readers.wrong.clone();
+            let right = readers.right.clone();
+            let stop = readers.stop.clone();
+            let users = users.clone();
             readers.tasks.push(tokio::spawn(async move {
                 let mut ticks = tokio::time::interval(READ_EVERY);
                 for (user, name) in users.iter().cycle() {
@@ -166,7 +168,8 @@ fn id(node: &Node) -> Option<u64> {
 
 /// Returns the files of one kind below a node's data directory. The kinds are those of [`FILES`].
 pub(crate) fn files(data: &Path, kind: &str) -> Vec<PathBuf> {
-    let (mut found, mut left) = (Vec::new(), vec![data.join("state"), data.join("log")]);
+    let mut found = Vec::new();
+    let mut left = vec![data.join("state"), data.join("log")];
     while let Some(dir) = left.pop() {
         // A snapshot's directory may disappear meanwhile.
         let Ok(entries) = std::fs::read_dir(&dir) else {
@@ -250,7 +253,8 @@ async fn slow_a_flipped_bit_in_a_running_nodes_state_heals() {
         let healed = "three voters, the healed node among them";
         let new = wait::until(healed, TIMEOUT, || async {
             let status = cluster.nodes[victim].query("status").ok()?;
-            let (new, voters) = (id(&cluster.nodes[victim])?, status["voters"].as_array()?);
+            let new = id(&cluster.nodes[victim])?;
+            let voters = status["voters"].as_array()?;
             (voters.len() == 3 && voters.contains(&new.into())).then_some(new)
         })
         .await;

@@ -19,7 +19,8 @@ use crate::social::app;
 #[tokio::test]
 async fn unknown_files_are_kept_and_reported() {
     let mut site = Site::new(false).await;
-    let (video, data) = (site.upload(1_000).await.unwrap(), site.node.data.clone());
+    let video = site.upload(1_000).await.unwrap();
+    let data = site.node.data.clone();
     site.stop().await;
     let is_cached = files(&data.join("cache"))
         .iter()
@@ -129,10 +130,8 @@ async fn slow_a_full_disk_lets_users_withdraw_and_protect_themselves() {
     };
     let comment = send(post(&format!("{video}/comments"))).await.unwrap();
     let [comment, ada] = [&comment["id"], &comment["author"]["id"]].map(|it| it.as_str().unwrap());
-    let (comment, messages) = (
-        format!("{video}/comments/{comment}"),
-        format!("conversations/{ada}/messages"),
-    );
+    let comment = format!("{video}/comments/{comment}");
+    let messages = format!("conversations/{ada}/messages");
     let request = site
         .node
         .client()
@@ -189,7 +188,8 @@ async fn slow_a_full_disk_lets_users_withdraw_and_protect_themselves() {
 #[tokio::test]
 async fn slow_repair_shows_its_plan_and_rebuilds_from_each_base() {
     let mut site = Site::new(false).await;
-    let (mut videos, data) = (Vec::new(), site.node.data.clone());
+    let mut videos = Vec::new();
+    let data = site.node.data.clone();
     for (base, lost) in [
         ("beginning", &["state"][..]),
         ("state", &["log"]),
@@ -217,7 +217,8 @@ async fn slow_repair_shows_its_plan_and_rebuilds_from_each_base() {
                     .map(|file| (fs::read(&file).unwrap(), file)),
             )
         };
-        let (before, plan) = (contents(), site.run(&repair).await.unwrap_err());
+        let before = contents();
+        let plan = site.run(&repair).await.unwrap_err();
         assert!(plan.contains(&format!("rebuild from the {base}")), "{plan}");
         assert!(contents() == before, "showing the plan changed a file");
         site.run(&format!("{repair} --yes")).await.unwrap();
@@ -243,7 +244,8 @@ async fn slow_outdated_data_loses_no_later_video() {
     let mut site = Site::new(false).await;
     site.enable_backups().await;
     site.stop().await;
-    let (data, old) = (site.node.data.clone(), site.dir.path().join("old"));
+    let data = site.node.data.clone();
+    let old = site.dir.path().join("old");
     app::run(
         tokio::process::Command::new("cp")
             .arg("-a")
@@ -331,7 +333,8 @@ async fn slow_each_copy_of_a_video_repairs_the_other() {
 async fn backup_and_restore_report_corrupt_and_missing_files() {
     let mut site = Site::new(false).await;
     let video = site.upload(1_000).await.unwrap();
-    let (file, backups) = (site.node.data.join(&video.file), site.backups());
+    let file = site.node.data.join(&video.file);
+    let backups = site.backups();
     let backup = async |name| {
         let command = format!("backup --with-blobs --to {}-{name}", path(&backups));
         site.run(&command).await.unwrap()

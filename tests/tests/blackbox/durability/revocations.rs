@@ -13,7 +13,8 @@ use crate::operations::config::has_risen;
 #[rustfmt::skip]
 async fn slow_a_secured_account_and_a_private_video_stay_so_after_a_restore() {
     let cluster = Cluster::start_configured(1, "[media]\njobs_max = 0\n").await;
-    let (old, place) = (&cluster.nodes[0], cluster.dir.path().join("backups"));
+    let old = &cluster.nodes[0];
+    let place = cluster.dir.path().join("backups");
     has_risen(old).await;
     let client = old.client();
     let [anna, ben] = [client.register("anna").await, client.register("ben").await];
@@ -37,7 +38,8 @@ async fn slow_a_secured_account_and_a_private_video_stay_so_after_a_restore() {
     run(&backup).await.expect("a second backup");
 
     for (flags, visible) in [(&[][..], 0), (&["--undelete"], 1), (&["--exact"], 2)] {
-        let (new, is_exact) = (cluster.dir.path().join(format!("new{visible}")), visible == 2);
+        let new = cluster.dir.path().join(format!("new{visible}"));
+        let is_exact = visible == 2;
         let restore = ["restore", "--from", path(&place), "--data", path(&new), "--index", &index];
         let output = run(&[&restore, flags].concat()).await.expect("restored");
         let node = start(&cluster, &new, &[]).await;

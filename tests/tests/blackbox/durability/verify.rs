@@ -68,7 +68,8 @@ fn show(data: &Path, what: &[&str]) -> Result<Value, String> {
 
 /// Checks what support sees of an author, a video with one like, and a message.
 fn assert_shown(data: &Path, load: &Load) {
-    let (author, video) = (load.author.id.to_string(), load.video.to_string());
+    let author = load.author.id.to_string();
+    let video = load.video.to_string();
     let shown = show(data, &["video", &video]).expect("shown");
     assert_eq!(shown["video"]["favorite_count"], 1, "{shown:#}");
     assert_eq!(shown["video"]["author"], load.author.id, "{shown:#}");

@@ -158,15 +158,18 @@ async fn download_avatar(node: &Node, token: &str) -> Vec<u8> {
 
 /// Uploads an avatar, and restores a backup into an empty bucket.
 async fn restores_the_avatar(cluster: &Cluster, token: &str) {
-    let (node, dir) = (&cluster.nodes[0], cluster.dir.path());
+    let node = &cluster.nodes[0];
+    let dir = cluster.dir.path();
     let image = &include_bytes!("../../../../api/web/icons/icon-180.png")[..];
     let upload = node.client().raw(Method::PUT, "/v1/me/avatar");
     let response = upload.bearer_auth(token).body(image).send().await;
     assert_eq!(response.expect("a response").status(), 200);
     let avatar = download_avatar(node, token).await;
 
-    let (place, new) = (dir.join("backups"), dir.join("new"));
-    let (data, place) = (path(&node.data), path(&place));
+    let place = dir.join("backups");
+    let new = dir.join("new");
+    let data = path(&node.data);
+    let place = path(&place);
     let backup = ["backup", "--with-blobs", "--data", data, "--to", place];
     run(&backup).await.expect("a backup");
     fs::create_dir(dir.join("s3/other")).expect("a bucket");

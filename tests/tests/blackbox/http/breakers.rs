@@ -201,7 +201,8 @@ async fn slow_without_a_leader_a_node_serves_at_once_what_it_can() {
     assert!(!matches!(newest, Outcome::Responded(_)), "{newest:?}");
     let follow = || {
         let request = client.raw(Method::POST, "/douyin/relation/action/");
-        let (to, token) = (anna.id.to_string(), anna.token.as_str());
+        let to = anna.id.to_string();
+        let token = anna.token.as_str();
         request.query(&[("token", token), ("to_user_id", &to), ("action_type", "1")])
     };
     let written = at_once(&client, follow).await;

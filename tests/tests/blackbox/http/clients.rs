@@ -101,7 +101,8 @@ async fn slow_links_begin_with_the_address_that_clients_of_a_proxy_use() {
     let author = client.register("anna").await;
     expect_response("publish", client.publish(&author, "a clip", clip()).await);
     let own = format!("{}/", cluster.nodes[0].url());
-    let (outer, outer_host) = (("Host", "yin.example"), ("X-Forwarded-Host", "yin.example"));
+    let outer = ("Host", "yin.example");
+    let outer_host = ("X-Forwarded-Host", "yin.example");
     let https = ("X-Forwarded-Proto", "https");
     // Not every peer may choose the links.
     links_begin(&cluster.nodes[0], &[outer_host, https], &own).await;
@@ -143,10 +144,8 @@ async fn slow_links_begin_with_the_address_that_clients_of_a_proxy_use() {
 async fn a_long_poll_does_not_outlast_its_client() {
     let cluster = Cluster::start(1).await;
     let client = cluster.nodes[0].client();
-    let (anna, berta) = (
-        client.register("anna").await,
-        client.register("berta").await,
-    );
+    let anna = client.register("anna").await;
+    let berta = client.register("berta").await;
     let impatient = reqwest::Client::builder()
         .read_timeout(Duration::from_secs(5))
         .build()
@@ -184,7 +183,8 @@ async fn slow_a_bucket_that_restarts_costs_no_upload_and_no_player() {
     let whole = get().await.bytes().await.expect("the video");
 
     cluster.s3.kill();
-    let (uploader, author) = (client.clone(), login.clone());
+    let uploader = client.clone();
+    let author = login.clone();
     let upload = tokio::spawn(async move { uploader.publish(&author, "meanwhile", clip()).await });
     let playing = get().await;
     assert!(playing.status().is_success(), "{}", playing.status());

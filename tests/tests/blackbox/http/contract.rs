@@ -147,7 +147,8 @@ async fn like_and_comment(roaming: &Roaming, ann: &Login, bob: &Login, video: u6
         .list("/douyin/comment/list/", "comment_list", ann, video)
         .await;
     assert_eq!(comments[0]["content"], "nice");
-    let (video, comment) = (video.to_string(), comments[0]["id"].to_string());
+    let video = video.to_string();
+    let comment = comments[0]["id"].to_string();
     let parameters = [
         ("token", ann.token.as_str()),
         ("video_id", &video),

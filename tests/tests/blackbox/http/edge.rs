@@ -119,7 +119,8 @@ async fn slow_nodes_without_a_public_address_stay_private() {
 #[tokio::test]
 async fn slow_a_cut_off_node_names_the_others_and_claims_no_lag_even_after_a_restart() {
     let mut cluster = Cluster::start(2).await;
-    let (other, client) = (cluster.nodes[0].url(), cluster.nodes[1].client());
+    let other = cluster.nodes[0].url();
+    let client = cluster.nodes[1].client();
     let file = cluster.nodes[1].data.join("urls.json");
     wait::until("the URL to be stored", TIMEOUT, || async {
         file.exists().then_some(())

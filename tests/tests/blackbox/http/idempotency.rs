@@ -15,7 +15,8 @@ const PUBLISH: &str = "/douyin/publish/action/";
 /// Sends a comment, a message and a video, each with a key. Returns the id of the comment.
 async fn write_all(client: &Client, ann: &Login, video: &str, bob: &str) -> u64 {
     let token = ("token", ann.token.as_str());
-    let (comment, message) = (("comment_text", "nice"), ("content", "hello"));
+    let comment = ("comment_text", "nice");
+    let message = ("content", "hello");
     let action = ("action_type", "1");
     let posts = [
         (COMMENT, vec![token, action, comment, ("video_id", video)]),
@@ -58,9 +59,12 @@ async fn story_a_retry_after_a_failover_applies_once() {
     }
     let leader = cluster.leader().await;
     let client = cluster.nodes[leader].client();
-    let (ann, bob) = (client.register("ann").await, client.register("bob").await);
+    let ann = client.register("ann").await;
+    let bob = client.register("bob").await;
     expect_response("publish", client.publish(&ann, "first", clip()).await);
-    let (token, me, bob) = (ann.token.clone(), ann.id.to_string(), bob.id.to_string());
+    let token = ann.token.clone();
+    let me = ann.id.to_string();
+    let bob = bob.id.to_string();
     let own = [("token", token.as_str()), ("user_id", &me)];
     let published = client.get("/douyin/publish/list/", &own).await;
     let video = published["video_list"][0]["id"].to_string();

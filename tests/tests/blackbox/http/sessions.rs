@@ -43,10 +43,8 @@ async fn slow_a_client_that_stays_is_served_by_its_node_alone() {
     let cluster = Cluster::start(3).await;
     let far = (cluster.leader().await + 1) % 3;
     let clients = cluster.clients();
-    let (ann, bob) = (
-        clients[far].register("ann").await,
-        clients[far].register("bob").await,
-    );
+    let ann = clients[far].register("ann").await;
+    let bob = clients[far].register("bob").await;
     let own = [("token", ann.token.as_str())];
     for follows in [true, false, true] {
         stay(&cluster.nodes[far], &ann).await;
@@ -66,10 +64,8 @@ async fn slow_a_node_that_was_stopped_shows_nothing_old() {
     let leader = cluster.leader().await;
     let far = (leader + 1) % 3;
     let clients = cluster.clients();
-    let (ann, bob) = (
-        clients[far].register("ann").await,
-        clients[far].register("bob").await,
-    );
+    let ann = clients[far].register("ann").await;
+    let bob = clients[far].register("bob").await;
     stay(&cluster.nodes[far], &ann).await;
     let mut signal = |signal| {
         let process = cluster.nodes[far].process.as_mut();

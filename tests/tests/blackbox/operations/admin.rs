@@ -117,7 +117,8 @@ async fn slow_the_admin_port_responds_during_a_start_and_beside_silent_connectio
     cluster.nodes[0].wait_for_log(&output).await;
     cluster.stop(0).await;
 
-    let (file, token) = (cluster.dir.path().join("token"), "the-same-for-all-nodes");
+    let file = cluster.dir.path().join("token");
+    let token = "the-same-for-all-nodes";
     std::fs::write(&file, token).expect("written");
     let address = free_address().expect("a free port").to_string();
     let flags = ["--admin-listen", &address, "--admin-token-file"];

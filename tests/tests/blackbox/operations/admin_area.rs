@@ -19,10 +19,8 @@ async fn start() -> (Node, String, TempDir) {
     harness::client::provide_tls();
     let dir = tempfile::tempdir().expect("a directory");
     let disk = rustix::fs::statvfs(dir.path()).expect("its free space");
-    let (config, reserve) = (
-        dir.path().join("yin.toml"),
-        disk.f_bavail * disk.f_frsize / 3 * 2,
-    );
+    let config = dir.path().join("yin.toml");
+    let reserve = disk.f_bavail * disk.f_frsize / 3 * 2;
     std::fs::write(
         &config,
         format!("[api]\noverload_wait_ms = 10_000\n[media]\njobs_max = 0\n[storage]\nspool_reserve_bytes = {reserve}\n"),

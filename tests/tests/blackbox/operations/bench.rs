@@ -21,7 +21,8 @@ async fn a_build_that_takes_too_long_is_noticed() {
             .stdin(Stdio::null())
             .output()
             .expect("the bench can be started");
-        let (printed, errors) = (output.stdout, String::from_utf8_lossy(&output.stderr));
+        let printed = output.stdout;
+        let errors = String::from_utf8_lossy(&output.stderr);
         let printed = String::from_utf8_lossy(&printed);
         assert_eq!(output.status.success(), is_fast, "{errors}");
         assert!(

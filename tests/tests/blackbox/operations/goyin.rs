@@ -105,10 +105,8 @@ async fn small_bucket(cluster: &Cluster) -> String {
 async fn a_dump_is_imported_once_however_often_it_is_read() {
     let cluster = Cluster::start(1).await;
     has_risen(&cluster.nodes[0]).await;
-    let (mysql, redis) = (
-        format!("{FIXTURES}/dump.sql"),
-        format!("{FIXTURES}/dump.rdb"),
-    );
+    let mysql = format!("{FIXTURES}/dump.sql");
+    let redis = format!("{FIXTURES}/dump.rdb");
     let videos = small_bucket(&cluster).await;
     let more = cluster.dir.path().join("more.sql");
     std::fs::write(&more, MORE_ROWS).expect("written");
@@ -229,16 +227,19 @@ fn large_data() -> LargeData {
     let user = |n: u64| format!("({},'u{n}',MD5('secret-anntiktok-salt'),'','','')", id(n));
     insert("user", (0..USERS).map(user).collect());
     let video = |n: u64| {
-        let (author, url) = (id(n * 7 % USERS), format!("http://m/tiktok/2023/08/20/{n}"));
+        let author = id(n * 7 % USERS);
+        let url = format!("http://m/tiktok/2023/08/20/{n}");
         let time = 1_692_523_201 + n;
         format!("({},{author},'{url}.png','{url}.mp4','v{n}',{time})", id(n))
     };
     insert("video", (0..VIDEOS).map(video).collect());
 
-    let (mut rows, mut likes) = (Vec::new(), BTreeSet::new());
+    let mut rows = Vec::new();
+    let mut likes = BTreeSet::new();
     for n in 0..RELATIONS {
         // The last videos and users do not exist.
-        let (user, video) = (rng.below(USERS + 20), rng.below(VIDEOS + 20));
+        let user = rng.below(USERS + 20);
+        let video = rng.below(VIDEOS + 20);
         let action = if rng.in_thousand(100) { 2 } else { 1 };
         if action == 1 && user < USERS && video < VIDEOS {
             likes.insert((user, video));
@@ -252,7 +253,8 @@ fn large_data() -> LargeData {
     }
     insert("favorite", rows);
 
-    let (mut rows, mut follows) = (Vec::new(), BTreeSet::new());
+    let mut rows = Vec::new();
+    let mut follows = BTreeSet::new();
     let mut sets: BTreeMap<u64, BTreeSet<u64>> = BTreeMap::new();
     for n in 1..=RELATIONS {
         // One user follows thousands, so Redis stores this set in another form.
@@ -294,19 +296,25 @@ fn insert_texts(
     mut insert: impl FnMut(&str, Vec<String>),
 ) -> (BTreeMap<u64, u64>, Vec<String>) {
     let nanoseconds = |n: u64| (1_692_600_000 + n) * 1_000_000_000;
-    let (mut rows, mut comments) = (Vec::new(), BTreeMap::new());
+    let mut rows = Vec::new();
+    let mut comments = BTreeMap::new();
     for n in 0..COMMENTS {
-        let (user, video) = (rng.below(USERS + 20), rng.below(VIDEOS + 20));
+        let user = rng.below(USERS + 20);
+        let video = rng.below(VIDEOS + 20);
         let text = if rng.in_thousand(20) { " " } else { "nice" };
         if text == "nice" && user < USERS && video < VIDEOS {
             *comments.entry(video).or_default() += 1;
         }
-        let (number, user, video, time) = (id(n), id(user), id(video), nanoseconds(n));
+        let number = id(n);
+        let user = id(user);
+        let video = id(video);
+        let time = nanoseconds(n);
         rows.push(format!("({number},{user},{video},1,'{text}',{time})"));
     }
     insert("comment", rows);
 
-    let (mut rows, mut messages) = (Vec::new(), Vec::new());
+    let mut rows = Vec::new();
+    let mut messages = Vec::new();
     let [one, other] = CHATTING.map(id);
     for n in 1..=MESSAGES {
         let pair = if n % 3 == 0 {
@@ -501,6 +509,7 @@ async fn shows_user(client: &Client, data: &LargeData, n: u64) {
         let comments = data.comments.get(video).copied().unwrap_or_default();
         (format!("\"v{video}\""), Some(likes), Some(comments))
     });
-    let (shown, expected): (Vec<_>, Vec<_>) = (shown.collect(), expected.collect());
+    let shown: Vec<_> = shown.collect();
+    let expected: Vec<_> = expected.collect();
     assert_eq!(shown, expected, "videos of u{n}");
 }

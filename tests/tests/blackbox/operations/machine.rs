@@ -47,7 +47,8 @@ async fn slow_idle_clients_do_not_take_the_files_that_snapshots_need() {
         idle.push(TcpStream::connect(node.http).await.expect("connected"));
     }
     let client = node.client();
-    let (from, to) = (client.register("from").await, client.register("to").await);
+    let from = client.register("from").await;
+    let to = client.register("to").await;
     let built = node.snapshots_built();
     let began = Instant::now();
     for number in 0.. {

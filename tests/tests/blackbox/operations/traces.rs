@@ -60,7 +60,8 @@ impl Collector {
             spans: Arc::default(),
             hangs: watch::Sender::new(false),
         };
-        let (spans, hangs) = (Arc::clone(&collector.spans), collector.hangs.subscribe());
+        let spans = Arc::clone(&collector.spans);
+        let hangs = collector.hangs.subscribe();
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 tokio::spawn(respond(stream, Arc::clone(&spans), hangs.clone()));

@@ -78,10 +78,8 @@ pub(crate) async fn sign_up(
         .await
         .expect("JSON");
     let token = body["token"].as_str().ok_or(body["code"].clone())?;
-    let (id, token) = (
-        body["user"]["id"].as_str().expect("an id"),
-        token.to_owned(),
-    );
+    let id = body["user"]["id"].as_str().expect("an id");
+    let token = token.to_owned();
     let id = id.parse().expect("a number");
     Ok(Login { id, token })
 }
@@ -161,7 +159,8 @@ async fn without_a_data_directory_a_local_site_is_kept_in_the_home_directory() {
 #[tokio::test]
 async fn slow_one_command_makes_a_site_whose_videos_survive_a_restore_and_a_move() {
     let mut cluster = empty_server(None).await;
-    let (client, data) = (cluster.nodes[0].client(), cluster.nodes[0].data.clone());
+    let client = cluster.nodes[0].client();
+    let data = cluster.nodes[0].data.clone();
     // Somebody's home directory is not a data directory.
     std::fs::create_dir_all(data.join("videos/holiday")).unwrap();
     for (words, advice) in [
@@ -242,10 +241,12 @@ async fn a_power_cut_after_an_upload_loses_nothing() {
     let Some(_mounts) = lock_mounts() else { return };
     let disks = tempfile::tempdir().unwrap();
     let at = disks.path().join("disk");
-    let (disk, canary) = (Mount::ext4(&at, 700), at.join("canary"));
+    let disk = Mount::ext4(&at, 700);
+    let canary = at.join("canary");
     let mut cluster = empty_server(Some(&at)).await;
     let ada = open_site(&mut cluster).await;
-    let (client, mut uploads) = (cluster.nodes[0].client(), Uploads::new());
+    let client = cluster.nodes[0].client();
+    let mut uploads = Uploads::new();
     for bytes in [1_000, 300_000, 9_000_000, 1_000, 2_000_000] {
         assert!(upload(&client, &ada, bytes, &mut uploads).await);
         std::fs::write(&canary, [7; 4_096]).unwrap();
@@ -291,7 +292,8 @@ async fn a_site_moves_to_a_bucket_and_grows_to_three_nodes() {
     let token = run_admin(&cluster, "init --uses 2").await.unwrap();
     token.trim().clone_into(&mut cluster.token);
     let ada = open_site(&mut cluster).await;
-    let (client, mut uploads) = (cluster.nodes[0].client(), Uploads::new());
+    let client = cluster.nodes[0].client();
+    let mut uploads = Uploads::new();
     for bytes in [9_000_000].into_iter().chain([200_000; 20]) {
         assert!(upload(&client, &ada, bytes, &mut uploads).await);
     }
@@ -303,7 +305,8 @@ async fn a_site_moves_to_a_bucket_and_grows_to_three_nodes() {
     cluster.kill(second);
 
     // The bucket stalls after the move has begun, and then the command and the node are killed.
-    let (move_videos, data) = (move_command(&cluster), cluster.nodes[0].data.clone());
+    let move_videos = move_command(&cluster);
+    let data = cluster.nodes[0].data.clone();
     let has_begun = wait::until("the move", TIMEOUT, || async {
         let place = std::fs::read_to_string(data.join("videos.json")).unwrap();
         place.contains("endpoint").then_some(())

@@ -102,7 +102,8 @@ async fn slow_login_methods_work_at_every_node_and_after_a_restore() {
     };
     let out = Path::new(env!("CARGO_TARGET_TMPDIR")).join("app/chromium/login");
     std::fs::create_dir_all(&out).expect("a folder");
-    let (secret, issuer) = (out.join("secret"), free_address().expect("a port"));
+    let secret = out.join("secret");
+    let issuer = free_address().expect("a port");
     std::fs::write(&secret, "s3cret/+ :\n").expect("written");
     let settings = format!(
         "[oidc]\nissuer = 'http://{issuer}'\nclient_id = 'yin'\nclient_secret_file = {secret:?}\nname = 'School'\n"

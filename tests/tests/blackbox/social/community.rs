@@ -40,7 +40,8 @@ async fn listen(receiver: Arc<Mutex<Receiver>>) -> SocketAddr {
 }
 
 async fn receive(mut stream: BufReader<TcpStream>, receiver: &Mutex<Receiver>) -> Option<()> {
-    let (mut headers, mut line) = (BTreeMap::new(), String::new());
+    let mut headers = BTreeMap::new();
+    let mut line = String::new();
     while stream.read_line(&mut line).await.ok()? > "\r\n".len() {
         let header = line.trim().split_once(": ");
         headers.extend(header.map(|(name, value)| (name.to_owned(), value.to_owned())));
@@ -48,10 +49,8 @@ async fn receive(mut stream: BufReader<TcpStream>, receiver: &Mutex<Receiver>) -
     }
     let mut body = vec![0; headers.get("content-length")?.parse().ok()?];
     stream.read_exact(&mut body).await.ok()?;
-    let (id, body) = (
-        headers.remove("webhook-id")?,
-        serde_json::from_slice(&body).ok()?,
-    );
+    let id = headers.remove("webhook-id")?;
+    let body = serde_json::from_slice(&body).ok()?;
     let status = match &mut *receiver.lock() {
         it if it.is_up => {
             it.accepted.insert(id, body);

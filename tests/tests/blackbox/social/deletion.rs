@@ -40,7 +40,8 @@ pub(crate) async fn publish(client: &Client, author: &Login, title: &str) -> u64
 /// Registers a user whose name and texts are the marker, and ben. Each has a video, and they interact in every
 /// way that the Douyin API offers. Returns the first user and that user's video.
 async fn populate(client: &Client) -> (Login, u64) {
-    let (user, ben) = (client.register(MARKER).await, client.register("ben").await);
+    let user = client.register(MARKER).await;
+    let ben = client.register("ben").await;
     let own = publish(client, &user, MARKER).await;
     let bens = publish(client, &ben, "stays").await;
     for (one, other, video, text) in [(&user, &ben, bens, MARKER), (&ben, &user, own, "hi")] {
@@ -222,10 +223,8 @@ async fn a_video_with_100000_likes_is_deleted_under_load_and_the_purge_survives_
     let mut cluster = Cluster::start(3).await;
     let client = cluster.nodes[0].client();
     let author = client.register("anna").await;
-    let (video, other) = (
-        publish(&client, &author, "popular").await,
-        publish(&client, &author, "other").await,
-    );
+    let video = publish(&client, &author, "popular").await;
+    let other = publish(&client, &author, "other").await;
     let mut fans = Vec::new();
     for name in ["b", "c", "d", "e"] {
         fans.push(client.register(name).await);
@@ -233,13 +232,16 @@ async fn a_video_with_100000_likes_is_deleted_under_load_and_the_purge_survives_
     insert_likes(&mut cluster, video).await;
     let leader = cluster.leader().await;
     let survivor = (leader + 1) % 3;
-    let (node, route) = (&cluster.nodes[survivor], format!("/videos/{video}"));
+    let node = &cluster.nodes[survivor];
+    let route = format!("/videos/{video}");
     assert_eq!(
         node.call("", &format!("GET {route}"), Value::Null, 200)
             .await["like_count"],
         LIKES
     );
-    let (client, mut before, mut during) = (node.client(), Vec::new(), Vec::new());
+    let client = node.client();
+    let mut before = Vec::new();
+    let mut during = Vec::new();
     for _ in 0..5 {
         before.extend(like(&client, &fans, other).await);
     }
@@ -276,7 +278,8 @@ async fn a_video_with_100000_likes_is_deleted_under_load_and_the_purge_survives_
     cluster.run(leader);
     cluster.nodes[leader].ready().await;
     cluster.verify().await;
-    let (before, during) = (report("before", before), report("during the purge", during));
+    let before = report("before", before);
+    let during = report("during the purge", during);
     assert!(
         during <= 2 * before,
         "the median latency has more than doubled"

@@ -27,9 +27,11 @@ async fn list(node: &Node, token: &str, path: &str, member: &str) -> Vec<Value> 
 async fn slow_taste_groups_are_found_and_a_node_from_a_snapshot_agrees() {
     let config = "[raft]\nsnapshot_entries = 20\nkeep_entries = 2\n[media]\njobs_max = 0\n";
     let mut cluster = Cluster::start_configured(3, config).await;
-    let (nodes, client) = (&cluster.nodes, cluster.nodes[0].client());
+    let nodes = &cluster.nodes;
+    let client = cluster.nodes[0].client();
     // Each group has 4 fans and 14 videos. Neither authors nor publish times reveal the groups.
-    let (mut fans, mut groups) = (Vec::new(), TASTES.map(|_| Vec::new()));
+    let mut fans = Vec::new();
+    let mut groups = TASTES.map(|_| Vec::new());
     for number in 0..12 {
         fans.push(client.register(&format!("fan{number}")).await);
     }
@@ -60,7 +62,8 @@ async fn slow_taste_groups_are_found_and_a_node_from_a_snapshot_agrees() {
     until("an impression", TIMEOUT, is_shown).await;
 
     let fourth = cluster.add();
-    let (first, fourth) = (&cluster.nodes[0], &cluster.nodes[fourth]);
+    let first = &cluster.nodes[0];
+    let fourth = &cluster.nodes[fourth];
     fourth.ready().await;
     fourth.wait_for_log("snapshot installed").await;
     for path in ["/search/videos?q=ca", "/feeds/trending?limit=100"] {

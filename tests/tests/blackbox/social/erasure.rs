@@ -76,7 +76,8 @@ async fn write_markers(node: &Node) -> [Login; 2] {
 
 /// Restores the log entry `index`, and asserts the status of a request by `user`.
 async fn assert_restored(cluster: &Cluster, words: &[&str], index: u64, user: &Login, status: u16) {
-    let (new, index) = (cluster.dir.path().join("new"), index.to_string());
+    let new = cluster.dir.path().join("new");
+    let index = index.to_string();
     let restore = ["restore", "--data", path(&new), "--index", &index];
     let output = run(&[&restore[..], words].concat())
         .await
@@ -100,7 +101,8 @@ fn backups(cluster: &Cluster) -> PathBuf {
 #[tokio::test]
 async fn slow_a_deleted_account_is_in_no_file_after_the_deadline_and_is_not_restored() {
     let mut cluster = Cluster::start_configured(3, "[media]\njobs_max = 0\n").await;
-    let (place, bucket) = (backups(&cluster), cluster.dir.path().join("s3"));
+    let place = backups(&cluster);
+    let bucket = cluster.dir.path().join("s3");
     let node = &cluster.nodes[0];
     has_risen(node).await;
     for (name, value) in [("node", "1"), ("log_every_s", "10"), ("with_blobs", "true")] {
@@ -186,10 +188,8 @@ async fn assert_rest_is_intact(cluster: &Cluster) {
 
 /// Waits until only [`KEPT`] is left in `places`. Writes meanwhile, because that advances the cluster's time.
 async fn until_erased(node: &Node, user: &Login, places: &[PathBuf]) -> Duration {
-    let (begun, mut ticks) = (
-        Instant::now(),
-        tokio::time::interval(Duration::from_secs(1)),
-    );
+    let begun = Instant::now();
+    let mut ticks = tokio::time::interval(Duration::from_secs(1));
     loop {
         ticks.tick().await;
         node.call(&user.token, "PATCH /me", json!({"bio": "hello"}), 200)

@@ -11,7 +11,8 @@ async fn slow_an_operator_moderates_before_there_is_an_admin() {
     let node = &cluster.nodes[0];
     let anna = node.client().register("anna").await;
     let video = publish(&node.client(), &anna, "t").await.to_string();
-    let (route, id) = (format!("GET /videos/{video}"), anna.id.to_string());
+    let route = format!("GET /videos/{video}");
+    let id = anna.id.to_string();
     for (command, status) in [
         (
             &["video", "take-down", &video, "--reason", "rule 3"][..],

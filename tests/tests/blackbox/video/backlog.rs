@@ -21,13 +21,15 @@ async fn slow_a_short_upload_overtakes_a_long_one_and_imports_come_last() {
         return;
     }
     let cluster = Cluster::start(1).await;
-    let (node, file) = (&cluster.nodes[0], cluster.dir.path().join("long.mp4"));
+    let node = &cluster.nodes[0];
+    let file = cluster.dir.path().join("long.mp4");
     let mut ffmpeg = std::process::Command::new("ffmpeg");
     let line = "-v error -stream_loop 280 -i fixtures/hevc.mp4 -an -c copy";
     ffmpeg.args(line.split(' ')).arg(path(&file));
     harness::process::run(ffmpeg).expect("a long video");
     let client = node.client();
-    let (anna, ben) = (client.register("anna").await, client.register("ben").await);
+    let anna = client.register("anna").await;
+    let ben = client.register("ben").await;
     let publish = async |user: &Login, form: Form, file: Vec<u8>| {
         let form = form
             .text("title", "film")

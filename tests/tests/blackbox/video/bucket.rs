@@ -107,8 +107,10 @@ async fn slow_a_setting_that_cannot_work_ends_a_first_start_before_it_joins() {
 #[tokio::test]
 async fn slow_a_later_start_continues_without_a_bucket_and_reports_the_reason() {
     let mut cluster = Cluster::start(1).await;
-    let (http, address) = (cluster.nodes[0].http, cluster.nodes[0].cluster);
-    let (http, address) = (http.to_string(), address.to_string());
+    let http = cluster.nodes[0].http;
+    let address = cluster.nodes[0].cluster;
+    let http = http.to_string();
+    let address = address.to_string();
     let listen = ["--http-listen", &http, "--cluster-listen", &address];
     let endpoint = format!("http://{}", cluster.s3.address);
 

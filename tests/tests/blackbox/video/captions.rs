@@ -25,7 +25,8 @@ echo '[00:00:00.000 --> 00:00:00.900]   Kelp'
 
 /// Returns a video whose sound is the output of an ffmpeg filter.
 fn video(directory: &Path, sound: &str) -> Vec<u8> {
-    let (mut ffmpeg, file) = (Command::new("ffmpeg"), directory.join("video.mp4"));
+    let mut ffmpeg = Command::new("ffmpeg");
+    let file = directory.join("video.mp4");
     ffmpeg.args("-v error -y -f lavfi -i color=s=64x64:r=5:d=12 -f lavfi -i".split(' '));
     ffmpeg.args([sound, "-ar", "44100", path(&file)]);
     harness::process::run(ffmpeg).expect("a video");
@@ -58,7 +59,8 @@ async fn install(cluster: &mut Cluster, from: &Path) {
 
 /// Waits until `word` finds a video on `node`, and returns that and its captions.
 async fn find(node: &Node, word: &str) -> (Value, String) {
-    let (client, path) = (node.client(), format!("/v1/search/videos?q={word}"));
+    let client = node.client();
+    let path = format!("/v1/search/videos?q={word}");
     let video = wait::until("automatic captions", Duration::from_secs(900), || async {
         let response = client.raw(Method::GET, &path).send().await.ok()?;
         let page: Value = response.json().await.ok()?;
@@ -101,14 +103,13 @@ async fn whisper_captions_speech_after_a_pause_and_no_silence() {
     let Some(prefix) = std::env::var_os("YIN_WHISPER").filter(|it| !it.is_empty()) else {
         return tier::skip("needs YIN_WHISPER; see tests/scripts/whisper.sh");
     };
-    let (prefix, program) = (
-        Path::new(&prefix),
-        Path::new(&prefix).join("bin/whisper-cli"),
-    );
+    let program = Path::new(&prefix).join("bin/whisper-cli");
+    let prefix = Path::new(&prefix);
     let mut cluster =
         Cluster::start_configured(1, &format!("[media]\nwhisper = {program:?}\n")).await;
     install(&mut cluster, prefix).await;
-    let (node, directory) = (&cluster.nodes[0], cluster.dir.path());
+    let node = &cluster.nodes[0];
+    let directory = cluster.dir.path();
     let author = node.client().register("anna").await;
     let speech = "flite=voice=slt:text='The yellow bicycle is in the garden.',adelay=8000";
     for sound in ["anullsrc=d=3", speech] {

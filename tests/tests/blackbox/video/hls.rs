@@ -20,7 +20,8 @@ async fn slow_ffmpeg_plays_every_frame_of_a_public_and_a_private_video() {
         return;
     };
     let cluster = Cluster::start(1).await;
-    let (client, folder) = (cluster.nodes[0].client(), cluster.dir.path());
+    let client = cluster.nodes[0].client();
+    let folder = cluster.dir.path();
     let anna = client.register("anna").await;
     let call = async |method: Method, path: &str, body: &'static str| {
         let request = client.raw(method, path).bearer_auth(&anna.token).body(body);
@@ -95,10 +96,8 @@ async fn play(ffmpeg: &Path, video: &Value, caching: &str, folder: &Path) -> Vec
         let stored = frames(&video["sources"][2 - variant]["url"], 0).await;
         assert_eq!(frames(&video["hls_url"], variant).await, stored);
     }
-    let (mut urls, mut next) = (
-        vec![video["hls_url"].as_str().expect("a URL").to_owned()],
-        0,
-    );
+    let mut urls = vec![video["hls_url"].as_str().expect("a URL").to_owned()];
+    let mut next = 0;
     while let Some(url) = urls.get(next).map(|it| Url::parse(it).expect("a URL")) {
         next += 1;
         let response = get(url.as_str()).await.error_for_status().expect("a file");

@@ -14,7 +14,8 @@ const FILES: usize = 7;
 
 /// Publishes a video of 3 MB. Returns its path, its bytes and the token of its author.
 async fn publish(node: &Node, author: &str) -> (String, Vec<u8>, String) {
-    let (client, mut rng) = (node.client(), Rng::named(1, author));
+    let client = node.client();
+    let mut rng = Rng::named(1, author);
     let filler = (0..3_000_000).map(|_| rng.next_u64().to_le_bytes()[0] | 0x80);
     let video = harness::clip::with_filler(&clip(), &filler.collect::<Vec<_>>());
     let login = client.register(author).await;
@@ -27,7 +28,8 @@ async fn publish(node: &Node, author: &str) -> (String, Vec<u8>, String) {
 
 /// Compares random ranges, and then the whole video, with what was uploaded.
 async fn check(node: &Node, path: &str, video: &[u8]) {
-    let (client, mut rng) = (node.client(), Rng::new(2));
+    let client = node.client();
+    let mut rng = Rng::new(2);
     let random = std::iter::repeat_with(|| {
         let first = rng.index(video.len());
         first..=(first + rng.index(700_000)).min(video.len() - 1)

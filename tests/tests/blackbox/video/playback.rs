@@ -177,7 +177,8 @@ async fn fetched(url: &str) -> Bytes {
 
 /// The names of an MP4's top-level boxes, up to the first with samples.
 fn boxes(file: &[u8]) -> Vec<String> {
-    let (mut boxes, mut rest) = (Vec::new(), file);
+    let mut boxes = Vec::new();
+    let mut rest = file;
     while let Some(([a, b, c, d, name @ ..], _)) = rest.split_first_chunk::<8>() {
         boxes.push(String::from_utf8_lossy(name).into_owned());
         if name == b"mdat" {
@@ -223,7 +224,8 @@ fn plays_alike(player: &str, starts: &[Start]) {
     };
     let times: [fn(&Start) -> f64; 2] = [|start| start.start_ms, |start| start.seek_ms];
     for time in times {
-        let (plain, fragmented) = (best(0, time), best(1, time));
+        let plain = best(0, time);
+        let fragmented = best(1, time);
         println!("{player}: {plain:.0} ms, uploaded in fragments {fragmented:.0} ms");
         assert!(fragmented <= plain * 1.5, "{player}: {starts:#?}");
     }
@@ -278,8 +280,8 @@ async fn far_away(server: SocketAddr) -> SocketAddr {
         while let Ok((near, _)) = listener.accept().await {
             tokio::spawn(async move {
                 if let Ok(far) = TcpStream::connect(server).await {
-                    let ((from_near, to_near), (from_far, to_far)) =
-                        (near.into_split(), far.into_split());
+                    let (from_near, to_near) = near.into_split();
+                    let (from_far, to_far) = far.into_split();
                     tokio::join!(carry(from_near, to_far), carry(from_far, to_near));
                 }
             });

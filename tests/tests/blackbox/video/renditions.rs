@@ -224,7 +224,8 @@ async fn slow_each_job_completes_once_although_its_learner_and_the_leader_are_ki
     let backlog = admin(node, &["jobs", "--backlog"]).await;
     assert_eq!(unfinished(&backlog.expect("a backlog")), 0);
 
-    let (videos, log) = (feed(node).await, cluster.nodes[learner].log());
+    let videos = feed(node).await;
+    let log = cluster.nodes[learner].log();
     assert_eq!(videos.len(), JOBS);
     for video in &videos {
         assert_eq!(
@@ -265,7 +266,8 @@ async fn slow_a_replaced_cover_is_swept_after_the_last_backup_that_names_it() {
     publish(node, &anna, clip()).await;
     until_backlog(node, "no jobs", |it| unfinished(it) == 0).await;
     let old = feed(node).await.remove(0);
-    let (data, location) = (node.data.clone(), cluster.dir.path().join("backups"));
+    let data = node.data.clone();
+    let location = cluster.dir.path().join("backups");
     let backup = [
         "backup",
         "--keep",

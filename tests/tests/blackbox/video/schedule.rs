@@ -11,10 +11,12 @@ use crate::social::deletion::publish;
 #[ignore = "long: its setup must end before the scheduled time"]
 async fn a_scheduled_video_appears_once_although_the_leader_is_killed() {
     let mut cluster = Cluster::start(3).await;
-    let (node, client) = (&cluster.nodes[0], cluster.nodes[0].client());
+    let node = &cluster.nodes[0];
+    let client = cluster.nodes[0].client();
     let fan = client.register("fan").await.token;
     let delay = Duration::from_secs(20);
-    let (due, at) = (tokio::time::sleep(delay), jiff::Timestamp::now() + delay);
+    let due = tokio::time::sleep(delay);
+    let at = jiff::Timestamp::now() + delay;
     for name in ["spammer", "anna"] {
         let user = client.register(name).await;
         let follow = format!("PUT /users/{}/follow", user.id);
@@ -32,7 +34,8 @@ async fn a_scheduled_video_appears_once_although_the_leader_is_killed() {
 
     let node = &cluster.nodes[(leader + 1) % 3];
     let count = |path: &'static str| {
-        let (route, fan) = (format!("GET /{path}"), &fan);
+        let route = format!("GET /{path}");
+        let fan = &fan;
         async move {
             Some(
                 node.v1(fan, &route, Value::Null).await.1["items"]

@@ -25,7 +25,9 @@ impl Other {
         let config = data.with_extension("toml");
         std::fs::write(&config, "[api.upload]\norphan_age_s = 1\n").expect("it is written");
         let address = || free_address().expect("a free port");
-        let (http, own, s3) = (address(), address().to_string(), cluster.s3.address);
+        let http = address();
+        let own = address().to_string();
+        let s3 = cluster.s3.address;
         let mut command = server();
         command.args(serve(&data, http, &own, s3));
         command.arg("--config").arg(config);

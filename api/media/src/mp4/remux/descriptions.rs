@@ -23,7 +23,9 @@ pub(super) fn write(
     let mut reader = ByteReader::new(stsd);
     let (version, _) = reader.version_and_flags()?;
     let declared = reader.u32()?.max(1);
-    let (mut entries, mut count, mut first) = (Vec::new(), 0, None);
+    let mut entries = Vec::new();
+    let mut count = 0;
+    let mut first = None;
     for (_, entry) in (0..declared).zip(children(reader.rest())) {
         let (codec, body) = entry?;
         let new = if track.is_video {

@@ -102,7 +102,8 @@ impl JoinedTrack {
                 "it presents a frame before decoding any",
             ));
         };
-        let (from, begins) = (self.edit.from, self.table.begins);
+        let from = self.edit.from;
+        let begins = self.table.begins;
         let late = begins.saturating_add(first).saturating_sub(from);
         let late = scaled(late, scale, self.timescale);
         self.edit.delay = self.edit.delay.saturating_add(late);
@@ -115,7 +116,8 @@ impl JoinedTrack {
         let edit = &mut self.edit;
         edit.delay = edit.delay.saturating_sub(shared);
         let shown = &self.table.shown;
-        let (first, end) = (shown.start.unsigned_abs(), shown.end.unsigned_abs());
+        let first = shown.start.unsigned_abs();
+        let end = shown.end.unsigned_abs();
         if edit.from >= end {
             return Err(InvalidVideo::uncleanable(
                 "one of its tracks ends before it begins",

@@ -82,7 +82,8 @@ impl MoovWriter {
             self.out.extend(b"\0\0\0\x01mdat");
             self.out.extend((data_bytes + 16).to_be_bytes());
         }
-        let (mut offset, width) = (self.out.len() as u64, self.width());
+        let mut offset = self.out.len() as u64;
+        let width = self.width();
         for (track, chunk) in chunks {
             let at = &mut self.chunk_offsets[track];
             self.out[*at..][..width].copy_from_slice(&offset.to_be_bytes()[8 - width..]);

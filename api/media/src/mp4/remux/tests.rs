@@ -151,7 +151,8 @@ fn written(bytes: &[u8]) -> tempfile::NamedTempFile {
 
 /// Returns the stored file, after checks that hold for every file.
 fn stored(bytes: &[u8]) -> Vec<u8> {
-    let (old, new) = (written(bytes), written(&[]));
+    let old = written(bytes);
+    let new = written(&[]);
     assert_eq!(clean_file(old.path(), new.path()), Ok(Cleaned::Written));
     assert_eq!(compare_samples(old.path(), new.path()), Ok(()));
     let again = clean_file(new.path(), written(&[]).path());
@@ -185,7 +186,9 @@ fn tracks(file: &[u8]) -> Vec<(Edit, Vec<StoredSample>)> {
         }
         let minf = needed(needed(trak, b"mdia").unwrap(), b"minf").unwrap();
         let table = SampleTable::parse(needed(minf, b"stbl").unwrap()).unwrap();
-        let (mut samples, mut decoded, mut seen) = (table.samples(), 0, Vec::new());
+        let mut samples = table.samples();
+        let mut decoded = 0;
+        let mut seen = Vec::new();
         while let Some(sample) = samples.next() {
             let sample = sample.unwrap();
             let at = usize::try_from(sample.at).unwrap();

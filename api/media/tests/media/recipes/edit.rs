@@ -146,7 +146,8 @@ fn changed(mut rest: &[u8], path: &[&str], with: &mut dyn FnMut(&mut Vec<u8>)) -
     while rest.len() >= 8 {
         let (part, behind) = rest.split_at(number(rest, 0));
         rest = behind;
-        let (name, mut body) = (&part[4..8], part[8..].to_vec());
+        let name = &part[4..8];
+        let mut body = part[8..].to_vec();
         if name != path[0].as_bytes() {
             all.extend(part);
             continue;

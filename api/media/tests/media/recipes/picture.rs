@@ -209,7 +209,8 @@ pub(crate) fn corners(picture: &RgbImage, from: u32, to: u32) -> [[u32; 3]; 4] {
     let places = |side: u32| side * from / 100..=side * to / 100;
     let corners = [(false, false), (true, false), (false, true), (true, true)];
     corners.map(|(is_right, is_low)| {
-        let (mut sums, mut count) = ([0; 3], 0);
+        let mut sums = [0; 3];
+        let mut count = 0;
         for y in places(height) {
             for x in places(width) {
                 let x = if is_right { width - 1 - x } else { x };

@@ -234,7 +234,8 @@ fn hdr(transfer: &str) -> String {
 
 /// Writes a description of colours into an H.264 (`h264`) or H.265 (`hevc`) stream.
 fn color_flags(codec: &str, coding: Coding) -> String {
-    let (matrix, range) = (coding.matrix, u8::from(coding.is_full_range));
+    let matrix = coding.matrix;
+    let range = u8::from(coding.is_full_range);
     format!(
         "-bsf:v {codec}_metadata=colour_primaries=1:transfer_characteristics=1:\
          matrix_coefficients={matrix}:video_full_range_flag={range}"

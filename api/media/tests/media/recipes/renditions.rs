@@ -18,7 +18,8 @@ async fn slow_renditions_of_phone_videos_play_in_chromium() {
     }
     let mut recipes = recipes();
     recipes.retain(|it| it.name.starts_with("device-") || it.name == "recorded-vp8.webm");
-    let (sources, renditions) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let sources = tempfile::tempdir().unwrap();
+    let renditions = tempfile::tempdir().unwrap();
     let transcoder = transcoder(&ffmpeg);
     for recipe in &recipes {
         let source = recipe.make(&ffmpeg, sources.path()).unwrap();

@@ -36,7 +36,8 @@ struct Leader {
 
 impl Leader {
     fn new(hosts: impl IntoIterator<Item = impl Into<String>>, changes: u64) -> Self {
-        let (now, hosts) = (Instant::now(), hosts.into_iter().map(Into::into).collect());
+        let now = Instant::now();
+        let hosts = hosts.into_iter().map(Into::into).collect();
         let cursors = Cursors::resume(Progress::default(), 0, Timing::default(), now);
         let mut leader = Self {
             cursors,
@@ -53,7 +54,8 @@ impl Leader {
     }
 
     fn fail_over(&mut self) {
-        let (stored, end) = (self.cursors.progress(), self.cursors.end);
+        let stored = self.cursors.progress();
+        let end = self.cursors.end;
         self.cursors = Cursors::resume(stored, end, Timing::default(), self.now);
         self.extend(end);
     }

@@ -316,7 +316,8 @@ mod tests {
     fn waiting_out_every_pause_allows_a_hundred_attempts_a_day() {
         let mut throttle = LoginThrottle::default();
         let begun = Instant::now();
-        let (mut now, mut count) = (begun, 0);
+        let mut now = begun;
+        let mut count = 0;
         while now - begun < Duration::from_secs(10 * 24 * 3_600) {
             match wrong(&mut throttle, attempt(1, 1), now) {
                 Ok(_) => count += 1,

@@ -13,10 +13,8 @@ impl<'a> RequiredClaim<'a> {
         let (name, values) = setting.split_once('=').unwrap_or_default();
         // A distinguished name, such as `cn=pupils,dc=school`, is one value.
         let separator = if values.contains('=') { ';' } else { ',' };
-        let (name, values) = (
-            name.trim(),
-            Vec::from_iter(values.split(separator).map(str::trim)),
-        );
+        let name = name.trim();
+        let values = Vec::from_iter(values.split(separator).map(str::trim));
         match name.is_empty() || values.contains(&"") {
             true => Err("login.required_claim must have the form NAME=VALUE or NAME=VALUE,VALUE"),
             false => Ok(Self { name, values }),

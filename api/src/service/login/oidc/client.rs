@@ -90,7 +90,9 @@ impl Client {
             .try_acquire()
             .or(Err("too many requests await the provider"))?;
         let mut response = request.send().await.map_err(|error| describe(&error))?;
-        let (url, status, mut body) = (response.url().clone(), response.status(), Vec::new());
+        let url = response.url().clone();
+        let status = response.status();
+        let mut body = Vec::new();
         while let Some(chunk) = response.chunk().await.map_err(|error| describe(&error))? {
             body.extend(chunk);
             if body.len() > RESPONSE_BYTES_MAX {

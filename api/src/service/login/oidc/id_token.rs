@@ -120,10 +120,8 @@ impl SignedClaims<'_> {
             [json!({"alg": "none"}), copy].map(|it| URL_SAFE_NO_PAD.encode(it.to_string()));
         let copy = format!("{header}.{copy}.").parse::<CoreIdToken>();
         let copy = copy.map_err(|error| format!("the ID token is malformed: {error}"))?;
-        let (client_id, no_keys) = (
-            ClientId::new(client_id.to_owned()),
-            CoreJsonWebKeySet::new(Vec::new()),
-        );
+        let client_id = ClientId::new(client_id.to_owned());
+        let no_keys = CoreJsonWebKeySet::new(Vec::new());
         let verifier = CoreIdTokenVerifier::new_public_client(client_id, issuer.clone(), no_keys)
             .insecure_disable_signature_check()
             .set_other_audience_verifier_fn(|it| trusted_audiences.contains(it));

@@ -55,10 +55,8 @@ impl ZoneNetwork for Link {
         timeout: Duration,
     ) -> BoxFuture<'_, Result<Bytes, String>> {
         Box::pin(async move {
-            let (site, request) = (
-                self.0.upgrade().unwrap(),
-                postcard::from_bytes(&body).unwrap(),
-            );
+            let site = self.0.upgrade().unwrap();
+            let request = postcard::from_bytes(&body).unwrap();
             let fault = site.fault.lock().filter(|_| peer.0 == 0);
             let node = &site.nodes[usize::try_from(peer.0).unwrap()];
             let correct = respond(&node.fetcher, &site.video.file, request);
@@ -90,9 +88,12 @@ impl ZoneNetwork for Link {
 impl Site {
     /// Starts a node for each cache size.
     async fn start(sizes: &[u64]) -> Arc<Self> {
-        let (origin, mut nodes, mut directories) = (Node::new(), Vec::new(), Vec::new());
+        let origin = Node::new();
+        let mut nodes = Vec::new();
+        let mut directories = Vec::new();
         for size in sizes {
-            let (mut node, directory) = (Node::new(), tempfile::tempdir().unwrap());
+            let mut node = Node::new();
+            let directory = tempfile::tempdir().unwrap();
             node.bucket = origin.bucket.clone();
             node.restart(directory.path(), *size, 0);
             nodes.push(node);
@@ -140,10 +141,8 @@ async fn a_video_enters_a_zone_once_even_from_a_slow_bucket() {
 
 #[tokio::test(start_paused = true)]
 async fn nodes_with_different_members_do_not_wait_for_each_other() {
-    let (site, began) = (
-        Site::start(&[1 << 30; 5]).await.connect(),
-        time::Instant::now(),
-    );
+    let site = Site::start(&[1 << 30; 5]).await.connect();
+    let began = time::Instant::now();
     site.is_ring.store(true, Relaxed);
     // At most two of five nodes rank above both their neighbours.
     assert!(site.watch(0..5).await <= 2 * BYTES);
@@ -176,7 +175,8 @@ async fn a_failing_peer_costs_one_delay_and_is_used_again_later() {
         let site = Site::start(&[1 << 30, 0]).await;
         site.watch(0..1).await;
         *site.fault.lock() = Some(fault);
-        let (site, began) = (site.connect(), time::Instant::now());
+        let site = site.connect();
+        let began = time::Instant::now();
         assert!(site.watch(1..2).await > BYTES - SLICE, "{fault:?}");
         assert!(began.elapsed().as_secs() < delay_s, "{fault:?}");
         *site.fault.lock() = None;
@@ -212,7 +212,8 @@ async fn a_file_with_the_wrong_hash_is_next_fetched_from_the_bucket() {
 #[tokio::test(start_paused = true)]
 async fn requests_outside_a_file_are_declined() {
     let site = Site::start(&[1 << 30]).await;
-    let (fetcher, file) = (&site.nodes[0].fetcher, &site.video.file);
+    let fetcher = &site.nodes[0].fetcher;
+    let file = &site.video.file;
     for (index, offset) in [(9, 0), (u64::MAX, 0), (8, 100), (0, usize::MAX)] {
         let request = (file.key(index), offset, Action::Fetch);
         assert_eq!(respond(fetcher, file, request).await[..], [1]);

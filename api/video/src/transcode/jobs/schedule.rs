@@ -139,11 +139,13 @@ impl Entry {
 
     /// `ticks` counts how often the job was outranked. It still runs in some of them, so nobody can starve it.
     fn is_paused(&self, ticks: &mut u32) -> bool {
-        let (running, ranked) = (&self.0, self.0.ranked());
+        let running = &self.0;
+        let ranked = self.0.ranked();
         let at = ranked.iter().position(|it| it.2 == self.1);
         let at = at.expect("a job is listed until its entry is dropped");
         // Urgent jobs, background jobs, a transcript and requests each need CPUs.
-        let (own, lacks_cpus) = (ranked[at].0, running.cpus < 2 * running.workers + 2);
+        let own = ranked[at].0;
+        let lacks_cpus = running.cpus < 2 * running.workers + 2;
         let ahead = ranked[..at].iter().filter(|(rank, age, _)| {
             *rank < Rank::Import && (own != Rank::Background || (lacks_cpus && *age < FULL_PAUSE))
         });
@@ -180,7 +182,8 @@ impl Scheduler {
         processor: &dyn Processor,
     ) -> Result<Option<Choice>, Fault> {
         let is_ample = processor.capacity() == Capacity::Ample;
-        let (running, mut tasks) = (&self.running, URGENT.to_vec());
+        let running = &self.running;
+        let mut tasks = URGENT.to_vec();
         let mut load_max_ms = None;
         match self.lane {
             Lane::Regular => {}
@@ -251,7 +254,8 @@ impl Scheduler {
         load_max_ms: Option<u64>,
     ) -> Result<Option<Choice>, Fault> {
         let mut author = self.served[task as usize][usize::from(is_deferred)];
-        let (now, mut seen) = (time::request_time(view)?, BTreeSet::new());
+        let now = time::request_time(view)?;
+        let mut seen = BTreeSet::new();
         while let Some(next) = job::next(view, task, author)?.filter(|it| seen.insert(it.author)) {
             author = next.author;
             tokio::task::yield_now().await;
@@ -339,10 +343,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn jobs_yield_to_a_lower_load_but_keep_a_share_of_the_time() {
-        let (running, job) = (
-            Running::new(1, 2),
-            Task::Transcode.of(UserId(1), VideoId(1)),
-        );
+        let running = Running::new(1, 2);
+        let job = Task::Transcode.of(UserId(1), VideoId(1));
         let begin = |rank, lease| {
             running
                 .jobs
@@ -352,7 +354,8 @@ mod tests {
         };
         let percent =
             |it: &Entry, mut ticks: u32| (0..100).filter(|_| !it.is_paused(&mut ticks)).count();
-        let (background, import) = (begin(Rank::Background, 1), begin(Rank::Import, 2));
+        let background = begin(Rank::Background, 1);
+        let import = begin(Rank::Import, 2);
         assert_eq!([1, 2].map(|it| running.yields_to_ms(it)), [u64::MAX, 0]);
         let long = begin(Rank::Urgent { load_ms: 60_000 }, 3);
         assert_eq!(running.yields_to_ms(2), 30_000);

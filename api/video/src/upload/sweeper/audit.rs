@@ -39,7 +39,8 @@ impl Sweeper {
     pub async fn audit(&self) -> Result<BlobAudit, Error> {
         let view = self.read(Consistency::Local).await?.view;
 
-        let (mut found, mut orphaned) = (0, 0);
+        let mut found = 0;
+        let mut orphaned = 0;
         for folder in self.folders() {
             let mut keys = self.blobs.list(&folder);
             while let Some((key, age_s)) = keys.try_next().await? {

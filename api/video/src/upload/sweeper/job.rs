@@ -53,13 +53,12 @@ impl Job for BlobSweep {
         Box::pin(async move {
             let usable = self.bucket.wait_for(|it| *it == BucketStatus::Usable);
             usable.await.map(drop).context("waiting for the bucket")?;
-            let (began, interval) = (
-                Instant::now(),
-                self.sweeper
-                    .interval_max()
-                    .await?
-                    .min(self.listing_interval),
-            );
+            let began = Instant::now();
+            let interval = self
+                .sweeper
+                .interval_max()
+                .await?
+                .min(self.listing_interval);
             let recent = self.listed.filter(|listed| began - *listed < interval);
             let swept = self
                 .sweeper

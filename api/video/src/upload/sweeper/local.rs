@@ -49,13 +49,11 @@ impl Sweeper {
         while let Some(key) = pieces.try_next().await? {
             disk.delete(&key).await?;
         }
-        let (without_grace, mut after) = (
-            Self {
-                age_min: Duration::ZERO,
-                ..self.clone()
-            },
-            None,
-        );
+        let without_grace = Self {
+            age_min: Duration::ZERO,
+            ..self.clone()
+        };
+        let mut after = None;
         loop {
             let page = view
                 .list::<key::ReplacedBlob>((), after.as_ref())
@@ -110,7 +108,8 @@ impl Sweeper {
 
     pub(super) async fn sweep_disk(&self, disk: &LocalBlobs) -> Result<Swept, Error> {
         let view = self.read(Consistency::Local).await?.view;
-        let (mut swept, former) = (Swept::default(), self.former_folders(&view)?);
+        let mut swept = Swept::default();
+        let former = self.former_folders(&view)?;
         for StoredBlob { key, .. } in disk.unmoved().await? {
             tokio::task::consume_budget().await;
             swept.seen += 1;

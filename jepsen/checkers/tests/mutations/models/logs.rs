@@ -40,7 +40,8 @@ impl Log {
 
 impl Model for Log {
     fn propose(&mut self, client: usize, rng: &mut Rng) -> Action {
-        let (key, session) = (key(rng), format!("s{client}"));
+        let key = key(rng);
+        let session = format!("s{client}");
         self.count += 1;
         let text = format!("{key}{}", self.count);
         let is_append = rng.index(5) < 2;

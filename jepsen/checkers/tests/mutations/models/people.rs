@@ -31,7 +31,8 @@ impl Model for Graph {
     fn propose(&mut self, _: usize, rng: &mut Rng) -> Action {
         let from = rng.index(3);
         let to = (from + 1 + rng.index(2)) % 3;
-        let (from, to) = (USERS[from].to_owned(), USERS[to].to_owned());
+        let from = USERS[from].to_owned();
+        let to = USERS[to].to_owned();
         match rng.index(8) {
             0..3 => Action::Follow { from, to },
             3 => Action::Unfollow { from, to },
@@ -76,7 +77,8 @@ impl Model for Graph {
         let mut last = Vec::new();
         for of in USERS.map(str::to_owned) {
             for view in VIEWS {
-                let (of, users) = (of.clone(), None);
+                let of = of.clone();
+                let users = None;
                 last.push(Action::ReadGraph { of, view, users });
             }
             last.push(Action::ReadDegree {

@@ -84,7 +84,9 @@ impl Model for Set {
     fn last(&self) -> Vec<Action> {
         let keys = self.sets.keys();
         keys.flat_map(|key| {
-            let (key, elements, count) = (key.clone(), None, None);
+            let key = key.clone();
+            let elements = None;
+            let count = None;
             [
                 Action::ReadSet {
                     key: key.clone(),

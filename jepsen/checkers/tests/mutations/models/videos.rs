@@ -19,7 +19,8 @@ impl Model for Pages {
     fn propose(&mut self, _: usize, rng: &mut Rng) -> Action {
         self.count += 1;
         if rng.index(3) > 0 {
-            let (key, element) = ("feed".into(), format!("v{}", self.count));
+            let key = "feed".into();
+            let element = format!("v{}", self.count);
             return Action::Add { key, element };
         }
         Action::ReadPages {

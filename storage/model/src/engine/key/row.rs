@@ -199,7 +199,8 @@ mod tests {
 
     #[test]
     fn a_two_byte_tag_identifies_its_kind() {
-        let (user, number) = (UserId(7), 9);
+        let user = UserId(7);
+        let number = 9;
         let key = Long { user, number }.encode();
         assert_eq!(key, b"\xfe\x01\0\0\0\0\0\0\0\x07\0\0\0\0\0\0\0\x09");
         assert_eq!(tag::of(&key), Long::TAG);
@@ -212,7 +213,8 @@ mod tests {
         assert_eq!(name(Last::TAG), Some("Last"));
         assert_eq!([name(&[]), name(&[0xfe]), name(&[0xfe, 2])], [None; 3]);
 
-        let (long, prefix) = (row(&key).unwrap(), &key[..10]);
+        let long = row(&key).unwrap();
+        let prefix = &key[..10];
         assert_eq!(Long::prefix(user), prefix);
         assert_eq!(long.list_prefix(&key), Some(prefix));
         let last = Last { user, number }.encode();
@@ -222,7 +224,9 @@ mod tests {
 
     #[test]
     fn a_scan_stays_within_its_two_byte_tag() {
-        let (user, number, mut memory) = (UserId(7), 9, Memory::default());
+        let user = UserId(7);
+        let number = 9;
+        let mut memory = Memory::default();
         let keys = [
             Long { user, number }.encode(),
             Last { user, number }.encode(),

@@ -86,14 +86,12 @@ fn find(
 
 impl LikeComment {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let (
-            user,
-            Self {
-                video,
-                comment,
-                is_on,
-            },
-        ) = (tx.actor()?, self);
+        let user = tx.actor()?;
+        let Self {
+            video,
+            comment,
+            is_on,
+        } = self;
         let like = key::CommentLike {
             video,
             comment,

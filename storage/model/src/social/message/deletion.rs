@@ -85,7 +85,9 @@ pub(crate) fn sweep(tx: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
 
 /// Removes the copy of a deleted message.
 pub(crate) fn discard(tx: &mut Transaction<'_, impl View>, copy: &Message) {
-    let (since, user, message) = (copy.created, copy.from, copy.id);
+    let since = copy.created;
+    let user = copy.from;
+    let message = copy.id;
     tx.db.delete(&key::DeletedMessage { user, message });
     tx.db.delete(&key::DeletedAge {
         since,
@@ -95,7 +97,9 @@ pub(crate) fn discard(tx: &mut Transaction<'_, impl View>, copy: &Message) {
 }
 
 fn keep(tx: &mut Transaction<'_, impl View>, mut copy: Message) {
-    let (since, user, message) = (tx.now, copy.from, copy.id);
+    let since = tx.now;
+    let user = copy.from;
+    let message = copy.id;
     copy.created = since;
     tx.db.put(&key::DeletedMessage { user, message }, &copy);
     tx.db.put(

@@ -89,7 +89,8 @@ pub fn head(view: &impl View) -> Result<u64, Fault> {
 
 /// Returns the number of unread notifications that [`list`] shows.
 pub fn unread_count(view: &impl View, user: UserId) -> Result<u64, Fault> {
-    let (summary, mut count) = (settings(view, user)?, 0);
+    let summary = settings(view, user)?;
+    let mut count = 0;
     for group in unread(view, user)? {
         let is_wanted = summary.wants(group.topic.kind);
         count += u64::from(is_wanted && visible_actors(view, user, &group, 1)?.is_some());
@@ -167,7 +168,8 @@ pub(super) fn visible_actors(
 
 /// Returns whether an action still stands, and `user` may be told about its actor.
 fn is_visible(view: &impl View, user: UserId, topic: Topic, actor: Actor) -> Result<bool, Fault> {
-    let (follower, followee) = (actor.user, user);
+    let follower = actor.user;
+    let followee = user;
     let stands = match (topic.kind, topic.video, actor.comment.map(Newest)) {
         (Kind::Follow, ..) => view.has(&key::Follows { follower, followee })?,
         (Kind::FollowRequest, ..) => view.has(&key::Requested { follower, followee })?,
@@ -224,14 +226,12 @@ fn item(
     let Some(actors) = visible_actors(view, user, group, usize::MAX)? else {
         return Ok(None);
     };
-    let (
-        Topic {
-            kind,
-            video,
-            detail,
-        },
-        latest,
-    ) = (group.topic, actors.first());
+    let Topic {
+        kind,
+        video,
+        detail,
+    } = group.topic;
+    let latest = actors.first();
     let actor = user::named_profiles(view, Some(user), latest.map(|it| it.user).as_slice())?.pop();
     let mut comment = None;
     if let (Some(video), Some(id), Some(author)) = (video, latest.and_then(|it| it.comment), &actor)

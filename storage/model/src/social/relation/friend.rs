@@ -52,7 +52,9 @@ pub fn friends_after(
     limit: usize,
 ) -> Result<Option<Vec<FriendItem>>, Fault> {
     let page = user::list_of(view, Some(viewer), user, Viewpoint::sees_follows, || {
-        let (mut page, mut after, mut skipped) = (Page::<FriendItem>::default(), after, 0);
+        let mut page = Page::<FriendItem>::default();
+        let mut after = after;
+        let mut skipped = 0;
         while page.len() < limit && page.may_skip(skipped) {
             let wanted = limit - page.len();
             let mut filter = Filter::new(Some(viewer), Rule::Users, limit.max(FRIENDS_SORTED_MAX));

@@ -29,7 +29,8 @@ impl History {
     #[rustfmt::skip]
     pub(super) fn check_decidable(&mut self, now: &Snapshot) {
         for item in self.queue(Queue::Reports, None) {
-            let (target, subject) = (item.target, item.target.subject);
+            let target = item.target;
+            let subject = item.target.subject;
             let mut closes = |measure, status| {
                 let after = self.attempt(now, target, decision(subject, measure));
                 after.is_some_and(|it| report::get(&it, item.id).unwrap().unwrap().status == status)
@@ -63,7 +64,8 @@ impl History {
     #[rustfmt::skip]
     pub(super) fn check_effects(&mut self, operation: &Operation, reply: &Reply, before: &Snapshot, after: &Snapshot) {
         for (&video, &(author, new, _)) in &after.videos {
-            let (old, subject) = (before.videos[&video].1, Subject::Video(video));
+            let old = before.videos[&video].1;
+            let subject = Subject::Video(video);
             let is_decided = matches!(operation, Operation::Decide(it) if (it.subject, it.measure) == (Some(subject), M::TakeDown));
             self.require("a bar needs a decision", is_decided || before.barred.contains(&video) || !after.barred.contains(&video));
             self.require("a deletion is final", old.state != VideoState::Deleted || new.state == old.state);

@@ -27,7 +27,8 @@ impl History {
     #[rustfmt::skip]
     pub(super) fn choose_text(&self, rng: &mut Rng, text: String) -> (usize, Operation) {
         let Text { target, sent } = &self.texts[rng.index(self.texts.len())];
-        let (anybody, author) = (rng.index(4), self.index(target.user));
+        let anybody = rng.index(4);
+        let author = self.index(target.user);
         match (rng.below(8), target.subject, sent) {
             (0..3, ..) => (anybody, AddComment { video: self.videos[rng.index(3)], text }.into()),
             (3..5, ..) => (anybody, SendMessage { to: self.users[rng.index(4)], text, video: None }.into()),

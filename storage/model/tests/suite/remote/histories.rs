@@ -22,7 +22,8 @@ struct Account {
 impl Account {
     fn step(&mut self, site: &mut Site, address: &str, rng: &mut Rng) {
         let may_act = !(self.blocks || self.is_blocked || self.is_suspended || self.is_deleted);
-        let (is_on, label) = (rng.below(3) == 0, rng.below(4).to_string());
+        let is_on = rng.below(3) == 0;
+        let label = rng.below(4).to_string();
         let form = rng.index(2);
         let set = |id: &str, relation: Relation, is_on: bool| {
             let undo = [
@@ -80,7 +81,8 @@ impl Account {
     }
 
     fn compare(&self, site: &Site, address: &str) {
-        let (view, is_shown) = (&site.world.memory, !self.is_suspended);
+        let view = &site.world.memory;
+        let is_shown = !self.is_suspended;
         let followers = relation::followers(view, None, site.mei, None, 9)
             .unwrap()
             .unwrap();
@@ -94,7 +96,8 @@ impl Account {
             inboxes.contains(&(url(address) + "/inbox")),
             self.follows && is_shown
         );
-        let (video, user) = (site.video, site.user(address).unwrap_or(UserId(0)));
+        let video = site.video;
+        let user = site.user(address).unwrap_or(UserId(0));
         assert_eq!(view.has(&key::Favorite { video, user }), Ok(self.likes));
         let own = site
             .comments()
@@ -111,7 +114,8 @@ impl Account {
 #[test]
 fn slow_random_activities_match_the_reference() {
     for seed in 0..12 {
-        let (mut site, mut rng) = (Site::new(), Rng::new(seed));
+        let mut site = Site::new();
+        let mut rng = Rng::new(seed);
         let mut accounts = [ANN, BEN, "cy@a.example"].map(|it| (it, Account::default()));
         for step in 0..80 {
             let (address, account) = &mut accounts[rng.index(3)];

@@ -31,10 +31,8 @@ impl Site {
 #[test]
 fn repeats_are_accepted_again_at_a_limited_rate() {
     let mut site = Site::new();
-    let (follow, like) = (
-        Relation::Follow(site.mei),
-        Relation::Like(Post::Video(site.video)),
-    );
+    let follow = Relation::Follow(site.mei);
+    let like = Relation::Like(Post::Video(site.video));
     let effects = ["1", "1", "2", "3"].map(|id| site.send(ANN, add(id, follow.clone())));
     assert_eq!(effects, [NewAccount, Write, Write, Nothing]);
     assert_eq!(
@@ -75,7 +73,8 @@ fn a_follow_that_the_member_ends_is_rejected() {
 #[test]
 fn what_has_not_left_the_site_is_irrelevant() {
     let mut site = Site::new();
-    let (bob, video) = (site.world.register("bob"), site.world.publish("bob", "w"));
+    let bob = site.world.register("bob");
+    let video = site.world.publish("bob", "w");
     for activity in [
         add("", Relation::Follow(bob)),
         add("", Relation::Block(bob)),
@@ -155,7 +154,8 @@ fn a_removed_thread_does_not_return_even_after_a_restore() {
 fn only_tags_mention_and_only_members_are_notified() {
     let mut site = Site::new();
     let [bob, eve] = ["bob", "eve"].map(|it| site.member(it));
-    let (parent, mut tagged) = (Post::Video(site.video), note(ANN, "@bob@other.example"));
+    let parent = Post::Video(site.video);
+    let mut tagged = note(ANN, "@bob@other.example");
     tagged.mentions = vec![site.mei, eve, UserId(999)];
     site.send(
         ANN,
@@ -164,11 +164,9 @@ fn only_tags_mention_and_only_members_are_notified() {
             note: tagged,
         },
     );
-    let (video, reply_to, text) = (
-        site.video,
-        site.comments()[0].id,
-        "@bob@b.example".to_owned(),
-    );
+    let video = site.video;
+    let reply_to = site.comments()[0].id;
+    let text = "@bob@b.example".to_owned();
     site.run(
         "mei",
         comment::AddReply {
@@ -226,7 +224,8 @@ fn a_blocked_domain_is_hidden_until_it_is_unblocked() {
 fn a_remote_account_is_no_member() {
     let mut site = Site::new();
     add_data(&mut site.world, site.mei, site.video);
-    let (user, namesake) = (site.user(ANN).unwrap(), site.world.register(ANN));
+    let user = site.user(ANN).unwrap();
+    let namesake = site.world.register(ANN);
     for operation in [
         relation::Follow { user }.into(),
         SendMessage {

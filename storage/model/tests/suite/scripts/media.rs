@@ -31,7 +31,8 @@ pub(super) fn operation(
         author,
         video,
     };
-    let (node, lease) = (NodeId(1), args.number("lease").unwrap_or(1));
+    let node = NodeId(1);
+    let lease = args.number("lease").unwrap_or(1);
     Some(match word {
         "record_cleaning" => {
             let cleaned = args.option("file").map(|key| blob(key, "video/mp4"));
@@ -110,7 +111,8 @@ fn publish_video(args: &Args) -> Publish {
 
 pub(crate) fn publish(args: &Args) -> Publish {
     let title = args.word(0).to_owned();
-    let (video, cover) = (format!("{title}.mp4"), format!("{title}.jpg"));
+    let video = format!("{title}.mp4");
+    let cover = format!("{title}.jpg");
     let own_cover = args.option("cover").filter(|it| *it != "poster");
     Publish {
         video: blob(args.option("video").unwrap_or(&video), "video/mp4"),

@@ -560,7 +560,8 @@ impl Player {
                 includes_own: args.option("own") == Some("yes"),
             },
         };
-        let (me, peer) = (self.user(args.word(0)), self.user(args.word(1)));
+        let me = self.user(args.word(0));
+        let peer = self.user(args.word(1));
         let messages = message::between(&self.world.memory, me, peer, part, limit).unwrap();
         list(messages, |it| {
             format!(

@@ -55,7 +55,8 @@ struct Identity {
 
 fn main() -> Result<()> {
     let flags = Flags::parse();
-    let (plan, owner) = (Plan::of(flags.objects), owner(&flags.data)?);
+    let plan = Plan::of(flags.objects);
+    let owner = owner(&flags.data)?;
     let open = |options| RocksState::open(&flags.data.join("state"), &owner, options);
     if flags.mode.as_deref() == Some("index-memory") {
         let state = open(Options {

@@ -57,7 +57,8 @@ impl Rows {
         let number = self.likes.fetch_add(1, Ordering::Relaxed);
         let (user, video, is_on) = pair(number, users, videos - 1);
         let action = if is_on { 1 } else { 2 };
-        let (user, video) = (id(user as u64), id(video as u64));
+        let user = id(user as u64);
+        let video = id(video as u64);
         format!("?user={user}&video={video}&action={action}")
     }
 

@@ -116,14 +116,17 @@ pub(super) async fn fill(mariadb: &mut Conn, sizes: Sizes, progress: &dyn Progre
     let columns = "user (id, name, avatar, background_image, signature)";
     let user = |n| {
         let id = id(n);
-        let (avatar, background) = (avatar(id), background(id));
+        let avatar = avatar(id);
+        let background = background(id);
         format!("({id},'a1b2c3d4u{id}','{avatar}','{background}','{SIGNATURE}')")
     };
     filling.insert(columns, sizes.users as u64, user).await?;
     let columns = "video (id, author_id, title, play_url, cover_url, published_at)";
     let video = |n| {
-        let (id, author) = (id(n), id(n % authors));
-        let (play, cover) = (play_url(id), cover_url(id));
+        let author = id(n % authors);
+        let id = id(n);
+        let play = play_url(id);
+        let cover = cover_url(id);
         let at = PUBLISHED_FIRST_MS + n * PUBLISH_EVERY_MS;
         format!("({id},{author},'{TITLE}','{play}','{cover}',{at})")
     };

@@ -64,7 +64,8 @@ async fn slow_no_accident_loses_a_video_silently() {
 
 impl History {
     async fn run(seed: u64) {
-        let (mut rng, mut site) = (Rng::new(seed), Site::new(true).await);
+        let mut rng = Rng::new(seed);
+        let mut site = Site::new(true).await;
         let has_backups = rng.in_thousand(700);
         if has_backups {
             site.enable_backups().await;
@@ -198,7 +199,8 @@ impl History {
 
     async fn corrupt_video(&mut self) -> bool {
         self.stop(true).await;
-        let (index, choice) = (self.rng.index(self.videos.len()), self.rng.below(4));
+        let index = self.rng.index(self.videos.len());
+        let choice = self.rng.below(4);
         if choice != 0 {
             self.corrupt(&self.site.node.data.join(&self.videos[index].video.file));
             self.videos[index].has_file = false;
@@ -274,7 +276,8 @@ impl History {
 
     /// Checks all videos, and follows the advice in `yin status` until the site is healthy.
     async fn check(&mut self, may_lose_records: bool) {
-        let (site, seed) = (&self.site, self.seed);
+        let site = &self.site;
+        let seed = self.seed;
         let (Ok(report) | Err(report)) = site.run("verify --blobs --hashes --output json").await;
         let report: Value =
             serde_json::from_str(&report).unwrap_or_else(|_| panic!("{seed}: {report}"));

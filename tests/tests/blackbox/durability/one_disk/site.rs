@@ -72,7 +72,8 @@ impl Site {
 
     /// Runs `yin up`. If that exits, returns its last line.
     pub(super) async fn start(&mut self) -> Result<(), String> {
-        let (node, mut up) = (&mut self.node, Command::new(yin()));
+        let node = &mut self.node;
+        let mut up = Command::new(yin());
         hide_settings(&mut up);
         up.args(["up", "--data", path(&node.data), "--config"])
             .arg(self.dir.path().join("yin.toml"))
@@ -239,10 +240,8 @@ impl Site {
             .append(true)
             .open(&path)
             .expect("a file");
-        let (free, block) = (
-            storage::free_space::free_bytes(&path).expect("a disk"),
-            vec![1; 1 << 20],
-        );
+        let free = storage::free_space::free_bytes(&path).expect("a disk");
+        let block = vec![1; 1 << 20];
         for _ in free_mib..free.div_ceil(1 << 20) {
             if let Err(error) = file.write_all(&block) {
                 assert_eq!(error.kind(), std::io::ErrorKind::StorageFull);

@@ -29,7 +29,8 @@ async fn alerts_about_dead_nodes() {
         return;
     };
     let leader = watched.cluster.leader().await;
-    let (left, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let left = (leader + 1) % 3;
+    let other = (leader + 2) % 3;
     let fan = FollowLoad::at(&watched.cluster.nodes[left]).await;
     let one = [
         "YinNodeDown",

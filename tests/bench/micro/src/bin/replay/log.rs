@@ -77,7 +77,8 @@ pub(crate) fn print(state: &Memory, input: impl BufRead) -> Result<()> {
 /// Ranks all judged rows of a user just before the first of them, and chooses the best.
 fn replay(mut ranker: Ranker, rows: &[Row]) -> Outcome<'_> {
     let is_judged = |it: &&Row| it.time_ms + JUDGED_MS > rows[rows.len() - 1].time_ms;
-    let (mut judged, mut outcome) = (by_user(rows.iter().filter(is_judged)), Outcome::default());
+    let mut judged = by_user(rows.iter().filter(is_judged));
+    let mut outcome = Outcome::default();
     for row in rows {
         if is_judged(&row)
             && let Some(mut own) = judged.remove(&row.user)
@@ -93,7 +94,9 @@ fn replay(mut ranker: Ranker, rows: &[Row]) -> Outcome<'_> {
 
 /// Gives each user in turn the best of their remaining rows. The index learns only those.
 fn closed_loop(mut ranker: Ranker, rows: &[Row]) -> Outcome<'_> {
-    let (mut users, mut outcome, mut now) = (by_user(rows.iter()), Outcome::default(), 0);
+    let mut users = by_user(rows.iter());
+    let mut outcome = Outcome::default();
+    let mut now = 0;
     rows.iter().for_each(|row| ranker.publish(row, now));
     for round in 0..ROUNDS {
         for (user, own) in users.iter_mut().filter(|it| !it.1.is_empty()) {
@@ -112,7 +115,8 @@ fn closed_loop(mut ranker: Ranker, rows: &[Row]) -> Outcome<'_> {
 
 /// Shuffles each user's rows, so that their order in the log decides no tie.
 fn by_user<'a>(rows: impl Iterator<Item = &'a Row>) -> BTreeMap<UserId, Vec<&'a Row>> {
-    let (mut users, mut rng) = (BTreeMap::<_, Vec<_>>::new(), Rng::new(2));
+    let mut users = BTreeMap::<_, Vec<_>>::new();
+    let mut rng = Rng::new(2);
     rows.for_each(|row| users.entry(row.user).or_default().push(row));
     users.values_mut().for_each(|own| rng.shuffle(own));
     users

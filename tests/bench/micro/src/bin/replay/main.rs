@@ -31,8 +31,11 @@ fn viewer(user: UserId, liked: Vec<VideoId>) -> Viewer {
 
 /// Returns a state with the cluster settings that the arguments give as `NAME=VALUE`.
 fn settings(arguments: impl Iterator<Item = String>) -> Result<Memory> {
-    let (mut state, mut totals) = (Memory::default(), Totals::default());
-    totals.level = model::engine::level::LATEST;
+    let mut state = Memory::default();
+    let totals = Totals {
+        level: model::engine::level::LATEST,
+        ..Totals::default()
+    };
     state.commit([(key::Watermarks {}.encode(), Some(totals.encode()))].into());
     for argument in arguments {
         let (name, value) = argument.split_once('=').context("write NAME=VALUE")?;
@@ -41,7 +44,8 @@ fn settings(arguments: impl Iterator<Item = String>) -> Result<Memory> {
             .find(|it| it.name == name)
             .and_then(|it| it.kind.check(value));
         let value = value.with_context(|| format!("{argument} is not a valid setting"))?;
-        let (name, setting) = (name.to_owned(), Setting { value, revision: 1 });
+        let name = name.to_owned();
+        let setting = Setting { value, revision: 1 };
         state.commit([(key::Configured { name }.encode(), Some(setting.encode()))].into());
     }
     Ok(state)

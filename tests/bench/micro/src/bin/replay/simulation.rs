@@ -31,7 +31,8 @@ pub(crate) fn print(state: &Memory) -> Result<()> {
                 .map(|seed| run(state, scenario, is_random, seed))
                 .collect()
         };
-        let (runs, scenario) = ([runs(true)?, runs(false)?], format!("{scenario:?}"));
+        let runs = [runs(true)?, runs(false)?];
+        let scenario = format!("{scenario:?}");
         for (at, (name, _, right)) in runs[0][0].iter().enumerate() {
             let values = |method: usize| runs[method].iter().map(|it| it[at].1);
             let [random, ranked] = [0, 1].map(|it| values(it).sum::<f64>() / SEEDS as f64);
@@ -61,7 +62,8 @@ fn run(state: &Memory, scenario: Scenario, is_random: bool, seed: u64) -> Result
 impl Site for Simulated {
     async fn publish(&mut self, author: usize, tag: usize, duration_ms: u64) {
         self.now.0 += 1_000;
-        let (video, tag) = (VideoId(self.durations_ms.len() as u64), tag.to_string());
+        let video = VideoId(self.durations_ms.len() as u64);
+        let tag = tag.to_string();
         let description = Description {
             author: UserId(author as u64 + 1),
             published: self.now,
@@ -84,10 +86,8 @@ impl Site for Simulated {
     }
 
     async fn page(&mut self, user: usize) -> Vec<usize> {
-        let (viewer, mut skip) = (
-            crate::viewer(UserId(user as u64 + 1), Vec::new()),
-            VideoSet::new(),
-        );
+        let viewer = crate::viewer(UserId(user as u64 + 1), Vec::new());
+        let mut skip = VideoSet::new();
         self.index.seen(&viewer, &mut skip);
         if self.is_random {
             let mut videos = Vec::from_iter(0..self.durations_ms.len());
