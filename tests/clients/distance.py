@@ -24,6 +24,7 @@ ROUND_TRIPS_S = [
     [0.18, 0.12, 0],
 ]
 FAR = 2
+NOISE_S = 0.01
 CONFIG = """[cluster]
 profile = "wan"
 [api.password]
@@ -61,13 +62,16 @@ def switching_nodes_is_cheap(cluster):
         return seconds(v1, cluster.urls[node], user, "GET", "/me")
 
     times = []
+    local_times = []
     for number in range(9):
         user = register(cluster.urls[1], f"user{number}")
         read(1, user)
         times.append(read(FAR, user))
         # The session lease moves a second after the previous node's request.
         until("a local read", lambda: read(FAR, user) < to_leader)
-    assert statistics.median(times) < 2 * to_leader, times
+        local_times.append(read(FAR, user))
+    allowed = to_leader + ROUND_TRIPS_S[0][1] + statistics.median(local_times) + NOISE_S
+    assert statistics.median(times) <= allowed, (times, allowed)
     print(f"the first read after switching nodes takes {statistics.median(times):.3f} s")
 
 
@@ -109,7 +113,7 @@ def leadership_follows_the_writes(cluster, users):
     until("leadership to move", has_moved)
     after = latency()
     # The round trips fall from 220 to 120 ms.
-    assert before - after > 0.05, (before, after)
+    assert after < before * 2 / 3, (before, after)
     print(f"a write in the far zone takes {before:.3f} s, and {after:.3f} s after leadership has moved")
 
 
