@@ -494,7 +494,7 @@ A number or name never changes its meaning. [`/v1`](v1.md) returns them as `code
                 "| {number} | `{name}` | {v1} | {douyin} | {meaning} |\n"
             ));
         }
-        expect_file!["../../../docs/reference/errors.md"].assert_eq(&table);
+        expect_file!["../../../../docs/reference/errors.md"].assert_eq(&table);
     }
 
     #[test]
