@@ -162,7 +162,7 @@ async fn the_viewer_sees_what_they_like_and_whom_they_follow() {
 
 /// A node that is behind must catch up before it responds such a bound.
 #[tokio::test]
-async fn a_bound_from_elsewhere_makes_a_node_catch_up() {
+async fn slow_a_bound_from_elsewhere_makes_a_node_catch_up() {
     let cluster = Cluster::with(3, crate::support::node::options()).await;
     let one = cluster.nodes[0].client();
     let other = cluster.nodes[2].client();

@@ -102,7 +102,7 @@ async fn small_bucket(cluster: &Cluster) -> String {
 }
 
 #[tokio::test]
-async fn a_dump_is_imported_once_however_often_it_is_read() {
+async fn slow_a_dump_is_imported_once_however_often_it_is_read() {
     let cluster = Cluster::start(1).await;
     has_risen(&cluster.nodes[0]).await;
     let mysql = format!("{FIXTURES}/dump.sql");

@@ -129,7 +129,7 @@ async fn the_admin_socket_may_be_anywhere() {
 }
 
 #[tokio::test]
-async fn a_clock_before_the_certificates_first_day_is_waited_for() {
+async fn slow_a_clock_before_the_certificates_first_day_is_waited_for() {
     let mut cluster = Cluster::start(1).await;
     cluster.stop(0).await;
     let clock = Clock::build(cluster.dir.path()).expect("a C compiler");

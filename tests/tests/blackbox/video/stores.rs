@@ -211,7 +211,7 @@ async fn slow_an_unknown_key_is_no_missing_video_and_fills_no_log() {
 
 /// Another program replaces temporary keys before they expire.
 #[tokio::test]
-async fn keys_in_files_are_read_again() {
+async fn slow_keys_in_files_are_read_again() {
     let mut cluster = Cluster::start(1).await;
     cluster.kill(0);
     let [(_, access_key), (_, secret_key)] = harness::cluster::KEYS;
