@@ -119,10 +119,9 @@ impl Logins for ClusterLogins {
                     outcome: Some(outcome),
                 };
                 let report = LOGINS.returning::<()>();
-let sent = report.call(&*network, PeerId(node.0), &message, TIMEOUT);
-if let Err(error) = sent.await {
-                    tracing::debug!(error = format!("{error:#}"), peer = %node, "could not report a login \
-                                                                                 outcome");
+                let sent = report.call(&*network, PeerId(node.0), &message, TIMEOUT);
+                if let Err(error) = sent.await {
+                    tracing::debug!(%error, peer = %node, "could not report a login outcome");
                 }
                 drop(permit);
             });
