@@ -63,8 +63,9 @@ def switching_nodes_is_cheap(cluster):
 
     times = []
     local_times = []
-    for number in range(9):
-        user = register(cluster.urls[1], f"user{number}")
+    # Beforehand, because a read directly after a write also waits until the far node has applied that write.
+    users = [register(cluster.urls[1], f"user{number}") for number in range(9)]
+    for user in users:
         read(1, user)
         times.append(read(FAR, user))
         # The session lease moves a second after the previous node's request.
