@@ -27,6 +27,7 @@ mod congestion;
 mod connection;
 mod connection_pool;
 mod counters;
+mod dialler;
 mod incoming;
 mod join_server;
 mod serve;

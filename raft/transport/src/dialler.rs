@@ -1,0 +1,149 @@
+//! Opens connections, and checks which node responds.
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::RwLock;
+use quinn::{ClientConfig, Connection, ConnectionError};
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use crate::access::Access;
+use crate::activity::Activity;
+use crate::close_codes;
+use crate::connection::PeerConnection;
+use crate::counters::Counters;
+use crate::identity::{cluster_name, node_name};
+use crate::issuer::Credential;
+use crate::network::PeerId;
+use crate::tls;
+
+/// Time limit for a handshake, enough to repeat several lost packets on a slow link.
+pub(crate) const DIAL_TIME: Duration = Duration::from_millis(1500);
+
+/// Why a dial gave no connection.
+pub(crate) struct DialFailure {
+    pub(crate) reason: String,
+    /// A response came, but not with the certificate that was requested.
+    pub(crate) is_outsider: bool,
+}
+
+impl From<String> for DialFailure {
+    fn from(reason: String) -> Self {
+        Self {
+            reason,
+            is_outsider: false,
+        }
+    }
+}
+
+/// Dials connections as this node.
+pub(crate) struct Dialler {
+    pub(crate) endpoint: quinn::Endpoint,
+    pub(crate) config: RwLock<ClientConfig>,
+    pub(crate) cluster_id: String,
+    pub(crate) me: PeerId,
+    /// Which certificates are still accepted.
+    pub(crate) access: watch::Sender<Access>,
+    pub(crate) counters: Arc<Counters>,
+}
+
+impl Dialler {
+    /// Dials `address`. TLS checks that the node `expected` responds there, or any node of this
+    /// cluster.
+    pub(crate) async fn dial(
+        &self,
+        address: SocketAddr,
+        expected: Option<PeerId>,
+        activity: Activity,
+    ) -> Result<PeerConnection, DialFailure> {
+        let (connection, proven) = self.connect(address, expected, activity).await?;
+        let peer = proven.peer;
+        let objection = match expected {
+            Some(expected) if expected != peer => Some(format!(
+                "the address belongs to node {peer}, not to node {expected}"
+            )),
+            _ if peer == self.me => Some("the address belongs to this node".to_owned()),
+            _ => self.rejection(&proven),
+        };
+        if let Some(reason) = objection {
+            connection.close(close_codes::BAD_CERTIFICATE, reason.as_bytes());
+            let is_outsider = expected.is_some_and(|expected| expected != peer);
+            return Err(DialFailure {
+                reason,
+                is_outsider,
+            });
+        }
+        self.counters.count_dialled(peer);
+        Ok(PeerConnection::new(
+            proven,
+            connection,
+            activity,
+            self.counters.clone(),
+        ))
+    }
+
+    /// Returns the reason if this node must no longer send requests to that peer.
+    pub(crate) fn rejection(&self, credential: &Credential) -> Option<String> {
+        let peer = credential.peer;
+        let access = self.access.borrow();
+        if access.barred.contains(&peer) {
+            return Some(format!("node {peer} was retired"));
+        }
+        access.rejection(credential)
+    }
+
+    /// Returns the node that responds at `address`, by its certificate. It can be this node.
+    pub(crate) async fn node_at(&self, address: SocketAddr) -> Result<PeerId, String> {
+        let connected = self.connect(address, None, Activity::Busy).await;
+        let (connection, proven) = connected.map_err(|failure| failure.reason)?;
+        connection.close(close_codes::BYE, b"");
+        Ok(proven.peer)
+    }
+
+    /// Returns what the other end's certificate states.
+    ///
+    /// # Errors
+    /// The reason why its certificate is not accepted.
+    pub(crate) fn proven_peer(&self, connection: &Connection) -> Result<Credential, String> {
+        let proven = tls::proven_peer(connection, &self.cluster_id);
+        let proven = proven.map_err(|error| error.to_string())?;
+        match self.access.borrow().rejection(&proven) {
+            Some(reason) => Err(reason),
+            None => Ok(proven),
+        }
+    }
+
+    async fn connect(
+        &self,
+        address: SocketAddr,
+        expected: Option<PeerId>,
+        activity: Activity,
+    ) -> Result<(Connection, Credential), DialFailure> {
+        let name = match expected {
+            Some(peer) => node_name(&self.cluster_id, peer),
+            None => cluster_name(&self.cluster_id),
+        };
+        let mut config = self.config.read().clone();
+        config.transport_config(tls::transport(activity));
+        let connecting = self
+            .endpoint
+            .connect_with(config, address, &name)
+            .map_err(|error| error.to_string())?;
+        let connection = timeout(DIAL_TIME, connecting)
+            .await
+            .map_err(|_| format!("{address} does not respond"))?
+            .map_err(|error| DialFailure {
+                reason: format!("{address}: {error}"),
+                // This side ended the handshake.
+                is_outsider: matches!(error, ConnectionError::TransportError(_)),
+            })?;
+        match self.proven_peer(&connection) {
+            Ok(proven) => Ok((connection, proven)),
+            Err(reason) => {
+                connection.close(close_codes::BAD_CERTIFICATE, reason.as_bytes());
+                Err(reason.into())
+            }
+        }
+    }
+}
