@@ -9,6 +9,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
 use crate::activity::ActivityTracker;
+use crate::address::{self, is_outbound_only, outbound_only};
 use crate::close_codes;
 use crate::connection::PeerConnection;
 use crate::dialler::{DIAL_TIME, DialFailure, Dialler};
@@ -47,14 +48,16 @@ impl PoolEntries {
     fn at(&self, address: SocketAddr) -> Option<Arc<PoolEntry>> {
         let is_there = |entry: &&Arc<PoolEntry>| {
             let state = entry.state();
-            state.address == address && !state.has_met_foreign_peer
+            (state.address == address || state.source == Some(address))
+                && !state.has_met_foreign_peer
         };
         let output: Vec<_> = self.peers.values().filter(is_there).collect();
         let found = match output[..] {
             [only] => Some(only),
-            _ => output
-                .into_iter()
-                .find(|entry| entry.open_connection().is_some()),
+            _ => output.into_iter().find(|entry| {
+                let connection = entry.open_connection();
+                connection.is_some_and(|it| address::remote(&it.quic) == address)
+            }),
         };
         found.cloned()
     }
@@ -94,27 +97,30 @@ impl ConnectionPool {
         Some(entry)
     }
 
-    /// Returns the last known address of `peer`.
+    /// Returns the advertised address of `peer`, if it is known.
     pub(crate) fn address(&self, peer: PeerId) -> Option<SocketAddr> {
-        self.of_peer(peer).map(|entry| entry.state().address)
+        let address = self.of_peer(peer)?.state().address;
+        (!is_outbound_only(address)).then_some(address)
     }
 
-    /// Sets the address of `peer`. A change drops the old connection.
+    /// Sets the advertised address of `peer`. A change drops the old connection.
     pub(crate) fn set_address(&self, peer: PeerId, address: SocketAddr) {
-        let mut entries = self.entries();
-        let entry = entries.peers.entry(peer).or_insert_with(|| {
-            self.dialler.counters.begin_peer(peer);
-            Arc::new(PoolEntry::new(self.dialler.clone(), Some(peer), address))
-        });
-        let entry = entry.clone();
+        let entry = self.entry_or_new(peer, address);
         entry.move_to(address);
         // The connection may have been dialled before the peer's id was known. It stays in use.
-        if let Some(unidentified) = entries.unidentified.remove(&address)
+        let unidentified = self.entries().unidentified.remove(&address);
+        if let Some(unidentified) = unidentified
             && let Some(connection) = unidentified.open_connection()
             && connection.peer == peer
         {
             entry.adopt(connection);
         }
+    }
+
+    /// Records that the authenticated packets of `peer` now come from `source`.
+    pub(crate) fn set_source(&self, peer: PeerId, source: SocketAddr) {
+        self.entry_or_new(peer, outbound_only(source))
+            .set_source(source);
     }
 
     /// Returns the open connection to `peer`, if there is one. Never dials.
@@ -140,6 +146,14 @@ impl ConnectionPool {
         drop(entries);
     }
 
+    fn entry_or_new(&self, peer: PeerId, address: SocketAddr) -> Arc<PoolEntry> {
+        let new = || {
+            self.dialler.counters.begin_peer(peer);
+            Arc::new(PoolEntry::new(self.dialler.clone(), Some(peer), address))
+        };
+        self.entries().peers.entry(peer).or_insert_with(new).clone()
+    }
+
     fn entries(&self) -> MutexGuard<'_, PoolEntries> {
         self.entries.lock()
     }
@@ -153,7 +167,10 @@ pub(crate) struct PoolEntry {
 }
 
 struct EntryState {
+    /// The advertised address; [`outbound_only`] while it is unknown.
     address: SocketAddr,
+    /// Where the peer's authenticated packets last came from.
+    source: Option<SocketAddr>,
     /// Number of address changes. The result of a dial from before a change is ignored.
     moves: u64,
     failures: u32,
@@ -173,6 +190,18 @@ enum Phase {
 }
 
 impl EntryState {
+    /// Abandons the connection or the dial in progress, because the peer has moved.
+    fn reset(&mut self) {
+        self.moves += 1;
+        self.failures = 0;
+        self.has_met_foreign_peer = false;
+        if let Phase::Up(connection) = std::mem::replace(&mut self.phase, Phase::Idle) {
+            connection
+                .quic
+                .close(close_codes::MOVED, b"the peer's address changed");
+        }
+    }
+
     /// Records a failed dial and starts the back-off.
     fn fail(&mut self, reason: String, backoff: Duration) {
         self.failures = self.failures.saturating_add(1);
@@ -191,6 +220,7 @@ impl PoolEntry {
             expected,
             state: Mutex::new(EntryState {
                 address,
+                source: None,
                 moves: 0,
                 failures: 0,
                 has_met_foreign_peer: false,
@@ -258,10 +288,14 @@ impl PoolEntry {
         state.phase = Phase::Dialling(outcome.clone());
         let entry = self.clone();
         let address = state.address;
+        let source = state.source;
         let moves = state.moves;
         let activity = state.activity.at(Instant::now());
         tokio::spawn(async move {
-            let dialled = entry.dialler.dial(address, entry.expected, activity).await;
+            let dialled = entry
+                .dialler
+                .dial(address, source, entry.expected, activity)
+                .await;
             let dialled = entry.finish_dial(moves, dialled.map(Arc::new));
             // There may be no caller left that waits for it.
             announce.send_replace(Some(dialled));
@@ -296,15 +330,21 @@ impl PoolEntry {
     fn move_to(&self, address: SocketAddr) {
         let mut state = self.state();
         let before = std::mem::replace(&mut state.address, address);
-        if before != address {
-            state.moves += 1;
-            state.failures = 0;
-            state.has_met_foreign_peer = false;
-            if let Phase::Up(connection) = std::mem::replace(&mut state.phase, Phase::Idle) {
-                connection
-                    .quic
-                    .close(close_codes::MOVED, b"the peer's address changed");
-            }
+        if before != address && !is_outbound_only(before) {
+            state.reset();
+        }
+    }
+
+    /// QUIC lets only the side that dialled change its address, so a connection to the old source is lost.
+    fn set_source(&self, source: SocketAddr) {
+        let mut state = self.state();
+        let before = state.source.replace(source);
+        let is_outdated = match &state.phase {
+            Phase::Up(connection) => before == Some(address::remote(&connection.quic)),
+            Phase::Idle | Phase::Dialling(_) | Phase::Down { .. } => source != state.address,
+        };
+        if before != Some(source) && is_outdated {
+            state.reset();
         }
     }
 

@@ -1,12 +1,13 @@
 //! Opens connections, and checks which node responds.
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::RwLock;
 use quinn::{ClientConfig, Connection, ConnectionError};
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::access::Access;
 use crate::activity::Activity;
@@ -20,6 +21,8 @@ use crate::tls;
 
 /// Time limit for a handshake, enough to repeat several lost packets on a slow link.
 pub(crate) const DIAL_TIME: Duration = Duration::from_millis(1500);
+/// A peer's source address is dialled this much later than its advertised one, which is therefore preferred.
+const SOURCE_DELAY: Duration = Duration::from_millis(100);
 
 /// Why a dial gave no connection.
 pub(crate) struct DialFailure {
@@ -49,9 +52,39 @@ pub(crate) struct Dialler {
 }
 
 impl Dialler {
+    /// Dials the `advertised` address of a peer and, unless that responds promptly, also its `source` address. Returns
+    /// the first connection, or the failure at the advertised address.
+    pub(crate) async fn dial(
+        &self,
+        advertised: SocketAddr,
+        source: Option<SocketAddr>,
+        expected: Option<PeerId>,
+        activity: Activity,
+    ) -> Result<PeerConnection, DialFailure> {
+        let mut at_advertised = pin!(self.dial_at(advertised, expected, activity));
+        let Some(source) = source.filter(|it| *it != advertised) else {
+            return at_advertised.await;
+        };
+        let mut at_source = pin!(async {
+            sleep(SOURCE_DELAY).await;
+            self.dial_at(source, expected, activity).await
+        });
+        tokio::select! {
+            biased;
+            dialled = &mut at_advertised => match dialled {
+                Ok(connection) => Ok(connection),
+                Err(failure) => at_source.await.map_err(|_| failure),
+            },
+            dialled = &mut at_source => match dialled {
+                Ok(connection) => Ok(connection),
+                Err(_) => at_advertised.await,
+            },
+        }
+    }
+
     /// Dials `address`. TLS checks that the node `expected` responds there, or any node of this
     /// cluster.
-    pub(crate) async fn dial(
+    async fn dial_at(
         &self,
         address: SocketAddr,
         expected: Option<PeerId>,

@@ -17,6 +17,7 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::{Instant, timeout};
 
 use crate::access::Access;
+use crate::address::is_outbound_only;
 use crate::close_codes;
 use crate::connection::PeerConnection;
 use crate::connection_pool::{ConnectionPool, PoolEntry};
@@ -184,6 +185,7 @@ impl Endpoint {
         let access = self.shared.dialler.access.borrow();
         Trust {
             voters,
+            outbound_only: BTreeSet::new(),
             barred: access.barred.clone(),
             rotation: access.issuer.map_or(0, |it| it.rotation),
         }
@@ -228,7 +230,7 @@ impl Network for Endpoint {
     }
 
     fn set_address(&self, peer: PeerId, address: SocketAddr) {
-        if peer != self.me() {
+        if peer != self.me() && !is_outbound_only(address) {
             self.shared.pool.set_address(peer, address);
         }
     }

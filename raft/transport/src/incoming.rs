@@ -12,7 +12,8 @@ use crate::frame::{FrameError, FrameReader, HEADER_BYTES, StreamKind};
 use crate::network::{HandlerError, PeerId, TrafficClass};
 use crate::order::begin;
 use crate::serve::{
-    HandlerTable, IncomingRequest, LOG_AT_ONCE, RESPONSES_WAITING, response_frame, unknown_service,
+    HandlerTable, IncomingRequest, LOG_AT_ONCE, RESPONSES_WAITING, SourceAddress, response_frame,
+    unknown_service,
 };
 use crate::writer::{OutgoingFrame, write_frames};
 use crate::{close_codes, transfer};
@@ -24,6 +25,7 @@ pub(crate) struct IncomingStream {
     pub(crate) peer: PeerId,
     /// Counts the running forwarded requests of this connection.
     pub(crate) forward: Arc<Semaphore>,
+    pub(crate) source: Arc<SourceAddress>,
 }
 
 impl IncomingStream {
@@ -184,6 +186,8 @@ impl IncomingStream {
         let Some(frame) = reader.next().await? else {
             return Ok(None);
         };
+        self.source
+            .update(&self.shared, &self.connection, self.peer);
         let counters = self.shared.counters().class(class);
         counters.handled.increment(1);
         let bytes = HEADER_BYTES + frame.body.len();

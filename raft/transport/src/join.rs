@@ -136,6 +136,7 @@ pub async fn join(
     let deadline = Instant::now() + timeout;
     let mut message = vec![VERSION];
     message.extend(postcard::to_allocvec(&request).expect("a join request is plain data"));
+    let mut has_warned = false;
     loop {
         let mut failures = Vec::new();
         let mut wrong = None;
@@ -148,6 +149,14 @@ pub async fn join(
                 }
                 Ok(Err(AttemptError::Final(error))) => return Err(error),
                 Ok(Err(AttemptError::Temporary(reason))) => {
+                    if !std::mem::replace(&mut has_warned, true) {
+                        tracing::warn!(
+                            address,
+                            reason,
+                            "could not join yet; retrying. Check that the node there is running, and that \
+                             outgoing UDP to its port is allowed"
+                        );
+                    }
                     failures.push(format!("{address}: {reason}"));
                 }
                 Err(_elapsed) => failures.push(format!("{address}: no response")),

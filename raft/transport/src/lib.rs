@@ -6,6 +6,7 @@
 //! [`join`] (the protocol for peers without a certificate), [`relay`] (paths around broken links) and
 //! [`memory`] (the in-memory implementation).
 pub mod access;
+pub mod address;
 pub mod endpoint;
 pub mod frame;
 pub mod identity;

@@ -318,9 +318,10 @@ impl Network for MemoryNetwork {
     }
 
     fn round_trip(&self, peer: PeerId) -> Option<Duration> {
+        self.dial(peer).ok()?;
         let there = self.hub.link(self.node.peer, peer).delay;
         let back = self.hub.link(peer, self.node.peer).delay;
-        self.hub.node(peer).map(|_| there + back)
+        Some(there + back)
     }
 
     fn sent(&self) -> SentCounts {

@@ -159,7 +159,8 @@ pub trait Network: Send + Sync + 'static {
     /// Returns the address at which other nodes reach this node.
     fn local_addr(&self) -> SocketAddr;
 
-    /// Sets the address of `peer`. A change drops the old connection.
+    /// Sets the advertised address of `peer`. A change drops the old connection. An
+    /// [outbound-only](crate::address::outbound_only) address is never dialled.
     fn set_address(&self, peer: PeerId, address: SocketAddr);
 
     /// Returns the last known address of `peer`.

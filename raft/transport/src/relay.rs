@@ -34,6 +34,8 @@ use crate::network::{
 pub struct Trust {
     /// Only these nodes may speak for others.
     pub voters: BTreeSet<PeerId>,
+    /// Nodes that cannot be dialled. Two of them always need a relay, so their link is not reported as broken.
+    pub outbound_only: BTreeSet<PeerId>,
     /// Retired nodes. Nothing is relayed from, to or through them.
     pub barred: BTreeSet<PeerId>,
     /// The latest key rotation that this node enforces. A relay that is behind would accept forged certificates.

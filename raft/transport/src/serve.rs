@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use quinn::crypto::rustls::HandshakeData;
 use quinn::{Connection, Incoming, RecvStream};
 use tokio::sync::{Semaphore, watch};
@@ -15,7 +16,7 @@ use crate::frame::{BODY_BYTES_MAX, MESSAGE_BYTES_MAX, ResponseCode, RpcFrame, VE
 use crate::incoming::IncomingStream;
 use crate::network::{Handler, HandlerError, Handlers, PeerId, PeerMessage, Receiver, Service};
 use crate::writer::OutgoingFrame;
-use crate::{access, close_codes, join_server, tls};
+use crate::{access, address, close_codes, join_server, tls};
 
 /// Time limit for the handshake of an incoming connection.
 const HANDSHAKE_TIME: Duration = Duration::from_secs(5);
@@ -69,6 +70,20 @@ impl Serving {
         match serving.ok()?.clone() {
             Serving::Now(table) => Some(table),
             Serving::Later | Serving::Never => None,
+        }
+    }
+}
+
+/// The address from which the requests and messages of one incoming connection last came.
+#[derive(Default)]
+pub(crate) struct SourceAddress(Mutex<Option<SocketAddr>>);
+
+impl SourceAddress {
+    /// Tells the pool if the address is new. quinn follows a migration, but has no event for it.
+    pub(crate) fn update(&self, shared: &EndpointState, connection: &Connection, peer: PeerId) {
+        let source = address::remote(connection);
+        if self.0.lock().replace(source) != Some(source) {
+            shared.pool().set_source(peer, source);
         }
     }
 }
@@ -153,6 +168,7 @@ fn reject(shared: &EndpointState, connection: &Connection, reason: &str) {
 /// Handles the streams of a peer until its connection ends.
 async fn serve(shared: Arc<EndpointState>, connection: Connection, peer: PeerId) {
     let forward = Arc::new(Semaphore::new(FORWARD_AT_ONCE));
+    let source = Arc::new(SourceAddress::default());
     loop {
         tokio::select! {
             stream = connection.accept_bi() => {
@@ -162,11 +178,13 @@ async fn serve(shared: Arc<EndpointState>, connection: Connection, peer: PeerId)
                     connection: connection.clone(),
                     peer,
                     forward: forward.clone(),
+                    source: source.clone(),
                 };
                 tokio::spawn(incoming.serve(send, receive));
             }
             stream = connection.accept_uni() => {
                 let Ok(receive) = stream else { break };
+                source.update(&shared, &connection, peer);
                 tokio::spawn(receive_message(shared.clone(), connection.clone(), peer, receive));
             }
         }
@@ -198,17 +216,11 @@ async fn receive_message(
         return;
     }
     shared.counters().messages_received.increment(1);
-    let remote = connection.remote_address();
-    // A socket for IPv4 and IPv6 shows an IPv4 address as a mapped IPv6 one.
-    let remote = SocketAddr::new(remote.ip().to_canonical(), remote.port());
-    // The known address is better than the packet's, which a NAT may have changed. But without an
-    // open connection to it, the peer has perhaps moved away.
-    let pool = shared.pool();
-    let known = pool.address(peer);
-    let known = known.filter(|_| pool.open_connection(peer).is_some());
+    // The reply goes to an address that is known to work, if there is one.
+    let outgoing = shared.pool().open_connection(peer);
     shared.deliver(PeerMessage {
         from: peer,
-        address: known.unwrap_or(remote),
+        address: address::remote(outgoing.as_ref().map_or(&connection, |it| &it.quic)),
         body: bytes.slice(1..),
     });
 }

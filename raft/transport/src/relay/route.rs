@@ -188,7 +188,10 @@ impl RelayNetwork {
                 route.state.lock().path = Path::Direct;
             }
             let is_broken = failures >= FAILURES_REPORTED && route.path() != Path::Direct;
-            route.report(is_broken);
+            let outbound_only = self.trust().outbound_only;
+            let is_expected =
+                outbound_only.contains(&self.direct.me()) && outbound_only.contains(&route.peer);
+            route.report(is_broken && !is_expected);
         }
     }
 

@@ -9,6 +9,7 @@ mod identity;
 mod join;
 mod memory;
 mod messages;
+mod nat;
 mod relay;
 mod requests;
 mod rotation;
