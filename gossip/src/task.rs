@@ -186,7 +186,11 @@ impl GossipTask {
                     }
                 }
                 Ok(()) = news.changed() => {}
-                _ = rounds.tick() => self.contact_seed(chitchat, observations),
+                _ = rounds.tick() => {
+                    observations.rounds += 1;
+                    self.contact_seed(chitchat, observations.rounds);
+                    self.contact_connected(chitchat, observations.rounds);
+                }
             }
             // An update parses every report, so a large cluster has about two for each round that it runs.
             let pause = self.options.interval * (slowdown(self.publish.borrow().len()) - 1) / 2;
@@ -203,7 +207,7 @@ impl GossipTask {
 
     /// Gossips with one seed that is not a living member. So separated clusters find each other
     /// again.
-    fn contact_seed(&self, chitchat: &ChitchatHandle, observations: &mut Observations) {
+    fn contact_seed(&self, chitchat: &ChitchatHandle, round: usize) {
         let own = self.network.local_addr();
         let members = self.publish.borrow().clone();
         let is_met = |seed: &SocketAddr| {
@@ -214,14 +218,31 @@ impl GossipTask {
             let seeds = self.seeds.lock();
             seeds.iter().copied().filter(|seed| !is_met(seed)).collect()
         };
-        if unknown.is_empty() {
+        self.contact_in_turn(chitchat, &unknown, round);
+    }
+
+    /// Gossips with one connected member, if most living ones are not connected. A node behind a NAT cannot reach
+    /// others like it, so chitchat's random choices could fail for enough rounds to make it seem dead.
+    fn contact_connected(&self, chitchat: &ChitchatHandle, round: usize) {
+        let members = self.publish.borrow().clone();
+        let living = members
+            .values()
+            .filter(|it| it.is_alive && it.peer != self.network.me());
+        let connected = living.clone().filter(|it| it.round_trip.is_some());
+        let connected = Vec::from_iter(connected.map(|it| it.address));
+        if 2 * connected.len() < living.count() {
+            self.contact_in_turn(chitchat, &connected, round);
+        }
+    }
+
+    fn contact_in_turn(&self, chitchat: &ChitchatHandle, addresses: &[SocketAddr], round: usize) {
+        if addresses.is_empty() {
             return;
         }
-        observations.rounds += 1;
-        // Each seed is chosen for long enough to include a round that is not skipped.
-        let turn = observations.rounds / slowdown(members.len()) as usize;
-        if let Err(error) = chitchat.gossip(unknown[turn % unknown.len()]) {
-            tracing::debug!(%error, "could not gossip with a seed");
+        // Each address is chosen for long enough to include a round that is not skipped.
+        let turn = round / slowdown(self.publish.borrow().len()) as usize;
+        if let Err(error) = chitchat.gossip(addresses[turn % addresses.len()]) {
+            tracing::debug!(%error, "could not start a gossip exchange");
         }
     }
 

@@ -5,6 +5,7 @@
     reason = "helpers outside of test functions may fail the test too"
 )]
 mod faulty_network;
+mod nat;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
