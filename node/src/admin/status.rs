@@ -16,7 +16,7 @@ use yin_data::disk_space;
 use crate::admin::context::{AdminContext, AdminState, ReadyNode};
 use crate::admin::protocol::{MemberInfo, StatusResponse};
 use crate::admin::{availability, blobs, clocks, community, erasure};
-use crate::membership::observer::role_name;
+use crate::membership::observer::{STUCK_AFTER, role_name};
 
 /// Returns the members and the nodes in gossip, except `retired` ones that are down. Gossip forgets a dead node
 /// after 15 minutes, but its vote still counts.
@@ -110,6 +110,7 @@ pub(crate) async fn show(
         page: state.page_address(&admin.address),
     };
     shape.warnings = warnings_of_cluster(&shape, &members);
+    shape.warnings.extend(warnings_of_replication(&admin));
     shape.warnings.extend(backups.warnings);
     let of_erasure = if_readable(erasure::warnings(&admin.replica, &admin.settings)).await;
     shape.warnings.extend(of_erasure);
@@ -207,6 +208,16 @@ fn warnings_of_cluster(status: &StatusResponse, members: &MemberList) -> Vec<Str
     }
     warnings.extend(warnings_of_links(members));
     warnings
+}
+
+fn warnings_of_replication(admin: &AdminContext) -> impl Iterator<Item = String> {
+    admin.observer.stuck().into_iter().map(|node| {
+        format!(
+            "node {node} is running, but has received no log for more than {} s, so its clients cannot write: unless \
+             it is copying a snapshot, check that UDP passes between it and every voter",
+            STUCK_AFTER.as_secs()
+        )
+    })
 }
 
 /// Names each broken link between two running nodes once, whichever of them reports it.

@@ -21,6 +21,8 @@ const READ_TIMEOUT: Duration = Duration::from_secs(1);
 /// A node must be continuously alive for this long before it replaces a voter of another zone. A shorter
 /// `replace_after` takes precedence.
 const STEADY_AFTER: Duration = Duration::from_secs(180);
+/// A running member is reported after it has made no progress for this long.
+pub(crate) const STUCK_AFTER: Duration = Duration::from_secs(10);
 
 /// The role of a node that is about to stop.
 pub(crate) const DRAINING: &str = "draining";
@@ -38,6 +40,9 @@ pub(crate) struct Observer {
     pub(crate) replace_after: Duration,
     silent_since: Since,
     alive_since: Since,
+    stuck_since: Since,
+    /// The gossip reports at the previous observation.
+    previous: Arc<Mutex<Arc<MemberList>>>,
 }
 
 impl Observer {
@@ -54,6 +59,8 @@ impl Observer {
             replace_after: Duration::from_secs(config.cluster.replace_after_s),
             silent_since: Since::default(),
             alive_since: Since::default(),
+            stuck_since: Since::default(),
+            previous: Arc::default(),
         }
     }
 
@@ -87,6 +94,17 @@ impl Observer {
     pub(crate) fn observe(&self) {
         self.lost();
         self.steady();
+        self.stuck();
+    }
+
+    /// Returns the members that are alive according to gossip, but have received no log for [`STUCK_AFTER`].
+    pub(crate) fn stuck(&self) -> BTreeSet<NodeId> {
+        let members = self.members.borrow().clone();
+        let previous = std::mem::replace(&mut *self.previous.lock(), members.clone());
+        let mut stuck = without_progress(&previous, &members, &self.replica.survey().silent);
+        let status = self.replica.status();
+        stuck.retain(|node| status.addresses.contains_key(node) && status.leader != Some(*node));
+        lasting(&self.stuck_since, &stuck, STUCK_AFTER)
     }
 
     /// Returns the members that were unreachable for [`Observer::replace_after`].
@@ -151,6 +169,25 @@ impl Observer {
     }
 }
 
+/// Returns the running nodes that have applied nothing since the `previous` reports, and are either behind or
+/// `unresponsive`. The latter shows a fault while nobody writes. A stalled disk has its own warning.
+fn without_progress(
+    previous: &MemberList,
+    members: &MemberList,
+    unresponsive: &BTreeSet<NodeId>,
+) -> BTreeSet<NodeId> {
+    let running = members
+        .values()
+        .filter(|it| it.is_alive && !it.report.is_disk_stalled);
+    let latest = running.clone().map(|it| it.report.applied).max();
+    let stuck = running.filter(|member| {
+        let applied = Some(member.report.applied);
+        let before = previous.get(&member.peer).map(|it| it.report.applied);
+        applied == before && (applied < latest || unresponsive.contains(&NodeId(member.peer.0)))
+    });
+    stuck.map(|member| NodeId(member.peer.0)).collect()
+}
+
 /// Returns the host name and port of each node that has one.
 fn names(members: &MemberList) -> BTreeMap<NodeId, String> {
     let reports = members.values().map(|it| (NodeId(it.peer.0), &it.report));
@@ -208,6 +245,29 @@ mod tests {
     use transport::network::PeerId;
 
     use super::*;
+
+    #[test]
+    fn a_node_is_stuck_if_it_neither_advances_nor_is_current() {
+        let reports = |applied: [u64; 3]| {
+            let members = (1..).zip(applied).map(|(id, applied)| MemberView {
+                peer: PeerId(id),
+                address: ([10, 0, 0, 1], 7001).into(),
+                is_alive: true,
+                report: NodeReport {
+                    applied,
+                    ..NodeReport::default()
+                },
+                round_trip: None,
+            });
+            MemberList::from_iter(members.map(|it| (it.peer, it)))
+        };
+        let none = BTreeSet::new();
+        let third = BTreeSet::from([NodeId(3)]);
+        let idle = reports([5, 5, 5]);
+        assert_eq!(without_progress(&idle, &idle, &none), none);
+        assert_eq!(without_progress(&idle, &idle, &third), third);
+        assert_eq!(without_progress(&idle, &reports([9, 6, 5]), &none), third);
+    }
 
     #[test]
     fn a_node_is_recognised_by_its_name() {
