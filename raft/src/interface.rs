@@ -126,6 +126,15 @@ pub struct Status {
 }
 
 impl Status {
+    /// Returns whether `node` is a member whose advertised address the voters could not dial.
+    #[must_use]
+    pub fn is_outbound_only(&self, node: NodeId) -> bool {
+        self.addresses
+            .get(&node)
+            .copied()
+            .is_some_and(transport::address::is_outbound_only)
+    }
+
     /// Returns the status before openraft runs.
     pub(crate) fn before_start() -> Self {
         Self {

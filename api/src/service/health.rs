@@ -255,7 +255,8 @@ impl Health {
     /// consensus the lost voter still counts, and losing another machine would stop the cluster.
     fn replaced(&self, status: &Status) -> Option<NodeId> {
         let address = status.addresses.get(&self.node)?;
-        if status.voters.contains(&self.node) && !status.is_changing {
+        let is_voter = status.voters.contains(&self.node) && !status.is_changing;
+        if is_voter || status.is_outbound_only(self.node) {
             return None;
         }
         let mut others = status.voters.iter().copied().filter(|it| *it != self.node);

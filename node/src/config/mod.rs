@@ -9,5 +9,6 @@ pub(crate) mod log_filter;
 pub(crate) mod named_option;
 mod obsolete;
 pub(crate) mod operators;
+pub(crate) mod own_address;
 pub(crate) mod profile;
 pub(crate) mod settings;

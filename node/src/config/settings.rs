@@ -69,7 +69,7 @@ pub(crate) struct HttpConfig {
 pub(crate) struct ClusterConfig {
     /// UDP address of the cluster endpoint (Raft, forwarding and gossip over QUIC).
     pub(crate) listen: HostPort,
-    /// Address at which other nodes reach this one. Required if `listen` is a wildcard.
+    /// Address at which other nodes reach this one. For its default, see [`super::own_address`].
     pub(crate) advertise: Option<HostPort>,
     /// The node's zone. Voters are spread across zones, and leadership moves between them.
     pub(crate) zone: String,
@@ -320,12 +320,6 @@ impl Config {
         }
         if self.raft.snapshot_entries == 0 {
             bail!("raft.snapshot_entries must be at least 1");
-        }
-        let advertised = self.cluster.advertised();
-        if advertised.address.ip().is_unspecified() {
-            bail!(
-                "other nodes cannot connect to {advertised}: set --cluster-advertise to an address of this machine"
-            );
         }
         Ok(())
     }

@@ -21,6 +21,7 @@ use raft::interface::{Consistency, Proposal};
 use raft::replica::Replica;
 use serde::{Deserialize, Serialize};
 use storage::state::SharedView;
+use transport::address::outbound_only;
 use transport::endpoint::Endpoint;
 use transport::identity::Authority;
 use transport::join::{Admission, JoinGrant, JoinRequest, default_if_absent};
@@ -30,6 +31,7 @@ use yin_data::bucket::MonitoredBucket;
 use yin_data::directory::DataDirectory;
 
 use crate::membership::certificates;
+use crate::membership::reachability::Reachability;
 
 /// Asks a node to admit a new or replaced node.
 pub(crate) const ADMIT: Rpc<AdmissionRequest, JoinGrant> =
@@ -329,21 +331,47 @@ impl Responder<AdmissionRequest, JoinGrant> for ClusterAdmission {
 pub(crate) struct HelloHandler {
     pub(crate) replica: Replica,
     pub(crate) endpoint: Arc<Endpoint>,
+    pub(crate) reachability: Reachability,
     /// The last logged message. Nodes repeat their greeting, but the log should not.
     pub(crate) last_logged: Mutex<String>,
 }
 
 impl HelloHandler {
-    /// Checks that `from` responds at `address` before the membership records it. This node then uses the address
-    /// immediately, because its old one may be stale, and the membership cannot change without a quorum.
-    async fn check_address(&self, from: PeerId, address: SocketAddr) -> Result<(), HandlerError> {
-        let reason = match self.endpoint.node_at(address).await {
+    /// Returns the address that the membership should record for `from`, which advertises `address`.
+    ///
+    /// If it responds there, this node uses the address immediately, because its old one may be stale, and the
+    /// membership cannot change without a quorum.
+    ///
+    /// # Errors
+    /// When another running member advertises the address, or `from` is a voter that cannot be dialled.
+    async fn check_address(
+        &self,
+        from: PeerId,
+        address: SocketAddr,
+    ) -> Result<SocketAddr, HandlerError> {
+        let node = NodeId(from.0);
+        let found = self.endpoint.node_at(address).await;
+        let status = self.replica.status();
+        let is_voter = status.voters.contains(&node);
+        let reason = match found {
             Ok(found) if found == from => {
                 self.endpoint.set_address(from, address);
-                return Ok(());
+                // Another voter may be the one that failed to dial it.
+                if !is_voter
+                    && status.is_outbound_only(node)
+                    && !self.reachability.is_dialable(node, address).await
+                {
+                    return Ok(outbound_only(address));
+                }
+                return Ok(address);
             }
-            Ok(found) => format!("node {found} already uses {address}"),
-            Err(reason) => format!("the other nodes cannot reach it at {address} ({reason})"),
+            Ok(found) if is_voter || status.addresses.get(&NodeId(found.0)) == Some(&address) => {
+                format!("node {found} already uses {address}")
+            }
+            Err(reason) if is_voter => {
+                format!("the other nodes cannot reach it at {address} ({reason})")
+            }
+            Ok(_) | Err(_) => return Ok(outbound_only(address)),
         };
         let reason = format!(
             "node {from} {MISPLACED}, because {reason}: set --cluster-advertise to a unique address that the other \
@@ -363,12 +391,12 @@ impl HelloHandler {
         request: HelloRequest,
         left: Duration,
     ) -> Result<(), HandlerError> {
-        let HelloRequest { address, level } = request;
+        let HelloRequest { mut address, level } = request;
         let node = NodeId(from.0);
         // Before the steps that need a leader, because this may be the leader's own address.
         let is_member_there = self.replica.status().addresses.get(&node) == Some(&address);
         if !is_member_there || self.endpoint.address(from) != Some(address) {
-            self.check_address(from, address).await?;
+            address = self.check_address(from, address).await?;
         }
         let reading = self
             .replica

@@ -17,6 +17,7 @@ use raft::plan::{self, Step};
 use raft::replica::Replica;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use transport::address::outbound_only;
 use transport::endpoint::Endpoint;
 use transport::network::{Error, Network, PeerId};
 use yin_data::directory::DataDirectory;
@@ -24,12 +25,15 @@ use yin_data::directory::DataDirectory;
 use crate::config::settings::ClusterConfig;
 use crate::membership::admission::{HELLO, HelloRequest, RETIRED, is_misplaced};
 use crate::membership::observer::Observer;
+use crate::membership::reachability::Reachability;
 use crate::membership::seal::SealExchange;
 
 /// How often the membership is checked for changes.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 /// How often a node confirms its membership.
 const CONFIRM_EVERY: Duration = Duration::from_secs(30);
+/// How often an outbound-only node has its address checked again.
+const RECHECK_EVERY: Duration = Duration::from_secs(5);
 /// How often a node resolves its own name, and the names in `cluster.join` while it sees no majority.
 const LOOKUP_EVERY: Duration = Duration::from_secs(5);
 /// Consecutive lookups that must agree before a node moves to a new address. DNS responses may be inconsistent
@@ -46,6 +50,7 @@ pub(crate) struct Membership {
     pub(crate) directory: Arc<DataDirectory>,
     pub(crate) members: watch::Receiver<Arc<MemberList>>,
     pub(crate) observer: Observer,
+    pub(crate) reachability: Reachability,
     /// Cancelled when this node has been retired and is no longer a voter.
     pub(crate) retired: CancellationToken,
     /// Why the cluster rejects this node's address.
@@ -87,6 +92,20 @@ impl Membership {
                 Ok(self.replica.remove(node).await?)
             }
             Some(Step::SetVoters { voters, promoted }) => {
+                for node in &promoted {
+                    let address = standing.addresses[node];
+                    if !self.reachability.is_dialable(*node, address).await {
+                        tracing::warn!(peer = node.0, %address, "not promoting a learner that a voter cannot dial");
+                        return Ok(self
+                            .replica
+                            .set_address(*node, outbound_only(address))
+                            .await?);
+                    }
+                }
+                // The dials may have taken seconds.
+                if self.replica.status().voters != Vec::from_iter(standing.voters) {
+                    return Ok(());
+                }
                 for node in promoted {
                     seal.send_current(node)
                         .await
@@ -185,7 +204,8 @@ impl Membership {
         2 * voters.iter().filter(is_alive).count() > voters.len()
     }
 
-    fn known_peers(&self) -> BTreeSet<PeerId> {
+    /// Returns the other nodes, voters first.
+    fn known_peers(&self) -> Vec<PeerId> {
         let mut peers: BTreeSet<PeerId> = self.members.borrow().keys().copied().collect();
         peers.extend(
             self.replica
@@ -198,6 +218,9 @@ impl Membership {
             peers.extend(identity.peers.iter().map(|(peer, _)| PeerId(*peer)));
         }
         peers.remove(&PeerId(self.me.0));
+        let voters = self.replica.status().voters;
+        let mut peers = Vec::from_iter(peers);
+        peers.sort_by_key(|peer| !voters.contains(&NodeId(peer.0)));
         peers
     }
 }
@@ -225,11 +248,16 @@ impl Job for ConfirmAddress {
     fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
         Box::pin(async move {
             let node = &self.node;
-            let is_due = self
-                .confirmed_at
-                .is_none_or(|at| at.elapsed() >= CONFIRM_EVERY);
             let status = node.replica.status();
-            let is_known = status.addresses.get(&node.me) == Some(&node.address);
+            let is_outbound_only = status.is_outbound_only(node.me);
+            let interval = if is_outbound_only {
+                RECHECK_EVERY
+            } else {
+                CONFIRM_EVERY
+            };
+            let is_due = self.confirmed_at.is_none_or(|at| at.elapsed() >= interval);
+            let is_known =
+                is_outbound_only || status.addresses.get(&node.me) == Some(&node.address);
             if is_known && !is_due {
                 return Ok(Progress::Done);
             }

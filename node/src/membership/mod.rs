@@ -7,6 +7,7 @@ pub(crate) mod jobs;
 pub(crate) mod join;
 pub(crate) mod leadership;
 pub(crate) mod observer;
+pub(crate) mod reachability;
 pub(crate) mod recover;
 pub(crate) mod seal;
 

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use gossip::members::MemberList;
 use model::id::NodeId;
+use raft::interface::Status;
 use raft::replica::Replica;
 use tokio::sync::watch;
 use transport::endpoint::Endpoint;
@@ -26,6 +27,7 @@ struct Peers {
     /// Without relays, which would carry videos through a voter, perhaps in another zone.
     endpoint: Arc<Endpoint>,
     members: watch::Receiver<Arc<MemberList>>,
+    status: watch::Receiver<Status>,
 }
 
 impl SliceHandler {
@@ -37,7 +39,11 @@ impl SliceHandler {
         members: watch::Receiver<Arc<MemberList>>,
     ) {
         let me = NodeId(endpoint.me().0);
-        let peers = Box::new(Peers { endpoint, members });
+        let peers = Box::new(Peers {
+            endpoint,
+            members,
+            status: replica.watch(),
+        });
         self.0
             .get_or_init(|| SliceServer::connect(api.fetcher.clone(), replica, me, peers));
     }
@@ -62,10 +68,13 @@ impl ZoneNetwork for Peers {
             return Vec::new();
         };
         let retired = self.endpoint.trust(BTreeSet::new()).barred;
+        let status = self.status.borrow();
         members
             .values()
             .filter(|it| it.peer != me && it.report.zone == own.report.zone)
             .filter(|it| it.is_alive && !it.report.is_disk_stalled && !retired.contains(&it.peer))
+            // Gossip connects to such a peer if that is possible. A viewer must not wait for the attempt.
+            .filter(|it| it.round_trip.is_some() || !status.is_outbound_only(NodeId(it.peer.0)))
             .map(|it| NodeId(it.peer.0))
             .collect()
     }

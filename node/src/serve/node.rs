@@ -39,6 +39,7 @@ use crate::admin::page::report;
 use crate::admin::{availability, drain};
 use crate::config::host_port::with_remedy;
 use crate::config::operators;
+use crate::config::own_address;
 use crate::config::settings::Config;
 use crate::membership::admission::ClusterAdmission;
 use crate::membership::observer::Observer;
@@ -67,7 +68,7 @@ pub(crate) enum ExitReason {
 }
 
 /// Runs a node until it is stopped, moves to a new address, or its data turns out to be corrupt.
-pub(crate) async fn run(config: Config) -> Result<ExitReason> {
+pub(crate) async fn run(mut config: Config) -> Result<ExitReason> {
     signals::ignore_reload_signals()?;
     let metrics = telemetry::metrics()?;
     let operator_ports = [config.admin.port(), config.pprof.port()];
@@ -75,6 +76,7 @@ pub(crate) async fn run(config: Config) -> Result<ExitReason> {
     let operator_ports = operator_ports.into_iter().flatten().count() + redirects;
     let files = OpenFiles::claim((operator_ports * operators::CONNECTIONS_MAX) as u64);
     let directory = Arc::new(DataDirectory::lock(&config.data)?);
+    own_address::complete(&mut config.cluster, &directory)?;
     let run_count = RunCount::begin(&directory);
     let (https, acme) = acme::open(&config, &directory)?;
     // Take the ports before bootstrapping or joining a cluster.

@@ -11,9 +11,10 @@ use raft::clock::{Clock as _, SystemClock};
 use raft::options::{Limits, Options as ReplicaOptions};
 use raft::replica::Replica;
 use storage::state::StateStore as _;
+use transport::address::is_outbound_only;
 use transport::endpoint::{BindError, Endpoint, Options as EndpointOptions};
 use transport::network::{Network, PeerId};
-use transport::relay::RelayNetwork;
+use transport::relay::{RelayNetwork, Trust};
 use yin_data::directory::{DataDirectory, StoredIdentity};
 use yin_data::log_and_state::LogAndState;
 
@@ -67,13 +68,16 @@ pub(crate) fn with_relays(config: &Config, endpoint: &Arc<Endpoint>) -> Arc<Rela
 pub(crate) fn trust_voters(network: &RelayNetwork, endpoint: Arc<Endpoint>, replica: &Replica) {
     let status = replica.watch();
     network.set_trust(move || {
-        let voters = status
-            .borrow()
-            .voters
+        let status = status.borrow();
+        let voters = status.voters.iter().map(|it| PeerId(it.0)).collect();
+        let outbound_only = status
+            .learners
             .iter()
-            .map(|it| PeerId(it.0))
-            .collect();
-        endpoint.trust(voters)
+            .filter(|it| status.is_outbound_only(**it));
+        Trust {
+            outbound_only: outbound_only.map(|it| PeerId(it.0)).collect(),
+            ..endpoint.trust(voters)
+        }
     });
 }
 
@@ -118,6 +122,7 @@ pub(crate) async fn start_gossip(
         .other_nodes()
         .into_iter()
         .map(|(_, address)| address)
+        .filter(|address| !is_outbound_only(*address))
         .collect();
     Gossip::start(
         gossip::Options {

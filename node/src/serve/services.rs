@@ -12,6 +12,7 @@ use crate::admin::logs::{LOGS, LogHandler};
 use crate::config::settings::Config;
 use crate::membership::admission::{ADMIT, ClusterAdmission, HELLO, HelloHandler};
 use crate::membership::certificates::{RENEW, RenewalHandler};
+use crate::membership::reachability::{DIAL, Reachability};
 use crate::membership::seal::{SEAL, SealExchange};
 use crate::rpc::edge::{ClusterEdge, ROUND_TRIPS};
 use crate::rpc::logins::{ClusterLogins, LOGINS};
@@ -49,9 +50,14 @@ impl ClusterServices {
         let settings = ClusterSettings::new(&config.api, bucket, replica, network);
         let search = Arc::<SearchHandler>::default();
         let slices = Arc::<SliceHandler>::default();
+        let reachability = Reachability {
+            replica: replica.clone(),
+            endpoint: Arc::clone(endpoint),
+        };
         let hello = HelloHandler {
             replica: replica.clone(),
             endpoint: Arc::clone(endpoint),
+            reachability: reachability.clone(),
             last_logged: Default::default(),
         };
         let logs = LogHandler {
@@ -60,6 +66,7 @@ impl ClusterServices {
         let services = [
             ADMIT.handler(Arc::new(admission.clone())),
             HELLO.handler(Arc::new(hello)),
+            DIAL.handler(Arc::new(reachability)),
             SEAL.handler(Arc::new(SealExchange(admission.clone()))),
             RENEW.handler(Arc::new(RenewalHandler(admission.clone()))),
             HTTPS_KEY.handler(Arc::new(KeyHandler(admission.clone()))),

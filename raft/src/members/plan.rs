@@ -9,6 +9,7 @@ use std::net::SocketAddr;
 use model::engine::view::View;
 use model::error::Fault;
 use model::id::NodeId;
+use transport::address::is_outbound_only;
 
 use crate::interface::{Role, Status};
 use crate::members::round_trips::RoundTrips;
@@ -165,7 +166,8 @@ impl Standing {
     /// number must be higher: a new node is a member a moment before it is heard of, and the old one must not
     /// pass for its successor.
     fn successor(&self, node: NodeId) -> Option<NodeId> {
-        if !self.silent.contains(&node) {
+        // Nodes in different private networks may have the same address and name.
+        if !self.silent.contains(&node) || self.is_outbound_only(node) {
             return None;
         }
         let address = self.addresses.get(&node)?;
@@ -179,7 +181,7 @@ impl Standing {
             let is_enough = if self.voters.contains(&node) {
                 self.may_vote(namesake)
             } else {
-                self.addresses.contains_key(&namesake)
+                self.addresses.contains_key(&namesake) && !self.is_outbound_only(namesake)
             };
             is_enough.then_some(namesake)
         })
@@ -187,7 +189,17 @@ impl Standing {
 
     /// Returns whether this learner can become a voter.
     fn may_vote(&self, node: NodeId) -> bool {
-        self.learners.contains(&node) && !self.voteless.contains(&node)
+        self.learners.contains(&node)
+            && !self.voteless.contains(&node)
+            && !self.is_outbound_only(node)
+    }
+
+    /// Returns whether the voters could not dial the advertised address of `node`.
+    pub(crate) fn is_outbound_only(&self, node: NodeId) -> bool {
+        self.addresses
+            .get(&node)
+            .copied()
+            .is_some_and(is_outbound_only)
     }
 
     /// Returns the voters that are not retired.
@@ -404,6 +416,29 @@ mod tests {
         assert_eq!(next(&shared), None);
         wiped.voteless = ids(&[4]);
         assert_eq!(next(&wiped), None);
+    }
+
+    #[test]
+    fn an_outbound_only_node_neither_votes_nor_replaces_another() {
+        let private = SocketAddr::from(([192, 168, 1, 2], 7001));
+        let marked = transport::address::outbound_only(private);
+        let mut shops = standing(&[1, 2, 3], &[4, 5]);
+        shops.voters_wanted = 5;
+        shops.addresses = [
+            (NodeId(3), private),
+            (NodeId(4), marked),
+            (NodeId(5), marked),
+        ]
+        .into();
+        shops.names = [3, 4, 5]
+            .map(|node| (NodeId(node), "shop:7001".to_owned()))
+            .into();
+        assert_eq!(next(&shops), None);
+        assert!(crate::role_reason::explain(&shops)[&NodeId(4)].contains("cannot dial"));
+        shops.alive = ids(&[1, 2, 5]);
+        shops.silent = ids(&[3, 4]);
+        shops.lost = ids(&[3]);
+        assert_eq!(next(&shops), None);
     }
 
     #[test]

@@ -81,6 +81,11 @@ fn voting_obstacle(standing: &Standing, node: NodeId) -> Option<String> {
         Some("configured never to vote".to_owned())
     } else if !standing.alive.contains(&node) {
         Some("unreachable".to_owned())
+    } else if standing.is_outbound_only(node) {
+        Some(
+            "cannot vote, because the voters cannot dial its advertised address (NAT or firewall?)"
+                .to_owned(),
+        )
     } else if let Some(reason) = standing.unfit.get(&node) {
         Some((*reason).to_owned())
     } else if standing.has_caught_up(node) {

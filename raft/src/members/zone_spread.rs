@@ -75,6 +75,7 @@ impl Standing {
         self.alive.contains(&node)
             && !self.retired.contains(&node)
             && !self.voteless.contains(&node)
+            && !self.is_outbound_only(node)
             && !self.unfit.contains_key(&node)
             && self.has_caught_up(node)
     }

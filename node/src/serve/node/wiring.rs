@@ -26,6 +26,7 @@ use crate::config::settings::Config;
 use crate::membership::certificates::{RenewCertificate, UpdateAccess};
 use crate::membership::jobs::{ConfirmAddress, FollowOwnName, Membership, StoreAddresses};
 use crate::membership::leadership::PlaceLeader;
+use crate::membership::reachability::Reachability;
 use crate::membership::seal::{NewKeys, SealExchange};
 use crate::rpc::gossip_reporter::GossipReporter;
 use crate::serve::http_api::{self, ApiDependencies, HttpApi, UpdateReadiness};
@@ -244,6 +245,10 @@ impl RunningNode {
             directory: self.directory.clone(),
             members: self.gossip.members(),
             observer: self.observer.clone(),
+            reachability: Reachability {
+                replica: self.replica.clone(),
+                endpoint: self.endpoint.clone(),
+            },
             retired: self.tasks.retired.clone(),
             misplaced: self.tasks.misplaced.clone(),
         }
