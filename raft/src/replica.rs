@@ -372,6 +372,15 @@ impl Replica {
         self.change(Admin::TransferLeader { to })
     }
 
+    /// Prepares a planned stop. Call it after the last client request, and after any transfer of leadership.
+    ///
+    /// The leader waits up to `Limits::lease` for a stopped node that held sessions, or that led before it. So this
+    /// node stops renewing its lease, and returns only when nobody would wait for it any more. Until then it yields
+    /// its leases on request.
+    pub fn yield_leases(&self) -> BoxFuture<'_, ()> {
+        Box::pin(session_lease::member::leave(&self.shared.core))
+    }
+
     /// Moves the cluster's time to the clocks of a majority of voters, even beyond the 7 days by which it
     /// follows them on its own. Does nothing when they are behind it.
     ///

@@ -203,6 +203,26 @@ async fn a_hand_over_delays_no_write_even_while_a_node_is_dead() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_planned_stop_delays_no_write() {
+    for is_leader in [true, false] {
+        let mut cluster = Cluster::raised(3).await;
+        let [leader, follower, other] = roles(&cluster).await;
+        let stopping = if is_leader { leader } else { follower };
+        sleep(Duration::from_secs(2)).await;
+        stay(&cluster, stopping).await;
+        let replica = &cluster.node(stopping).replica;
+        if is_leader {
+            replica.transfer_leader(None).await.unwrap();
+        }
+        replica.yield_leases().await;
+        cluster.kill(stopping).await;
+        let began = Instant::now();
+        cluster.send_message(other, "at once").await.unwrap();
+        assert!(began.elapsed() < SOON, "{:?}", began.elapsed());
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn after_a_crash_the_leases_are_over_when_the_next_leader_begins() {
     let mut cluster = Cluster::raised(3).await;
     let [old, holder, _] = roles(&cluster).await;

@@ -337,7 +337,8 @@ impl RunningNode {
     }
 
     /// Reports `draining` to load balancers and peers, and serves on during `notice`, so that they look
-    /// elsewhere first. Then it hands over leadership, finishes running requests, and archives the log.
+    /// elsewhere first. Then it hands over leadership, finishes running requests, yields its leases, and
+    /// archives the log.
     async fn drain(
         &self,
         notice: Duration,
@@ -359,6 +360,7 @@ impl RunningNode {
         {
             tracing::warn!(%error, "the HTTP server failed");
         }
+        self.replica.yield_leases().await;
         self.tasks.backups.finish(&self.backup_job()).await;
         let departure = *self.tasks.leave.borrow();
         drain::finish(departure, &self.replica, NodeId(self.identity.node)).await;

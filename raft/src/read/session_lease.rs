@@ -71,6 +71,8 @@ pub(crate) struct SessionLeases {
     waiting: mpsc::Sender<QueuedSession>,
     /// A client wants to know how old responses can be.
     is_age_wanted: AtomicBool,
+    /// This node is about to stop, and no longer renews its lease.
+    is_leaving: AtomicBool,
     /// Wakes [`member::keep`].
     wanted: Notify,
     /// Notified whenever a node has confirmed a revocation.
@@ -149,6 +151,7 @@ impl SessionLeases {
 
             waiting,
             is_age_wanted: AtomicBool::default(),
+            is_leaving: AtomicBool::default(),
             wanted: Notify::new(),
             confirmed: Notify::new(),
             renewed: Notify::new(),

@@ -234,6 +234,11 @@ impl HeldSessions {
         self.term
     }
 
+    /// Returns when this node's lease ends here.
+    pub(crate) fn until(&self) -> Duration {
+        self.until
+    }
+
     fn renew(&mut self, began: u64, until: Duration) {
         if began < self.began {
             // The response is late: this node has a newer lease.

@@ -170,8 +170,31 @@ pub(crate) async fn keep(core: Arc<Core>) {
             Some(()) = under_way.next(), if !under_way.is_empty() => continue,
             () = due, if under_way.len() < RENEWALS_MAX => {}
         }
+        if core.sessions.is_leaving.load(Ordering::Relaxed) {
+            return;
+        }
         next = Instant::now() + core.sessions.timing.pace();
         under_way.push(renew(&core));
+    }
+}
+
+/// See [`crate::replica::Replica::yield_leases`].
+pub(crate) async fn leave(core: &Core) {
+    let sessions = &core.sessions;
+    let Leadership { term, leader } = core.leader();
+    if leader == Some(core.me()) {
+        return;
+    }
+    sessions.is_leaving.store(true, Ordering::Relaxed);
+    let now = core.clock.since_boot();
+    let is_needed = {
+        let state = sessions.lock();
+        let has_led = state.table.as_ref().is_some_and(|it| it.term + 1 >= term);
+        has_led || now < state.held.until()
+    };
+    if is_needed {
+        // A renewal may be in progress, so the lease can have its full duration at the leader.
+        sleep_until(Instant::now() + sessions.timing.wait).await;
     }
 }
 
