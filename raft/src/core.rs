@@ -235,7 +235,7 @@ impl Core {
 
     /// Returns the timeout of a small request to `node` that does not wait for its disk.
     pub(crate) fn request_timeout(&self, node: u64) -> Duration {
-        let usual = Duration::from_millis(self.options.timing.election_min_ms);
+        let usual = Duration::from_millis(self.options.timing.election_max_ms / 2);
         usual.max(self.heartbeat() * 3) + self.slack(node)
     }
 

@@ -60,7 +60,7 @@ impl Peers {
         Self {
             core: Arc::downgrade(core),
             network: Arc::clone(&core.network),
-            sync_timeout: Duration::from_millis(core.options.timing.election_min_ms),
+            sync_timeout: Duration::from_millis(core.options.timing.election_max_ms * 2 / 3),
             appends_max: core.options.limits.requests_in_flight_max.max(1),
             transfer_stall: core.options.limits.transfer_stall,
         }

@@ -96,15 +96,15 @@ impl Timing {
     ///
     /// | round trip | heartbeats | elections | failover |
     /// |---|---|---|---|
-    /// | up to 80 ms | 100 ms | 400 and 800 ms | 1.2 to 1.4 s |
+    /// | up to 80 ms | 100 ms | 200 and 700 ms | 1.0 to 1.2 s |
     /// | 250 ms | 250 ms | 500 and 1,250 ms | 1.8 to 2.1 s, plus four round trips |
     pub fn for_round_trip(longest_ms: u64) -> Self {
         Self {
             heartbeat_ms: longest_ms.max(100),
             // A vote takes two round trips.
-            election_min_ms: (2 * longest_ms).max(400),
+            election_min_ms: (2 * longest_ms).max(200),
             // Long enough for a heartbeat that is lost twice.
-            election_max_ms: (5 * longest_ms).max(800),
+            election_max_ms: (5 * longest_ms).max(700),
             clock_skew_ms_max: 5_000,
             watch_ms: 2_000,
         }

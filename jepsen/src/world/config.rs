@@ -3,11 +3,11 @@
 /// The election timeout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Election {
-    /// The production default: 400 to 800 ms.
+    /// The production default: 200 to 700 ms.
     Normal,
-    /// Half of that. Causes more elections, some due only to CPU starvation.
+    /// About half of that. Causes more elections, some due only to CPU starvation.
     Fast,
-    /// Three times that, for a busy machine.
+    /// About four times that, for a busy machine.
     Slow,
     /// The network profile `wan`: 500 to 1,250 ms.
     Wan,
@@ -18,7 +18,7 @@ impl Election {
     pub(crate) fn timing_ms(self) -> (u64, u64, u64) {
         match self {
             Self::Fast => (50, 200, 400),
-            Self::Normal => (100, 400, 800),
+            Self::Normal => (100, 200, 700),
             Self::Slow => (200, 1_200, 2_400),
             Self::Wan => (250, 500, 1_250),
         }

@@ -190,12 +190,12 @@ mod tests {
     use crate::options::{Limits, Timing};
 
     #[test]
-    fn after_a_crash_a_lease_is_over_before_the_next_leader_begins() {
+    fn after_a_crash_a_lease_delays_the_next_leader_by_at_most_a_heartbeat() {
         let LeaseTiming { trust, wait } = LeaseTiming::new(Limits::default().lease);
         for timing in [Timing::lan(), Timing::wan()] {
             // Voters stay with a silent leader for the longest time, and then wait for the shortest at least.
             let election_ms = timing.election_max_ms + timing.election_min_ms;
-            assert!(wait <= Duration::from_millis(election_ms));
+            assert!(wait <= Duration::from_millis(election_ms + timing.heartbeat_ms));
         }
         // Clocks whose speeds differ by a tenth are broken.
         assert!(trust.mul_f32(1.1) < wait.mul_f32(0.9));

@@ -9,8 +9,7 @@
 //! - The leader of the previous term has listed the nodes that it recently responded to, and all of those have
 //!   released their leases. A planned leadership transfer therefore does not wait for dead nodes.
 //! - A majority of the voters has reported when it last heard from an earlier leader, and a lease duration has
-//!   passed since then. After a crash this is already so, because voters wait longer than that before an
-//!   election.
+//!   passed since then. After a crash this adds little, because voters wait about as long before an election.
 //!
 //! Otherwise the new leader waits for a full lease duration.
 use std::collections::{BTreeMap, BTreeSet};
