@@ -373,42 +373,51 @@ pub(crate) fn is_warned(status: &Value, of: &str) -> bool {
 
 /// The same configuration was copied to all machines.
 #[tokio::test]
-async fn slow_an_address_of_another_node_or_of_none_is_rejected_with_a_reason() {
-    let mut cluster = Cluster::start(3).await;
+async fn slow_a_copied_address_is_rejected_and_an_undialable_node_serves_without_a_vote() {
+    let mut cluster = Cluster::start(2).await;
     let taken = cluster.nodes[0].cluster.to_string();
     let nowhere = free_address().expect("a free port").to_string();
     let copy = cluster.add_with(&["--cluster-advertise", &taken]);
     let lost = cluster.add_with(&["--cluster-advertise", &nowhere]);
-    for (n, words) in [(copy, "node 1 already uses"), (lost, "cannot reach it at")] {
-        let is_reported = |it: &Value| is_warned(it, words);
-        status_when(&cluster.nodes[n], "it to be told", is_reported).await;
-        let members = &cluster.nodes[..3];
-        wait::until("a member to log it", TIMEOUT, || async {
-            let mut logs = members.iter().map(Node::log);
-            logs.any(|log| log.contains(words)).then_some(())
-        })
-        .await;
-        assert!(!cluster.nodes[n].is_ready().await);
-    }
+    let words = "node 1 already uses";
+    status_when(&cluster.nodes[copy], "it to be told", |it| {
+        is_warned(it, words)
+    })
+    .await;
+    wait::until("a member to log it", TIMEOUT, || async {
+        let mut logs = cluster.nodes[..2].iter().map(Node::log);
+        logs.any(|log| log.contains(words)).then_some(())
+    })
+    .await;
+    assert!(!cluster.nodes[copy].is_ready().await);
+    cluster.nodes[lost].ready().await;
+    cluster.nodes[lost].client().register("anna").await;
+    let is_explained = |it: &Value| it["roles"].to_string().contains("cannot dial");
+    status_when(&cluster.nodes[0], "the reason for its role", is_explained).await;
     // Nodes count as dead after some seconds of silence. If this machine stalls, that may happen for a
     // moment.
     let end = Instant::now() + Duration::from_secs(10);
     let mut right = 0;
     let mut all = 0;
     while Instant::now() < end {
-        for node in &cluster.nodes[..3] {
+        for node in &cluster.nodes[..2] {
             let status = node.query("status").expect("status responds");
-            right += u32::from(status["voters_alive"] == 3);
+            assert_eq!(status["voters"], serde_json::json!([1, 2]));
+            right += u32::from(status["voters_alive"] == 2);
             all += 1;
         }
     }
     assert!(3 * right > 2 * all, "{right} of {all} answers");
-    // With an address of their own they become members.
-    for n in [copy, lost] {
+    // With an address of their own the first is promoted, and the second admitted.
+    for n in [lost, copy] {
         cluster.stop(n).await;
         cluster.nodes[n].extra.clear();
         cluster.run(n);
         cluster.nodes[n].ready().await;
+        status_when(&cluster.nodes[0], "a third voter", |it| {
+            it["voters_alive"] == 3
+        })
+        .await;
     }
 }
 
