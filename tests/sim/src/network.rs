@@ -5,6 +5,7 @@
 //! transfer stay in order, and a dead node has no open connections. The driver delivers packets only
 //! between node steps.
 mod link;
+mod nat;
 mod sim_transport;
 mod throttle;
 
@@ -93,6 +94,7 @@ struct Inner {
     usual: Link,
     links: BTreeMap<(u64, u64), Link>,
     throttles: BTreeMap<(u64, u64), throttle::Throttle>,
+    nats: nat::Nats,
     sockets: BTreeMap<u64, Socket>,
     /// By arrival time, then by the order of sending.
     packets: BTreeMap<(u64, u64), Packet>,
@@ -118,6 +120,7 @@ impl Net {
                 usual,
                 links: BTreeMap::new(),
                 throttles: BTreeMap::new(),
+                nats: nat::Nats::default(),
                 sockets: BTreeMap::new(),
                 packets: BTreeMap::new(),
                 held: Vec::new(),
@@ -208,6 +211,7 @@ impl Net {
     pub(crate) fn heal(&self) {
         let mut inner = self.lock();
         inner.links.clear();
+        inner.nats = nat::Nats::default();
         inner.send_throttled(usize::MAX);
         inner.throttles.clear();
         for packet in std::mem::take(&mut inner.held) {
@@ -346,7 +350,7 @@ impl Net {
         let life = socket.life;
         let is_there = sim_transport.address(PeerId(to)) == Some(socket.address);
         let link = inner.link(from, to);
-        if link.cut == Cut::Rejecting || !is_there {
+        if link.cut == Cut::Rejecting || !is_there || !inner.nats.pass(from, to) {
             return None;
         }
         inner.calls += 1;

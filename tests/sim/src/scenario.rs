@@ -3,10 +3,12 @@
 //! Faults name roles instead of nodes, and probes have a fixed rate and size. The result therefore does not depend on
 //! the seed, which only chooses latencies and the requests of the other clients.
 use api_common::options::Options;
-use checkers::availability::budget::FaultKind::{self, Crash, Grey, GreyCrash, Partition};
+use checkers::availability::budget::FaultKind::{self, Crash, Grey, GreyCrash, Minor, Partition};
 use raft::options::{LAN_ROUND_TRIP_MS, Limits, Timing, WAN_ROUND_TRIP_MS};
 
-use self::Effect::{Bursts, CutFromLeader, HungDisk, Isolate, Kill, Pause, SlowDisk, Throttle};
+use self::Effect::{
+    Bursts, CutFromLeader, Flap, HungDisk, Isolate, Kill, Nat, Pause, SlowDisk, Stalls, Throttle,
+};
 use self::Role::{Follower, Followers, Leader, Learner, Successor};
 use super::network::Link;
 use super::run_config::RunConfig;
@@ -32,6 +34,10 @@ pub const SCENARIOS: &[Scenario] = &[
     lan("hung-disk-kill-leader",  5, GreyCrash, &[(HungDisk, Follower), (Kill, Leader)]),
     lan("throttle-kill-leader",   5, GreyCrash, &[(Kill, Leader), (Throttle, Successor)]),
     lan("bursts-kill-leader",     5, GreyCrash, &[(Kill, Leader), (Bursts, Successor)]),
+    lan("flap-leader",            3, Partition, &[(Flap, Leader)]),
+    wan("flap-leader-wan",        3, Partition, &[(Flap, Leader), (Effect::Distant, Learner)]),
+    lan("stall-all",              3, Grey,      &[(Stalls, Leader), (Stalls, Followers)]),
+    lan("nat-learner",            3, Minor,     &[(Nat, Learner), (Effect::Restart, Learner)]),
 ];
 
 /// A cluster, and effects that start and end together.
@@ -65,6 +71,15 @@ pub(crate) enum Effect {
     Throttle,
     /// It runs for 100 ms, and is paused for 700 ms.
     Bursts,
+    /// It runs for up to 150 ms, and is paused for up to 600 ms, at random. The term must not change.
+    Stalls,
+    /// Its links are cut and restored every 200 ms.
+    Flap,
+    /// Its round trips take 180 ms.
+    Distant,
+    /// It gets requests only from the peers that it has contacted since its public address last changed, which
+    /// happens every 4 s.
+    Nat,
 }
 
 /// The affected nodes, by their role when the fault starts.

@@ -42,16 +42,7 @@ impl World {
             self.tick()?;
         }
         let effects = self.start_effects(scenario, &mut disruption)?;
-        while clock::now_ms() < disruption.span.until_ms {
-            for (_, node) in effects.iter().filter(|(it, _)| *it == Effect::Bursts) {
-                let host = self.hosts.get_mut(node).expect("scenarios remove no host");
-                match clock::now_ms() % 800 {
-                    0..700 => host.pause(),
-                    _ => host.resume(),
-                }
-            }
-            self.tick()?;
-        }
+        self.continue_effects(&effects, disruption.span.until_ms)?;
         self.mend()?;
         Ok(Timeline {
             probes: self.wait_for(probing, STAGE_TIMEOUT_MS, "the probes")?,
@@ -112,7 +103,11 @@ impl World {
                 self.start_effect(effect, node, leader)?;
                 started.push((effect, node));
                 match effect {
-                    Effect::SlowDisk | Effect::Lag | Effect::Restart => {}
+                    Effect::SlowDisk
+                    | Effect::Lag
+                    | Effect::Restart
+                    | Effect::Distant
+                    | Effect::Nat => {}
                     Effect::Hub => {
                         let links = self.links_without(node).into_iter();
                         disruption
@@ -141,7 +136,9 @@ impl World {
                 host.kill(false).map_err(Stop::Broken)?;
                 self.context.endpoints.look(host);
             }
-            Effect::Pause | Effect::Bursts => host.pause(),
+            Effect::Pause | Effect::Bursts | Effect::Stalls => host.pause(),
+            Effect::Flap | Effect::Nat => {}
+            Effect::Distant => self.change_links(node, |link| link.delay_ms = 90),
             Effect::Isolate | Effect::CutFromLeader => {
                 for peer in peers.filter(|it| effect == Effect::Isolate || *it == leader) {
                     self.net.set_link(node, peer, cut);
@@ -170,6 +167,82 @@ impl World {
             Effect::Throttle => peers.for_each(|peer| self.net.throttle(node, peer, 8)),
         }
         Ok(())
+    }
+
+    /// Runs until `until_ms`, and switches the effects that vary.
+    fn continue_effects(&mut self, effects: &[(Effect, u64)], until_ms: u64) -> StepResult {
+        let term = self.latest_term();
+        let mut due_ms = vec![0; effects.len()];
+        while clock::now_ms() < until_ms {
+            for (&(effect, node), due_ms) in effects.iter().zip(&mut due_ms) {
+                if *due_ms <= clock::now_ms() {
+                    *due_ms = clock::now_ms() + self.switch_effect(effect, node);
+                }
+            }
+            self.tick()?;
+        }
+        if effects.iter().all(|(effect, _)| *effect == Effect::Stalls) && self.latest_term() != term
+        {
+            self.watch.evaluate(
+                "equally slow nodes keep their leader",
+                Err("the term changed".to_owned()),
+            );
+            return Err(Stop::Violated);
+        }
+        Ok(())
+    }
+
+    /// Starts the next phase of an effect, and returns its duration in milliseconds.
+    fn switch_effect(&mut self, effect: Effect, node: u64) -> u64 {
+        let host = self.hosts.get_mut(&node).expect("scenarios remove no host");
+        match effect {
+            Effect::Bursts => {
+                match clock::now_ms() % 800 {
+                    0..700 => host.pause(),
+                    _ => host.resume(),
+                }
+                1
+            }
+            Effect::Stalls if host.is_awake() => {
+                host.pause();
+                self.faults.between(1, 600)
+            }
+            Effect::Stalls => {
+                host.resume();
+                self.faults.between(1, 150)
+            }
+            Effect::Flap => {
+                self.change_links(node, |link| {
+                    link.cut = if link.cut == Cut::No {
+                        Cut::Silent
+                    } else {
+                        Cut::No
+                    }
+                });
+                200
+            }
+            Effect::Nat => {
+                self.net.rebind(node);
+                4_000
+            }
+            _ => FAULT_MS,
+        }
+    }
+
+    fn latest_term(&self) -> Option<u64> {
+        let running = self.hosts.values().filter_map(|host| host.running());
+        running.map(|it| it.replica.status().term).max()
+    }
+
+    /// Changes all links from and to `node`.
+    fn change_links(&self, node: u64, change: impl Fn(&mut Link)) {
+        for peer in self.peers(node) {
+            for (from, to) in [(node, peer), (peer, node)] {
+                let mut link = self.net.link(from, to);
+                change(&mut link);
+                self.net.set_link(from, to, link);
+            }
+        }
     }
 
     fn links_without(&self, node: u64) -> Vec<(u64, u64)> {
