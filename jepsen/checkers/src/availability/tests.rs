@@ -1,4 +1,5 @@
 //! Timelines of one minute, in which only the writes of `n1` fail.
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use super::Rating::{Exceeded, Exempt, Inconclusive, Within};
@@ -67,6 +68,52 @@ fn a_node_is_judged_only_with_a_path_to_a_majority() {
             .voters
             .push((5_000, voters.map(|n| Some(format!("n{n}"))).collect()));
         assert_worst(&timeline, rating, "Partition");
+    }
+}
+
+/// Returns the nodes that must serve if only those in a common group are linked. Capital letters are voters.
+fn required(groups: &[&str]) -> String {
+    let nodes: BTreeSet<char> = groups.concat().chars().collect();
+    let mut partition = fault(Partition, 0..1, "");
+    for &one in &nodes {
+        for &other in &nodes {
+            if !groups
+                .iter()
+                .any(|it| it.contains(one) && it.contains(other))
+            {
+                partition.cut.push((one.into(), other.into()));
+            }
+        }
+    }
+    let voters = nodes.iter().filter(|it| it.is_uppercase());
+    let timeline = Timeline {
+        voters: vec![(0, voters.map(|it| Some(it.to_string())).collect())],
+        ..Timeline::default()
+    };
+    let must_serve =
+        |node: &char| !timeline.is_exempt(&node.to_string(), Service::Write, 0, &[&partition]);
+    nodes.into_iter().filter(must_serve).collect()
+}
+
+#[test]
+fn a_ring_of_seven_requires_only_nodes_that_reach_every_possible_leader() {
+    assert_eq!(required(&["AB", "BC", "CD", "DE", "Ex", "xy", "yA"]), "C");
+    assert_eq!(required(&["AB", "BC", "CD", "Dx", "xE", "Ey", "yA"]), "BC");
+    assert_eq!(required(&["AB", "BC", "Cx", "xD", "DE", "Ey", "yA"]), "ABC");
+}
+
+#[test]
+fn other_partitions_require_all_connected_nodes() {
+    let cases: [(&str, &[&str], &str); 6] = [
+        ("a cut link", &["ACDExy", "BCDExy"], "ABCDExy"),
+        ("a bridge", &["ABCx", "CDEy"], "ABCDExy"),
+        ("a star", &["AB", "AC", "AD", "AE", "Ax", "Ay"], "ABCDExy"),
+        ("an isolated voter", &["A", "BCDExy"], "BCDExy"),
+        ("halves", &["ABx", "CDEy"], "CDEy"),
+        ("a ring of five", &["AB", "BC", "CD", "DE", "EA"], "ABCDE"),
+    ];
+    for (name, groups, expected) in cases {
+        assert_eq!(required(groups), expected, "{name}");
     }
 }
 

@@ -177,8 +177,9 @@ impl Timeline {
         periods.collect()
     }
 
-    /// A node must serve if clients reach it, and it reaches a possible leader directly or through one voter. A possible
-    /// leader is a voter with direct links to a majority. Which node actually leads is the cluster's responsibility.
+    /// A node must serve if clients reach it, and it has a path to every possible leader, since only one of them leads.
+    /// A path is direct or through one voter. A possible leader is a voter with paths to a majority; at least one must have
+    /// direct links to a majority.
     pub(super) fn is_exempt(
         &self,
         node: &str,
@@ -191,10 +192,16 @@ impl Timeline {
         };
         let voters = || all.iter().flatten();
         let reaches = |one: &str, other: &str| !active.iter().any(|it| it.separates(one, other));
-        let has_path = voters()
-            .filter(|leader| voters().filter(|it| reaches(leader, it)).count() > all.len() / 2)
-            .any(|leader| voters().any(|via| reaches(node, via) && reaches(via, leader)));
+        let has_path =
+            |one: &str, voter: &str| voters().any(|via| reaches(one, via) && reaches(via, voter));
+        let majority = all.len() / 2 + 1;
+        let can_elect =
+            voters().any(|leader| voters().filter(|it| reaches(leader, it)).count() >= majority);
+        let reaches_leader = voters()
+            .filter(|leader| voters().filter(|it| has_path(leader, it)).count() >= majority)
+            .all(|leader| has_path(node, leader));
+        let is_connected = can_elect && reaches_leader && reaches(CLIENTS, node);
         let lacks_bucket = active.iter().any(|it| it.kind == FaultKind::Bucket);
-        !has_path || !reaches(CLIENTS, node) || (service == Service::Video && lacks_bucket)
+        !is_connected || (service == Service::Video && lacks_bucket)
     }
 }
