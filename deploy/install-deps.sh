@@ -58,7 +58,7 @@ case $tier in
     --ci) need python3-venv shellcheck:shellcheck systemd:systemd-analyze ;;
     --long)
         need openssl python3-venv iproute2 mariadb-server redis-server tini maven:mvn default-jdk-headless:javac
-        need aardvark-dns buildah debian-archive-keyring debootstrap iptables mmdebstrap netavark podman runc
+        need aardvark-dns buildah debian-archive-keyring debootstrap iptables mmdebstrap netavark nftables podman runc
         need gstreamer1.0-{tools,libav,plugins-good,plugins-bad} vlc-bin vlc-plugin-base
         want "the playback test with mpv is skipped" mpv:mpv
         want "the browser tests in Firefox are skipped" firefox-esr:firefox
@@ -72,6 +72,7 @@ if [[ $tier =~ ^--(check|tests|long|ci)$ ]]; then
 fi
 if [[ $tier =~ ^--(tests|long|ci)$ ]]; then
     want "the tests of disk faults are skipped" e2fsprogs mount:mount strace:strace
+    want "the NAT faults are skipped" nftables
     want "the tests of phones' metadata are skipped" libimage-exiftool-perl:exiftool
     want "the browser test of login methods is skipped" oathtool:oathtool
     want "the tests that send mail are skipped" python3-aiosmtpd

@@ -146,7 +146,8 @@ impl Chaos {
 
     fn plan(&self, kinds: &[Arc<dyn Nemesis>]) -> Vec<Planned> {
         let Selection { seed, seconds, .. } = self.selection;
-        let mut planned = if kinds.iter().all(|it| it.class() == nemesis::Class::Grey) {
+        let measured_alone = [nemesis::Class::Grey, nemesis::Class::Nat];
+        let mut planned = if kinds.iter().all(|it| measured_alone.contains(&it.class())) {
             let faults: Vec<_> = kinds
                 .iter()
                 .map(|it| (it.name(), it.length_ms().1))

@@ -70,12 +70,15 @@ impl SelfTest {
         let kinds = self.kinds()?;
         let yin = std::fs::canonicalize(&self.yin)
             .with_context(|| format!("binary not found: {}", self.yin.display()))?;
-        let environment = Environment::prepare(self.seed, 3, self.without_root)?;
+        // A NAT needs a learner. In a test of all faults, one has joined by then.
+        let needs_learner = self.faults.iter().any(|it| it.starts_with("nat-"));
+        let nodes = 3 + usize::from(needs_learner);
+        let environment = Environment::prepare(self.seed, nodes, self.without_root)?;
         std::fs::create_dir_all(&self.out).context("creating the output folder")?;
         let options = world::Options {
             yin,
             old_yin: None,
-            nodes: 3,
+            nodes,
             voters: 3,
             out: std::fs::canonicalize(&self.out).context("finding the output folder")?,
             config: config::text(Election::Normal),

@@ -45,7 +45,7 @@ pub(crate) fn configure(address: Ipv4Addr) -> io::Result<()> {
     let socket = rustix::net::socket(AddressFamily::INET, SocketType::DGRAM, None)?;
     let socket = socket.as_fd();
     let up = IFF_UP.to_ne_bytes();
-    let netmask = Ipv4Addr::new(255, 255, 255, 0);
+    let netmask = Ipv4Addr::new(255, 255, 0, 0);
     query_interface::<SIOCSIFFLAGS>(socket, request("lo", &up))?;
     query_interface::<SIOCSIFADDR>(socket, request(NAME, &socket_address(address)))?;
     query_interface::<SIOCSIFNETMASK>(socket, request(NAME, &socket_address(netmask)))?;

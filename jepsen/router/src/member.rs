@@ -2,7 +2,7 @@
 use std::fmt;
 use std::net::Ipv4Addr;
 
-const PREFIX: [u8; 3] = [10, 77, 0];
+const PREFIX: [u8; 2] = [10, 77];
 const CLIENTS_HOST: u8 = 254;
 
 /// Hosts 1 to 253 are nodes.
@@ -26,8 +26,13 @@ impl Member {
     }
 
     pub(crate) fn address(self) -> Ipv4Addr {
-        let [a, b, c] = PREFIX;
-        Ipv4Addr::new(a, b, c, self.host())
+        self.alias(0)
+    }
+
+    /// Returns an address that is routed to the member, for use by a NAT. Its interface has only alias 0.
+    pub fn alias(self, number: u8) -> Ipv4Addr {
+        let [a, b] = PREFIX;
+        Ipv4Addr::new(a, b, number, self.host())
     }
 
     /// Returns the member that `packet` is for, or `None` if it is not IPv4 unicast to an address
@@ -35,8 +40,8 @@ impl Member {
     pub(crate) fn addressed_by(packet: &[u8]) -> Option<Self> {
         const VERSION_4: u8 = 4;
         let is_v4 = packet.first().is_some_and(|byte| byte >> 4 == VERSION_4);
-        let [a, b, c, host] = *packet.get(16..20)?.first_chunk()?;
-        if !is_v4 || [a, b, c] != PREFIX {
+        let [a, b, _, host] = *packet.get(16..20)?.first_chunk()?;
+        if !is_v4 || [a, b] != PREFIX {
             return None;
         }
         match host {
@@ -77,6 +82,8 @@ mod tests {
         ] {
             let packet = packet_to(member.address().octets());
             assert_eq!(Member::addressed_by(&packet), Some(member));
+            let packet = packet_to(member.alias(2).octets());
+            assert_eq!(Member::addressed_by(&packet), Some(member));
         }
         assert_eq!(Member::Node(0).address(), Ipv4Addr::new(10, 77, 0, 1));
         assert_eq!(Member::Clients.address(), Ipv4Addr::new(10, 77, 0, 254));
@@ -91,7 +98,7 @@ mod tests {
         for address in [
             [10, 77, 0, 255],
             [10, 77, 0, 0],
-            [10, 77, 1, 1],
+            [10, 78, 0, 1],
             [224, 0, 0, 1],
         ] {
             assert_eq!(

@@ -17,6 +17,8 @@ use crate::world::node::Node;
 
 /// Limit on the nodes that one run adds, because memory and processors are limited.
 const ADDED_MAX: usize = 2;
+/// A cluster of this size gets no second node.
+const LARGE_CLUSTER: usize = 7;
 /// A new node must be ready within this time, under load and other faults.
 const READY_TIMEOUT: Duration = Duration::from_secs(90);
 /// Another node must lead within this time.
@@ -62,8 +64,8 @@ impl Nemesis for Join {
         Box::pin(async move {
             let world = &cx.world;
             let added: Vec<Arc<Node>> = world.nodes().split_off(world.options.nodes);
-            let is_replaced =
-                added.len() >= ADDED_MAX || self.prefers_replacing && !added.is_empty();
+            let prefers_replacing = self.prefers_replacing || world.nodes().len() >= LARGE_CLUSTER;
+            let is_replaced = added.len() >= ADDED_MAX || prefers_replacing && !added.is_empty();
             let token = token(cx, rng).await?;
             let (node, claim) = if is_replaced {
                 let node = added[rng.index(added.len())].clone();

@@ -11,6 +11,7 @@ mod grey;
 pub(crate) mod journal;
 mod links;
 mod membership;
+mod nat;
 mod operator;
 mod partition;
 mod power;
@@ -56,6 +57,7 @@ pub(crate) enum Class {
     Stderr,
     Operator,
     Grey,
+    Nat,
 }
 
 impl Class {
@@ -75,6 +77,7 @@ impl Class {
             Self::Stderr => "stderr",
             Self::Operator => "operator",
             Self::Grey => "grey",
+            Self::Nat => "nat",
         }
     }
 
@@ -93,12 +96,12 @@ impl Class {
             Self::Pause => FaultKind::Pause,
             Self::Partition => FaultKind::Partition,
             Self::Links => FaultKind::Lossy,
-            Self::Clock => FaultKind::Minor,
+            Self::Clock | Self::Nat => FaultKind::Minor,
             Self::S3 => FaultKind::Bucket,
             Self::Overload => FaultKind::Overload,
             Self::Grey => FaultKind::Grey,
         };
-        let spares_targets = matches!(self, Self::Clock | Self::S3 | Self::Overload);
+        let spares_targets = matches!(self, Self::Clock | Self::S3 | Self::Overload | Self::Nat);
         let targets = targets.iter().filter(|_| !spares_targets);
         let links = targets.clone().filter_map(|it| it.split_once('>'));
         Disruption {
@@ -193,6 +196,7 @@ pub(crate) fn all() -> Vec<Arc<dyn Nemesis>> {
     all.extend(pressure::all());
     all.extend(operator::all());
     all.extend(grey::all());
+    all.extend(nat::all());
     all
 }
 
@@ -226,6 +230,7 @@ pub(crate) fn classes(profile: &str) -> anyhow::Result<Vec<Class>> {
         "overload" => vec![Overload, Stderr],
         "operator" => vec![Operator],
         "grey" => vec![Class::Grey],
+        "nat" => vec![Class::Nat],
         _ => anyhow::bail!(
             "unknown profile {profile}; choose from {}",
             PROFILES.join(", ")
@@ -233,7 +238,7 @@ pub(crate) fn classes(profile: &str) -> anyhow::Result<Vec<Class>> {
     })
 }
 
-const PROFILES: [&str; 13] = [
+const PROFILES: [&str; 14] = [
     "all",
     "none",
     "kill",
@@ -247,6 +252,7 @@ const PROFILES: [&str; 13] = [
     "overload",
     "operator",
     "grey",
+    "nat",
 ];
 
 /// Includes those that are not possible here.

@@ -71,6 +71,7 @@ impl Family {
                     "halves",
                     "one-way",
                     "flap",
+                    "nat-",
                     "cut",
                     "mtu",
                     "hole",

@@ -319,7 +319,8 @@ impl From<&admin::Status> for NodeStatus {
     }
 }
 
-fn tool(name: &str) -> Result<PathBuf, String> {
+/// Finds a program, also in the directories for administrators.
+pub(crate) fn tool(name: &str) -> Result<PathBuf, String> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path)
         .chain(["/usr/sbin".into(), "/sbin".into()])
