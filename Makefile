@@ -116,7 +116,7 @@ test: test-deps rocksdb
 	@$(HUGE_PAGES) tests/scripts/test.sh $(if $(filter 1,$(ALL)),,--quick)
 
 # The load is low, because outages on a starved machine are inconclusive.
-BUDGET_RUN := PROFILE=grey SECONDS=300 RATE=50 SEED=$${YIN_SEED:-1} FLAGS=--enforce-budgets
+BUDGET_RUN := RATE=50 SEED=$${YIN_SEED:-1} FLAGS=--enforce-budgets
 test-long: long-deps docs release
 	@$(RELEASE_ENV); YIN_LONG=1 YIN_RELEASE="$$CARGO_TARGET_DIR/release/yin" YIN_FEATURES=node/jemalloc \
 		YIN_WHISPER="$$(tests/scripts/whisper.sh)" \
@@ -132,9 +132,11 @@ test-long: long-deps docs release
 	@$(ENV); if [ "$$(id -u)" -eq 0 ]; then tests/scripts/server-test.sh "$$CARGO_TARGET_DIR/debug/yin" && \
 		tests/scripts/chart-check.sh --pods "$$CARGO_TARGET_DIR/debug/yin" && \
 		unshare --net tests/clients/distance.py --yin "$$CARGO_TARGET_DIR/release/yin" && \
-		$(MAKE) chaos BINARY="$$CARGO_TARGET_DIR/release/yin" $(BUDGET_RUN) && \
+		unshare --net tests/clients/edge.py --yin "$$CARGO_TARGET_DIR/release/yin" && \
+		$(MAKE) chaos BINARY="$$CARGO_TARGET_DIR/release/yin" PROFILE=grey SECONDS=300 $(BUDGET_RUN) && \
+		$(MAKE) chaos BINARY="$$CARGO_TARGET_DIR/release/yin" PROFILE=nat NODES=4 SECONDS=80 $(BUDGET_RUN) && \
 		$(MAKE) chaos-profiles test-debian; \
-		else echo "SKIPPED server-test.sh, the chart's pods, distance.py, the chaos runs and test-debian: they need root"; fi
+		else echo "SKIPPED server-test.sh, the chart's pods, distance.py, edge.py, the chaos runs and test-debian: they need root"; fi
 
 test-debian:
 	@tests/scripts/fresh-debian.sh $(SUITE)

@@ -29,9 +29,9 @@ def free_port():
                 return server.getsockname()[1]
 
 
-def until(what, found):
-    """Waits until `found()` returns something true, and returns it. Fails after TIMEOUT_S seconds."""
-    end = time.monotonic() + TIMEOUT_S
+def until(what, found, timeout_s=TIMEOUT_S):
+    """Waits until `found()` returns something true, and returns it. Fails after `timeout_s` seconds."""
+    end = time.monotonic() + timeout_s
     while True:
         last = None
         try:
@@ -40,7 +40,7 @@ def until(what, found):
         except (OSError, ValueError) as error:
             last = error
         if time.monotonic() > end:
-            raise SystemExit(f"timed out after {TIMEOUT_S} s waiting for {what}: {last}")
+            raise SystemExit(f"timed out after {timeout_s} s waiting for {what}: {last}")
         time.sleep(0.05)
 
 
@@ -67,8 +67,20 @@ def register(url, name):
     return login
 
 
+def publish(url, login, title, content):
+    """Uploads a video, and returns it as `/v1` describes it."""
+    parts = [(b'name="title"', title.encode()), (b'name="file"; filename="a.mp4"', content)]
+    body = b"".join(b"--BOUNDARY\r\nContent-Disposition: form-data; %s\r\n\r\n%s\r\n" % part for part in parts)
+    headers = {"Authorization": f"Bearer {login['token']}", "Content-Type": "multipart/form-data; boundary=BOUNDARY"}
+    request = urllib.request.Request(f"{url}/v1/videos", body + b"--BOUNDARY--\r\n", headers)
+    with OPENER.open(request, timeout=TIMEOUT_S) as response:
+        return json.load(response)
+
+
 class Loopback:
     """Takes the place of a `network.Network` if all processes share this host."""
+
+    links = None
 
     def address(self, _host):
         return "127.0.0.1"
@@ -132,12 +144,14 @@ def without_media_jobs(_node):
 class Cluster(Servers):
     """An S3 server and `count` nodes. `urls` are the addresses of their HTTP ports.
 
-    Node N runs on host N of `network`, and `flags(N)` returns further arguments for its `yin serve`.
+    Node N runs on host N of `network`, and `flags(N)` returns further arguments for its `yin serve`. With `started`,
+    only that many nodes start by themselves.
     """
 
-    def __init__(self, yin, work, count, config="", network=Loopback(), flags=without_media_jobs):
+    def __init__(self, yin, work, count, config="", network=Loopback(), flags=without_media_jobs, started=None):
         super().__init__(yin, work, network)
         self.flags = flags
+        self.started = started or count
         self.config = self.work / "yin.toml"
         self.config.write_text(config)
         self.s3 = f"{network.address(None)}:{free_port()}"
@@ -148,10 +162,10 @@ class Cluster(Servers):
         self.start_s3()
         until("the S3 server", lambda: socket.create_connection(self.s3.split(":"), 1).close() or True)
         self.admin("init", 0)
-        for node in range(len(self.urls)):
-            joins = ["--join", self.cluster[0], "--token", self.token()] if node else []
+        for node in range(self.started):
+            joins = self.join_flags() if node else []
             self.start_node(node, *joins)
-        until("all nodes to vote", lambda: len(self.status(0)["voters"]) == min(len(self.urls), 3))
+        until("all nodes to vote", lambda: len(self.status(0)["voters"]) == min(self.started, 3))
 
     def start_s3(self):
         self.start("s3", "dev", "s3", "--listen", self.s3, "--dir", self.work / "s3")
@@ -172,13 +186,22 @@ class Cluster(Servers):
         """A join token for one more node."""
         return re.search(r"YINJOIN-\S+", self.admin("token", 0)).group()
 
+    def join_flags(self):
+        return ["--join", self.cluster[0], "--token", self.token()]
+
     def start_node(self, node, *flags):
         """Starts a node and waits until it is ready."""
+        self.spawn_node(node, *flags)
+        self.wait_until_ready(node)
+
+    def spawn_node(self, node, *flags):
         self.start(
             f"node{node}", "serve", "--config", self.config, "--data", self.work / f"node{node}",
             "--http-listen", self.urls[node].removeprefix("http://"), "--cluster-listen", self.cluster[node],
             "--s3-endpoint", f"http://{self.s3}", "--s3-path-style", *self.flags(node), *flags,
             host=node,
         )
+
+    def wait_until_ready(self, node, timeout_s=TIMEOUT_S):
         ready = f"{self.urls[node]}/readyz"
-        until(f"node {node} to be ready", lambda: OPENER.open(ready, timeout=5).status == 200)
+        until(f"node {node} to be ready", lambda: OPENER.open(ready, timeout=5).status == 200, timeout_s)

@@ -6,6 +6,7 @@ import asyncio
 import collections
 import contextlib
 import fcntl
+import itertools
 import os
 import random
 import socket
@@ -19,6 +20,17 @@ import time
 TUNSETIFF = 0x400454CA
 IFF_TUN_NO_PI = 0x1001
 SLOT_S = 0.1
+# Every host behind a NAT has this address, and no other host can reach it.
+PRIVATE_ADDRESS = "192.168.1.2"
+# A new connection tracking zone has none of the earlier mappings.
+NAT_RULES = """flush ruleset
+table ip site {{
+    chain received {{ type filter hook prerouting priority raw; ip protocol udp ct zone set {zone}; }}
+    chain sent {{ type filter hook output priority raw; ip protocol udp ct zone set {zone}; }}
+    chain inbound {{ type filter hook prerouting priority filter; iif != lo ip protocol udp ct state != established drop; }}
+    chain outbound {{ type nat hook postrouting priority srcnat; oif != lo ip protocol udp snat to {public} fully-random; }}
+}}
+"""
 
 
 def require_own_namespace():
@@ -123,13 +135,16 @@ class Router(contextlib.ExitStack):
 class Network(Router):
     """`count` hosts in 10.SUBNET.0.0/24, numbered from 0, each in its own namespace. The host None is this process.
 
-    `links` maps (source, destination) to a `Link`. All other links have no faults.
+    `links` maps (source, destination) to a `Link`. All other links have no faults, and neither have packets from or
+    to `local_ports`, whose clients are at the same site as the server.
     """
 
     def __init__(self, count, subnet=0):
         super().__init__()
         self.subnet = subnet
         self.links = {}
+        self.local_ports = set()
+        self.nat_zones = itertools.count(1)
         self.pids = {None: os.getpid()}
         for host in range(count):
             command = ["unshare", "--net", "sh", "-c", "echo; cat"]
@@ -138,6 +153,9 @@ class Network(Router):
             self.pids[host] = holder.pid
         self.hosts = {socket.inet_aton(self.address(host)): host for host in self.pids}
         self.devices = {host: self.open_device(self.address(host), pid) for host, pid in self.pids.items()}
+        for host in range(count):
+            # As on the internet, packets to a private address vanish without an error.
+            self.run(host, "ip", "route", "add", "default", "dev", f"tun{self.address(host)}")
 
     def address(self, host):
         return f"10.{self.subnet}.0.{254 if host is None else host + 1}"
@@ -146,11 +164,27 @@ class Network(Router):
         """Returns the prefix for a command that runs on this host."""
         return in_namespace_of(self.pids[host])
 
+    def run(self, host, *command):
+        subprocess.check_call([*self.enter(host), *command])
+
+    def new_public_address(self, host):
+        """Returns an unused address, which is routed to this host from now on."""
+        address = self.address(len(self.hosts))
+        self.hosts[socket.inet_aton(address)] = host
+        return address
+
+    def translate(self, host, public):
+        """Puts the host's UDP behind a NAT that drops unsolicited packets. Each call chooses new random ports."""
+        self.run(host, "ip", "address", "replace", PRIVATE_ADDRESS, "dev", "lo")
+        self.run(host, "nft", NAT_RULES.format(zone=next(self.nat_zones), public=public))
+
     def route(self, packet):
         if packet[16:20] in self.hosts:
             source = self.hosts.get(packet[12:16])
             destination = self.hosts[packet[16:20]]
-            self.send(packet, self.links.get((source, destination), Link()), self.devices[destination])
+            ports = [int.from_bytes(packet[at:at + 2], "big") for at in (20, 22)]
+            links = self.links if self.local_ports.isdisjoint(ports) else {}
+            self.send(packet, links.get((source, destination), Link()), self.devices[destination])
 
 
 def in_namespace_of(pid):

@@ -6,24 +6,15 @@
 The libraries are installed in a temporary directory."""
 import argparse
 import datetime
-import json
 import subprocess
 import sys
 import tempfile
 import urllib.request
 
-from cluster import ROOT, Cluster, register, v1
+from cluster import ROOT, Cluster, publish, register, v1
 
 LIBRARIES = ["yt-dlp==2026.12.12", "feedparser==6.0.14", "micawber==0.8.0"]
 TITLE = 'Fish & "chips" 你好 #food'
-
-
-def publish(url, login):
-    parts = [(b'name="title"', TITLE.encode()), (b'name="file"; filename="a.mp4"', (ROOT / "tests/app/clips/sea.mp4").read_bytes())]
-    body = b"".join(b"--BOUNDARY\r\nContent-Disposition: form-data; %s\r\n\r\n%s\r\n" % part for part in parts)
-    headers = {"Authorization": f"Bearer {login['token']}", "Content-Type": "multipart/form-data; boundary=BOUNDARY"}
-    with urllib.request.urlopen(urllib.request.Request(f"{url}/v1/videos", body + b"--BOUNDARY--\r\n", headers)) as response:
-        return json.load(response)
 
 
 def check(url, video):
@@ -69,7 +60,7 @@ def main():
         [url] = cluster.urls
         login = register(url, "ann")
         v1(url, login, "PATCH", "/me", {"display_name": "Ann Lee"})
-        check(url, publish(url, login))
+        check(url, publish(url, login, TITLE, (ROOT / "tests/app/clips/sea.mp4").read_bytes()))
 
 
 if __name__ == "__main__":

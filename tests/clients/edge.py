@@ -1,0 +1,214 @@
+#!/usr/bin/env python3
+"""Tests learners at edge sites: behind Linux's own NAT, a firewall or a narrow line. Needs root, nft and ffmpeg.
+
+    unshare --net tests/clients/edge.py --yin PATH [--only CASE ...]
+
+Each case has a cluster of its own. The logs of a failed case remain.
+"""
+import argparse
+import concurrent.futures
+import contextlib
+import json
+import shutil
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+import urllib.parse
+import urllib.request
+
+from cluster import OPENER, TIMEOUT_S, Cluster, call, publish, register, until, v1, without_media_jobs
+from network import PRIVATE_ADDRESS, Link, Network, Throttle, require_own_namespace
+
+READY_S = 10
+GAP_S = 2
+UDP_LOGGED_S = 15
+# How long the leader is watched for a promotion. A reachable learner is promoted within a few seconds.
+PROMOTION_S = 10
+WARMING_RATIO = 1.3
+LINE_BYTES_PER_S = 500_000
+FIRST_BYTES = 250_000
+PAGE = 20
+
+
+@contextlib.contextmanager
+def site(yin, work, voters, learners):
+    """Yields a cluster in which only the voters run. The learners follow them in number, and share a zone."""
+
+    def flags(node):
+        return [*without_media_jobs(node), "--zone", "core" if node < voters else "shop"]
+
+    count = voters + learners
+    with Network(count) as network, Cluster(yin, work, count, "", network, flags, started=voters) as cluster:
+        yield cluster
+
+
+def join_behind_nat(cluster, node):
+    """All such nodes have the same private address and port."""
+    cluster.network.translate(node, cluster.network.new_public_address(node))
+    cluster.cluster[node] = f"{PRIVATE_ADDRESS}:7001"
+    began = time.monotonic()
+    cluster.spawn_node(node, *cluster.join_flags())
+    cluster.wait_until_ready(node, READY_S)
+    print(f"  node {node} is ready behind a NAT after {time.monotonic() - began:.1f} s")
+
+
+def publish_videos(cluster, count):
+    """Publishes distinct videos of more than 1 MB at node 0. Returns their paths, newest first."""
+    login = register(cluster.urls[0], "author")
+    source = f"color=gray:s=320x240:r=10:d={count},noise=alls=100:allf=t"
+    subprocess.check_call([
+        "ffmpeg", "-nostdin", "-v", "error", "-f", "lavfi", "-i", source, "-c:v", "libx264", "-preset", "ultrafast",
+        "-qp", "8", "-g", "10", "-f", "segment", "-segment_time", "1", "-reset_timestamps", "1", cluster.work / "%d.mp4",
+    ])
+    paths = []
+    for number in range(count):
+        content = (cluster.work / f"{number}.mp4").read_bytes()
+        assert len(content) > 1_000_000, len(content)
+        video = publish(cluster.urls[0], login, f"video {number}", content)
+        paths.insert(0, urllib.parse.urlsplit(video["play_url"]).path)
+    return paths
+
+
+def play(cluster, node, path):
+    """Requests a video as a player does. Returns its first bytes, and the seconds until they arrived."""
+    began = time.monotonic()
+    request = urllib.request.Request(cluster.urls[node] + path, headers={"Range": "bytes=0-"})
+    with OPENER.open(request, timeout=TIMEOUT_S) as response:
+        content = response.read(FIRST_BYTES)
+    assert len(content) == FIRST_BYTES, len(content)
+    return content, time.monotonic() - began
+
+
+def longest_gap(url, login, seconds=6):
+    """Starts ten writes a second, and returns the longest time without a successful one."""
+
+    def write(number):
+        time.sleep(number / 10)
+        with contextlib.suppress(OSError):
+            v1(url, login, "PATCH", "/me", {"bio": f"{began} {number}"})
+            ends.append(time.monotonic() - began)
+
+    began = time.monotonic()
+    ends = [0, seconds]
+    with concurrent.futures.ThreadPoolExecutor(10 * seconds) as pool:
+        list(pool.map(write, range(10 * seconds)))
+    ends.sort()
+    return max(later - earlier for earlier, later in zip(ends, ends[1:]))
+
+
+def check_changes(cluster, node):
+    login = register(cluster.urls[node], "ann")
+    public = cluster.network.new_public_address(node)
+    for change in ["address", "port"]:
+        cluster.network.translate(node, public)
+        gap = longest_gap(cluster.urls[node], login)
+        print(f"  the gap after a change of the public {change} is {gap:.2f} s")
+        assert gap <= GAP_S, f"the gap exceeds {GAP_S} s"
+
+
+def private(yin, work):
+    """A learner with only a private address joins, and survives changes of its public address and port."""
+    with site(yin, work, voters=3, learners=1) as cluster:
+        join_behind_nat(cluster, 3)
+        check_changes(cluster, 3)
+
+
+def moved(yin, work):
+    """So does a learner whose advertised address was correct when it joined."""
+    with site(yin, work, voters=3, learners=1) as cluster:
+        cluster.start_node(3, *cluster.join_flags())
+        check_changes(cluster, 3)
+
+
+def pair(yin, work):
+    """Two learners that cannot reach each other play uncached videos. Only reachable nodes fill the missing votes."""
+    with site(yin, work, voters=1, learners=4) as cluster:
+        # Several, so that each learner is responsible for some in its zone.
+        paths = publish_videos(cluster, 6)
+        for node in [1, 2]:
+            join_behind_nat(cluster, node)
+        watched_until = time.monotonic() + PROMOTION_S
+        times = []
+        for path in paths:
+            expected, _ = play(cluster, 0, path)
+            for node in [1, 2]:
+                content, seconds = play(cluster, node, path)
+                assert content == expected, f"node {node} serves other bytes for {path}"
+                times.append(seconds)
+        print(f"  both play uncached videos, after at most {max(times):.2f} s")
+        assert max(times) <= GAP_S, f"a video takes more than {GAP_S} s"
+        while time.monotonic() < watched_until:
+            assert len(cluster.status(0)["voters"]) == 1, "a learner behind a NAT was promoted"
+            time.sleep(0.5)
+        for node in [3, 4]:
+            cluster.start_node(node, *cluster.join_flags())
+        ids = [cluster.status(node)["node"] for node in range(5)]
+        until("the reachable nodes to vote", lambda: set(cluster.status(0)["voters"]) == {ids[0], ids[3], ids[4]})
+        assert set(cluster.status(0)["learners"]) == {ids[1], ids[2]}, "a learner behind a NAT is no longer a member"
+
+
+def firewall(yin, work):
+    """A node that gets no response to its UDP packets says so early."""
+
+    def warnings():
+        return [line for line in cluster.log(1).splitlines() if "UDP" in line and "WARN" in line.upper()]
+
+    with site(yin, work, voters=1, learners=1) as cluster:
+        cluster.network.links[1, 0] = Link(loss=1)
+        began = time.monotonic()
+        cluster.spawn_node(1, *cluster.join_flags())
+        lines = until("a warning that names UDP", warnings, UDP_LOGGED_S)
+        print(f"  after {time.monotonic() - began:.1f} s: {lines[0]}")
+
+
+def narrow(yin, work):
+    """On a line of 4 Mbit/s, warming a feed page hardly delays its first video."""
+    rounds = [False, True] * 3
+    times = {False: [], True: []}
+    with site(yin, work, voters=1, learners=len(rounds)) as cluster:
+        first = publish_videos(cluster, PAGE)[0]
+        # A new learner for each round has an empty cache, and is alone in its zone.
+        cluster.flags = lambda node: [*without_media_jobs(node), "--may-vote", "false", "--zone", f"shop{node}"]
+        for node, requests_page in enumerate(rounds, 1):
+            line = Throttle([LINE_BYTES_PER_S], queue_s=0.1)
+            cluster.network.local_ports.add(urllib.parse.urlsplit(cluster.urls[node]).port)
+            for remote in [None, 0]:
+                cluster.network.links[remote, node] = Link(delay=0.03, throttle=line)
+                cluster.network.links[node, remote] = Link(delay=0.03)
+            cluster.start_node(node, *cluster.join_flags())
+            if requests_page:
+                page = call(f"{cluster.urls[node]}/douyin/feed/")["video_list"]
+                assert len(page) == PAGE and first in page[0]["play_url"], json.dumps(page)
+            times[requests_page].append(round(play(cluster, node, first)[1], 2))
+            assert line.bytes > FIRST_BYTES, "the video did not cross the line"
+            cluster.kill(node)
+    ratio = statistics.median(times[True]) / statistics.median(times[False])
+    print(f"  the first bytes take {times[True]} s after the page, and {times[False]} s without: {ratio:.2f} times")
+    assert ratio <= WARMING_RATIO, f"the ratio exceeds {WARMING_RATIO}"
+
+
+def main():
+    cases = {case.__name__: case for case in [private, moved, pair, firewall, narrow]}
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--yin", required=True)
+    parser.add_argument("--only", nargs="+", choices=cases, default=cases)
+    options = parser.parse_args()
+    require_own_namespace()
+    has_failed = False
+    for name in options.only:
+        work = tempfile.mkdtemp(prefix=f"edge-{name}-")
+        try:
+            cases[name](options.yin, work)
+        except (AssertionError, OSError, SystemExit) as error:
+            has_failed = True
+            print(f"FAILED {name}: {error}; see {work}", flush=True)
+        else:
+            shutil.rmtree(work)
+            print(f"passed {name}", flush=True)
+    sys.exit(int(has_failed))
+
+
+if __name__ == "__main__":
+    main()
