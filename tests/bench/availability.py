@@ -3,7 +3,8 @@
 
 Each system has three nodes, each in a network namespace. This process routes their packets, and sends every node a
 write of 1.4 kB five times a second. A gap is the longest time between two successful writes at one node; the node that
-is killed or throttled does not count. Run it in a new network namespace, as `make bench NAME=availability` does.
+led before the fault does not count, unless the fault affects all nodes. With `flap`, the voters are 40 ms apart, and a
+learner is 180 ms from them. Run it in a new network namespace, as `make bench NAME=availability` does.
 """
 import argparse
 import asyncio
@@ -13,7 +14,9 @@ import itertools
 import json
 import os
 import pathlib
+import random
 import shutil
+import signal
 import statistics
 import subprocess
 import sys
@@ -22,13 +25,30 @@ import time
 from urllib.parse import urlencode, urlsplit
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "clients"))
-from cluster import Cluster, Servers, register
+from cluster import Cluster, Loopback, Servers, register
 from network import Link, Network, Throttle, require_own_namespace
 
-FAULTS = ["kill", "slow-disks-kill", "throttle", "cut-from-leader", "reconnect", "kill-wan"]
+# How long writes are measured in each round of a fault.
+SECONDS = {
+    "kill": 4,
+    "slow-disks-kill": 12,
+    "throttle": 12,
+    "cut-from-leader": 12,
+    "reconnect": 6,
+    "kill-wan": 12,
+    "stop": 2,
+    "flap": 12,
+    "stalls": 60,
+    "load": 60,
+    "loss": 600,
+}
+# These affect all nodes alike and have one round. Their result is the number of new terms.
+CONTINUOUS = ["stalls", "load", "loss"]
+WITHOUT_ETCD = ["flap", "load"]
 NODES = range(3)
 LINKS = list(itertools.permutations(NODES, 2))
-FAULT_SECONDS = 12
+FLAP_SECONDS = 0.2
+WRITERS_PER_NODE = 64
 WRITE_TIMEOUT = 5
 TEXT = "音" * 466
 SLOW_SYNCS = ["strace", "-f", "-qq", "-e", "trace=fsync,fdatasync", "-e", "inject=fsync,fdatasync:delay_enter=350ms"]
@@ -83,15 +103,15 @@ class SlowUplink(Throttle):
 
 
 class Yin(Cluster):
-    def __init__(self, program, work, network, is_wan):
+    def __init__(self, program, work, network, is_wan, count):
         config = f'[cluster]\nprofile = "{"wan" if is_wan else "lan"}"\n[api.limits]\n'
         config += "".join(f"{limit} = {{ per_second = 0, burst = 0 }}\n" for limit in LIMITS)
-        super().__init__(program, work, len(NODES), config, network)
+        super().__init__(program, work, count, config, network)
         self.users = []
 
     def start_all(self):
         super().start_all()
-        self.users = [register(self.urls[node], f"user{node}") for node in NODES]
+        self.users = [register(url, f"user{node}") for node, url in enumerate(self.urls)]
 
     async def state(self, node):
         is_ready = await http(self.urls[node], "/readyz")
@@ -107,11 +127,11 @@ class Yin(Cluster):
 
 
 class Etcd(Servers):
-    def __init__(self, program, work, network, is_wan):
+    def __init__(self, program, work, network, is_wan, count):
         super().__init__(program, work, network)
         self.timing = ["--heartbeat-interval", "250", "--election-timeout", "2500"] if is_wan else []
-        self.urls = [f"http://{network.address(node)}:2379" for node in NODES]
-        self.peers = [f"http://{network.address(node)}:2380" for node in NODES]
+        self.urls = [f"http://{network.address(node)}:2379" for node in range(count)]
+        self.peers = [f"http://{network.address(node)}:2380" for node in range(count)]
 
     def start_all(self):
         for node in NODES:
@@ -148,82 +168,145 @@ async def leadership(cluster):
     return await until("a leader", find)
 
 
-async def load(cluster, seconds):
-    """Returns (node, start, end, success) for each write, in seconds from now."""
+async def load(cluster, seconds, rate=5):
+    """Sends each node `rate` writes a second. Returns (node, start, end, success) for each, in seconds from now."""
     began = time.monotonic()
+    count = len(cluster.urls)
 
     async def write(node, start):
         await asyncio.sleep(start)
         succeeded = await cluster.write(node)
         return node, start, time.monotonic() - began, bool(succeeded)
 
-    return await asyncio.gather(*(write(NODES[number % 3], number / 15) for number in range(seconds * 15)))
+    numbers = range(seconds * rate * count)
+    return await asyncio.gather(*(write(number % count, number / rate / count) for number in numbers))
 
 
-async def measure(cluster, fault):
-    """Returns the longest gap, the failed writes among those sent after 5 s, and the number of new terms."""
+async def full_load(cluster, seconds):
+    """Like `load`, but each of many writers sends its next write as soon as it has a response."""
+    began = time.monotonic()
+    writes = []
+
+    async def keep_writing(node):
+        while (start := time.monotonic() - began) < seconds:
+            succeeded = await cluster.write(node)
+            writes.append((node, start, time.monotonic() - began, bool(succeeded)))
+
+    await asyncio.gather(*(keep_writing(node) for node in NODES for _ in range(WRITERS_PER_NODE)))
+    return writes
+
+
+async def flap(network, leader, seconds):
+    """Cuts and restores the leader's links in turn."""
+    healthy = network.links
+    cut = healthy | {link: Link(loss=1) for link in healthy if leader in link}
+    end = time.monotonic() + seconds
+    while time.monotonic() < end:
+        for links in (cut, healthy):
+            network.links = links
+            await asyncio.sleep(FLAP_SECONDS)
+
+
+async def stall(process, seconds):
+    """Lets a process run for 150 ms on average, and stops it for up to 0.6 s, in turn."""
+    end = time.monotonic() + seconds
+    while time.monotonic() < end:
+        await asyncio.sleep(random.uniform(0, 0.3))
+        process.send_signal(signal.SIGSTOP)
+        await asyncio.sleep(random.uniform(0, 0.6))
+        process.send_signal(signal.SIGCONT)
+
+
+@contextlib.asynccontextmanager
+async def injected(cluster, fault, leader, seconds):
+    """Keeps a fault active for a block that takes `seconds`."""
+    network = cluster.network
+    healthy = network.links
+    followers = [node for node in NODES if node != leader]
+    tracers = []
+    background = []
+    if fault == "slow-disks-kill":
+        for node in followers:
+            pid = cluster.processes[f"node{node}"].pid
+            tracers.append(subprocess.Popen([*SLOW_SYNCS, "-o", os.devnull, "-p", str(pid)]))
+        await load(cluster, 1)
+    if "kill" in fault:
+        cluster.kill(leader)
+    elif fault == "stop":
+        background = [asyncio.to_thread(cluster.kill, leader, signal.SIGTERM)]
+    elif fault == "throttle":
+        network.links = {(leader, node): Link(throttle=SlowUplink()) for node in followers}
+    elif fault == "cut-from-leader":
+        network.links = {link: Link(loss=1) for link in LINKS if leader in link and followers[0] in link}
+    elif fault == "reconnect":
+        network.links = {link: Link(loss=1) for link in LINKS if followers[0] in link}
+        background = [asyncio.ensure_future(load(cluster, 8))]
+        await asyncio.sleep(8)
+        network.links = healthy
+    elif fault == "loss":
+        network.links = {link: Link(jitter=0.04, loss=0.05) for link in LINKS}
+    elif fault == "flap":
+        background = [flap(network, leader, seconds)]
+    elif fault == "stalls":
+        background = [stall(cluster.processes[f"node{node}"], seconds) for node in NODES]
+    running = asyncio.gather(*background)
+    yield
+    if fault == "stop":
+        state = await cluster.state(leader)
+        assert not (state and state[0]), "the measurement ended before the handover"
+    await running
+    network.links = healthy
+    for tracer in tracers:
+        tracer.terminate()
+        await asyncio.to_thread(tracer.wait)
+    if "kill" in fault or fault == "stop":
+        await asyncio.to_thread(cluster.start_node, leader)
+
+
+async def measure(cluster, fault, seconds):
+    """Returns the longest gap, whether each write sent after 5 s failed, and the number of new terms."""
 
     async def is_healthy():
         return all(succeeded and end - start < 1 for _, start, end, succeeded in await load(cluster, 2))
 
     await until("fast writes at all nodes", is_healthy)
     leader, term = await leadership(cluster)
-    network = cluster.network
-    healthy = network.links
-    judged = [node for node in NODES if node != leader]
-    seconds = FAULT_SECONDS
-    tracers = []
-    if fault == "slow-disks-kill":
-        for node in judged:
-            pid = cluster.processes[f"node{node}"].pid
-            tracers.append(subprocess.Popen([*SLOW_SYNCS, "-o", os.devnull, "-p", str(pid)]))
-        await load(cluster, 1)
-    if "kill" in fault:
-        cluster.kill(leader)
-        seconds = 4 if fault == "kill" else seconds
-    elif fault == "throttle":
-        network.links = {(leader, node): Link(throttle=SlowUplink()) for node in judged}
-    elif fault == "cut-from-leader":
-        network.links = {link: Link(loss=1) for link in LINKS if leader in link and judged[0] in link}
-    elif fault == "reconnect":
-        network.links = {link: Link(loss=1) for link in LINKS if judged[0] in link}
-        isolated = asyncio.ensure_future(load(cluster, 8))
-        await asyncio.sleep(8)
-        network.links = healthy
-        seconds = 6
-    elif fault == "loss":
-        network.links = {link: Link(jitter=0.04, loss=0.05) for link in LINKS}
-        seconds = 600
-    writes = [it for it in await load(cluster, seconds) if it[0] in judged]
-    network.links = healthy
-    for tracer in tracers:
-        tracer.terminate()
-        await asyncio.to_thread(tracer.wait)
-    if "kill" in fault:
-        await asyncio.to_thread(cluster.start_node, leader)
-    elif fault == "reconnect":
-        await isolated
+    judged = [node for node in range(len(cluster.urls)) if node != leader or fault in CONTINUOUS]
+    async with injected(cluster, fault, leader, seconds):
+        if fault == "load":
+            writes = await full_load(cluster, seconds)
+        else:
+            # The gap of a planned stop is shorter than the usual interval between writes.
+            writes = await load(cluster, seconds, rate=25 if fault == "stop" else 5)
     gaps = []
     for node in judged:
         ends = sorted([0, seconds, *(end for at, _, end, succeeded in writes if at == node and succeeded)])
         gaps += [later - earlier for earlier, later in zip(ends, ends[1:])]
-    failed = sum(start >= 5 and not succeeded for _, start, _, succeeded in writes)
+    failed = [not succeeded for node, start, _, succeeded in writes if node in judged and start >= 5]
     return max(gaps), failed, (await leadership(cluster))[1] - term
 
 
-async def run(name, program, subnet, faults, options):
-    is_wan = faults == ["kill-wan"]
+async def run(name, program, subnet, fault, options):
+    is_wan = fault in ("kill-wan", "flap")
+    count = len(NODES) + (fault == "flap")
     directory = tempfile.mkdtemp(prefix=f"availability-{name}-", dir=options.dir)
     system = Etcd if name == "etcd" else Yin
-    # Starting blocks the event loop, so all systems have started before the first measurement.
-    with Network(len(NODES), subnet) as network, system(program, directory, network, is_wan) as cluster:
-        if is_wan:
+    with Network(count, subnet) as network:
+        if fault == "kill-wan":
             network.links = {link: Link(delay=0.06) for link in LINKS}
-        for fault in faults:
-            rounds = 1 if fault == "loss" else options.rounds
-            gaps, failed, terms = zip(*[await measure(cluster, fault) for _ in range(rounds)])
-            print(f"{fault:16} {name:7} gap {statistics.median(gaps):4.1f} s ({min(gaps):.1f} to {max(gaps):.1f}),",
-                  f"{sum(failed)} late failures, {sum(terms)} new terms", flush=True)
+        elif fault == "flap":
+            pairs = itertools.permutations(range(count), 2)
+            network.links = {link: Link(delay=0.02 if link in LINKS else 0.09) for link in pairs}
+        # Under full load, the router would be the bottleneck.
+        hosts = Loopback() if fault == "load" else network
+        # Starting blocks the event loop, so all systems have started before the first measurement.
+        with system(program, directory, hosts, is_wan, count) as cluster:
+            rounds = 1 if fault in CONTINUOUS else options.rounds or (20 if fault == "stop" else 5)
+            seconds = options.seconds or SECONDS[fault]
+            gaps, failed, terms = zip(*[await measure(cluster, fault, seconds) for _ in range(rounds)])
+    late = list(itertools.chain(*failed))
+    print(f"{fault:16} {name:7} gap {statistics.median(gaps):5.2f} s ({min(gaps):.2f} to {max(gaps):.2f}),",
+          f"{sum(late)} of {len(late)} late writes failed, {sum(terms)} new terms", flush=True)
     # After an error, the logs remain.
     shutil.rmtree(directory)
 
@@ -232,16 +315,18 @@ async def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--yin", required=True, type=os.path.abspath)
     parser.add_argument("--before", type=os.path.abspath, help="an older build")
-    parser.add_argument("--etcd", default=shutil.which("etcd"))
+    parser.add_argument("--etcd", default=shutil.which("etcd"), help="empty: without etcd")
     parser.add_argument("--dir", help="where the nodes store their data")
-    parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--only", nargs="+", choices=[*FAULTS, "loss"], default=FAULTS, help="loss takes ten minutes")
+    parser.add_argument("--rounds", type=int, help="default: 5, and 20 planned stops")
+    parser.add_argument("--seconds", type=int, help="the length of a round; the default depends on the fault")
+    usual = [fault for fault in SECONDS if fault != "loss"]
+    parser.add_argument("--only", nargs="+", choices=SECONDS, default=usual, help="loss takes ten minutes")
     options = parser.parse_args()
     require_own_namespace()
     systems = [(name, program) for name in ("yin", "before", "etcd") if (program := getattr(options, name))]
-    for is_wan in (False, True):
-        if faults := [fault for fault in options.only if (fault == "kill-wan") == is_wan]:
-            await asyncio.gather(*(run(*it, 3 * is_wan + number, faults, options) for number, it in enumerate(systems)))
+    for fault in options.only:
+        compared = [it for it in systems if it[0] != "etcd" or fault not in WITHOUT_ETCD]
+        await asyncio.gather(*(run(*it, subnet, fault, options) for subnet, it in enumerate(compared)))
 
 
 if __name__ == "__main__":
