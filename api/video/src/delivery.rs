@@ -15,7 +15,9 @@ pub mod range;
 pub mod slice;
 mod slice_file;
 pub mod slice_server;
+mod uploaded;
 pub mod url;
+mod warming;
 pub mod zone;
 
 #[cfg(test)]

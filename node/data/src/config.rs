@@ -43,8 +43,6 @@ pub struct StorageConfig {
     pub(crate) value_cache_bytes: u64,
     /// Maximum size of the disk cache of videos and covers; 0 disables it.
     pub(crate) media_cache_bytes: u64,
-    /// Bandwidth for fetching the beginnings of the videos in feed responses; 0 disables that.
-    pub(crate) media_warm_bytes_per_second: u64,
     /// Maximum size of the log files in `logs`; 0 disables them.
     pub logs_bytes_max: u64,
 }
@@ -95,7 +93,6 @@ impl Default for StorageConfig {
             block_cache_bytes: 64 << 20,
             value_cache_bytes: 64 << 20,
             media_cache_bytes: 10 << 30,
-            media_warm_bytes_per_second: 8 << 20,
             logs_bytes_max: 64 << 20,
         }
     }

@@ -33,7 +33,6 @@ pub async fn open(
         directory: data.join(DIRECTORY),
         bytes_max: storage.media_cache_bytes,
         reserve_bytes: storage.disk_reserve_bytes.max(storage.spool_reserve_bytes),
-        warm_bytes_per_second: storage.media_warm_bytes_per_second,
         open_files_max,
     };
     let opened = async { tokio::task::spawn_blocking(|| MediaCache::open(options)).await? };

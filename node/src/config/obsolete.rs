@@ -1,11 +1,12 @@
-//! Settings that release 0.9.0 had, and that are now constants. A file that contains them remains valid.
+//! Settings that earlier releases had, and that no longer have an effect. A file that contains them remains valid.
 
-const SETTINGS: [&str; 5] = [
+const SETTINGS: [&str; 6] = [
     "api.limits.login_per_name",
     "api.password.lanes",
     "api.password.waiting_max",
     "api.ready_lag_entries_max",
     "api.upload.cover_wait_ms",
+    "storage.media_warm_bytes_per_second",
 ];
 
 /// Removes the obsolete settings from a configuration file, and returns their names.

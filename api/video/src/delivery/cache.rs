@@ -44,8 +44,6 @@ pub struct CacheOptions {
     pub bytes_max: u64,
     /// The cache takes at most half of the disk space that is available beyond this reserve.
     pub reserve_bytes: u64,
-    /// The bandwidth for fetching the beginnings of videos in feed responses; 0 disables that.
-    pub warm_bytes_per_second: u64,
     /// File descriptors beyond those of client connections: half for popular slices, half for fetching ahead.
     pub open_files_max: usize,
 }

@@ -1,4 +1,4 @@
-//! Fills the cache: from the zone or the bucket, with one fetch per slice for all viewers, and from uploads.
+//! Fills the cache: from the zone or the bucket, with one fetch per slice for all viewers.
 //!
 //! A slice is read from the bucket at full speed into a buffer, from which viewers copy as the bytes arrive. The
 //! buffer stays only while a viewer is reading, in case the cache lacks the slice. A paused player therefore holds
@@ -21,25 +21,19 @@ use model::video::{BlobRef, VideoItem};
 use parking_lot::Mutex;
 use storage::blob::{Blobs, ByteRange, Error, trace_context};
 use storage::breaker::OUTAGE_AFTER;
-use tokio::io::AsyncReadExt as _;
 use tokio::sync::watch;
-use tokio::time::{self, Instant};
+use tokio::time;
 
-use crate::delivery::cache::{MediaCache, report};
+use crate::delivery::cache::MediaCache;
 use crate::delivery::eviction::PROBATION_SHARE;
 use crate::delivery::slice::{COPY_BYTES, MediaFile, SLICE_BYTES, SliceKey, first};
+use crate::delivery::warming::{self, Demand, Queue};
 use crate::delivery::zone::Zone;
-use crate::upload::video::StoredVideo;
 
 /// The maximum number of buffers: 512 MiB.
 const BUFFERS_MAX: u64 = 1_024;
 /// A buffer that no viewer has read for this long is freed.
 pub(super) const PAUSE: Duration = Duration::from_secs(3);
-/// Warming may use the budget of this much time at once, which by default covers a page of the feed.
-const WARM_BURST: Duration = Duration::from_secs(4);
-/// At most this many slices of an upload are kept: 64 MiB.
-const UPLOAD_SLICES_MAX: u64 = 128;
-const KEEP_UPLOAD_TIMEOUT: Duration = Duration::from_secs(5);
 /// A slice that is arriving is passed on to peers in parts of at least this size.
 const PEER_BYTES_MIN: usize = 32 << 10;
 
@@ -53,8 +47,8 @@ struct Shared {
     zone: OnceLock<Zone>,
     fetches: Mutex<HashMap<SliceKey, watch::Sender<Buffer>>>,
     buffers: Pool<IpAddr>,
-    /// The time up to which the budget for warming is spent.
-    warmed_until: Mutex<Instant>,
+    warming: Mutex<Queue>,
+    demand: Demand,
 }
 
 struct Buffer {
@@ -63,6 +57,8 @@ struct Buffer {
     filled: usize,
     error: Option<Error>,
     was_read: AtomicBool,
+    /// Whether a viewer or a peer has asked for this slice. Such a download is never interrupted.
+    is_needed: AtomicBool,
 }
 
 /// A viewer's subscription to the fetch of a slice.
@@ -89,7 +85,8 @@ impl Fetcher {
             zone: OnceLock::new(),
             fetches: Mutex::default(),
             buffers: Pool::new(BUFFERS_MAX),
-            warmed_until: Mutex::new(Instant::now()),
+            warming: Mutex::default(),
+            demand: Demand::default(),
         }))
     }
 
@@ -99,7 +96,7 @@ impl Fetcher {
     }
 
     /// Videos on this node's disk are not cached: that would only halve its capacity.
-    fn active_cache(&self) -> Option<&MediaCache> {
+    pub(super) fn active_cache(&self) -> Option<&MediaCache> {
         self.0
             .cache
             .as_ref()
@@ -149,7 +146,7 @@ impl Fetcher {
 
     #[cfg(test)]
     pub(super) fn is_idle(&self) -> bool {
-        self.0.fetches.lock().is_empty()
+        !self.0.warming.lock().has_worker() && self.0.fetches.lock().is_empty()
     }
 
     /// Joins or starts the fetch of a slice. Waits for memory for at most `timeout`.
@@ -169,20 +166,30 @@ impl Fetcher {
     }
 
     /// Joins or starts the fetch of a slice that is not needed yet, unless it is cached, or memory or file
-    /// descriptors are short.
+    /// descriptors are short. A fetch that is dropped before anybody has tried to read it is cancelled.
     pub(super) fn prefetch(
         &self,
         client: Option<IpAddr>,
         file: &MediaFile,
         index: u64,
     ) -> Option<Fetch> {
+        let share = self.spare_buffer(client, file, index)?;
+        self.start(file, index, share).ok()
+    }
+
+    fn spare_buffer(
+        &self,
+        client: Option<IpAddr>,
+        file: &MediaFile,
+        index: u64,
+    ) -> Option<Share<IpAddr>> {
         let fetches = self.0.fetches.lock().len();
         let is_full = |cache: &MediaCache| fetches >= cache.options().open_files_max / 2;
         let is_full = self.0.cache.as_ref().is_some_and(is_full);
         if is_full || self.is_cached(file, index) || !self.0.buffers.has_plenty() {
             return None;
         }
-        self.start(file, index, self.0.buffers.slot(client)?).ok()
+        self.0.buffers.slot(client)
     }
 
     fn start(&self, file: &MediaFile, index: u64, share: Share<IpAddr>) -> Result<Fetch, Error> {
@@ -190,125 +197,65 @@ impl Fetcher {
         if let Some(running) = fetches.get(&file.key(index)) {
             return Ok(Fetch::joining(running));
         }
-        let data = MmapMut::map_anon(file.slice_bytes(index));
-        let (sender, buffer) = watch::channel(Buffer {
-            data: Some(data.map_err(unavailable)?),
-            filled: 0,
-            error: None,
-            was_read: false.into(),
-        });
-        fetches.insert(file.key(index), sender.clone());
+        let running = RunningFetch::new(self, file, index, share)?;
+        let buffer = running.buffer.subscribe();
+        fetches.insert(running.key(), running.buffer.clone());
         drop(fetches);
-        let running = RunningFetch {
-            fetcher: self.clone(),
-            file: file.clone(),
-            index,
-            buffer: sender,
-            _share: share,
-        };
         tokio::spawn(trace_context::inherited(running.run()));
         let is_own = true;
         Ok(Fetch { buffer, is_own })
     }
 
-    /// Starts to fetch the covers and the beginnings of the videos on a feed page, as far as the budget allows.
+    /// Queues the covers and the beginnings of the videos on a page. They are fetched one at a time, while nothing is
+    /// downloaded for a viewer. At most 256 files wait; the others are skipped.
     pub fn warm(&self, items: &[VideoItem]) {
-        // The web app begins with the smallest rendition, and other clients play `play_url`. Then come the other sizes.
-        let first = items.iter().flat_map(|item| {
-            let media = item.media.as_ref();
-            let smallest = media.and_then(|it| it.smallest()).map(|it| &it.file);
-            let thumbnail = media.and_then(|it| it.thumbnail.as_ref());
-            let files = [
-                smallest,
-                thumbnail,
-                Some(item.playable()),
-                Some(&item.cover),
-            ];
-            files.into_iter().flatten().map(|file| (item.id, file))
-        });
-        let others = items.iter().flat_map(|item| {
-            let renditions = item.media.iter().flat_map(|it| &it.renditions);
-            renditions.map(|it| (item.id, &it.file))
-        });
-        self.warm_files(first.chain(others));
+        self.warm_files(warming::files_of(items));
     }
 
     pub(super) fn warm_files<'a>(&self, files: impl Iterator<Item = (VideoId, &'a BlobRef)>) {
         let Some(cache) = self.active_cache() else {
             return;
         };
-        // Each fetch is charged a whole slice, which also limits the request rate.
-        let rate = cache.options().warm_bytes_per_second;
-        let cost = (SLICE_BYTES as u64 * 1_000_000).checked_div(rate);
-        let Some(cost) = cost.map(Duration::from_micros) else {
-            return;
-        };
-        let now = Instant::now();
-        for (_, (video, blob)) in (0..unused_slices_max(cache)).zip(files) {
-            if cache.contains(SliceKey::new(Some(video), blob, 0)) {
-                continue;
-            }
-            let mut warmed_until = self.0.warmed_until.lock();
-            if *warmed_until >= now + WARM_BURST {
-                return;
-            }
-            let video = Some(video);
-            let blob = blob.clone();
-            let fetch = self.prefetch(None, &MediaFile { video, blob }, 0);
-            if fetch.is_some_and(|fetch| fetch.is_own) {
-                *warmed_until = now.max(*warmed_until) + cost;
+        let fitting = files.take(usize::try_from(unused_slices_max(cache)).unwrap_or(usize::MAX));
+        let mut missing = fitting
+            .filter(|(video, blob)| !cache.contains(SliceKey::new(Some(*video), blob, 0)))
+            .peekable();
+        if missing.peek().is_some() && self.0.warming.lock().push_page(missing) {
+            tokio::spawn(self.clone().warm_queued());
+        }
+    }
+
+    async fn warm_queued(self) {
+        let next = || self.0.warming.lock().pop();
+        while let Some(file) = next() {
+            if let Some(running) = self.start_warming(&file) {
+                let result = running.download_while_idle().await;
+                tokio::spawn(running.finish(result));
             }
         }
     }
 
-    /// Caches a video that this node has just stored in the bucket, and its cover.
-    pub async fn keep_upload(&self, video: VideoId, stored: &StoredVideo) {
-        let Some(cache) = self.active_cache() else {
-            return;
-        };
-        let [file, cover] = [&stored.video, &stored.cover].map(|blob| MediaFile {
-            video: Some(video),
-            blob: blob.clone(),
-        });
-        let kept = async {
-            keep(
-                cache,
-                &file,
-                tokio::fs::File::open(&stored.video_file).await?,
-            )
-            .await?;
-            keep(cache, &cover, &stored.cover_bytes[..]).await
-        };
-        // The uploader is waiting for the response. What is not cached by then is fetched when it is played.
-        if let Ok(Err(error)) = time::timeout(KEEP_UPLOAD_TIMEOUT, kept).await {
-            report(&error);
+    /// Returns `None` if the first slice is cached or being fetched, or if memory is short.
+    fn start_warming(&self, file: &MediaFile) -> Option<RunningFetch> {
+        let share = self.spare_buffer(None, file, 0)?;
+        let mut fetches = self.0.fetches.lock();
+        if fetches.contains_key(&file.key(0)) {
+            return None;
         }
+        let running = RunningFetch::new(self, file, 0, share).ok()?;
+        fetches.insert(running.key(), running.buffer.clone());
+        Some(running)
     }
 }
 
 /// Returns how many slices can be inserted before the first of them is evicted unused.
-fn unused_slices_max(cache: &MediaCache) -> u64 {
+pub(super) fn unused_slices_max(cache: &MediaCache) -> u64 {
     cache.limit_bytes() / PROBATION_SHARE / SLICE_BYTES as u64
-}
-
-async fn keep(
-    cache: &MediaCache,
-    file: &MediaFile,
-    mut source: impl tokio::io::AsyncRead + Unpin,
-) -> std::io::Result<()> {
-    let slices = file.slices().min(UPLOAD_SLICES_MAX);
-    for index in 0..slices.min(unused_slices_max(cache)) {
-        let mut data = vec![0; file.slice_bytes(index)];
-        source.read_exact(&mut data).await?;
-        if !cache.store(file, index, data).await {
-            break;
-        }
-    }
-    Ok(())
 }
 
 impl Fetch {
     fn joining(running: &watch::Sender<Buffer>) -> Self {
+        running.send_if_modified(|it| !it.is_needed.swap(true, Relaxed));
         Self {
             buffer: running.subscribe(),
             is_own: false,
@@ -318,6 +265,7 @@ impl Fetch {
     /// Waits for the beginning of `wanted`, a range of the slice, and returns a copy. Returns `None` if the
     /// buffer was freed.
     pub(super) async fn read(&mut self, wanted: &Range<usize>) -> Result<Option<Bytes>, Error> {
+        self.buffer.borrow().is_needed.store(true, Relaxed);
         let is_ready = |buffer: &Buffer| buffer.filled > wanted.start || buffer.data.is_none();
         let buffer = self.buffer.wait_for(is_ready).await.map_err(unavailable)?;
         let Some(data) = &buffer.data else {
@@ -330,6 +278,7 @@ impl Fetch {
 
     /// Like [`Self::read`], but returns all that has arrived from `offset` on, which must be within the slice.
     pub(super) async fn read_arrived(&mut self, offset: usize) -> Result<Option<Bytes>, Error> {
+        self.buffer.borrow().is_needed.store(true, Relaxed);
         let is_ready = |buffer: &Buffer| {
             let length = buffer.data.as_ref().map_or(0, |data| data.len());
             buffer.filled >= length.min(offset + PEER_BYTES_MIN)
@@ -348,8 +297,74 @@ impl Fetch {
 }
 
 impl RunningFetch {
+    fn new(
+        fetcher: &Fetcher,
+        file: &MediaFile,
+        index: u64,
+        share: Share<IpAddr>,
+    ) -> Result<Self, Error> {
+        let data = MmapMut::map_anon(file.slice_bytes(index));
+        let buffer = watch::Sender::new(Buffer {
+            data: Some(data.map_err(unavailable)?),
+            filled: 0,
+            error: None,
+            was_read: false.into(),
+            is_needed: false.into(),
+        });
+        Ok(Self {
+            fetcher: fetcher.clone(),
+            file: file.clone(),
+            index,
+            buffer,
+            _share: share,
+        })
+    }
+
     async fn run(self) {
-        if let Err(error) = self.download().await {
+        let demand = self.fetcher.0.demand.begin();
+        let result = self.download_until(self.buffer.closed()).await;
+        drop(demand);
+        if let Some(result) = result {
+            self.finish(result).await;
+        }
+    }
+
+    /// Downloads between the downloads for viewers, or at once when somebody joins this fetch.
+    async fn download_while_idle(&self) -> Result<(), Error> {
+        let demand = &self.fetcher.0.demand;
+        let mut buffer = self.buffer.subscribe();
+        loop {
+            tokio::select! {
+                biased;
+                _ = buffer.wait_for(|it| it.is_needed.load(Relaxed)) => {}
+                () = demand.idle() => {}
+            }
+            if let Some(result) = self.download_until(demand.busy()).await {
+                return result;
+            }
+        }
+    }
+
+    /// Returns `None` if `interruption` occurs before the slice is needed. The request is then aborted, because
+    /// an unread response would still fill the socket's buffer. The bytes that have arrived are kept.
+    async fn download_until(
+        &self,
+        interruption: impl Future<Output = ()>,
+    ) -> Option<Result<(), Error>> {
+        let is_needed = async {
+            interruption.await;
+            self.buffer.borrow().is_needed.load(Relaxed)
+        };
+        tokio::select! {
+            biased;
+            result = self.download() => Some(result),
+            false = is_needed => None,
+        }
+    }
+
+    /// Stores the slice, and keeps the buffer while it is read.
+    async fn finish(self, result: Result<(), Error>) {
+        if let Err(error) = result {
             return self.buffer.send_modify(|it| it.error = Some(error));
         }
         let cache = self.fetcher.cache(&self.file);

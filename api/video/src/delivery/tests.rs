@@ -1,12 +1,13 @@
 //! Tests players, fetches and the cache together, with a real directory and a bucket in memory.
+mod warming;
 mod zone;
 
 use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use api_common::http::sendfile::FileSlot;
@@ -35,6 +36,8 @@ struct Bucket {
     blobs: MemoryBlobs,
     requested: AtomicU64,
     chunks_max: AtomicU64,
+    /// If set, responses share a narrow line.
+    line: OnceLock<Arc<tokio::sync::Mutex<()>>>,
 }
 
 impl Blobs for Bucket {
@@ -49,7 +52,10 @@ impl Blobs for Bucket {
             self.requested.fetch_add(end - start, Relaxed);
             let chunks_max = usize::try_from(self.chunks_max.load(Relaxed)).unwrap();
             let broken = stream::iter([Err(super::fetch::unavailable("reset"))]);
-            let stream = found.stream.take(chunks_max).chain(broken).boxed();
+            let mut stream = found.stream.take(chunks_max).chain(broken).boxed();
+            if let Some(line) = self.line.get() {
+                stream = warming::through_line(line.clone(), stream);
+            }
             Ok(Download { stream, ..found })
         })
     }
@@ -97,6 +103,7 @@ impl Node {
             blobs: MemoryBlobs::new(1 << 30),
             requested: 0.into(),
             chunks_max: 99.into(),
+            line: OnceLock::new(),
         });
         let fetcher = Fetcher::new(bucket.clone(), None);
         let cache = None;
@@ -112,7 +119,6 @@ impl Node {
             directory: directory.to_owned(),
             bytes_max,
             reserve_bytes,
-            warm_bytes_per_second: SLICE / 2,
             open_files_max: 1_024,
         };
         let cache = MediaCache::open(options).unwrap();
@@ -280,22 +286,6 @@ async fn the_cache_stays_within_its_limit_and_yields_to_the_reserve() {
         cache.trim().await.unwrap();
         assert_eq!(files(directory.path()).len(), kept);
     }
-}
-
-#[tokio::test]
-async fn warming_fetches_beginnings_within_its_budget() {
-    let mut node = Node::new();
-    let directory = tempfile::tempdir().unwrap();
-    node.restart(directory.path(), 1 << 30, 0);
-    let videos = future::join_all((1..=9).map(|id| node.publish(id, 2 * SLICE))).await;
-    let page = (1..)
-        .map(VideoId)
-        .zip(videos.iter().map(|it| &it.file.blob));
-    node.fetcher.warm_files(page);
-    // A burst of four seconds, at half a slice per second.
-    assert_eq!(node.requested().await, 2 * SLICE);
-    node.bucket.blobs.set_rejecting(true);
-    node.check(&videos[1], 0..SLICE, None).await;
 }
 
 #[tokio::test]
