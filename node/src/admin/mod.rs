@@ -27,6 +27,7 @@ pub(crate) mod port;
 pub(crate) mod protocol;
 pub(crate) mod retire;
 pub(crate) mod revoke;
+mod roles;
 pub(crate) mod rotation;
 pub(crate) mod server;
 pub(crate) mod setting_warnings;

@@ -15,7 +15,7 @@ use yin_data::disk_space;
 
 use crate::admin::context::{AdminContext, AdminState, ReadyNode};
 use crate::admin::protocol::{MemberInfo, StatusResponse};
-use crate::admin::{availability, blobs, clocks, community, erasure};
+use crate::admin::{availability, blobs, clocks, community, erasure, roles};
 use crate::membership::observer::{STUCK_AFTER, role_name};
 
 /// Returns the members and the nodes in gossip, except `retired` ones that are down. Gossip forgets a dead node
@@ -61,7 +61,7 @@ pub(crate) async fn show(
     let survey = admin.replica.survey();
     let options = admin.settings.used().backup.clone();
     let backups = if_readable(admin.backups.health(&admin.replica, &options)).await;
-    let staleness_ms = staleness_ms(&admin).await;
+    let staleness = api::staleness(&admin.replica).await;
     let suggestions = suggestions(&admin).await;
     let federation = if_readable(FederationStatus::read(&admin.replica)).await;
     let ffmpeg = admin.cover_worker.ffmpeg.as_ref();
@@ -70,14 +70,14 @@ pub(crate) async fn show(
         node: admin.me.0,
         version: env!("CARGO_PKG_VERSION").to_owned(),
         role: role_name(status.role, *admin.draining.borrow()).to_owned(),
-        leader: status.leader.map(|id| id.0),
+        leader: roles::living_leader(status.leader, &members, staleness).map(|id| id.0),
         term: status.term,
         last_log_index: status.last_log_index,
         committed_index: status.committed_index,
         applied_index: status.applied_index,
         snapshot_index: status.snapshot_index,
         purged_index: status.purged_index,
-        staleness_ms,
+        staleness_ms: staleness.and_then(|it| it.as_millis().try_into().ok()),
         voters: status.voters.iter().map(|id| id.0).collect(),
         learners: status.learners.iter().map(|id| id.0).collect(),
         roles: role_reason::explain(&standing)
@@ -128,11 +128,6 @@ async fn suggestions(admin: &AdminContext) -> Vec<String> {
     suggestions.extend(blobs::suggestions(admin));
     suggestions.extend(api::bbr_advice());
     suggestions
-}
-
-async fn staleness_ms(admin: &AdminContext) -> Option<u64> {
-    let staleness = api::staleness(&admin.replica).await?;
-    staleness.as_millis().try_into().ok()
 }
 
 fn automatic_captions(admin: &AdminContext) -> String {
@@ -334,12 +329,13 @@ pub(crate) async fn members(ReadyNode(admin): ReadyNode) -> Json<Vec<MemberInfo>
     let retired = if_readable(admin.observer.retired()).await;
     let members = present(&admin, &retired);
     let survey = admin.replica.survey();
+    let status = admin.replica.status();
     let shapes = members
         .values()
         .map(|member| MemberInfo {
             node: member.peer.0,
             is_alive: member.is_alive,
-            role: member.report.role.clone(),
+            role: roles::name(member, status.leader, &status.voters, &status.learners).to_owned(),
             cluster_address: member.address.to_string(),
             http_url: member.report.http_url.clone(),
             zone: member.report.zone.clone(),

@@ -64,6 +64,17 @@ pub(crate) fn gib(bytes: u64) -> String {
     format!("{gib:.1} GiB")
 }
 
+/// Like [`gib`], but uses smaller units below 1 GiB.
+pub(crate) fn size(bytes: u64) -> String {
+    if bytes < 1 << 20 {
+        format!("{} KiB", bytes >> 10)
+    } else if bytes < 1 << 30 {
+        format!("{} MiB", bytes >> 20)
+    } else {
+        gib(bytes)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -131,8 +131,12 @@ fn media_cache(status: &StatusResponse) -> String {
     let Some(cache) = status.media_cache else {
         return "none".to_owned();
     };
-    let size = format!("{} of {}", gib(cache.bytes), gib(cache.limit_bytes));
-    let saved = gib(cache.hit_bytes);
+    let size = format!(
+        "{} of {}",
+        output::size(cache.bytes),
+        output::size(cache.limit_bytes)
+    );
+    let saved = output::size(cache.hit_bytes);
     match (100 * cache.hit_bytes).checked_div(cache.hit_bytes + cache.miss_bytes) {
         Some(ratio) => format!("{size}, hit ratio {ratio} %, {saved} saved since the start"),
         None => size,

@@ -35,7 +35,7 @@ use crate::admin::page::report::{self, PageReport};
 use crate::admin::protocol::{MemberInfo, StatusResponse};
 use crate::admin::settings::{self, HistoryRequest, SettingsResponse};
 use crate::admin::traffic::{self, TrafficQuery, TrafficResponse};
-use crate::admin::{status, traces};
+use crate::admin::{roles, status, traces};
 use crate::telemetry::logs::summary::{self, ProblemCount};
 use crate::telemetry::traces::cluster::RecentTraces;
 
@@ -272,10 +272,8 @@ fn nodes(
     status: &StatusResponse,
     parts: &BTreeMap<u64, PageReport>,
 ) -> Vec<NodeOverview> {
-    let living = members.iter().filter(|it| it.is_alive);
     let staleness = status.staleness_ms.map(Duration::from_millis);
     let knows_lag = status.failures_left >= 0 && api::knows_lag(staleness);
-    let furthest = living.map(|it| it.applied).max().unwrap_or(0);
     let nodes = members.iter().map(|it| {
         let sum = |count: fn(&MinuteCount) -> u64| {
             let part = parts.get(&it.node)?;
@@ -288,7 +286,7 @@ fn nodes(
             role: it.role.clone(),
             reason: status.roles.get(&it.node).cloned(),
             version: it.version.clone(),
-            lag: (it.is_alive && knows_lag).then(|| furthest.saturating_sub(it.applied)),
+            lag: roles::lag(it, members).filter(|_| knows_lag),
             load: it.load,
             disk_free_bytes: it.disk_free_bytes / DISK_STEP_BYTES * DISK_STEP_BYTES,
             requests: sum(|minute| minute.requests),

@@ -1,5 +1,5 @@
 // Warnings, nodes, request counts and traffic.
-import { Bars, Command, Section, count, counted, gib, html, now, withCommands } from "./parts.js";
+import { Bars, Command, Section, count, counted, html, now, size, withCommands } from "./parts.js";
 
 const MINUTE_MS = 60_000;
 const MINUTES = 60;
@@ -41,7 +41,7 @@ export function Nodes({ of: { nodes } }) {
   const zones = Map.groupBy(nodes, (node) => node.zone);
   const names = [...zones.keys()].sort();
   return html`
-    <${Section} id="nodes" title="Nodes" command="yin members">
+    <${Section} id="nodes" title="Nodes by zone" command="yin members">
       <table>
         <thead>
           <tr>
@@ -58,7 +58,7 @@ export function Nodes({ of: { nodes } }) {
         </thead>
         ${names.map((zone) => html`
           <tbody key=${zone}>
-            <tr><th scope="rowgroup" colspan="9">${zone ? `Zone ${zone}` : "No zone"}</th></tr>
+            <tr><th scope="rowgroup" colspan="9">${zone || "No zone"}</th></tr>
             ${zones.get(zone).map((node) => html`<${Node} key=${node.node} node=${node} />`)}
           </tbody>
         `)}
@@ -80,7 +80,7 @@ function Node({ node }) {
       <td><span class="role ${is_alive ? role : "dead"}">${is_alive ? role : "dead"}</span></td>
       <td class="number ${lag > BEHIND ? "is-bad" : ""}">${figure(lag)}</td>
       <td class="number">${figure(node.load)}</td>
-      <td class="number">${is_alive ? gib(node.disk_free_bytes) : "–"}</td>
+      <td class="number">${is_alive ? size(node.disk_free_bytes) : "–"}</td>
       <td class="number on-wide">${figure(requests)}</td>
       <td class="number on-wide ${failed > 0 ? "is-bad" : ""}">${figure(failed)}</td>
       <td class="on-wide">${describeCache(node.media_cache)}</td>
@@ -92,8 +92,8 @@ function Node({ node }) {
 function describeCache(cache) {
   if (!cache) return "–";
   const sent = cache.hit_bytes + cache.miss_bytes;
-  const effect = sent ? `, ${Math.floor((100 * cache.hit_bytes) / sent)} % hits, ${gib(cache.hit_bytes)} saved` : "";
-  return gib(cache.bytes) + effect;
+  const effect = sent ? `, ${Math.floor((100 * cache.hit_bytes) / sent)} % hits, ${size(cache.hit_bytes)} saved` : "";
+  return size(cache.bytes) + effect;
 }
 
 export function Requests({ of: { minutes } }) {

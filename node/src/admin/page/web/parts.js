@@ -26,7 +26,11 @@ export const count = (number) => NUMBER.format(number);
 /** "1 node", "3 nodes". */
 export const counted = (number, noun) => `${count(number)} ${noun}${number === 1 ? "" : "s"}`;
 
-export const gib = (bytes) => `${(bytes / 2 ** 30).toFixed(bytes < 2 ** 33 ? 1 : 0)} GiB`;
+export function size(bytes) {
+  if (bytes < 2 ** 20) return `${Math.floor(bytes / 2 ** 10)} KiB`;
+  if (bytes < 2 ** 30) return `${Math.floor(bytes / 2 ** 20)} MiB`;
+  return `${(bytes / 2 ** 30).toFixed(bytes < 2 ** 33 ? 1 : 0)} GiB`;
+}
 
 export const ms = (micros) => (micros < 99_950 ? (micros / 1_000).toFixed(1) : count(Math.round(micros / 1_000)));
 
