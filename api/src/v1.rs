@@ -202,6 +202,7 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Read,   Moderator, MODERATE, || handler!(spam::list_user_comments)),
     endpoint(Write,  Moderator, MODERATE, || handler!(spam::create_bulk_action)),
     endpoint(Read,   Admin,     MODERATE, || handler!(admin::get_health)),
+    endpoint(Read,   Admin,     MODERATE, || handler!(admin::list_nodes)),
     endpoint(Read,   Admin,     MODERATE, || handler!(federation::get_federation)),
     endpoint(Write,  Admin,     MODERATE, || handler!(admin::retry_jobs)),
     endpoint(Read,   Admin,     MODERATE, || handler!(admin::list_settings)),

@@ -35,6 +35,7 @@ await ada.submit({ "User name": "ada", Password: PASSWORD });
 await ada.button("I’ve saved them").click();
 await ada.reads("Storage is running low");
 await ada.reads("enlarge the disk");
+await ada.reads("The site is offline whenever this node is");
 await ada.link("Name your site").waitFor();
 await lookAt(ada, "overview", out);
 

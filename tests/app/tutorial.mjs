@@ -1,17 +1,23 @@
 // Follows docs/tutorials/first-cluster.md in a browser, against a running demo.
 //
-//   node tutorial.mjs BROWSER OUT FIRST_URL OTHER_URL KILL...
+//   node tutorial.mjs BROWSER OUT FIRST_URL OTHER_URL KILL START
 //
-// KILL is the command that kills the node at FIRST_URL. `deploy/demo/tests/demo.rs` starts this.
+// KILL and START are the commands that kill and restart the node at FIRST_URL, as JSON arrays.
+// `deploy/demo/tests/demo.rs` starts this.
 import { strict as assert } from "node:assert";
 import { execFileSync } from "node:child_process";
 
 import { PHONE, Person, openBrowser, traceFailures } from "./people.mjs";
 import { call, until } from "./sample.mjs";
+import { glanceAt } from "./screens.mjs";
 
 const NOTICE = "Switched to another server.";
 
-const [program, out, first, other, kill, ...killArguments] = process.argv.slice(2);
+const [program, out, first, other, kill, start] = process.argv.slice(2);
+const run = (command) => {
+  const [file, ...words] = JSON.parse(command);
+  execFileSync(file, words);
+};
 traceFailures(out);
 const browser = await openBrowser(program);
 
@@ -35,7 +41,7 @@ await mei.video.filter({ hasText: unliked.title }).waitFor();
 await mei.watches();
 
 console.log("the page's node dies, and she likes the video");
-execFileSync(kill, killArguments);
+run(kill);
 await mei.button("Like").click();
 await mei.seesNotice(NOTICE);
 await mei.page.screenshot({ path: `${out}/switched.png` });
@@ -58,6 +64,20 @@ await mei.menu("Profile").click();
 await mei.link("Settings").click();
 await mei.button("Log out").waitFor();
 await mei.page.screenshot({ path: `${out}/settings.png` });
+
+console.log("the admin area shows the dead node, and then its return");
+await mei.link("Administration").click();
+await mei.reads("1 of 3 nodes is down");
+await mei.reads("Node 1 is down");
+const zoneWith = (hasText) => mei.page.locator(".zone", { hasText }).getByRole("heading").textContent();
+assert.equal(await zoneWith("Not responding"), "zone1");
+assert.notEqual(await zoneWith("Leader"), "zone1");
+assert.notEqual(await zoneWith("Serves this page"), "zone1");
+await glanceAt(mei, "node-down", out);
+run(start);
+await mei.reads("3 nodes are running");
+await mei.page.getByText("Node 1 is down").waitFor({ state: "detached" });
+
 assert.equal(new URL(mei.page.url()).origin, first);
 assert.deepEqual(await mei.page.evaluate(() => globalThis.notices), [NOTICE]);
 mei.hasNoErrors();

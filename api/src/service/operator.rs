@@ -12,6 +12,8 @@ use crate::service::app::App;
 pub trait Operator: Send + Sync + 'static {
     /// Returns the settings that admins may read and change, in the order in which they are shown.
     fn settings(&self) -> Vec<CommunitySetting>;
+    /// Returns the nodes in the order of their ids, as this node knows them. Sends no request.
+    fn nodes(&self) -> BoxFuture<'_, Vec<NodeSummary>>;
     /// Queries all nodes. Takes a few seconds if one does not respond.
     fn health(&self) -> BoxFuture<'_, SiteHealth>;
 }
@@ -24,6 +26,20 @@ pub struct CommunitySetting {
     pub group: &'static str,
     /// The value on this node while the cluster has none; empty if there is none.
     pub default: String,
+}
+
+/// What admins see of a row of `yin members`.
+#[derive(Clone, Debug)]
+pub struct NodeSummary {
+    pub id: u64,
+    /// Empty if it has none, or if that is unknown.
+    pub zone: String,
+    pub role: String,
+    pub is_alive: bool,
+    /// How many log entries it has yet to apply; `None` if it is down.
+    pub lag: Option<u64>,
+    /// Whether it is this node.
+    pub is_current: bool,
 }
 
 /// What `yin status` reports, for all nodes.

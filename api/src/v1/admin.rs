@@ -1,4 +1,4 @@
-//! The admin area: health, community settings, the site's icon, and password reset links.
+//! The admin area: health, nodes, community settings, the site's icon, and password reset links.
 use api_common::http::error::{ApiError, Code, HandlerResult};
 use axum::extract::{Request, State};
 use model::account::{CODE_LIFETIME_MS, user};
@@ -57,6 +57,30 @@ struct HealthWarning {
     text: String,
     /// The nodes that it is about. Empty if it is about the cluster.
     node_ids: Vec<String>,
+}
+
+/// A node of the cluster, as the node that responds sees it.
+#[derive(Serialize, ToSchema)]
+struct ClusterNode {
+    #[schema(value_type = String)]
+    id: Id,
+    /// Empty if it has none, or if that is unknown.
+    zone: String,
+    /// Known values: `leader`, `voter`, `learner`, `joining`, `draining`. A node that is down is never the leader.
+    role: String,
+    /// A failure is noticed after a few seconds.
+    is_alive: bool,
+    /// How many log entries it has yet to apply. Absent if it is down.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    lag: Option<u64>,
+    /// Whether it is the node that responds.
+    is_current: bool,
+}
+
+#[derive(Serialize, ToSchema)]
+struct ClusterNodeList {
+    items: Vec<ClusterNode>,
 }
 
 /// A media job that is not repeated automatically.
@@ -195,6 +219,23 @@ pub(super) async fn get_health(call: V1Call) -> HandlerResult {
         failed_jobs,
         transcoding_problem: health.ffmpeg_problem.filter(|_| !has_transcoder),
     }))
+}
+
+/// List the nodes of the cluster
+#[utoipa::path(get, path = "/v1/admin/nodes", tag = "admin", responses((status = 200, description = "All of them", body = ClusterNodeList)))]
+pub(super) async fn list_nodes(call: V1Call) -> HandlerResult {
+    call.read_as(Role::Admin).await?;
+    let nodes = call.app.operator()?.nodes().await;
+    let items = nodes.into_iter().map(|it| ClusterNode {
+        id: Id(it.id),
+        zone: it.zone,
+        role: it.role,
+        is_alive: it.is_alive,
+        lag: it.lag,
+        is_current: it.is_current,
+    });
+    let items = items.collect();
+    Ok(ok(&ClusterNodeList { items }))
 }
 
 /// Repeat the failed media jobs of a video

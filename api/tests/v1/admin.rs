@@ -1,7 +1,7 @@
 //! The admin area, and the site's identity.
 use std::sync::Arc;
 
-use api::operator::{CommunitySetting, Operator, SiteHealth};
+use api::operator::{CommunitySetting, NodeSummary, Operator, SiteHealth};
 use futures_util::future::BoxFuture;
 use model::cluster::setting::ChangeSettings;
 use model::cluster::site;
@@ -24,6 +24,10 @@ impl Operator for Node {
         [site::NAME, site::PRIVACY, site::RESERVED_NAMES]
             .map(row)
             .into()
+    }
+
+    fn nodes(&self) -> BoxFuture<'_, Vec<NodeSummary>> {
+        Box::pin(async move { Vec::new() })
     }
 
     fn health(&self) -> BoxFuture<'_, SiteHealth> {

@@ -1,6 +1,7 @@
-// The admin area: the site's health, a checklist for a new site, and links to the other tools.
-import { useEffect } from "preact/hooks";
+// The admin area: the site's nodes and health, a checklist for a new site, and links to the other tools.
+import { useEffect, useRef } from "preact/hooks";
 
+import { Cluster, useNodes } from "./cluster.js";
 import { Federation } from "./federation.js";
 import { SettingHistory, SiteSettings } from "./settings.js";
 import { call } from "../lib/account.js";
@@ -41,17 +42,30 @@ export function Area({ id: page, tab: setting, me }) {
 function Overview({ me }) {
   const health = useResource("admin/health", { staleAfter: ["notification", "POST admin/videos/*/retry"] });
   const stats = useResource("moderation/stats");
+  const nodes = useNodes();
+  // The warnings name the nodes that are down, but are too expensive to poll.
+  const states = nodes.value?.items.map((it) => [it.id, it.role, it.is_alive]).join();
+  const previous = useRef(states);
+  useEffect(() => {
+    if (previous.current) health.refresh();
+    previous.current = states;
+  }, [states]);
   useEffect(() => {
     loadSite();
   }, []);
   const [{ value }, { value: counts }] = [health, stats];
   const tile = (text, name) => html`<li><b>${text}</b>${t(`count.${name}`)}</li>`;
   const failed = [health, stats].find((it) => it.failure);
+  const warnings =
+    value && counts
+      ? html`<${Health} health=${value} counts=${counts} hasCopies=${nodes.value?.items.length > 1} />`
+      : html`<${ListEnd} ...${failed ?? health} />`;
   // Without waiting for all nodes, so that the tools stay reachable while one is down.
   return html`
     <div class="admin">
-      <h2>${t("health")}</h2>
-      ${value && counts ? html`<${Health} health=${value} counts=${counts} />` : html`<${ListEnd} ...${failed ?? health} />`}
+      <h2>${t("cluster")}</h2>
+      <${Cluster} nodes=${nodes} />
+      ${!(nodes.value && nodes.isOutdated) && html`<h2>${t("health")}</h2>${warnings}`}
       ${value?.failed_jobs.length > 0 && html`<${FailedJobs} jobs=${value.failed_jobs} />`}
       ${counts && html`<${Checklist} me=${me} counts=${counts} />`}
       <h2>${t("tab.manage")}</h2>
@@ -71,7 +85,7 @@ function Overview({ me }) {
 }
 
 /** The server's warnings are in English. */
-function Health({ health: { warnings, transcoding_problem, last_backup_at }, counts }) {
+function Health({ health: { warnings, transcoding_problem, last_backup_at }, counts, hasCopies }) {
   const remedy = (text) => html`
     <span lang="en">${text
       .replace(/^\w(?=[a-z]* )/, (it) => it.toUpperCase())
@@ -93,7 +107,9 @@ function Health({ health: { warnings, transcoding_problem, last_backup_at }, cou
     ${
       counts.has_backups
         ? note(last_backup_at ? t("lastBackup", { time: moment(last_backup_at) }) : t("noBackupYet"))
-        : note(html`${t("noBackups")} <code>yin config set backup.to LOCATION --data DIR</code>`)
+        : note(
+            html`${t(hasCopies ? "noBackupsOfCluster" : "noBackups")} <code>yin config set backup.to LOCATION --data DIR</code>`,
+          )
     }
   `;
 }

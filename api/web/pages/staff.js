@@ -1,6 +1,9 @@
 // The entrances to the moderation console and the admin area. Only staff load the code behind them.
+import { useEffect } from "preact/hooks";
+
 import { account } from "../lib/account.js";
 import { useMe } from "../lib/me.js";
+import { isCutOff } from "../lib/outage.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { html } from "../ui/html.js";
@@ -23,6 +26,12 @@ export function Admin({ id, tab }) {
 
 function Restricted({ roles, refusal, ...page }) {
   const { me, failure, reload } = useMe();
+  const lacksQuorum = useStore(isCutOff);
+  useEffect(() => {
+    if (failure && !lacksQuorum) reload();
+  }, [lacksQuorum]);
+  if (!me && lacksQuorum)
+    return html`<div class="page"><${Empty} icon="warning" title=${t("cluster.unknown")} hint=${t("cluster.noQuorum")} /></div>`;
   if (!me) return html`<div class="page"><${ListEnd} failure=${failure} more=${reload} /></div>`;
   if (!roles.includes(me.role)) return html`<div class="page"><${Empty} icon="lock" title=${t(refusal)} /></div>`;
   return me.needs_second_factor ? html`<${SecondFactorNeeded} />` : html`<${Later} ...${page} me=${me} />`;

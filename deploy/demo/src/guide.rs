@@ -15,6 +15,14 @@ pub(crate) fn print(cluster: &Cluster, in_background: bool) {
         .unwrap_or_default();
     let data = layout.data.display();
     let node1 = layout.data_of(Part::Node(0));
+    let pages: [String; NODES] = std::array::from_fn(|node| {
+        let port = layout.admin_address(node).port();
+        let token = layout.data_of(Part::Node(node)).join("admin.token");
+        format!(
+            "             http://localhost:{port}/, password in {}",
+            token.display()
+        )
+    });
     let user = PEOPLE[0];
     let ending = if in_background {
         "`make stop` stops them."
@@ -28,8 +36,9 @@ Three nodes and an S3 server are running. {ending}
   users      {people}; all have the password {PASSWORD}
   admin      {ADMIN}, who has an open report to handle at {first}/#/moderation
   logs       {data}/logs
-  operators  http://localhost:{page}/ shows the whole cluster. Use any user name, and the password
-             in {node1}/admin.token
+  cluster    {first}/#/admin shows her the nodes, also while one fails
+  operators  each node has an operator page for the whole cluster; use any user name
+{pages}
 
 Try these commands in another terminal:
 
@@ -53,7 +62,7 @@ Open {first}/ in a browser, and log in as {user}. {second}/ and {third}/ serve t
 Like two videos of one topic, such as #cats, and reload: "For you" then shows more of it.
 {first}/v1/docs describes the API."#,
         people = PEOPLE.join(", "),
-        page = layout.admin_address(0).port(),
+        pages = pages.join("\n"),
         node1 = node1.display(),
     ));
 }

@@ -195,12 +195,16 @@ fn story_the_app_continues_when_its_node_is_killed() {
     demo.succeeds(&["up", "--detach", "--videos", "3"]);
     let [first, other, _] = demo.http.map(|port| format!("http://localhost:{port}"));
     let kill = demo.command(&["kill", "1"]);
+    let start = demo.command(&["start", "1"]);
+    let commands = [kill, start].map(|command| {
+        let words = std::iter::once(command.get_program()).chain(command.get_args());
+        Value::from_iter(words.map(|it| it.to_str().unwrap())).to_string()
+    });
     let mut story = Command::new("node");
     story
         .args([Path::new(ROOT).join("tests/app/tutorial.mjs"), browser, out])
         .args([first, other])
-        .arg(kill.get_program())
-        .args(kill.get_args())
+        .args(commands)
         .env("YIN_APP_TOOLS", tools.trim());
     assert!(story.status().unwrap().success());
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use api::operator::{CommunitySetting, Operator, SiteHealth};
+use api::operator::{CommunitySetting, NodeSummary, Operator, SiteHealth};
 use axum::Json;
 use axum::extract::State;
 use futures_util::future::BoxFuture;
@@ -16,7 +16,7 @@ use raft::interface::Consistency;
 
 use crate::admin::context::{AdminContext, AdminState, ReadyNode};
 use crate::admin::page::{overview, report};
-use crate::admin::status;
+use crate::admin::{roles, status};
 use crate::config::cluster_settings::{COMMUNITY, SETTINGS, specs};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -66,6 +66,21 @@ impl Operator for AdminArea {
             }
         }
         all
+    }
+
+    fn nodes(&self) -> BoxFuture<'_, Vec<NodeSummary>> {
+        Box::pin(async move {
+            let Json(members) = status::members(ReadyNode(self.admin.clone())).await;
+            let nodes = members.iter().map(|it| NodeSummary {
+                id: it.node,
+                zone: it.zone.clone(),
+                role: it.role.clone(),
+                is_alive: it.is_alive,
+                lag: roles::lag(it, &members),
+                is_current: it.node == self.admin.me.0,
+            });
+            nodes.collect()
+        })
     }
 
     fn health(&self) -> BoxFuture<'_, SiteHealth> {
