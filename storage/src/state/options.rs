@@ -75,12 +75,13 @@ pub(super) fn of_state(options: &Options) -> Result<rocksdb::Options, Fault> {
     // keep their index and filter in memory.
     rocks.set_write_buffer_size(options.write_buffer_bytes);
     rocks.set_level_compaction_dynamic_level_bytes(true);
+    // Also in the last level, from which a large state loads most blocks. RocksDB must still be built with zstd,
+    // because releases up to 0.11 used it there.
     rocks.set_compression_type(DBCompressionType::Lz4);
-    rocks.set_bottommost_compression_type(DBCompressionType::Zstd);
     Ok(rocks)
 }
 
-/// The files of a snapshot use the fast compression.
+/// Options for the files of a snapshot.
 pub(super) fn of_snapshot_files() -> Result<rocksdb::Options, Fault> {
     let mut rocks = with_prefix(rocksdb::Options::default())?;
     rocks.set_block_based_table_factory(&tables(None, Metadata::Parted));
