@@ -177,6 +177,15 @@ impl Access {
     pub fn is_published(&self) -> bool {
         self.state == VideoState::Live && self.audience == Audience::Public
     }
+
+    /// Returns whether following the author can change the result of [`Viewpoint::sees_video`].
+    fn is_for_followers(&self, author: &Standing) -> bool {
+        match self.audience {
+            Audience::Public => author.privacy.is_private,
+            Audience::Followers => true,
+            Audience::Unlisted | Audience::Private => false,
+        }
+    }
 }
 
 impl ViewerStanding {
@@ -281,6 +290,16 @@ impl Viewpoint {
         viewer: Option<UserId>,
         user: UserId,
     ) -> Result<Self, Fault> {
+        Self::read_relations(view, viewer, user, true)
+    }
+
+    /// Like [`Self::read`], but leaves `follows` false unless `needs_follow` is set.
+    fn read_relations(
+        view: &impl View,
+        viewer: Option<UserId>,
+        user: UserId,
+        needs_follow: bool,
+    ) -> Result<Self, Fault> {
         let Some(follower) = viewer.filter(|viewer| *viewer != user) else {
             let is_self = viewer.is_some();
             return Ok(Self {
@@ -290,7 +309,7 @@ impl Viewpoint {
         };
         let followee = user;
         let mut from = Self {
-            follows: view.has(&key::Follows { follower, followee })?,
+            follows: needs_follow && view.has(&key::Follows { follower, followee })?,
             barrier: block::between(view, follower, user)?,
             ..Self::default()
         };
@@ -357,7 +376,8 @@ pub fn video(
     };
     let access = &record.access;
     let author = standing(view, record.author)?;
-    let mut from = Viewpoint::read(view, viewer, record.author)?;
+    let needs_follow = access.is_for_followers(&author);
+    let mut from = Viewpoint::read_relations(view, viewer, record.author, needs_follow)?;
     from.has_link = access.link != 0 && link == Some(access.link);
     // Most requests need no further reads.
     if let Some(user) = viewer.filter(|_| !from.sees_video(access, &author, context)) {
@@ -425,4 +445,49 @@ fn is_moderator(view: &impl View, viewer: Option<UserId>) -> Result<bool, Fault>
     Ok(record.transpose()?.flatten().is_some_and(|record| {
         record.standing.role >= Role::Moderator && record.standing.state == UserState::Active
     }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_follow_is_read_exactly_if_it_can_change_the_result() {
+        let contexts = [
+            Context::Feed(Labels::default()),
+            Context::Following(Labels::default()),
+            Context::List,
+            Context::Direct,
+            Context::Media,
+            Context::Interaction,
+        ];
+        let stranger = Viewpoint::default();
+        let follower = Viewpoint {
+            follows: true,
+            ..stranger
+        };
+        for audience in [
+            Audience::Public,
+            Audience::Unlisted,
+            Audience::Followers,
+            Audience::Private,
+        ] {
+            for is_private in [false, true] {
+                let video = Access {
+                    audience,
+                    ..Access::default()
+                };
+                let mut author = Standing::default();
+                author.privacy.is_private = is_private;
+                let seen =
+                    |from: Viewpoint| contexts.map(|it| from.sees_video(&video, &author, it));
+                let differs = seen(follower) != seen(stranger);
+                assert_eq!(
+                    video.is_for_followers(&author),
+                    differs,
+                    "{audience:?}, {is_private}"
+                );
+            }
+        }
+    }
 }
