@@ -1,6 +1,7 @@
 //! The HTTP server: listener, TLS, router and middleware, and the routes outside of the two APIs: media files,
 //! health checks and `/edge`.
 pub(crate) mod certificate;
+pub(crate) mod compression;
 pub(crate) mod cors;
 pub(crate) mod files;
 pub(crate) mod health;

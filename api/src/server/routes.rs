@@ -2,24 +2,21 @@
 use std::sync::LazyLock;
 
 use api_common::http::error::{ApiError, Code};
-use api_common::http::response::Unbuffered;
 use api_common::http::route;
 use api_common::http::route::RouteClass::{File, Health, Read, Write};
 use api_common::http::route::{Route, Row, Tag, row};
-use api_video::delivery::playlist;
 use axum::Router;
 use axum::handler::Handler;
 use axum::response::Response;
-use http::header::{CONTENT_LENGTH, CONTENT_TYPE};
-use http::{Extensions, HeaderMap, Method, StatusCode, Version};
+use http::Method;
+use http::header::CONTENT_LENGTH;
 use tower::ServiceBuilder;
-use tower_http::compression::predicate::{Predicate, SizeAbove};
-use tower_http::compression::{CompressionLayer, CompressionLevel};
+use tower_http::compression::CompressionLayer;
 
 use crate::federation::inbox;
 use crate::pages::{embed, lists, page, share, site};
 use crate::server::middleware::Middleware;
-use crate::server::{files, health, nearest, probe};
+use crate::server::{compression, files, health, nearest, probe};
 use crate::service::app::App;
 use crate::{douyin, v1};
 
@@ -86,7 +83,8 @@ pub(crate) fn router(app: &App) -> Router {
             let app = app.clone();
             move |handler| Middleware::new(app.clone(), handler)
         })
-        .layer(compression());
+        .layer(compression::gzip())
+        .layer_fn(compression::Zstd);
     route::router(douyin::routes(), douyin::state(app.clone()))
         .merge(route::router(v1::routes(), v1::state(app.clone())))
         .merge(route::router(own_routes(), app.clone()))
@@ -111,34 +109,6 @@ pub(crate) fn render_error(is_v1: bool, route: Option<&Route>, response: &mut Re
             douyin::render_error(&error, route, response);
         }
         response.extensions_mut().insert(error);
-    }
-}
-
-/// Videos and pictures are compressed already, and byte ranges must not change.
-fn compression() -> CompressionLayer<impl Predicate> {
-    let is_text = |_: StatusCode, _: Version, headers: &HeaderMap, extensions: &Extensions| {
-        let kind = headers
-            .get(CONTENT_TYPE)
-            .map_or(&[][..], |it| it.as_bytes());
-        let compressed = [&b"video/"[..], b"image/", b"application/octet-stream"];
-        !compressed.iter().any(|start| kind.starts_with(start))
-            && extensions.get::<Unbuffered>().is_none()
-    };
-    let worthwhile = LargeOrPlaylist.and(is_text);
-    CompressionLayer::new()
-        .quality(CompressionLevel::Fastest)
-        .compress_when(worthwhile)
-}
-
-/// Apple requires gzip for HLS playlists of any size.
-#[derive(Clone)]
-struct LargeOrPlaylist;
-
-impl Predicate for LargeOrPlaylist {
-    fn should_compress<B: http_body::Body>(&self, response: &Response<B>) -> bool {
-        let kind = response.headers().get(CONTENT_TYPE);
-        kind.is_some_and(|it| it == playlist::CONTENT_TYPE)
-            || SizeAbove::new(1_024).should_compress(response)
     }
 }
 

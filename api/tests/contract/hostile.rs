@@ -315,4 +315,15 @@ async fn json_is_compressed_when_requested() {
     let body = response.bytes().await.unwrap();
     assert!(body.starts_with(b"\x1f\x8b"));
     assert!(body.len() < client.get("/douyin/feed/").await.text.len());
+
+    for path in ["/douyin/feed/", "/v1/feeds/latest"] {
+        let request = || client.request(Method::GET, path);
+        let plain = request().send().await.unwrap().bytes().await.unwrap();
+        let as_browser = request().header("Accept-Encoding", "gzip, deflate, br, zstd");
+        let response = as_browser.send().await.unwrap();
+        assert_eq!(response.headers()["content-encoding"], "zstd");
+        assert_eq!(response.headers()["vary"], "accept-encoding");
+        let body = response.bytes().await.unwrap();
+        assert_eq!(zstd::decode_all(&body[..]).unwrap(), plain);
+    }
 }
