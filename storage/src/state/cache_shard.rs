@@ -6,8 +6,12 @@ use super::common::{Version, index_of_hash};
 
 /// Number of key groups in each shard.
 const GROUPS: usize = 256;
-/// Memory of an entry beside key and value: slot, place in the table, allocation.
-const ENTRY_BYTES: usize = 96;
+/// Memory of an entry beside its own bytes: the allocator's rounding, and buckets. Under constant eviction, the table
+/// has between two and five buckets per entry.
+const OVERHEAD_BYTES: usize = 74;
+/// The step of the clock hand. It is odd, so the hand visits every bucket. With a step of 1, the buckets ahead of the
+/// hand would be much fuller than the others, and lookups there would be slow.
+const HAND_STEP: usize = 0x9e37_79b9;
 /// One value may take at most this fraction of the shard.
 const SHARE_OF_VALUE: usize = 8;
 /// In builds with debug assertions, one hit in this many is compared with the database.
@@ -24,11 +28,8 @@ pub(super) enum CacheLookup {
 }
 
 pub(super) struct CacheShard {
-    /// Indexes into `slots`.
-    table: HashTable<usize>,
-    slots: Vec<Option<CacheEntry>>,
-    free: Vec<usize>,
-    /// The clock hand: where the next search for an entry to drop begins.
+    table: HashTable<CacheEntry>,
+    /// The clock hand: the bucket at which the last search for an entry to drop ended.
     hand: usize,
     pub(super) bytes: usize,
     bytes_max: usize,
@@ -38,54 +39,79 @@ pub(super) struct CacheShard {
     pub(super) misses: u64,
 }
 
-struct CacheEntry {
-    hash: u64,
-    since: Version,
-    /// The key, followed by the value.
-    pair: Box<[u8]>,
-    key_bytes: usize,
-    is_there: bool,
-    /// True if used since the clock hand last passed.
-    is_used: bool,
-}
+/// A header, the key and the value in one allocation. The time of a lookup is mostly that of its CPU cache misses, and
+/// this way it follows only one pointer from a small bucket.
+struct CacheEntry(Box<[u8]>);
 
 impl CacheEntry {
+    // The offsets of the fields. The value follows the key.
+    const HASH: usize = 0;
+    const SINCE: usize = 8;
+    const KEY_BYTES: usize = 16;
+    const IS_THERE: usize = 20;
+    const IS_USED: usize = 21;
+    const KEY: usize = 22;
+
     fn new(hash: u64, since: Version, key: &[u8], value: Option<&[u8]>) -> Self {
+        let key_bytes = u32::try_from(key.len()).expect("a key fits into a log entry");
         let stored = value.unwrap_or_default();
-        let mut pair = Vec::with_capacity(key.len() + stored.len());
-        pair.extend_from_slice(key);
-        pair.extend_from_slice(stored);
-        Self {
-            hash,
-            since,
-            pair: pair.into_boxed_slice(),
-            key_bytes: key.len(),
-            is_there: value.is_some(),
-            is_used: false,
-        }
+        let mut bytes = Vec::with_capacity(Self::KEY + key.len() + stored.len());
+        bytes.extend_from_slice(&hash.to_ne_bytes());
+        bytes.extend_from_slice(&since.to_ne_bytes());
+        bytes.extend_from_slice(&key_bytes.to_ne_bytes());
+        bytes.extend_from_slice(&[value.is_some().into(), false.into()]);
+        bytes.extend_from_slice(key);
+        bytes.extend_from_slice(stored);
+        Self(bytes.into_boxed_slice())
     }
 
     /// Overwrites the old value if the new one has the same length, as with most counters.
     fn take_over(&mut self, value: Option<&[u8]>, since: Version) -> bool {
-        let place = &mut self.pair[self.key_bytes..];
-        let Some(value) = value.filter(|value| self.is_there && value.len() == place.len()) else {
+        let old_bytes = self.value().map(<[u8]>::len);
+        let Some(value) = value.filter(|value| old_bytes == Some(value.len())) else {
             return false;
         };
-        place.copy_from_slice(value);
-        self.since = since;
+        let start = self.key_end();
+        self.0[start..].copy_from_slice(value);
+        self.0[Self::SINCE..Self::KEY_BYTES].copy_from_slice(&since.to_ne_bytes());
         true
     }
 
+    fn hash(&self) -> u64 {
+        u64::from_ne_bytes(self.field(Self::HASH))
+    }
+
+    fn since(&self) -> Version {
+        Version::from_ne_bytes(self.field(Self::SINCE))
+    }
+
+    /// Returns whether it was used since the clock hand last passed.
+    fn is_used(&self) -> bool {
+        self.0[Self::IS_USED] != 0
+    }
+
+    fn set_used(&mut self, is_used: bool) {
+        self.0[Self::IS_USED] = is_used.into();
+    }
+
     fn key(&self) -> &[u8] {
-        &self.pair[..self.key_bytes]
+        &self.0[Self::KEY..self.key_end()]
     }
 
     fn value(&self) -> Option<&[u8]> {
-        self.is_there.then(|| &self.pair[self.key_bytes..])
+        (self.0[Self::IS_THERE] != 0).then(|| &self.0[self.key_end()..])
     }
 
     fn bytes(&self) -> usize {
-        ENTRY_BYTES + self.pair.len()
+        OVERHEAD_BYTES + self.0.len()
+    }
+
+    fn key_end(&self) -> usize {
+        Self::KEY + u32::from_ne_bytes(self.field(Self::KEY_BYTES)) as usize
+    }
+
+    fn field<const N: usize>(&self, offset: usize) -> [u8; N] {
+        *self.0[offset..].first_chunk().expect("it is in the header")
     }
 }
 
@@ -93,8 +119,6 @@ impl CacheShard {
     pub(super) fn new(bytes_max: usize) -> Self {
         Self {
             table: HashTable::new(),
-            slots: Vec::new(),
-            free: Vec::new(),
             hand: 0,
             bytes: 0,
             bytes_max,
@@ -105,11 +129,14 @@ impl CacheShard {
     }
 
     pub(super) fn get(&mut self, hash: u64, key: &[u8], version: Version) -> CacheLookup {
-        let Some(entry) = self.find(hash, key).filter(|entry| entry.since <= version) else {
+        let Some(entry) = self
+            .find(hash, key)
+            .filter(|entry| entry.since() <= version)
+        else {
             self.misses += 1;
             return CacheLookup::Miss;
         };
-        entry.is_used = true;
+        entry.set_used(true);
         let value = entry.value().map(<[u8]>::to_vec);
         self.hits += 1;
         if cfg!(debug_assertions) && self.hits.is_multiple_of(CHECK_EVERY) {
@@ -124,7 +151,7 @@ impl CacheShard {
         let since = self.touched[group(hash)];
         if since <= version {
             match self.find(hash, key) {
-                Some(entry) if entry.since <= version => entry.is_used = true,
+                Some(entry) if entry.since() <= version => entry.set_used(true),
                 _ => self.put(CacheEntry::new(hash, since, key, value)),
             }
         }
@@ -138,7 +165,7 @@ impl CacheShard {
         };
         if !entry.take_over(value, version) {
             let mut new = CacheEntry::new(hash, version, key, value);
-            new.is_used = entry.is_used;
+            new.set_used(entry.is_used());
             self.put(new);
         }
     }
@@ -159,27 +186,19 @@ impl CacheShard {
 
     pub(super) fn clear(&mut self, version: Version) {
         self.table.clear();
-        self.slots.clear();
-        self.free.clear();
         self.hand = 0;
         self.bytes = 0;
         self.touched = [version; GROUPS];
     }
 
     fn find(&mut self, hash: u64, key: &[u8]) -> Option<&mut CacheEntry> {
-        let slots = &mut self.slots;
-        let is_it = |place: &usize| {
-            let entry = slots[*place].as_ref();
-            entry.is_some_and(|entry| entry.hash == hash && entry.key() == key)
-        };
-        let place = *self.table.find(hash, is_it)?;
-        self.slots[place].as_mut()
+        self.table.find_mut(hash, |entry| entry.key() == key)
     }
 
     /// Inserts the entry or replaces the one with the same key, then evicts entries if the shard is too full.
     /// An entry with a new key is not cached if it is larger than `bytes_max / SHARE_OF_VALUE`.
     fn put(&mut self, entry: CacheEntry) {
-        if let Some(old) = self.find(entry.hash, entry.key()) {
+        if let Some(old) = self.find(entry.hash(), entry.key()) {
             let before = old.bytes();
             let after = entry.bytes();
             *old = entry;
@@ -188,53 +207,33 @@ impl CacheShard {
             if entry.bytes() > self.bytes_max / SHARE_OF_VALUE {
                 return;
             }
-            let hash = entry.hash;
-            let bytes = entry.bytes();
-            let place = match self.free.pop() {
-                Some(place) => {
-                    self.slots[place] = Some(entry);
-                    place
-                }
-                None => {
-                    self.slots.push(Some(entry));
-                    self.slots.len() - 1
-                }
-            };
-            self.bytes += bytes;
-            let slots = &self.slots;
-            self.table.insert_unique(hash, place, |place| {
-                slots[*place].as_ref().map_or(0, |entry| entry.hash)
-            });
+            self.bytes += entry.bytes();
+            self.table
+                .insert_unique(entry.hash(), entry, CacheEntry::hash);
         }
         self.make_space();
     }
 
     /// Drops entries until the rest fits. Recently used ones stay for now.
     fn make_space(&mut self) {
+        // A power of two.
+        let buckets = self.table.num_buckets();
         // The hand passes each entry at most twice: first it clears `is_used`, then it drops the entry.
-        for _ in 0..2 * self.slots.len() {
+        for _ in 0..2 * buckets {
             if self.bytes <= self.bytes_max {
                 return;
             }
-            let place = self.hand;
-            self.hand = (self.hand + 1) % self.slots.len();
-            match &mut self.slots[place] {
-                Some(entry) if entry.is_used => entry.is_used = false,
-                Some(_) => self.drop_entry(place),
-                None => {}
+            self.hand = self.hand.wrapping_add(HAND_STEP) & (buckets - 1);
+            let Ok(mut bucket) = self.table.get_bucket_entry(self.hand) else {
+                continue;
+            };
+            if bucket.get().is_used() {
+                bucket.get_mut().set_used(false);
+            } else {
+                let (entry, _) = bucket.remove();
+                self.bytes -= entry.bytes();
             }
         }
-    }
-
-    fn drop_entry(&mut self, index: usize) {
-        let Some(entry) = self.slots[index].take() else {
-            return;
-        };
-        self.bytes -= entry.bytes();
-        if let Ok(found) = self.table.find_entry(entry.hash, |other| *other == index) {
-            found.remove();
-        }
-        self.free.push(index);
     }
 }
 
