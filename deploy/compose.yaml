@@ -30,6 +30,8 @@ x-s3-keys: &s3-keys
 
 x-node-environment: &node-environment
   <<: *s3-keys
+  # For each node. The default budget assumes that a node has the machine to itself.
+  YIN_MEMORY_BYTES: ${YIN_MEMORY_BYTES:-1073741824}
   YIN_TOKEN_FILE: /run/yin-join/token
   YIN_ADMIN_LISTEN: 0.0.0.0:9180
   YIN_ADMIN_TOKEN_FILE: /run/yin-admin/token

@@ -18,6 +18,7 @@ mod v1;
 
 use api_common::options::{InvalidSetting, Options};
 use axum::Router;
+pub use index::Coverage;
 pub use index::feed::SETTINGS as FEED_SETTINGS;
 
 pub use crate::notify::mail::{MailOptions, MailTls, Mailer};
@@ -27,7 +28,7 @@ pub use crate::server::certificate::{HttpsFiles, UnusableCertificate};
 pub use crate::server::https::Https;
 pub use crate::server::serve::{Bounds, bbr_advice, serve, track_requests};
 pub use crate::server::starting::starting;
-pub use crate::service::app::{App, Load, NodeParts};
+pub use crate::service::app::{ApiMemory, App, Load, NodeParts};
 pub use crate::service::health::{Health, Readiness, ReadyFor, knows_lag, staleness};
 pub use crate::service::login::attempts as login_attempts;
 pub use crate::service::login::oidc::provider::{OidcOptions, OidcProvider};

@@ -32,6 +32,7 @@ voters:
   resources:
     # No CPU limit: a throttled node appears dead to the others.
     requests: { cpu: 500m, memory: 1Gi }
+    # The node's memory budget is three quarters of this limit. It transcodes with a limit of 854Mi or more.
     limits: { memory: 2Gi }
   nodeSelector: {}
   tolerations: []
@@ -52,6 +53,7 @@ learners:
   storageLimit: 20Gi
   resources:
     requests: { cpu: 500m, memory: 1Gi }
+    # The node's memory budget is three quarters of this limit. It transcodes with a limit of 854Mi or more.
     limits: { memory: 2Gi }
   nodeSelector: {}
   tolerations: []

@@ -90,7 +90,7 @@ fn describe_state() {
     describe_gauge!(
         "yin_state_write_buffer_bytes",
         Unit::Bytes,
-        "Size of the changes not yet flushed to RocksDB. Far above 128 MiB, flushes are failing; \
+        "Size of the changes not yet flushed to RocksDB. Far above 128 MiB, or a tenth of a small memory budget, flushes are failing; \
          see the log for the cause"
     );
     describe_gauge!(

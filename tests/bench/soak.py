@@ -45,8 +45,6 @@ snapshot_entries = 5000
 keep_entries = 1000
 [storage]
 log_segment_bytes = {8 << 20}
-block_cache_bytes = {CACHE_BYTES}
-value_cache_bytes = {CACHE_BYTES}
 media_cache_bytes = {2 * CACHE_BYTES}
 """
 
@@ -56,7 +54,8 @@ class Site(Cluster):
 
     def __init__(self, yin, work):
         self.admin_addresses = [f"127.0.0.1:{free_port()}" for _ in NODES]
-        super().__init__(yin, work, len(NODES), CONFIG, flags=lambda node: ["--admin-listen", self.admin_addresses[node]])
+        caches = f"--test-cache-bytes={CACHE_BYTES}"
+        super().__init__(yin, work, len(NODES), CONFIG, flags=lambda node: [caches, "--admin-listen", self.admin_addresses[node]])
         self.addresses = [url.removeprefix("http://") for url in self.urls]
 
     def request(self, address, route, body=None, headers=None, length=None):

@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use api_common::http::address::Origin;
 use api_common::http::base_url::BaseUrl;
-use api_common::http::body::{BODIES_BYTES_MAX, Drain};
+use api_common::http::body::Drain;
 use api_common::http::error::{ApiError, Code};
 use api_common::http::log_throttle::LogThrottle;
 use api_common::http::meter::Meters;
@@ -29,6 +29,7 @@ use api_video::upload::{UploadParts, UploadSpace, Uploads};
 use arc_swap::{ArcSwap, Guard};
 use axum::extract::Request;
 use http::HeaderValue;
+use index::Coverage;
 use media::worker::CoverWorker;
 use model::id::NodeId;
 use raft::clock::Clock;
@@ -49,6 +50,7 @@ use crate::service::login::attempts::Logins;
 use crate::service::login::oidc::provider::OidcProvider;
 use crate::service::operator::Operator;
 use crate::service::password::Hasher;
+use crate::service::profile::AVATAR_BYTES_MAX;
 use crate::service::search::Searcher;
 use crate::service::views::Views;
 
@@ -100,6 +102,28 @@ pub struct NodeParts {
     pub load: Load,
     /// Receives the requests that are traced.
     pub traces: Traces,
+    pub memory: ApiMemory,
+}
+
+/// The API's shares of the node's memory budget.
+#[derive(Clone, Copy, Debug)]
+pub struct ApiMemory {
+    pub indexes: Coverage,
+    /// For request bodies, without uploads. It is raised if necessary, so that a client can send the largest body.
+    pub bodies_bytes: usize,
+    /// For slices of videos that are read from the bucket, a peer or the local videos.
+    pub fetch_bytes: usize,
+}
+
+impl Default for ApiMemory {
+    /// Returns the shares of a node with ample memory.
+    fn default() -> Self {
+        Self {
+            indexes: Coverage::FULL,
+            bodies_bytes: 256 << 20,
+            fetch_bytes: 512 << 20,
+        }
+    }
 }
 
 /// Counts the requests in flight, without event streams. Clones share the counter.
@@ -213,7 +237,13 @@ impl App {
             space: Arc::clone(&parts.space),
             pictures: Arc::clone(&pictures),
         };
-        let fetcher = Fetcher::new(Arc::clone(&parts.blobs), parts.cache.clone());
+        let fetcher = Fetcher::new(
+            Arc::clone(&parts.blobs),
+            parts.cache.clone(),
+            parts.memory.fetch_bytes,
+        );
+        // One client gets half of a pool.
+        let bodies_bytes_min = 2 * options.body_bytes_max.max(AVATAR_BYTES_MAX);
         Ok(Self(Arc::new(AppState {
             routes,
             parsed,
@@ -228,7 +258,7 @@ impl App {
             list_slots: Pool::new(options.lists_max as u64),
             // `list_slots` bounds the queue.
             list_scheduler: FairScheduler::new(parallel(0), usize::MAX),
-            bodies: Pool::new(BODIES_BYTES_MAX.max(2 * options.body_bytes_max as u64)),
+            bodies: Pool::new(parts.memory.bodies_bytes.max(bodies_bytes_min) as u64),
             poll_slots: Pool::new(options.chat_waiting_max as u64),
             drain: Drain::default(),
             pictures,

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use api_common::runtime;
 use api_common::runtime::BlockingExecutor;
-use index::Index;
+use index::{Coverage, Index};
 use model::engine::event::Event;
 use model::error::Fault;
 use raft::position::Position;
@@ -39,6 +39,7 @@ pub(crate) struct Followed<I> {
 
 struct Follower<I> {
     name: &'static str,
+    coverage: Coverage,
     updates: Subscriber,
     executors: [Arc<dyn BlockingExecutor>; 2],
     index: Arc<RwLock<Option<I>>>,
@@ -50,6 +51,7 @@ impl<I: Index> Followed<I> {
     /// updates, for which readers wait.
     pub(crate) fn start(
         name: &'static str,
+        coverage: Coverage,
         updates: Subscriber,
         executors: [Arc<dyn BlockingExecutor>; 2],
     ) -> Self {
@@ -57,6 +59,7 @@ impl<I: Index> Followed<I> {
         let (sender, applied) = watch::channel(None);
         let follower = Follower {
             name,
+            coverage,
             updates,
             executors,
             index: Arc::clone(&index),
@@ -144,9 +147,10 @@ impl<I: Index> Follower<I> {
         let started = Instant::now();
         self.announce(None);
         let mut index = Arc::clone(&self.index).write_owned().await;
+        let coverage = self.coverage;
         let build = move || {
             *index = None;
-            I::build(&view).map(|built| *index = Some(built))
+            I::build(&view, coverage).map(|built| *index = Some(built))
         };
         let backlog = self.offload(self.executors[0].clone(), build).await?;
         let seconds = started.elapsed().as_secs_f64();
@@ -209,7 +213,7 @@ mod tests {
     struct Count(usize);
 
     impl Index for Count {
-        fn build(_: &impl View) -> Result<Self, Fault> {
+        fn build(_: &impl View, _: Coverage) -> Result<Self, Fault> {
             Ok(Self(0))
         }
 
@@ -248,8 +252,12 @@ mod tests {
         let (replica, _handlers) = Replica::start(options, parts).await.unwrap();
         replica.bootstrap(address_of(PeerId(1))).await.unwrap();
         let held = Arc::new(Held::default());
-        let index =
-            Followed::<Count>::start("test", replica.subscribe(), [held.clone(), held.clone()]);
+        let index = Followed::<Count>::start(
+            "test",
+            Coverage::FULL,
+            replica.subscribe(),
+            [held.clone(), held.clone()],
+        );
         let register_and_count = async |number: u8| {
             let register = Operation::Register(model::account::registration::Register::new(
                 number.to_string(),

@@ -58,7 +58,8 @@ pub struct Searcher {
 impl Searcher {
     pub(crate) fn start(parts: &NodeParts) -> Arc<Self> {
         let executors = [parts.hashing.clone(), parts.blocking.clone()];
-        let index = Followed::start("search", parts.replica.subscribe(), executors);
+        let coverage = parts.memory.indexes;
+        let index = Followed::start("search", coverage, parts.replica.subscribe(), executors);
         Arc::new(Self {
             index,
             peers: OnceLock::new(),

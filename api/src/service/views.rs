@@ -71,6 +71,7 @@ impl Views {
         Self {
             index: Followed::start(
                 "feed",
+                parts.memory.indexes,
                 parts.replica.subscribe(),
                 [parts.hashing.clone(), parts.blocking.clone()],
             ),

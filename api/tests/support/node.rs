@@ -258,6 +258,7 @@ impl Node {
             draining: is_draining,
             load: load.clone(),
             traces: Traces::default(),
+            memory: api::ApiMemory::default(),
         };
         let (router, app) = api::router(options, parts).unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -26,6 +26,8 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// A stopping node finishes running requests and hands over leadership.
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 const BUCKET: &str = "yin";
+/// 768 MiB for each node, enough to transcode. The default budget assumes that a node has the machine to itself.
+const MEMORY_BYTES: &str = "805306368";
 
 pub(crate) struct Cluster {
     layout: Layout,
@@ -351,6 +353,7 @@ impl Cluster {
         command
             .args(serve(&self.layout.data_of(part), http, &cluster, s3))
             .args(["--zone", &format!("zone{}", node + 1)])
+            .env("YIN_MEMORY_BYTES", MEMORY_BYTES)
             .args(["--s3-bucket", BUCKET])
             .args(["--public-url", &self.layout.http_url(node)])
             .args([

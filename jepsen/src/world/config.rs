@@ -47,7 +47,6 @@ const SMALL: &str = "[storage]
 disk_reserve_bytes = 33554432
 spool_reserve_bytes = 33554432
 log_segment_bytes = 2097152
-block_cache_bytes = 8388608
 [api.upload]
 covers_parallel_max = 1
 [api.limits]

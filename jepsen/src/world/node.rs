@@ -188,6 +188,9 @@ impl Node {
             .args(serve(&self.data, self.http, &cluster, world.s3.address))
             .args(world.serve_flags(self, life.token.as_deref(), life.is_standalone))
             .envs(KEYS)
+            // Not flags, which older releases would reject.
+            .env("YIN_MEMORY_BYTES", "2147483648")
+            .env("YIN_TEST_CACHE_BYTES", "8388608")
             .env("YIN_LOG", message)
             .env("RUST_BACKTRACE", "0");
         print_to(&mut command, &self.log)?;

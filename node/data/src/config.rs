@@ -37,14 +37,24 @@ pub struct StorageConfig {
     pub(crate) spool_reserve_bytes: u64,
     /// Size of one preallocated log segment.
     pub log_segment_bytes: u64,
-    /// RocksDB's block cache.
-    pub(crate) block_cache_bytes: u64,
-    /// The cache of single values in front of RocksDB; 0 turns it off.
-    pub(crate) value_cache_bytes: u64,
+    /// Follows from `memory_bytes`.
+    #[serde(skip)]
+    pub memory: StorageMemory,
     /// Maximum size of the disk cache of videos and covers; 0 disables it.
     pub(crate) media_cache_bytes: u64,
     /// Maximum size of the log files in `logs`; 0 disables them.
     pub logs_bytes_max: u64,
+}
+
+/// The stores' shares of the memory budget. The default is for commands that open a stopped node.
+#[derive(Clone, Copy, Debug)]
+pub struct StorageMemory {
+    pub block_cache_bytes: usize,
+    pub value_cache_bytes: usize,
+    /// Each of the two memtables.
+    pub memtable_bytes: usize,
+    /// The popular parts of cached videos.
+    pub media_bytes: usize,
 }
 
 /// Keys from `videos.json`. They can be replaced while clients use them.
@@ -90,10 +100,21 @@ impl Default for StorageConfig {
             disk_reserve_bytes: 512 << 20,
             spool_reserve_bytes: 1 << 30,
             log_segment_bytes: 64 << 20,
-            block_cache_bytes: 64 << 20,
-            value_cache_bytes: 64 << 20,
+            memory: StorageMemory::default(),
             media_cache_bytes: 10 << 30,
             logs_bytes_max: 64 << 20,
+        }
+    }
+}
+
+impl Default for StorageMemory {
+    fn default() -> Self {
+        let state = storage::state::options::Options::default();
+        Self {
+            block_cache_bytes: state.block_cache_bytes,
+            value_cache_bytes: state.value_cache_bytes,
+            memtable_bytes: state.write_buffer_bytes,
+            media_bytes: 64 << 20,
         }
     }
 }

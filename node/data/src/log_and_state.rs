@@ -102,10 +102,9 @@ pub fn open(
         ..Default::default()
     };
     let state_options = storage::state::options::Options {
-        block_cache_bytes: usize::try_from(config.block_cache_bytes)
-            .context("storage.block_cache_bytes is too large for this machine")?,
-        value_cache_bytes: usize::try_from(config.value_cache_bytes)
-            .context("storage.value_cache_bytes is too large for this machine")?,
+        block_cache_bytes: config.memory.block_cache_bytes,
+        value_cache_bytes: config.memory.value_cache_bytes,
+        write_buffer_bytes: config.memory.memtable_bytes,
         open_files_max: files.state,
         ..Default::default()
     };

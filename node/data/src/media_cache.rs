@@ -31,6 +31,7 @@ pub async fn open(
 ) -> Option<MediaCache> {
     let options = CacheOptions {
         directory: data.join(DIRECTORY),
+        memory_bytes: storage.memory.media_bytes,
         bytes_max: storage.media_cache_bytes,
         reserve_bytes: storage.disk_reserve_bytes.max(storage.spool_reserve_bytes),
         open_files_max,

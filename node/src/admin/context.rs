@@ -32,6 +32,7 @@ use yin_data::directory::DataDirectory;
 use yin_data::disk_space::UploadDisks;
 
 use crate::admin::protocol::{ErrorResponse, PageInfo};
+use crate::config::memory_budget::MemoryBudget;
 use crate::membership::observer::Observer;
 use crate::settings::ClusterSettings;
 use crate::telemetry::logs::tally::LogTally;
@@ -68,6 +69,7 @@ pub(crate) struct AdminContext {
     pub(crate) bucket: MonitoredBucket,
     pub(crate) sweeper: Sweeper,
     pub(crate) scrub: Scrub,
+    pub(crate) budget: MemoryBudget,
     pub(crate) disks: UploadDisks,
     /// `None` if it could not be opened.
     pub(crate) cache: Option<MediaCache>,

@@ -21,6 +21,7 @@ pub(crate) mod jobs;
 pub(crate) mod limits;
 pub(crate) mod logs;
 pub(crate) mod media;
+pub(crate) mod memory;
 pub(crate) mod moderation;
 pub(crate) mod page;
 pub(crate) mod port;

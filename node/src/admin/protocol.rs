@@ -37,6 +37,9 @@ pub(crate) struct StatusResponse {
     pub(crate) failures_left: i64,
     pub(crate) disk_free_bytes: u64,
     pub(crate) is_disk_low: bool,
+    /// `None` if it could not be measured.
+    #[serde(default)]
+    pub(crate) memory: Option<MemoryStatus>,
     /// `None` if the cache could not be opened.
     #[serde(default)]
     pub(crate) media_cache: Option<CacheStats>,
@@ -79,6 +82,26 @@ pub(crate) struct StatusResponse {
     /// The address of the operator page. `None` if the admin port is disabled.
     #[serde(default)]
     pub(crate) page: Option<PageInfo>,
+}
+
+/// A node's memory budget, its use, and the limits that follow from it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct MemoryStatus {
+    pub(crate) budget_bytes: u64,
+    /// The resident anonymous memory of the node, without its child processes.
+    pub(crate) used_bytes: u64,
+    /// What uses it, largest first.
+    pub(crate) users: Vec<MemoryUser>,
+    pub(crate) hashes_max: usize,
+    pub(crate) media_jobs_max: usize,
+    /// How many of the newest videos, and of the newest users, a search finds.
+    pub(crate) searched_max: u64,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct MemoryUser {
+    pub(crate) name: String,
+    pub(crate) bytes: u64,
 }
 
 /// How an operator opens the page.

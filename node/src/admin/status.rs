@@ -55,8 +55,6 @@ pub(crate) async fn show(
     let standing = if_readable(admin.observer.standing()).await;
     let members = present(&admin, &standing.retired);
     let voters_alive = count_working(&admin, &status.voters, &members);
-    let majority = status.voters.len() / 2 + 1;
-    let [alive, majority] = [voters_alive, majority].map(|it| i64::try_from(it).unwrap_or(0));
     let disk = disk_space::check(&admin.reserve);
     let survey = admin.replica.survey();
     let options = admin.settings.used().backup.clone();
@@ -64,7 +62,6 @@ pub(crate) async fn show(
     let staleness = api::staleness(&admin.replica).await;
     let suggestions = suggestions(&admin).await;
     let federation = if_readable(FederationStatus::read(&admin.replica)).await;
-    let ffmpeg = admin.cover_worker.ffmpeg.as_ref();
     let mut shape = StatusResponse {
         cluster_id: admin.cluster_id.clone(),
         node: admin.me.0,
@@ -86,16 +83,17 @@ pub(crate) async fn show(
             .collect(),
         voters_changing: status.is_changing,
         voters_alive,
-        failures_left: alive - majority,
+        failures_left: failures_left(voters_alive, status.voters.len()),
         disk_free_bytes: disk.free_bytes,
         is_disk_low: disk.is_low,
+        memory: super::memory::status(&admin),
         media_cache: admin.cache.as_ref().map(MediaCache::stats),
         bucket_problem: admin.bucket.problem(),
         breakers: admin
             .breakers()
             .map(|it| (it.name().to_owned(), it.status().name().to_owned()))
             .collect(),
-        ffmpeg: ffmpeg.map(|it| it.display().to_string()),
+        ffmpeg: ffmpeg(&admin),
         ffmpeg_problem: admin.cover_worker.ffmpeg_problem.clone(),
         automatic_captions: automatic_captions(&admin),
         federation,
@@ -126,8 +124,19 @@ pub(crate) async fn show(
 async fn suggestions(admin: &AdminContext) -> Vec<String> {
     let mut suggestions = if_readable(community::suggestions(&admin.replica)).await;
     suggestions.extend(blobs::suggestions(admin));
+    suggestions.extend(admin.budget.media_problem.clone());
     suggestions.extend(api::bbr_advice());
     suggestions
+}
+
+fn failures_left(alive: usize, voters: usize) -> i64 {
+    let signed = |count| i64::try_from(count).unwrap_or(0);
+    signed(alive) - signed(voters / 2 + 1)
+}
+
+fn ffmpeg(admin: &AdminContext) -> Option<String> {
+    let path = admin.cover_worker.ffmpeg.as_ref()?;
+    Some(path.display().to_string())
 }
 
 fn automatic_captions(admin: &AdminContext) -> String {

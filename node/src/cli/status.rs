@@ -70,6 +70,8 @@ fn status(status: &StatusResponse) -> String {
         ),
         ("staleness", staleness(status)),
         ("free disk", gib(status.disk_free_bytes)),
+        ("memory", memory(status)),
+        ("memory allows", memory_limits(status)),
         ("media cache", media_cache(status)),
         ("circuit breakers", breakers(status)),
         ("ffmpeg", ffmpeg(status)),
@@ -125,6 +127,30 @@ fn readiness(readiness: &ReadinessResponse) -> String {
         return "ready".to_owned();
     }
     format!("not ready: {}", readiness.reasons.join("; "))
+}
+
+fn memory(status: &StatusResponse) -> String {
+    let Some(memory) = &status.memory else {
+        return "unknown".to_owned();
+    };
+    let users = memory.users.iter();
+    let users = Vec::from_iter(users.map(|it| format!("{} {}", it.name, it.bytes >> 20)));
+    format!(
+        "{} of {} MiB: {}",
+        memory.used_bytes >> 20,
+        memory.budget_bytes >> 20,
+        users.join(", ")
+    )
+}
+
+fn memory_limits(status: &StatusResponse) -> String {
+    let Some(memory) = &status.memory else {
+        return "unknown".to_owned();
+    };
+    format!(
+        "password hashes {}, media jobs {}, searchable videos {}",
+        memory.hashes_max, memory.media_jobs_max, memory.searched_max
+    )
 }
 
 fn media_cache(status: &StatusResponse) -> String {

@@ -88,6 +88,13 @@ pub(crate) struct ServeArgs {
     /// Rejects writes when the data disk has fewer free bytes than this.
     #[arg(long, env = "YIN_DISK_RESERVE_BYTES")]
     pub(crate) disk_reserve_bytes: Option<u64>,
+    /// The memory budget of this node and its child processes. Default: three quarters of the memory of the machine
+    /// or container.
+    #[arg(long, env = "YIN_MEMORY_BYTES")]
+    pub(crate) memory_bytes: Option<usize>,
+    /// Limits each cache of the state, for tests that detect leaks or whose reads must reach the files.
+    #[arg(long, env = "YIN_TEST_CACHE_BYTES", hide = true)]
+    pub(crate) test_cache_bytes: Option<usize>,
     /// The number of uploads that this node transcodes concurrently, if it has ffmpeg. As many background jobs run at the
     /// lowest priority. 0 disables transcoding on this node. Default: 1.
     #[arg(long, env = "YIN_MEDIA_JOBS_MAX")]

@@ -6,6 +6,8 @@ pub(crate) mod flags;
 pub(crate) mod host_port;
 pub(crate) mod https;
 pub(crate) mod log_filter;
+pub(crate) mod memory_budget;
+pub(crate) mod memory_limit;
 pub(crate) mod named_option;
 mod obsolete;
 pub(crate) mod operators;

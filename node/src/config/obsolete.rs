@@ -1,12 +1,14 @@
 //! Settings that earlier releases had, and that no longer have an effect. A file that contains them remains valid.
 
-const SETTINGS: [&str; 6] = [
+const SETTINGS: [&str; 8] = [
     "api.limits.login_per_name",
     "api.password.lanes",
     "api.password.waiting_max",
     "api.ready_lag_entries_max",
     "api.upload.cover_wait_ms",
     "storage.media_warm_bytes_per_second",
+    "storage.block_cache_bytes",
+    "storage.value_cache_bytes",
 ];
 
 /// Removes the obsolete settings from a configuration file, and returns their names.

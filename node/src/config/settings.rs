@@ -14,6 +14,8 @@ use yin_data::secrets::{environment_secret, secret};
 use crate::config::flags::ServeArgs;
 use crate::config::host_port::HostPort;
 use crate::config::https::HttpsConfig;
+use crate::config::memory_budget::MemoryBudget;
+use crate::config::memory_limit;
 use crate::config::operators::{AdminConfig, PprofConfig, TraceConfig};
 use crate::config::profile::Profile;
 
@@ -26,6 +28,11 @@ const DRAIN_S_MAX: u64 = 3_600;
 pub(crate) struct Config {
     /// Data directory: identity, log, state, snapshots, upload spool, media cache, admin socket.
     pub(crate) data: PathBuf,
+    /// The memory budget. Default: three quarters of the memory of the machine or cgroup.
+    pub(crate) memory_bytes: Option<usize>,
+    /// Its shares, which [`Config::load`] computes.
+    #[serde(skip)]
+    pub(crate) budget: MemoryBudget,
     pub(crate) http: HttpConfig,
     /// The certificate that enables HTTPS on the client address.
     pub(crate) https: HttpsConfig,
@@ -196,6 +203,7 @@ impl Config {
         };
         config.overlay(flags);
         config.check()?;
+        config.divide_memory(flags.test_cache_bytes)?;
         let least = config.cluster.profile.ready_timeout_ms_min();
         config.api.ready_timeout_ms = config.api.ready_timeout_ms.max(least);
         Ok(config)
@@ -231,6 +239,27 @@ impl Config {
         })
     }
 
+    /// Sets `budget`, and the settings that follow it.
+    fn divide_memory(&mut self, cache_bytes_max: Option<usize>) -> Result<()> {
+        let advice = "cannot find the memory limit: set `memory_bytes`";
+        let bytes = match self.memory_bytes {
+            Some(bytes) => bytes,
+            // The rest is for the kernel, the program's code and the page cache.
+            None => memory_limit::find().context(advice)? / 4 * 3,
+        };
+        let media_jobs_max = self.media.jobs_max.unwrap_or(1);
+        self.budget = MemoryBudget::divide(bytes, &self.api, media_jobs_max.into())?;
+        let storage = &mut self.budget.storage;
+        if let Some(bytes_max) = cache_bytes_max {
+            storage.block_cache_bytes = storage.block_cache_bytes.min(bytes_max);
+            storage.value_cache_bytes = storage.value_cache_bytes.min(bytes_max);
+        }
+        self.storage.memory = *storage;
+        self.api.password.parallel_max = self.budget.hashes;
+        self.api.upload.covers_parallel_max = self.budget.covers;
+        Ok(())
+    }
+
     fn overlay(&mut self, flags: &ServeArgs) {
         fn set<T: Clone>(setting: &mut T, flag: Option<&T>) {
             if let Some(value) = flag {
@@ -254,6 +283,7 @@ impl Config {
             &mut self.storage.disk_reserve_bytes,
             flags.disk_reserve_bytes.as_ref(),
         );
+        set_optional(&mut self.memory_bytes, flags.memory_bytes.as_ref());
         set_optional(&mut self.api.public_url, flags.public_url.as_ref());
         set_optional(&mut self.s3.endpoint, flags.s3_endpoint.as_ref());
         set_optional(&mut self.cluster.token, flags.token.as_ref());
@@ -387,6 +417,23 @@ mod tests {
     fn an_unknown_field_is_rejected_by_name() {
         let error = format!("{:#}", parse("data = \"x\"\nhttpp = 1").unwrap_err());
         assert!(error.contains("httpp"), "{error}");
+    }
+
+    #[test]
+    fn the_budget_replaces_old_cache_sizes_and_keeps_the_cost_of_a_hash() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let text = "memory_bytes = 256_000_000
+            api.password.parallel_max = 8
+            storage.block_cache_bytes = 67_108_864
+            storage.value_cache_bytes = 67_108_864";
+        std::fs::write(file.path(), text).unwrap();
+        let mut config = Config::read(file.path()).unwrap();
+        config.divide_memory(None).unwrap();
+        assert_eq!(config.obsolete.len(), 2);
+        assert!(config.storage.memory.value_cache_bytes < 32 << 20);
+        let mut expected = Options::default().password;
+        expected.parallel_max = 1;
+        assert_eq!(config.api.password, expected);
     }
 
     #[test]

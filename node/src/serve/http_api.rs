@@ -126,6 +126,7 @@ pub(crate) fn build(parts: ApiDependencies) -> Result<HttpApi> {
         draining: parts.draining,
         load: load.clone(),
         traces: parts.traces,
+        memory: parts.config.budget.api,
     };
     let (router, app) = api::router(options, parts)?;
     let health = app.health.clone();
@@ -176,10 +177,18 @@ pub(crate) async fn cover_worker(config: &Config) -> Result<CoverWorker> {
     let path = path.unwrap_or_default();
     let data = std::path::absolute(&config.data)?;
     worker.find_ffmpeg(configured, &path).await;
+    if config.budget.media_jobs == 0 && worker.ffmpeg_problem.is_none() {
+        worker
+            .ffmpeg_problem
+            .clone_from(&config.budget.media_problem);
+    }
     let models = data.join(MODELS);
     let scratch = data.join("whisper-check");
     match config.media.jobs_max {
         Some(0) => worker.whisper = Err("disabled, because `media.jobs_max` is 0".to_owned()),
+        _ if config.budget.media_jobs == 0 => {
+            worker.whisper = Err("the memory budget allows no media job".to_owned());
+        }
         _ => {
             worker
                 .find_whisper(config.media.whisper.as_deref(), &path, [&models, &scratch])

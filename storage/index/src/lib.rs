@@ -2,6 +2,7 @@
 //!
 //! They are not replicated, so their rules can change without a feature level. They only propose candidates: the
 //! caller applies the visibility rule to each.
+mod coverage;
 pub mod feed;
 mod newest;
 pub mod search;
@@ -11,10 +12,12 @@ use model::engine::event::Event;
 use model::engine::view::View;
 use model::error::Fault;
 
+pub use crate::coverage::Coverage;
+
 /// Data that is built from a view of the state, and then follows its events.
 pub trait Index: Sized + Send + Sync + 'static {
     /// Builds the index. May block for many seconds.
-    fn build(view: &impl View) -> Result<Self, Fault>;
+    fn build(view: &impl View, coverage: Coverage) -> Result<Self, Fault>;
 
     /// Applies the events that followed the previous call. `view` includes their changes, and possibly later ones.
     ///

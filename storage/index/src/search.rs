@@ -1,7 +1,7 @@
 //! Search for videos, users and hashtags.
 //!
 //! The index holds only what guests may see. Its results depend on the state alone, not on when it was built, so
-//! all nodes return the same ones.
+//! all nodes with the same [`Coverage`] return the same ones.
 mod content;
 mod muted;
 mod query;
@@ -30,13 +30,9 @@ pub use self::query::Query;
 use self::table::{Hit, Kind, Table};
 pub(crate) use self::text::tag_hash;
 pub use self::text::{simplified, tags, video_tags};
-use crate::{Index, newest};
+use crate::{Coverage, Index, newest};
 
-/// Only this many of the newest videos, and of the newest users, are indexed.
-const CAPACITY: u64 = if cfg!(test) { 10_000 } else { 500_000 };
-/// Only this many of the newest videos are also found by their descriptions and captions.
-const CONTENT_CAPACITY: u64 = if cfg!(test) { 100 } else { 20_000 };
-/// Marks the sort keys of those results, which follow all others.
+/// Marks the sort keys of results that match only by description or captions, which follow all others.
 const CONTENT: u64 = 1 << 62;
 /// A tag's rank has its number of videos above this many bits of a hash.
 const TAG_HASH_BITS: u32 = 40;
@@ -247,21 +243,24 @@ impl Search {
 }
 
 impl Index for Search {
-    fn build(view: &impl View) -> Result<Self, Fault> {
+    fn build(view: &impl View, coverage: Coverage) -> Result<Self, Fault> {
+        let capacity = coverage.searched();
         let ring = |kind, capacity| Ring {
             capacity,
             table: Table::new(kind),
             entries: Vec::new(),
         };
         let mut search = Self {
-            videos: ring(Kind::Titles, CAPACITY),
-            contents: ring(Kind::Titles, CONTENT_CAPACITY),
-            users: ring(Kind::Names, CAPACITY),
+            videos: ring(Kind::Titles, capacity),
+            contents: ring(Kind::Titles, coverage.contents()),
+            users: ring(Kind::Names, capacity),
             tags: Table::new(Kind::Titles),
             free_tags: Vec::new(),
         };
         let totals = view.read(&key::Watermarks {})?.unwrap_or_default();
-        for entry in Ring::records(view, totals.users, |key: &key::UserById| key.user.0)? {
+        for entry in Ring::records(view, totals.users, capacity, |key: &key::UserById| {
+            key.user.0
+        })? {
             let (key::UserById { user }, record) = entry?;
             search.set_user(user, &record);
             let counts = view.read_once(&key::UserCount { user })?;
@@ -269,8 +268,8 @@ impl Index for Search {
             search.users.add(user.0, followers.cast_signed());
         }
         let id = |key: &key::VideoById| key.video.0;
-        let with_content = newest::start(view, totals.videos, CONTENT_CAPACITY, id)?;
-        for entry in Ring::records(view, totals.videos, id)? {
+        let with_content = newest::start(view, totals.videos, coverage.contents(), id)?;
+        for entry in Ring::records(view, totals.videos, capacity, id)? {
             let (key::VideoById { video }, record) = entry?;
             search.set_video(view, video, &record)?;
             if video.0 >> SLOT_BITS >= with_content {
@@ -360,11 +359,12 @@ impl Ring {
     fn records<K: Key>(
         view: &impl View,
         count: u64,
+        capacity: u64,
         id: fn(&K) -> u64,
     ) -> Result<impl Iterator<Item = Result<(K, K::Value), Fault>>, Fault> {
         let from = move |number: u64| view.list_from::<K>((), K::prefix(number << SLOT_BITS));
-        let wrap = newest::start(view, count, count % CAPACITY + 1, id)?;
-        let older = from(newest::start(view, count, CAPACITY, id)?);
+        let wrap = newest::start(view, count, count % capacity + 1, id)?;
+        let older = from(newest::start(view, count, capacity, id)?);
         Ok(from(wrap).chain(older.take_while(move |entry| {
             !entry
                 .as_ref()

@@ -2,8 +2,8 @@
 use std::collections::BTreeMap;
 
 use harness::rng::Rng;
-use index::Index as _;
 use index::feed::{Description, FeedIndex, Reason, Request, VideoSet, Viewer};
+use index::{Coverage, Index as _};
 use model::cluster::setting::{ChangeSettings, SettingEdit};
 use model::engine::command::{Command, Operation, RequestId};
 use model::engine::memory::Memory;
@@ -37,7 +37,7 @@ fn set(name: &str, value: &str) -> Operation {
 fn slow_a_rebuilt_index_has_the_same_ranks_after_repeats_expiry_and_new_settings() {
     let mut rng = Rng::new(harness::tier::seed());
     let mut state = Memory::default();
-    let mut followed = FeedIndex::build(&state).unwrap();
+    let mut followed = FeedIndex::build(&state, Coverage::FULL).unwrap();
     // The latest batch of each view that has not expired.
     let mut stored = BTreeMap::new();
     for step in 0..2_000_u64 {
@@ -69,7 +69,7 @@ fn slow_a_rebuilt_index_has_the_same_ranks_after_repeats_expiry_and_new_settings
         let outcome = model::engine::apply::apply(&state, command).unwrap();
         state.commit(outcome.changes);
         followed.update(&state, &outcome.events).unwrap();
-        let rebuilt = FeedIndex::build(&state).unwrap();
+        let rebuilt = FeedIndex::build(&state, Coverage::FULL).unwrap();
         assert!(followed.trending().eq(rebuilt.trending()));
         let videos = Vec::from_iter(rebuilt.trending());
         followed.refresh(time::last_stamp(&state).unwrap());
@@ -89,7 +89,7 @@ fn slow_a_rebuilt_index_has_the_same_ranks_after_repeats_expiry_and_new_settings
 
 #[test]
 fn slow_clearing_the_history_does_not_lift_the_limit_per_user() {
-    let mut index = FeedIndex::build(&Memory::default()).unwrap();
+    let mut index = FeedIndex::build(&Memory::default(), Coverage::FULL).unwrap();
     let mut stored = 0;
     for generation in 0..150 {
         let signals = (0..100).map(|it| (VideoId(it), Signal::Watched));
@@ -103,7 +103,8 @@ fn slow_clearing_the_history_does_not_lift_the_limit_per_user() {
 
 /// Returns an index of the videos from 1 to `count`, one per second, each with its author and hashtag.
 fn site(count: u64, topics: impl Fn(u64) -> (u64, u64)) -> FeedIndex {
-    let mut index = FeedIndex::build(&Memory::default()).expect("memory can be read");
+    let mut index =
+        FeedIndex::build(&Memory::default(), Coverage::FULL).expect("memory can be read");
     for video in 1..=count {
         let tag = topics(video).1.to_string();
         let description = Description {

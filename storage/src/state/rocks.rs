@@ -41,6 +41,14 @@ pub struct RocksState {
     engine: Arc<StateEngine>,
 }
 
+/// The approximate memory that a state uses now.
+#[derive(Clone, Copy, Debug)]
+pub struct MemoryUsage {
+    pub value_cache_bytes: u64,
+    pub block_cache_bytes: u64,
+    pub memtables_bytes: u64,
+}
+
 impl RocksState {
     /// Creates an empty state. Replaces the remains of an interrupted call.
     ///
@@ -199,6 +207,22 @@ impl RocksState {
     #[cfg(test)]
     pub(super) fn compactions(&self) -> usize {
         self.engine.compactions()
+    }
+
+    /// Returns the current sizes of the caches and memtables.
+    ///
+    /// # Errors
+    /// [`Fault`] if RocksDB does not report the size of its cache.
+    pub fn memory_usage(&self) -> Result<MemoryUsage, Fault> {
+        let db = &self.engine.db;
+        let blocks = db
+            .property_int_value_cf(&rocks_view::state_of(db)?, properties::BLOCK_CACHE_USAGE)
+            .map_err(|error| Fault(format!("the block cache cannot be measured: {error}")))?;
+        Ok(MemoryUsage {
+            value_cache_bytes: self.engine.cache.stats().bytes as u64,
+            block_cache_bytes: blocks.unwrap_or(0),
+            memtables_bytes: self.engine.flusher.tree.bytes() as u64,
+        })
     }
 
     /// Updates the metrics of RocksDB and of the value cache.

@@ -396,6 +396,7 @@ fn router(replica: &Replica, dir: &std::path::Path) -> Router {
         draining: watch::channel(false).1,
         load: api::Load::default(),
         traces: Traces::default(),
+        memory: api::ApiMemory::default(),
     };
     api::router(Options::default(), parts)
         .expect("the settings make sense")

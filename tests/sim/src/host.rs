@@ -426,6 +426,7 @@ impl Boot {
                 draining: watch::channel(false).1,
                 load: api::Load::default(),
                 traces: Traces::default(),
+                memory: api::ApiMemory::default(),
             },
         )
         .map_err(|invalid| invalid.to_string())?;

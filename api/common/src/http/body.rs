@@ -19,8 +19,6 @@ use crate::http::error::{ApiError, Code};
 use crate::limits::fair_share::Share;
 use crate::limits::rejections::BODIES;
 
-/// All bodies in memory together. One client address gets as much as is free.
-pub const BODIES_BYTES_MAX: u64 = 256 << 20;
 /// How much of a rejected body is still read. Many clients read the response only after they have sent
 /// everything, and a closed connection would hide it.
 const DRAIN_BYTES_MAX: usize = 64 << 20;

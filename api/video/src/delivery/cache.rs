@@ -40,6 +40,8 @@ const MISMATCHED_MAX: usize = 256;
 pub struct CacheOptions {
     /// A directory only for the cache. It is created if missing.
     pub directory: PathBuf,
+    /// The memory for the popular parts of videos; at least 128 KiB are used.
+    pub memory_bytes: usize,
     /// The maximum size; 0 disables the cache and empties the directory.
     pub bytes_max: u64,
     /// The cache takes at most half of the disk space that is available beyond this reserve.
@@ -93,7 +95,7 @@ impl MediaCache {
         create_directory(&options.directory)?;
         let mut state = State {
             slices: Index::new(),
-            hot: HotBlocks::default(),
+            hot: HotBlocks::new(options.memory_bytes),
             open: HashMap::new(),
             discarded: Vec::new(),
             unchecked: BTreeSet::new(),

@@ -30,8 +30,6 @@ use crate::delivery::slice::{COPY_BYTES, MediaFile, SLICE_BYTES, SliceKey, first
 use crate::delivery::warming::{self, Demand, Queue};
 use crate::delivery::zone::Zone;
 
-/// The maximum number of buffers: 512 MiB.
-const BUFFERS_MAX: u64 = 1_024;
 /// A buffer that no viewer has read for this long is freed.
 pub(super) const PAUSE: Duration = Duration::from_secs(3);
 /// A slice that is arriving is passed on to peers in parts of at least this size.
@@ -78,15 +76,16 @@ pub(super) struct RunningFetch {
 }
 
 impl Fetcher {
-    pub fn new(blobs: Arc<dyn Blobs>, cache: Option<MediaCache>) -> Self {
+    /// `memory_bytes` limits all buffers together. Each takes 512 KiB.
+    pub fn new(blobs: Arc<dyn Blobs>, cache: Option<MediaCache>, memory_bytes: usize) -> Self {
         Self(Arc::new(Shared {
             blobs,
             cache,
             zone: OnceLock::new(),
             fetches: Mutex::default(),
-            buffers: Pool::new(BUFFERS_MAX),
             warming: Mutex::default(),
             demand: Demand::default(),
+            buffers: Pool::new((memory_bytes / SLICE_BYTES) as u64),
         }))
     }
 

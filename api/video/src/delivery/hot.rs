@@ -7,8 +7,6 @@ use std::collections::{HashMap, VecDeque};
 use bytes::Bytes;
 
 pub(super) const BLOCK_BYTES: usize = 128 << 10;
-/// 64 MiB.
-const BLOCKS_MAX: usize = 512;
 /// How many blocks one search for a victim inspects.
 const SEARCH_MAX: usize = 32;
 
@@ -16,15 +14,23 @@ const SEARCH_MAX: usize = 32;
 pub(super) type BlockKey = (u64, usize);
 
 /// Evicts by the CLOCK algorithm.
-#[derive(Default)]
 pub(super) struct HotBlocks {
     /// The flag is set if the block was used since the last search passed it.
     blocks: HashMap<BlockKey, (Bytes, bool)>,
     /// May also contain removed keys.
     order: VecDeque<BlockKey>,
+    blocks_max: usize,
 }
 
 impl HotBlocks {
+    pub(super) fn new(bytes_max: usize) -> Self {
+        Self {
+            blocks: HashMap::new(),
+            order: VecDeque::new(),
+            blocks_max: bytes_max / BLOCK_BYTES,
+        }
+    }
+
     pub(super) fn get(&mut self, key: BlockKey) -> Option<Bytes> {
         let (block, was_used) = self.blocks.get_mut(&key)?;
         *was_used = true;
@@ -34,7 +40,7 @@ impl HotBlocks {
     /// Returns whether another block fits, after an eviction if necessary.
     pub(super) fn make_space(&mut self) -> bool {
         for _ in 0..SEARCH_MAX {
-            if self.order.len() >= BLOCKS_MAX
+            if self.order.len() >= self.blocks_max
                 && let Some(key) = self.order.pop_front()
             {
                 let entry = self.blocks.get_mut(&key);
@@ -76,7 +82,8 @@ mod tests {
 
     #[test]
     fn pinned_blocks_count_against_the_limit() {
-        let mut hot = HotBlocks::default();
+        const BLOCKS_MAX: usize = 512;
+        let mut hot = HotBlocks::new(BLOCKS_MAX * BLOCK_BYTES);
         let mut insert = |serial| hot.insert((serial, 0), &vec![1].into());
         let mut pinned: Vec<Bytes> = (0..2_000).filter_map(&mut insert).collect();
         assert_eq!(pinned.len(), BLOCKS_MAX);

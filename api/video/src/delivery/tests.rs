@@ -30,6 +30,7 @@ use super::player::{Player, TIMEOUT, Viewer};
 use super::slice::{MediaFile, SLICE_BYTES};
 
 const SLICE: u64 = SLICE_BYTES as u64;
+const FETCH_BYTES: usize = 512 << 20;
 
 /// Counts the requested bytes, and can cut responses short.
 struct Bucket {
@@ -105,7 +106,7 @@ impl Node {
             chunks_max: 99.into(),
             line: OnceLock::new(),
         });
-        let fetcher = Fetcher::new(bucket.clone(), None);
+        let fetcher = Fetcher::new(bucket.clone(), None, FETCH_BYTES);
         let cache = None;
         Self {
             bucket,
@@ -117,13 +118,14 @@ impl Node {
     fn restart(&mut self, directory: &Path, bytes_max: u64, reserve_bytes: u64) -> MediaCache {
         let options = CacheOptions {
             directory: directory.to_owned(),
+            memory_bytes: 64 << 20,
             bytes_max,
             reserve_bytes,
             open_files_max: 1_024,
         };
         let cache = MediaCache::open(options).unwrap();
         self.cache = Some(cache.clone());
-        self.fetcher = Fetcher::new(self.bucket.clone(), self.cache.clone());
+        self.fetcher = Fetcher::new(self.bucket.clone(), self.cache.clone(), FETCH_BYTES);
         cache
     }
 

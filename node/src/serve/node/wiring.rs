@@ -104,6 +104,7 @@ impl RunningNode {
             sweeper: self.sweeper.clone(),
             cache: self.cache.clone(),
             scrub: self.scrub(),
+            budget: config.budget.clone(),
             disks: UploadDisks::new(self.directory.path(), &config.storage),
             public_url: config.api.public_url.clone(),
             reserve: self.reserve.clone(),
@@ -196,8 +197,8 @@ impl RunningNode {
             }),
         ];
         jobs.extend(self.key_jobs());
-        let media_jobs_max = config.media.jobs_max.unwrap_or(1);
-        jobs.extend(api::background::jobs(&http_api.app, media_jobs_max.into()));
+        let media_jobs_max = config.budget.media_jobs;
+        jobs.extend(api::background::jobs(&http_api.app, media_jobs_max));
         jobs.push(jobs::freshness::job(replica()));
         let members = self.gossip.members();
         let directory = self.directory.clone();

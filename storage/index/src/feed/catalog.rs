@@ -12,10 +12,8 @@ use smallvec::SmallVec;
 
 use super::UNKNOWN;
 use super::quality::{Outcomes, Rates, Trial, length_class};
-use crate::search;
+use crate::{Coverage, search};
 
-/// This many of the newest videos are indexed even if they have no signals.
-pub(super) const NEWEST_MAX: usize = 100_000;
 /// Further hashtags of a video are ignored, so that a long list reaches no more users.
 const TAGS_MAX: usize = 5;
 /// What a video that was just published adds to its score, and the age at which it adds half of that.
@@ -69,6 +67,7 @@ pub(super) struct Video {
 /// Videos by their *slot*, which is shorter than an id.
 #[derive(Debug, Default)]
 pub(super) struct Catalog {
+    pub(super) coverage: Coverage,
     pub(super) videos: Vec<Video>,
     /// The authors who have a video in its first trial, in the order in which that began.
     pub(super) trial_authors: Vec<UserId>,
@@ -155,13 +154,13 @@ impl Catalog {
         1.0 - f64::from(size) / (self.slots.len() + 1) as f64
     }
 
-    /// Makes a video the latest of the [`NEWEST_MAX`].
+    /// Makes a video the latest of those that are indexed even without signals.
     pub(super) fn push_newest(&mut self, id: VideoId) {
         let slot = self.slot(id);
         if !std::mem::replace(&mut self[slot].is_newest, true) {
             self.newest.push_back(slot);
         }
-        if self.newest.len() > NEWEST_MAX
+        if self.newest.len() as u64 > self.coverage.recommended()
             && let Some(oldest) = self.newest.pop_front()
         {
             self[oldest].is_newest = false;

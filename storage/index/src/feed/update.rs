@@ -17,11 +17,12 @@ use model::video::{dates, details, following, import};
 
 use super::entry::WEIGHT;
 use super::{Description, FeedIndex, LINKED, Tuning, catalog};
-use crate::{Index, search};
+use crate::{Coverage, Index, search};
 
 impl Index for FeedIndex {
-    fn build(view: &impl View) -> Result<Self, Fault> {
+    fn build(view: &impl View, coverage: Coverage) -> Result<Self, Fault> {
         let mut index = Self::default();
+        index.catalog.coverage = coverage;
         for entry in view.list::<key::PublishedBy>((), None) {
             let (key, ()) = entry?;
             let author = key.author;
@@ -43,7 +44,7 @@ impl Index for FeedIndex {
         }
         let count = view.read(&key::Watermarks {})?.unwrap_or_default().videos;
         let id = |key: &key::VideoById| key.video.0;
-        let start = crate::newest::start(view, count, catalog::NEWEST_MAX as u64, id)?;
+        let start = crate::newest::start(view, count, coverage.recommended(), id)?;
         let after = VideoId((start << SLOT_BITS).saturating_sub(1));
         for entry in model::video::records(view, after) {
             let (video, record) = entry?;

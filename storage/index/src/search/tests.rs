@@ -17,6 +17,7 @@ use super::*;
 struct World {
     state: Memory,
     index: Search,
+    coverage: Coverage,
     commands: u128,
 }
 
@@ -25,7 +26,8 @@ impl World {
     fn new(names: &[&str], titles: &[&str]) -> (Self, Vec<VideoId>) {
         let mut world = Self {
             state: Memory::default(),
-            index: Search::build(&Memory::default()).unwrap(),
+            index: Search::build(&Memory::default(), Coverage::FULL).unwrap(),
+            coverage: Coverage::FULL,
             commands: 0,
         };
         world.run(
@@ -110,12 +112,13 @@ impl World {
         let name = |user| state.read(&key::UserById { user }).unwrap().unwrap().name;
         let spelling = |it: &Tag| it.name(state).unwrap().unwrap();
         let tag = |it| format!("{} {}", spelling(&it), it.video_count);
-        let [followed, built] = [&self.index, &Search::build(state).unwrap()].map(|it| {
-            let videos = Vec::from_iter(it.videos(&query, None, 9).into_iter().map(title));
-            let users = Vec::from_iter(it.users(&query, None, None, 9).into_iter().map(name));
-            let tags = Vec::from_iter(it.tags(&query, None, 9).into_iter().map(tag));
-            [videos, users, tags].map(|it| it.join("|"))
-        });
+        let [followed, built] =
+            [&self.index, &Search::build(state, self.coverage).unwrap()].map(|it| {
+                let videos = Vec::from_iter(it.videos(&query, None, 9).into_iter().map(title));
+                let users = Vec::from_iter(it.users(&query, None, None, 9).into_iter().map(name));
+                let tags = Vec::from_iter(it.tags(&query, None, 9).into_iter().map(tag));
+                [videos, users, tags].map(|it| it.join("|"))
+            });
         assert_eq!(followed, built, "{words}");
         followed
     }
@@ -272,7 +275,7 @@ fn descriptions_and_captions_take_bounded_memory() {
         .unwrap()
         .len();
     assert!((3_900..=content::DOCUMENT_BYTES_MAX).contains(&bytes));
-    (1..CONTENT_CAPACITY).for_each(|_| _ = world.publish("x"));
+    (1..world.coverage.contents()).for_each(|_| _ = world.publish("x"));
     assert_eq!(world.find("猫 w7x")[0], "long");
     world.publish("x");
     assert_eq!(
@@ -303,14 +306,16 @@ fn a_restore_keeps_older_videos_and_users_searchable() {
         );
         assert_eq!(world.find("old"), ["#old", "oldie", "old 1"]);
         assert_eq!(world.find("described")[0], described);
-        (0..CONTENT_CAPACITY / 2).for_each(|_| _ = world.publish("x"));
+        (0..world.coverage.contents() / 2).for_each(|_| _ = world.publish("x"));
     }
 }
 
 #[test]
-fn slow_the_oldest_videos_make_space() {
+fn the_oldest_videos_make_space() {
     let (mut world, videos) = World::new(&["a"], &["#first", "#first too"]);
-    (1..CAPACITY).for_each(|_| _ = world.publish("x"));
+    world.coverage = Coverage::within(0);
+    world.index = Search::build(&world.state, world.coverage).unwrap();
+    (1..world.coverage.searched()).for_each(|_| _ = world.publish("x"));
     let video = videos[0];
     let title = Some("#first again".to_owned());
     world.run(Some(0), EditVideo::title(video, title));

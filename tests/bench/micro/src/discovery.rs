@@ -1,7 +1,7 @@
 //! A state for `bench discovery`, and the memory of its indexes.
 use anyhow::{Context as _, Result};
 use harness::rng::{Rng, mix};
-use index::Index as _;
+use index::{Coverage, Index as _};
 use model::engine::command::Operation;
 use model::social::favorite::Like;
 use model::video::viewing::{self, CountViews, Group, RecordViews, Signal};
@@ -84,8 +84,8 @@ pub fn memory(view: &SharedView) -> Result<usize> {
         Ok(pages * rustix::param::page_size())
     };
     let before = resident()?;
-    let _search = index::search::Search::build(view)?;
-    let _feed = index::feed::FeedIndex::build(view)?;
+    let _search = index::search::Search::build(view, Coverage::FULL)?;
+    let _feed = index::feed::FeedIndex::build(view, Coverage::FULL)?;
     Ok(resident()?.saturating_sub(before))
 }
 

@@ -2,8 +2,8 @@
 //! deleted ones.
 use anyhow::{Result, ensure};
 use harness::rng::Rng;
-use index::Index as _;
 use index::feed::FeedIndex;
+use index::{Coverage, Index as _};
 use model::engine::command::Operation;
 use model::engine::overlay::Overlay;
 use model::engine::view::View;
@@ -238,7 +238,7 @@ fn check_following(filler: &mut Filler, world: &World, reader: usize) -> Result<
         storage::state::StateStore::make_durable(filler.store.state())?;
         let view = filler.store.view()?;
         let me = world.users[reader];
-        let index = FeedIndex::build(&view)?;
+        let index = FeedIndex::build(&view, Coverage::FULL)?;
         let read = |sources| following::page(&view, me, sources, &mut Vec::new(), None, 20);
         let expected = read(following::sources(&view, me)?)?;
         let mut bounded = following::sources(&view, me)?;

@@ -23,10 +23,9 @@ use tests::fuzz::{Fuzzer, REQUESTS, VIDEOS, v1};
 use tokio::task::JoinHandle;
 
 const ROUNDS_LONG: u64 = 150;
-/// Small caches, and write buffers that are flushed with each snapshot. So any growth is a leak.
+const SMALL_CACHES: &str = "--test-cache-bytes=6291456";
+/// Write buffers are flushed with each snapshot. With [`SMALL_CACHES`], any growth is therefore a leak.
 const CONFIG: &str = "
-value_cache_bytes = 4194304
-block_cache_bytes = 8388608
 [raft]
 snapshot_entries = 10000
 keep_entries = 2000
@@ -54,6 +53,7 @@ async fn slow_mutated_input_harms_only_its_sender() {
     let place = |dir: &Path, n| dir.join(format!("n{n}"));
     let cluster = Cluster::start_as(3, CONFIG, place, |_, node| {
         node.extra.push(format!("--public-url={}", node.url()));
+        node.extra.push(SMALL_CACHES.to_owned());
     })
     .await;
     let peer = Peer::start(&cluster.nodes[0]).await;

@@ -18,10 +18,10 @@ use tokio::net::TcpStream;
 
 use crate::load::Load;
 
-/// Without caches every read goes to the files. Every second a snapshot reads all of them.
+/// Without caches every read goes to the files.
+const NO_CACHES: &str = "--test-cache-bytes=0";
+/// Every second a snapshot reads all files.
 const CONFIG: &str = "
-value_cache_bytes = 0
-block_cache_bytes = 0
 [raft]
 snapshot_entries = 50
 keep_entries = 20
@@ -234,6 +234,7 @@ async fn slow_a_flipped_bit_in_a_running_nodes_state_heals() {
     cluster.configure(CONFIG);
     for n in 0..3 {
         cluster.stop(n).await;
+        cluster.nodes[n].extra.push(NO_CACHES.to_owned());
         cluster.run(n);
         cluster.nodes[n].ready().await;
     }

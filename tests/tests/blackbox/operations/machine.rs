@@ -1,5 +1,5 @@
-//! Problems with a node's machine: signals, few open files, file systems without sockets, a wrong
-//! clock.
+//! Problems with a node's machine: signals, little memory, few open files, file systems without
+//! sockets, a wrong clock.
 use std::path::Path;
 use std::time::Instant;
 
@@ -30,6 +30,20 @@ async fn a_hangup_ends_nothing() {
         }
     }
     cluster.nodes[0].ready().await;
+}
+
+#[tokio::test]
+async fn a_small_node_serves_and_says_that_it_does_not_transcode() {
+    let budget = words(&["--memory-bytes", "256000000"]);
+    let cluster = Cluster::start_with(1, |_, node| node.extra.clone_from(&budget)).await;
+    let node = &cluster.nodes[0];
+    node.client().register("ada").await;
+    let status = node.query("status").expect("a status");
+    assert_eq!(status["memory"]["budget_bytes"], 256_000_000);
+    assert!(status["memory"]["users"][0]["bytes"].as_u64() > Some(0));
+    assert!(status["ffmpeg_problem"].is_string(), "{status}");
+    let notes = status["suggestions"].to_string();
+    assert!(notes.contains("allows 0 of 1 media jobs"), "{notes}");
 }
 
 /// The node may open fewer files than clients hold connections. Snapshots must still be taken.

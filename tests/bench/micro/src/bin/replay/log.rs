@@ -4,8 +4,8 @@ use std::io::BufRead;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use harness::rng::Rng;
-use index::Index as _;
 use index::feed::{Description, FeedIndex, SOURCES_MAX, Tuning};
+use index::{Coverage, Index as _};
 use model::engine::memory::Memory;
 use model::id::{UserId, VideoId};
 use model::time::Timestamp;
@@ -60,7 +60,7 @@ pub(crate) fn print(state: &Memory, input: impl BufRead) -> Result<()> {
     for (protocol, is_closed) in [("replay", false), ("closed loop", true)] {
         for (method, random) in [("random", Some(Rng::new(1))), ("for-you", None)] {
             let ranker = Ranker {
-                index: FeedIndex::build(state)?,
+                index: FeedIndex::build(state, Coverage::FULL)?,
                 random,
                 view_ms: Tuning::read(state)?.watched_ms_min,
                 retention_ms: viewing::retention_ms(state)?,

@@ -4,8 +4,8 @@ use std::task::{Context, Poll, Waker};
 use anyhow::{Result, bail};
 use harness::rng::Rng;
 use harness::viewers::{Measure, PAGE, Scenario, Site};
-use index::Index as _;
 use index::feed::{Description, FeedIndex, Request, Tuning, VideoSet};
+use index::{Coverage, Index as _};
 use model::engine::memory::Memory;
 use model::id::{UserId, VideoId};
 use model::time::Timestamp;
@@ -46,7 +46,7 @@ pub(crate) fn print(state: &Memory) -> Result<()> {
 
 fn run(state: &Memory, scenario: Scenario, is_random: bool, seed: u64) -> Result<Vec<Measure>> {
     let site = Simulated {
-        index: FeedIndex::build(state)?,
+        index: FeedIndex::build(state, Coverage::FULL)?,
         is_random,
         rng: Rng::named(seed, "site"),
         view_ms: Tuning::read(state)?.watched_ms_min,
