@@ -3,7 +3,7 @@ use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
+use http::header::{ACCEPT_ENCODING, AUTHORIZATION, CONTENT_TYPE, HOST};
 use http::{HeaderName, HeaderValue, Method, Request};
 use http_body_util::{BodyExt as _, Full};
 use hyper::client::conn::http1::{SendRequest, handshake};
@@ -20,6 +20,9 @@ pub const RESPONSE_MAX: Duration = Duration::from_secs(60);
 /// The client's position in the log (`docs/concepts/consistency.md`).
 const POSITION: HeaderName = HeaderName::from_static("x-yin-session");
 const CONSISTENCY: HeaderName = HeaderName::from_static("x-yin-consistency");
+
+/// What Chromium and Firefox accept.
+const BROWSER_ENCODINGS: &str = "gzip, deflate, br, zstd";
 
 /// `status_code` comes first in a response, so only this many bytes are kept to find it.
 const HEAD_BYTES: usize = 64;
@@ -91,6 +94,8 @@ pub struct ApiRequest {
     pub is_contract: bool,
     /// Whether the caller needs the response body.
     pub is_kept: bool,
+    /// Whether the request accepts the encodings that browsers do. The response is not decompressed.
+    pub accepts_compression: bool,
 }
 
 impl ApiRequest {
@@ -104,6 +109,7 @@ impl ApiRequest {
             body: Bytes::new(),
             is_contract: true,
             is_kept: false,
+            accepts_compression: false,
         }
     }
 
@@ -250,6 +256,9 @@ impl Client {
         }
         if let Some(content_type) = query.content_type {
             request = request.header(CONTENT_TYPE, content_type);
+        }
+        if query.accepts_compression {
+            request = request.header(ACCEPT_ENCODING, HeaderValue::from_static(BROWSER_ENCODINGS));
         }
         let level = match query.fresh {
             Consistency::Default => None,

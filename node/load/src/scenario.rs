@@ -35,6 +35,12 @@ pub enum Scenario {
     FeedRoaming,
     /// Like [`Self::FeedViewer`], through `/v1`.
     FeedV1,
+    /// The first page of "Latest" as the web app requests it: for a user, and compressed.
+    Latest,
+    /// The same for "For you".
+    ForYou,
+    /// The same for a search of videos, by a common word and a number.
+    Search,
     /// A user's own profile; the client sends its position.
     Read,
     /// The same without a position. Each token is used at all nodes.
@@ -54,7 +60,7 @@ pub enum Scenario {
 
 impl Scenario {
     /// All scenarios for a cluster, in the order of the report.
-    pub const ALL: [Self; 21] = [
+    pub const ALL: [Self; 24] = [
         Self::Like,
         Self::LikeHot,
         Self::LikeV1,
@@ -68,6 +74,9 @@ impl Scenario {
         Self::FeedViewer,
         Self::FeedRoaming,
         Self::FeedV1,
+        Self::Latest,
+        Self::ForYou,
+        Self::Search,
         Self::Read,
         Self::ReadRoaming,
         Self::ReadStaying,
@@ -93,6 +102,9 @@ impl Scenario {
             Self::FeedViewer => "feed-viewer",
             Self::FeedRoaming => "feed-roaming",
             Self::FeedV1 => "feed-v1",
+            Self::Latest => "latest",
+            Self::ForYou => "for-you",
+            Self::Search => "search",
             Self::Read => "read",
             Self::ReadRoaming => "read-roaming",
             Self::ReadStaying => "read-staying",
@@ -133,6 +145,17 @@ impl Scenario {
             Self::FeedViewer => feed(client, Some(world), Consistency::Position).await,
             Self::FeedRoaming => feed(client, Some(world), Consistency::Default).await,
             Self::FeedV1 => feed_v1(world, client).await,
+            Self::Latest => browse(world, client, "/v1/feeds/latest").await,
+            Self::ForYou => browse(world, client, "/v1/feeds/for-you?limit=10").await,
+            Self::Search => {
+                let number = client.rng.index(world.video_count());
+                browse(
+                    world,
+                    client,
+                    &format!("/v1/search/videos?q=video+{number}"),
+                )
+                .await
+            }
             Self::Read => read(world, client, Consistency::Position).await,
             Self::ReadRoaming => read(world, client, Consistency::Default).await,
             Self::ReadStaying => {
@@ -326,7 +349,7 @@ async fn feed(
         .map(drop)
 }
 
-fn v1(user: &User, method: Method, path: String) -> Result<ApiRequest, LoadError> {
+pub(crate) fn v1(user: &User, method: Method, path: String) -> Result<ApiRequest, LoadError> {
     let authorization = HeaderValue::try_from(format!("Bearer {}", user.token))
         .map_err(|_| LoadError::Wrong("the token is not a valid header value"))?;
     Ok(ApiRequest {
@@ -355,6 +378,17 @@ async fn feed_v1(world: &World, client: &mut Client) -> Result<(), LoadError> {
         .send(request.fresh(Consistency::Position))
         .await
         .map(drop)
+}
+
+/// Requests a page as a logged-in user's browser does.
+async fn browse(world: &World, client: &mut Client, path: &str) -> Result<(), LoadError> {
+    let user = world.any_user(&mut client.rng);
+    let request = ApiRequest {
+        accepts_compression: true,
+        fresh: Consistency::Position,
+        ..v1(user, Method::GET, path.to_owned())?
+    };
+    client.send(request).await.map(drop)
 }
 
 async fn read_v1(world: &World, client: &mut Client) -> Result<(), LoadError> {

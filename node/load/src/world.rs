@@ -1,4 +1,6 @@
 //! The users and videos that requests refer to, and the next likes and follows to send.
+mod extras;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -79,11 +81,6 @@ pub struct World {
 }
 
 impl World {
-    /// Returns a world without data, for servers outside the contract.
-    pub fn empty() -> Self {
-        Self::new(String::new(), Bytes::new())
-    }
-
     fn new(prefix: String, clip: Bytes) -> Self {
         Self {
             prefix,
@@ -112,7 +109,7 @@ impl World {
             users,
             videos: videos.into_iter().map(video).collect(),
             liked: Some(liked),
-            ..Self::empty()
+            ..Self::new("known".to_owned(), CLIP.into())
         }
     }
 
@@ -127,10 +124,7 @@ impl World {
         progress: &dyn Progress,
     ) -> Result<Arc<Self>, LoadError> {
         let mut world = Self::new(prefix.to_owned(), clip);
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()
-            .map_err(|error| LoadError::Broken(format!("starting a runtime: {error}")))?;
+        let runtime = runtime()?;
         let crowd = Loader { nodes, connections };
         world.begin(progress, "users", sizes.users as u64);
         world.users =
@@ -162,10 +156,7 @@ impl World {
     /// Registers `count` new users for [`Scenario::Login`], which replace the earlier ones there.
     /// Their passwords are hashed with the servers' current settings.
     pub fn enrol(&mut self, nodes: &[Node], count: usize) -> Result<(), LoadError> {
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()
-            .map_err(|error| LoadError::Broken(format!("starting a runtime: {error}")))?;
+        let runtime = runtime()?;
         let crowd = Loader {
             nodes,
             connections: nodes.len(),
@@ -221,6 +212,10 @@ impl World {
 
     pub(crate) fn any_user(&self, rng: &mut Rng) -> &User {
         &self.users[rng.index(self.users.len())]
+    }
+
+    pub(crate) fn video_count(&self) -> usize {
+        self.videos.len()
     }
 
     pub(crate) fn any_video(&self, rng: &mut Rng) -> &Video {
@@ -290,6 +285,13 @@ impl World {
             ..ApiRequest::post("/douyin/publish/action/".to_owned())
         }
     }
+}
+
+fn runtime() -> Result<tokio::runtime::Runtime, LoadError> {
+    tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(|error| LoadError::Broken(format!("starting a runtime: {error}")))
 }
 
 fn action(is_on: bool) -> u8 {

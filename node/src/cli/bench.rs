@@ -23,7 +23,8 @@ pub(crate) struct BenchArgs {
     #[arg(long, required = true, value_delimiter = ',')]
     pub(crate) node: Vec<String>,
     /// Scenarios to run: like, like-hot, like-v1, follow, comment, chat, register, login, feed, feed-viewer, feed-roaming,
-    /// feed-v1, read, read-roaming, read-staying, read-local, read-linearizable, read-linearizable-v1, publish, media.
+    /// feed-v1, latest, for-you, search, read, read-roaming, read-staying, read-local, read-linearizable,
+    /// read-linearizable-v1, publish, media.
     #[arg(
         long,
         value_delimiter = ',',
