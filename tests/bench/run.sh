@@ -8,7 +8,8 @@ list() {
 make bench NAME=… [OPTION=VALUE …]; see docs/guides/benchmarks.md
 
   suite         the default: requests against etcd, MariaDB and Redis; without ONLY, also the next two
-                  ONLY=like,feed ROUNDS= SECONDS= SCALE= NODES= CONNECTIONS= DEPTH= LASTING=
+                  ONLY=like,feed ROUNDS= SECONDS= SCALE= NODES= CONNECTIONS= DEPTH= LASTING= RATES=
+                  BEFORE=COMMIT MEMORY_BYTES= MIXED_OBJECTS= DEPTH_WARM_UP=
   delivery      video delivery against nginx's cache
                   ROUNDS= SECONDS=
   discovery     the "for you" feed, search and views with 100,000 videos
@@ -33,9 +34,10 @@ flags=()
 
 # pass VARIABLE...: adds `--variable VALUE` to the flags, for each one that is set.
 pass() {
-    local variable
+    local variable flag
     for variable in "$@"; do
-        if [ -n "${!variable:-}" ]; then flags+=("--${variable,,}" "${!variable}"); fi
+        flag=${variable//_/-}
+        if [ -n "${!variable:-}" ]; then flags+=("--${flag,,}" "${!variable}"); fi
     done
 }
 
@@ -77,7 +79,8 @@ media() {
 
 case ${1:-suite} in
 suite)
-    pass ONLY ROUNDS SCALE NODES CONNECTIONS DEPTH LASTING
+    pass ONLY ROUNDS SCALE NODES CONNECTIONS DEPTH LASTING RATES MEMORY_BYTES MIXED_OBJECTS DEPTH_WARM_UP
+    if [ -n "${BEFORE:-}" ]; then pass_before "$BEFORE"; fi
     bench run ${DURATION:+--seconds "$DURATION"}
     if [ -z "${ONLY:-}" ]; then
         tests/bench/run.sh delivery

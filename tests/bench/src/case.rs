@@ -1,9 +1,12 @@
 //! The measured cases: which operation, on which servers, with how many connections, how fast.
+use std::num::NonZeroU32;
+
 use load::Scenario;
 
 use crate::Run;
 use crate::baseline::etcd::RequestKind;
 use crate::baseline::stack::client as stack;
+use crate::binary::label;
 
 /// Number of connections for open loops and for all comparisons that name no other number.
 pub(crate) const USUAL: usize = 64;
@@ -13,6 +16,8 @@ pub(crate) const BESIDE: usize = 16;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Target {
     Cluster,
+    /// The cluster of `--before`.
+    Before,
     Etcd,
     /// A service on MariaDB and Redis.
     Stack,
@@ -29,6 +34,8 @@ pub(crate) enum Workload {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Speed {
     Closed,
+    /// An open loop with this many operations per second.
+    Steady(NonZeroU32),
     /// An open loop at a part of the rate that the named case reached in the closed loop.
     PartOf(&'static str, f64),
 }
@@ -56,6 +63,30 @@ impl Case {
             speed: Speed::Closed,
             beside: None,
         }
+    }
+
+    /// Returns the name in the results. With the number of connections, it identifies the case.
+    pub(crate) fn label(&self) -> String {
+        let name = match self.speed {
+            Speed::Steady(rate) => format!("{} {rate}/s", self.name),
+            Speed::Closed | Speed::PartOf(..) => self.name.clone(),
+        };
+        label(&name, self.target == Target::Before)
+    }
+
+    /// Returns whether the results show this case as a ratio to `other`.
+    pub(crate) fn is_compared_with(&self, other: &Self) -> bool {
+        let is_same_load = self.connections == other.connections && self.speed == other.speed;
+        let is_counterpart = match other.target {
+            Target::Before => self.name == other.name,
+            Target::Etcd => {
+                self.what == Workload::Http(Scenario::LikeV1)
+                    && other.what == Workload::Etcd(RequestKind::Put)
+                    && self.name != FOLLOWER
+            }
+            Target::Cluster | Target::Stack => false,
+        };
+        self.target == Target::Cluster && is_same_load && is_counterpart
     }
 }
 
@@ -136,6 +167,45 @@ pub(crate) fn cases(run: &Run, has_etcd: bool, has_stack: bool) -> Vec<Case> {
             });
         }
     }
+    cases.extend(unsaturated(run, has_etcd));
+    let with_before = |case: Case| {
+        let is_repeated = run.before.is_some() && case.target == Target::Cluster;
+        let before = is_repeated.then(|| Case {
+            target: Target::Before,
+            ..case.clone()
+        });
+        std::iter::once(case).chain(before)
+    };
+    cases.into_iter().flat_map(with_before).collect()
+}
+
+/// Returns the wanted cases that write far below saturation, as real sites do.
+fn unsaturated(run: &Run, has_etcd: bool) -> Vec<Case> {
+    let mut cases = Vec::new();
+    for &rate in &run.rates {
+        let like = Case {
+            name: STEADY.to_owned(),
+            speed: Speed::Steady(rate),
+            ..Case::closed(Scenario::LikeV1)
+        };
+        cases.push(like.clone());
+        if has_etcd {
+            cases.push(Case {
+                name: ETCD_STEADY.to_owned(),
+                target: Target::Etcd,
+                what: Workload::Etcd(RequestKind::Put),
+                ..like
+            });
+        }
+    }
+    if run.nodes > 1 {
+        cases.push(Case {
+            name: FOLLOWER.to_owned(),
+            connections: 1,
+            ..Case::closed(Scenario::LikeV1)
+        });
+    }
+    cases.retain(|case| is_wanted(run, &case.name));
     cases
 }
 
@@ -158,6 +228,11 @@ fn is_wanted(run: &Run, name: &str) -> bool {
     run.only.is_empty() || run.only.iter().any(|wanted| wanted == name)
 }
 
+pub(crate) fn has_etcd(run: &Run) -> bool {
+    let mut kinds = RequestKind::ALL.iter();
+    kinds.any(|kind| is_wanted(run, kind.name())) || is_wanted(run, ETCD_STEADY)
+}
+
 pub(crate) fn has_stack(run: &Run) -> bool {
     let mut kinds = stack::RequestKind::ALL.iter();
     kinds.any(|kind| is_wanted(run, kind.name()))
@@ -172,7 +247,7 @@ pub(crate) fn unknown(only: &[String]) -> Vec<&str> {
                 .iter()
                 .any(|kind| kind.name() == name)
             || OPEN.iter().any(|open| open.name == name)
-            || [LASTING, DEPTH].contains(&name)
+            || [STEADY, ETCD_STEADY, FOLLOWER, LASTING, DEPTH, MIXED].contains(&name)
     };
     only.iter()
         .map(String::as_str)
@@ -180,10 +255,21 @@ pub(crate) fn unknown(only: &[String]) -> Vec<&str> {
         .collect()
 }
 
+const STEADY: &str = "like-steady";
+const ETCD_STEADY: &str = "etcd-put-steady";
+/// Likes on one connection to a node that is not the leader.
+pub(crate) const FOLLOWER: &str = "like-follower";
+
 /// These are not cases, but `--only` accepts them.
 const DEPTH: &str = "depth";
 /// Likes for several minutes, once.
 pub(crate) const LASTING: &str = "like-lasting";
+/// A mix of requests for several minutes, on a large site.
+pub(crate) const MIXED: &str = "mixed";
+
+pub(crate) fn has_mixed(run: &Run) -> bool {
+    run.only.iter().any(|name| name == MIXED)
+}
 
 pub(crate) fn has_lasting(run: &Run) -> bool {
     is_wanted(run, LASTING)
@@ -191,4 +277,34 @@ pub(crate) fn has_lasting(run: &Run) -> bool {
 
 pub(crate) fn has_depth(run: &Run) -> bool {
     is_wanted(run, DEPTH)
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser as _;
+
+    use super::*;
+    use crate::{Cli, Command};
+
+    #[test]
+    fn cases_are_compared_at_the_same_rate() {
+        let line = "bench run --yin a --before b --only like-steady,etcd-put-steady,etcd-put,like-follower";
+        let Command::Run(run) = Cli::parse_from(line.split(' ')).command else {
+            panic!("another command");
+        };
+        let cases = cases(&run, true, false);
+        let mut pairs = Vec::new();
+        for case in &cases {
+            let others = cases.iter().filter(|other| case.is_compared_with(other));
+            pairs.extend(others.map(|other| format!("{}: {}", case.label(), other.label())));
+        }
+        let expected = [
+            "like-steady 50/s: like-steady 50/s (before)",
+            "like-steady 50/s: etcd-put-steady 50/s",
+            "like-steady 500/s: like-steady 500/s (before)",
+            "like-steady 500/s: etcd-put-steady 500/s",
+            "like-follower: like-follower (before)",
+        ];
+        assert_eq!(pairs, expected);
+    }
 }

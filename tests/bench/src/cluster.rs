@@ -4,11 +4,12 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
-use harness::cluster::{KEYS, Node, S3, command, query};
+use anyhow::{Context, Result, bail};
+use harness::cluster::{KEYS, Node, S3, command, query, query_text};
 use harness::process::{Process, run};
 
 use crate::baseline::ourselves;
+use crate::meter::{Log, Servers};
 use crate::process::{await_port, await_that, stop};
 use crate::quick;
 
@@ -54,6 +55,8 @@ pub(crate) struct Cluster {
     join_token: String,
     /// More lines of the configuration in production.
     more_settings: String,
+    /// The memory budget of each node, from its next start.
+    pub(crate) memory_bytes: Option<u64>,
     /// Whether data is being loaded; cheap settings are used then.
     is_loading: bool,
     /// Time from the start of the first node's process, on an empty directory, until it was ready.
@@ -82,6 +85,7 @@ impl Cluster {
             members,
             join_token: String::new(),
             more_settings: String::new(),
+            memory_bytes: None,
             is_loading: true,
             first_start: Duration::ZERO,
         };
@@ -150,6 +154,20 @@ impl Cluster {
         Ok(began.elapsed())
     }
 
+    /// Waits until all nodes have built their indexes. Before that, "For you" is not ranked.
+    pub(crate) fn await_indexes(&mut self) -> Result<()> {
+        for member in &mut self.members {
+            let process = member.process.as_mut().context("the node runs")?;
+            await_that(process, "done with its indexes", || {
+                let metrics = query_text(&member.data, "metrics").ok()?;
+                let is_ready =
+                    |name| metrics.contains(&format!("yin_index_ready{{index=\"{name}\"}} 1"));
+                (is_ready("feed") && is_ready("search")).then_some(())
+            })?;
+        }
+        Ok(())
+    }
+
     /// Lets the first node recount all counters and indexes of its state.
     pub(crate) fn verify(&self) -> Result<()> {
         let mut command = command(&self.yin);
@@ -189,6 +207,25 @@ impl Cluster {
 
     pub(crate) fn addresses(&self) -> Vec<SocketAddr> {
         self.members.iter().map(|member| member.http).collect()
+    }
+
+    /// Returns a node that is currently a follower.
+    pub(crate) fn follower(&self) -> Result<load::Node> {
+        for member in &self.members {
+            if query(&member.data, "status")?["role"] == "voter" {
+                return Ok(load::Node::at(member.http));
+            }
+        }
+        bail!("no node is a follower")
+    }
+
+    pub(crate) fn servers(&self) -> Servers {
+        let logs = self.members.iter().map(|it| Log::Yin(it.data.clone()));
+        Servers {
+            pids: self.pids(),
+            logs: logs.collect(),
+            other_datagrams_per_second: (self.members.len() > 1).then_some(0.0),
+        }
     }
 
     /// The S3 server is not among them.
@@ -263,6 +300,9 @@ impl Cluster {
         command.env("RUST_BACKTRACE", "0");
         // Transcoding the large uploads would disturb later measurements.
         command.env("YIN_MEDIA_JOBS_MAX", "0");
+        if let Some(bytes) = self.memory_bytes {
+            command.args(["--memory-bytes", &bytes.to_string()]);
+        }
         // `yin init` has created the first node. The others join once.
         if n > 0 && !node.data.join("identity.json").exists() {
             let first = self.members[0].cluster.to_string();

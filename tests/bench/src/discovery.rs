@@ -74,7 +74,7 @@ impl Discovery {
                 Arc::clone(&roster),
                 cursor.to_owned(),
             );
-            let sample = sample::measure(&cluster.pids(), Disk::of(dir)?, &plan, &case)?;
+            let sample = sample::measure(&cluster.servers(), Disk::of(dir)?, &plan, &case)?;
             let stats = sample.stats;
             let cpu_us = sample.server_cpu_us;
             ensure!(stats.errors.is_empty(), "{name}: {:?}", stats.errors);

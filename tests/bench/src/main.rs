@@ -6,6 +6,7 @@
 //! See [`cluster`] for the processes, [`baseline`] for the baselines, [`case`] for the measured
 //! operations, [`rounds`] for their order, and [`depth`] for large data sets.
 mod baseline;
+mod binary;
 mod case;
 mod cluster;
 mod delivery;
@@ -23,6 +24,7 @@ mod spread;
 mod stage;
 
 use std::net::SocketAddr;
+use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -56,6 +58,12 @@ struct Run {
     /// The built `yin` binary. Use a release build: results of a debug build are not meaningful.
     #[arg(long)]
     yin: PathBuf,
+    /// Another `yin` binary. Each case except `like-lasting` is also measured with it, and the ratios are printed.
+    #[arg(long)]
+    before: Option<PathBuf>,
+    /// The memory budget of each node of `--yin`, in bytes.
+    #[arg(long)]
+    memory_bytes: Option<u64>,
     /// Directory for data and results; the contents of its `run` folder are deleted.
     #[arg(long, default_value = "data/bench")]
     dir: PathBuf,
@@ -67,7 +75,7 @@ struct Run {
     /// Duration of one measurement in seconds. The warm-up takes another fifth of that.
     #[arg(long, default_value_t = 5.0)]
     seconds: f64,
-    /// Duration in seconds of the run that measures disk writes. A short run misses compactions.
+    /// Duration in seconds of `like-lasting` and `mixed`. A short run misses compactions.
     #[arg(long, default_value_t = 600.0)]
     lasting: f64,
     /// Amount of data: 1 is 10,000 users, 50,000 videos, 1,000,000 likes and 500,000 follows. 0 only tests the
@@ -79,13 +87,25 @@ struct Run {
     only: Vec<String>,
     #[arg(long, value_delimiter = ',', default_value = "1,64,256")]
     connections: Vec<usize>,
+    /// Writes per second of `like-steady` and `etcd-put-steady`.
+    #[arg(long, value_delimiter = ',', default_value = "50,500")]
+    rates: Vec<NonZeroU32>,
     /// Two numbers of objects, to compare the cost of a request. Restarts are timed with the larger
     /// one. The default takes ten minutes to fill.
     #[arg(long, value_delimiter = ',', default_value = "10000,10000000")]
     depth: Vec<usize>,
+    /// Seconds for which each case of `depth` first warms the larger site's caches. Default: `--seconds`.
+    #[arg(long)]
+    depth_warm_up: Option<f64>,
+    /// Number of objects for `mixed`, which runs only if `--only` names it.
+    #[arg(long, default_value_t = 1_000_000)]
+    mixed_objects: usize,
     /// The built `fill` (package micro); the default is the one beside this program.
     #[arg(long)]
     fill: Option<PathBuf>,
+    /// The `fill` for `--before`, if that build writes its files differently. Default: `--fill`.
+    #[arg(long, requires = "before")]
+    before_fill: Option<PathBuf>,
 }
 
 #[derive(Subcommand)]

@@ -1,12 +1,54 @@
-//! Reads the servers' resource usage from the kernel.
+//! Reads the servers' resource usage from the kernel and from their metrics.
+use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::Path;
-use std::time::Duration;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use harness::cluster::query_text;
+
+use crate::http::raw_response;
 
 /// The kernel's unit in `/proc/diskstats` for every disk.
 const SECTOR_BYTES: u64 = 512;
+
+/// The processes of one measured system.
+#[derive(Default)]
+pub(crate) struct Servers {
+    pub(crate) pids: Vec<u32>,
+    /// Empty if the system does not report its syncs.
+    pub(crate) logs: Vec<Log>,
+    /// What an idle cluster beside this system sends. `None` if this system sends no datagrams.
+    pub(crate) other_datagrams_per_second: Option<f64>,
+}
+
+/// The Raft log of one node.
+pub(crate) enum Log {
+    /// With the node's data directory.
+    Yin(PathBuf),
+    /// With the node's client address.
+    Etcd(SocketAddr),
+}
+
+impl Servers {
+    /// Returns the syncs of all logs so far. It fails if a node does not respond with its metrics.
+    pub(crate) fn log_syncs(&self) -> Result<f64> {
+        self.logs.iter().map(Log::syncs).sum()
+    }
+}
+
+impl Log {
+    fn syncs(&self) -> Result<f64> {
+        let (metrics, name) = match self {
+            Self::Yin(data) => (query_text(data, "metrics")?, "yin_log_syncs_total"),
+            Self::Etcd(address) => (
+                raw_response(*address, "GET", "/metrics")?,
+                "etcd_disk_wal_fsync_duration_seconds_count",
+            ),
+        };
+        number_behind(&metrics, name).with_context(|| format!("no metric {name}"))
+    }
+}
 
 /// The disk that the servers write to.
 #[derive(Clone, Copy, Debug)]
@@ -71,10 +113,53 @@ impl Usage {
 /// Returns the resident memory (`VmRSS`).
 pub(crate) fn resident_bytes(pid: u32) -> Option<u64> {
     let text = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-    Some(number_behind(&text, "VmRSS:")? * 1_024)
+    Some(number_behind::<u64>(&text, "VmRSS:")? * 1_024)
 }
 
-fn number_behind(text: &str, name: &str) -> Option<u64> {
+/// Returns the anonymous memory (`RssAnon`) of a process and its descendants; `None` if it has ended.
+pub(crate) fn anonymous_bytes(pid: u32) -> Option<u64> {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+    let mut bytes = number_behind::<u64>(&status, "RssAnon:")? * 1_024;
+    let command_line = |pid: u32| std::fs::read(format!("/proc/{pid}/cmdline")).ok();
+    for thread in std::fs::read_dir(format!("/proc/{pid}/task"))
+        .ok()?
+        .flatten()
+    {
+        // Threads and children may end at any time.
+        let children = std::fs::read_to_string(thread.path().join("children")).unwrap_or_default();
+        let children = children.split_whitespace().filter_map(|it| it.parse().ok());
+        // Until it executes its program, a child reports the memory of its parent.
+        let started = children.filter(|&child| command_line(child) != command_line(pid));
+        bytes += started.filter_map(anonymous_bytes).sum::<u64>();
+    }
+    Some(bytes)
+}
+
+/// Returns the datagrams per second that this network namespace sends during the next `period`.
+pub(crate) fn datagram_rate(period: Duration) -> Result<f64> {
+    let began = Instant::now();
+    let before = datagrams()?;
+    std::thread::sleep(period);
+    Ok((datagrams()? - before) / began.elapsed().as_secs_f64())
+}
+
+/// Returns the UDP datagrams that all processes in this network namespace have sent.
+pub(crate) fn datagrams() -> Result<f64> {
+    let snmp = std::fs::read_to_string("/proc/net/snmp").context("reading /proc/net/snmp")?;
+    sent_datagrams(&snmp).context("/proc/net/snmp has no count of sent datagrams")
+}
+
+/// Each protocol has a line of names, followed by a line of values.
+fn sent_datagrams(snmp: &str) -> Option<f64> {
+    let mut lines = snmp.lines().filter(|line| line.starts_with("Udp:"));
+    let column = lines
+        .next()?
+        .split(' ')
+        .position(|it| it == "OutDatagrams")?;
+    lines.next()?.split(' ').nth(column)?.parse().ok()
+}
+
+fn number_behind<T: std::str::FromStr>(text: &str, name: &str) -> Option<T> {
     let rest = text.lines().find_map(|line| line.strip_prefix(name))?;
     rest.split_whitespace().next()?.parse().ok()
 }
@@ -95,10 +180,29 @@ mod tests {
     #[test]
     fn numbers_are_found_by_name_and_device() {
         assert_eq!(number_behind("VmRSS:\t  12 kB\n", "VmRSS:"), Some(12));
-        assert_eq!(number_behind("VmHWM: 1 kB\n", "VmRSS:"), None);
+        assert_eq!(number_behind::<u64>("VmHWM: 1 kB\n", "VmRSS:"), None);
         let stats = " 254 0 vda 1 2 3 4 5 6 700 8 9\n 254 1 vda1 1 2 3 4 5 6 800 8 9\n";
         assert_eq!(sectors(stats, 254, 1), Some(800));
         assert_eq!(sectors(stats, 7, 0), None);
+        let snmp = "Tcp: OutSegs\nTcp: 1\nUdp: InDatagrams OutDatagrams\nUdp: 2 3\n";
+        assert_eq!(sent_datagrams(snmp), Some(3.0));
+    }
+
+    #[test]
+    fn anonymous_memory_includes_children() {
+        use std::io::Read as _;
+        use std::process::{Command, Stdio};
+
+        // dd fills its buffer, and then blocks on the pipe until that is closed.
+        let mut shell = Command::new("/bin/sh");
+        shell.args(["-c", "dd if=/dev/zero bs=16M count=1; true"]);
+        let mut shell = shell.stdout(Stdio::piped()).spawn().unwrap();
+        let mut output = shell.stdout.take().unwrap();
+        output.read_exact(&mut [0]).unwrap();
+        let bytes = anonymous_bytes(shell.id());
+        drop(output);
+        shell.wait().unwrap();
+        assert!(bytes >= Some(16 << 20), "{bytes:?}");
     }
 
     #[test]

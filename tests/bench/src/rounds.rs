@@ -7,6 +7,7 @@ use load::Scenario;
 
 use crate::Run;
 use crate::baseline::disk::{self, Sync};
+use crate::binary::Binary;
 use crate::case::{self, Case};
 use crate::depth::{self, Depth};
 use crate::process::log_folder;
@@ -28,6 +29,11 @@ pub(crate) fn run(run: &Run) -> Result<()> {
         "the duration of a measurement must be greater than 0"
     );
     depth::sizes(&run.depth)?;
+    ensure!(
+        run.mixed_objects >= depth::OBJECTS_MIN,
+        "mixed takes at least {} objects",
+        depth::OBJECTS_MIN
+    );
     let dir = run.dir.join("run");
     if dir.exists() {
         std::fs::remove_dir_all(&dir).with_context(|| format!("emptying {}", dir.display()))?;
@@ -35,14 +41,7 @@ pub(crate) fn run(run: &Run) -> Result<()> {
     std::fs::create_dir_all(&dir).with_context(|| format!("making {}", dir.display()))?;
     let dir = dir.canonicalize()?;
     let logs = log_folder(&dir)?;
-    let mut measured =
-        Stage::set(run, &dir, &logs).and_then(|stage| measure(run, stage, &dir, load_before));
-    // The first cluster has ended, so the next ones have the CPUs for themselves.
-    if let Ok(results) = &mut measured
-        && case::has_depth(run)
-    {
-        results.depth = Some(Depth::measure(run, &run.yin.canonicalize()?, &dir, &logs));
-    }
+    let measured = measure_all(run, &dir, &logs, load_before);
     // Logs are kept after an error, since they show its cause.
     let results = measured.with_context(|| format!("logs are in {}", logs.display()))?;
     for folder in [&dir, &logs] {
@@ -54,7 +53,25 @@ pub(crate) fn run(run: &Run) -> Result<()> {
     report::write(&results, &run.dir)
 }
 
-fn measure(run: &Run, stage: Stage, dir: &Path, load_before: String) -> Result<Results> {
+fn measure_all(run: &Run, dir: &Path, logs: &Path, load_before: String) -> Result<Results> {
+    let binaries = Binary::all(run)?;
+    let stage = Stage::set(run, &binaries, dir, logs)?;
+    let mut results = measure(run, stage, dir, load_before)?;
+    // The first clusters have ended, so the next ones have the CPUs for themselves.
+    if case::has_mixed(run) {
+        for binary in &binaries {
+            results
+                .cases
+                .push(depth::mixed::measure(run, binary, dir, logs)?);
+        }
+    }
+    if case::has_depth(run) {
+        results.depth = Some(Depth::measure(run, &binaries, dir, logs));
+    }
+    Ok(results)
+}
+
+fn measure(run: &Run, mut stage: Stage, dir: &Path, load_before: String) -> Result<Results> {
     let began = Instant::now();
     let cases = case::cases(run, stage.has_etcd(), stage.stack.is_some());
     let mut samples: Vec<Vec<Sample>> = cases.iter().map(|_| Vec::new()).collect();
@@ -62,15 +79,20 @@ fn measure(run: &Run, stage: Stage, dir: &Path, load_before: String) -> Result<R
     let mut rates = Rates::default();
     for round in 1..=run.rounds {
         syncs.push(disk::measure(dir)?);
+        stage.measure_idle()?;
         for (case, samples) in cases.iter().zip(&mut samples) {
             let sample = sample::take(&stage, case, run.seconds, round as u64, &rates)?;
             rates.learn(case, &sample);
             report(run, round, case, &sample);
             samples.push(sample);
-            stage.cluster.truncate_logs()?;
+            stage.site(case.target).cluster.truncate_logs()?;
         }
     }
-    let mut lines: Vec<Line> = cases.iter().zip(samples).map(Line::of).collect();
+    let mut lines: Vec<Line> = cases
+        .iter()
+        .zip(samples)
+        .map(|(case, samples)| Line::of(case, samples, &cases))
+        .collect();
     if case::has_lasting(run) {
         lines.push(lasting(run, &stage, &rates)?);
     }
@@ -78,7 +100,7 @@ fn measure(run: &Run, stage: Stage, dir: &Path, load_before: String) -> Result<R
     Ok(Results {
         settings: report::Settings::of(run, &stage),
         machine: report::Machine::now(load_before),
-        starts: stage.starts,
+        starts: stage.current.starts,
         syncs,
         depth: None,
         cases: lines,
@@ -93,15 +115,15 @@ fn lasting(run: &Run, stage: &Stage, rates: &Rates) -> Result<Line> {
     };
     let sample = sample::take(stage, &case, run.lasting, 1, rates)?;
     report(run, 1, &case, &sample);
-    stage.cluster.truncate_logs()?;
-    Ok(Line::of((&case, vec![sample])))
+    stage.current.cluster.truncate_logs()?;
+    Ok(Line::of(&case, vec![sample], &[]))
 }
 
 fn report(run: &Run, round: usize, case: &Case, sample: &Sample) {
     eprintln!(
         "round {round} of {}: {} at {} connections: {:.0}/s, {:.0} µs of server CPU time, {} errors",
         run.rounds,
-        case.name,
+        case.label(),
         case.connections,
         sample.stats.per_second,
         sample.server_cpu_us,

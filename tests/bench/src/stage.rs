@@ -11,26 +11,37 @@ use crate::Run;
 use crate::baseline::EtcdSite;
 use crate::baseline::etcd::{self, Etcd, RequestKind};
 use crate::baseline::stack::{PACKAGES, Programs, Stack};
+use crate::binary::Binary;
 use crate::case::{self, Target};
 use crate::cluster::{Cluster, RAISED};
-use crate::meter::{Disk, resident_bytes};
+use crate::meter::{Disk, Log, Servers, datagram_rate, resident_bytes};
 use crate::progress::Bars;
 
 /// Enough for large batches in the log, and not more uploads than a node accepts at once.
 const LOAD_CONNECTIONS: usize = 64;
 /// Enough names for concurrent logins of different users.
 const LOGIN_NAMES: usize = 64;
+/// The time for which the datagrams of idle clusters are counted.
+const IDLE_PERIOD: Duration = Duration::from_secs(3);
 
 pub(crate) struct Stage {
-    pub(crate) cluster: Cluster,
-    pub(crate) world: Arc<World>,
+    pub(crate) current: YinSite,
+    before: Option<YinSite>,
+    /// What one idle cluster sends, if there are two; otherwise 0.
+    idle_datagrams_per_second: f64,
     pub(crate) disk: Disk,
-    pub(crate) starts: Starts,
     etcd: Option<EtcdSite>,
     /// `None` also when no case needs it.
     pub(crate) stack: Option<Stack>,
     /// The program that is not installed, if any.
     pub(crate) stack_lacks: Option<&'static str>,
+}
+
+/// The cluster of one build, and its data.
+pub(crate) struct YinSite {
+    pub(crate) cluster: Cluster,
+    pub(crate) world: Arc<World>,
+    pub(crate) starts: Starts,
 }
 
 /// Start times, and the memory of an idle node.
@@ -44,10 +55,8 @@ pub(crate) struct Starts {
     pub(crate) idle_bytes: u64,
 }
 
-impl Stage {
-    pub(crate) fn set(run: &Run, dir: &Path, logs: &Path) -> Result<Self> {
-        let yin = run.yin.canonicalize();
-        let yin = yin.with_context(|| format!("no binary at {}", run.yin.display()))?;
+impl YinSite {
+    fn start(run: &Run, binary: &Binary, dir: &Path, logs: &Path) -> Result<Self> {
         let sizes = sizes(run);
         eprintln!(
             "data: {} users, {} videos, {} likes, {} follows (SCALE={})",
@@ -56,9 +65,9 @@ impl Stage {
         eprintln!(
             "{} nodes of {}; raised limits: {RAISED}",
             run.nodes,
-            yin.display()
+            binary.yin.display()
         );
-        let mut cluster = Cluster::bootstrap(&yin, dir, logs, run.nodes)?;
+        let mut cluster = binary.bootstrap("cluster", dir, logs, run.nodes)?;
         let nodes = cluster.nodes();
         let bars = Bars::default();
         let world = World::load(
@@ -71,13 +80,13 @@ impl Stage {
         );
         bars.end();
         let mut world = world.context("loading data")?;
+        world
+            .add_extras(&nodes[..1])
+            .context("adding blocks and descriptions")?;
         eprintln!(
             "all nodes have applied the data after {:.1} s",
             cluster.complete()?.as_secs_f64()
         );
-        if run.scale <= 0.0 {
-            cluster.disable_load_shedding();
-        }
         let full = cluster.restart_for_production()?;
         let resident = cluster.pids().into_iter().filter_map(resident_bytes);
         let starts = Starts {
@@ -85,21 +94,56 @@ impl Stage {
             full_ms: ms(full),
             idle_bytes: resident.max().unwrap_or_default(),
         };
+        cluster.await_indexes()?;
         let alone = Arc::get_mut(&mut world).context("nobody else has the world yet")?;
         alone
             .enrol(&nodes, LOGIN_NAMES)
             .context("registering users for logins")?;
-        let programs = find_stack();
-        let wanted = programs.as_ref().ok().filter(|_| case::has_stack(run));
         Ok(Self {
             cluster,
             world,
-            disk: Disk::of(dir)?,
             starts,
-            etcd: start_etcd(dir, logs)?,
-            stack: start_stack(wanted, sizes, dir, logs)?,
+        })
+    }
+}
+
+impl Stage {
+    pub(crate) fn set(run: &Run, binaries: &[Binary], dir: &Path, logs: &Path) -> Result<Self> {
+        let mut sites = binaries.iter().map(|it| YinSite::start(run, it, dir, logs));
+        let programs = find_stack();
+        let wanted = programs.as_ref().ok().filter(|_| case::has_stack(run));
+        Ok(Self {
+            current: sites.next().context("no binary")??,
+            before: sites.next().transpose()?,
+            idle_datagrams_per_second: 0.0,
+            disk: Disk::of(dir)?,
+            etcd: if case::has_etcd(run) {
+                start_etcd(dir, logs)?
+            } else {
+                None
+            },
+            stack: start_stack(wanted, sizes(run), dir, logs)?,
             stack_lacks: programs.as_ref().err().copied(),
         })
+    }
+
+    /// Measures what an idle cluster sends, since the kernel counts the datagrams of both together.
+    pub(crate) fn measure_idle(&mut self) -> Result<()> {
+        if self.before.is_some() {
+            let rate = datagram_rate(IDLE_PERIOD)? / 2.0;
+            eprintln!("an idle cluster sends {rate:.0} datagrams a second");
+            self.idle_datagrams_per_second = rate;
+        }
+        Ok(())
+    }
+
+    /// Returns the site of `--before` for [`Target::Before`], and otherwise that of `--yin`.
+    pub(crate) fn site(&self, target: Target) -> &YinSite {
+        if target == Target::Before {
+            self.before.as_ref().expect("only --before adds such cases")
+        } else {
+            &self.current
+        }
     }
 
     pub(crate) fn has_etcd(&self) -> bool {
@@ -109,7 +153,7 @@ impl Stage {
     /// Returns the nodes that speak HTTP/1.1.
     pub(crate) fn nodes(&self, target: Target) -> Vec<Node> {
         match target {
-            Target::Cluster => self.cluster.nodes(),
+            Target::Cluster | Target::Before => self.site(target).cluster.nodes(),
             Target::Stack => {
                 let stack = self.stack.as_ref();
                 let nodes = stack.map(|stack| stack.site.nodes.clone());
@@ -124,14 +168,24 @@ impl Stage {
         site.map(|site| site.addresses.clone()).unwrap_or_default()
     }
 
-    pub(crate) fn pids(&self, target: Target) -> Vec<u32> {
+    pub(crate) fn servers(&self, target: Target) -> Servers {
         match target {
-            Target::Cluster => self.cluster.pids(),
-            Target::Stack => {
-                let stack = self.stack.as_ref();
-                stack.map(|stack| stack.site.pids()).unwrap_or_default()
+            Target::Cluster | Target::Before => {
+                let mut servers = self.site(target).cluster.servers();
+                if let Some(rate) = &mut servers.other_datagrams_per_second {
+                    *rate = self.idle_datagrams_per_second;
+                }
+                servers
             }
-            Target::Etcd => self.etcd.as_ref().map(EtcdSite::pids).unwrap_or_default(),
+            Target::Stack => Servers {
+                pids: self.stack.iter().flat_map(|it| it.site.pids()).collect(),
+                ..Servers::default()
+            },
+            Target::Etcd => Servers {
+                pids: self.etcd.iter().flat_map(EtcdSite::pids).collect(),
+                logs: self.etcd_addresses().into_iter().map(Log::Etcd).collect(),
+                other_datagrams_per_second: None,
+            },
         }
     }
 }
@@ -149,11 +203,7 @@ fn start_etcd(dir: &Path, logs: &Path) -> Result<Option<EtcdSite>> {
         addresses,
         processes,
     };
-    Etcd {
-        nodes: site.addresses.clone(),
-        kind: RequestKind::Put,
-    }
-    .fill()?;
+    Etcd::new(&site.addresses, RequestKind::Put).fill()?;
     Ok(Some(site))
 }
 

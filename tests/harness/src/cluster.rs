@@ -75,6 +75,11 @@ pub fn serve(data: &Path, http: SocketAddr, cluster: &str, s3: SocketAddr) -> Ve
 
 /// [`Node::query`] for the node with this data directory.
 pub fn query(data: &Path, what: &str) -> Result<Value> {
+    Ok(serde_json::from_str(&query_text(data, what)?)?)
+}
+
+/// Like [`query`], for a response that is not JSON, such as `metrics`.
+pub fn query_text(data: &Path, what: &str) -> Result<String> {
     // A socket address holds only 107 bytes, so this goes through a descriptor.
     let file = open(
         admin_socket(data),
@@ -88,7 +93,7 @@ pub fn query(data: &Path, what: &str) -> Result<Value> {
     let response = std::io::read_to_string(socket)?;
     let (head, body) = response.split_once("\r\n\r\n").unwrap_or_default();
     ensure!(head.starts_with("HTTP/1.0 200"), "{response}");
-    Ok(serde_json::from_str(body)?)
+    Ok(body.to_owned())
 }
 
 /// The S3 server of a cluster.

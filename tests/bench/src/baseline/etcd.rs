@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use bytes::{BufMut as _, Bytes, BytesMut};
@@ -15,6 +16,7 @@ use load::rng::Rng;
 use load::{LoadError, Work};
 use prost::Message;
 use tokio::net::TcpStream;
+use tokio::sync::OnceCell;
 
 use super::message::{Compare, Put, Range, RequestOp, Txn, TxnResponse};
 use crate::process;
@@ -103,11 +105,17 @@ pub(crate) fn start(
     Ok((addresses, processes))
 }
 
-/// Clients of etcd with one HTTP/2 connection each.
+/// The clients of one measurement. They share one HTTP/2 connection per node, as in etcd's own library.
 #[derive(Clone)]
 pub(crate) struct Etcd {
-    pub(crate) nodes: Vec<SocketAddr>,
-    pub(crate) kind: RequestKind,
+    nodes: Arc<[Connection]>,
+    kind: RequestKind,
+}
+
+struct Connection {
+    address: SocketAddr,
+    /// Opened by the first client, and usable as long as that client's runtime runs.
+    sender: OnceCell<SendRequest<Full<Bytes>>>,
 }
 
 pub(crate) struct Client {
@@ -124,14 +132,11 @@ impl Work for Etcd {
     }
 
     async fn connect(&self, index: usize, seed: u64) -> Result<Client, LoadError> {
-        let address = self.nodes[index % self.nodes.len()];
-        let stream = TcpStream::connect(address).await.map_err(broken)?;
-        stream.set_nodelay(true).map_err(broken)?;
-        let made = handshake(TokioExecutor::new(), TokioIo::new(stream)).await;
-        let (sender, connection) = made.map_err(broken)?;
-        tokio::spawn(async move { drop(connection.await) });
+        let node = &self.nodes[index % self.nodes.len()];
+        let address = node.address;
+        let sender = node.sender.get_or_try_init(|| open(address)).await?;
         Ok(Client {
-            sender,
+            sender: sender.clone(),
             rng: Rng::new(seed ^ (index as u64) << 32),
             address,
         })
@@ -163,7 +168,18 @@ impl Work for Etcd {
 }
 
 impl Etcd {
-    pub(crate) fn fill(&self) -> Result<()> {
+    pub(crate) fn new(addresses: &[SocketAddr], kind: RequestKind) -> Self {
+        let nodes = addresses.iter().map(|&address| Connection {
+            address,
+            sender: OnceCell::new(),
+        });
+        Self {
+            nodes: nodes.collect(),
+            kind,
+        }
+    }
+
+    pub(crate) fn fill(self) -> Result<()> {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()?;
@@ -224,6 +240,15 @@ impl Client {
         }
         Ok(bytes.split_off(5))
     }
+}
+
+async fn open(address: SocketAddr) -> Result<SendRequest<Full<Bytes>>, LoadError> {
+    let stream = TcpStream::connect(address).await.map_err(broken)?;
+    stream.set_nodelay(true).map_err(broken)?;
+    let made = handshake(TokioExecutor::new(), TokioIo::new(stream)).await;
+    let (sender, connection) = made.map_err(broken)?;
+    tokio::spawn(async move { drop(connection.await) });
+    Ok(sender)
 }
 
 fn key(number: usize) -> Vec<u8> {

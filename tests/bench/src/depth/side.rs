@@ -1,5 +1,5 @@
 //! A single node with a preloaded state.
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,10 +10,11 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::Run;
+use crate::binary::{Binary, find};
 use crate::case::USUAL;
 use crate::cluster::Cluster;
 use crate::http::raw_response;
-use crate::meter::{Disk, Usage};
+use crate::meter::{Disk, Servers, Usage};
 use crate::sample::{Sample, measure};
 
 /// Number of likes that are measured before as many are revoked, uncounted. With 10,000 objects
@@ -54,8 +55,9 @@ struct RosterUser {
 pub(super) struct Side {
     pub(super) objects: usize,
     turn: u64,
-    cluster: Cluster,
-    world: Arc<World>,
+    pub(super) is_before: bool,
+    pub(super) cluster: Cluster,
+    pub(super) world: Arc<World>,
     disk: Disk,
     probes: Vec<User>,
     expected: Vec<(&'static str, u64)>,
@@ -63,37 +65,43 @@ pub(super) struct Side {
 
 impl Side {
     /// Starts a node in its own folder below `dir`, fills it while it is stopped, starts it again
-    /// and checks some profiles.
+    /// and checks some profiles. It returns when the indexes are built.
     pub(super) fn set(
         run: &Run,
+        name: &str,
         objects: usize,
-        yin: &Path,
+        binary: &Binary,
         dir: &Path,
         logs: &Path,
     ) -> Result<Self> {
-        let name = format!("depth-{objects}");
-        let dir = dir.join(&name);
-        let logs = logs.join(&name);
-        for folder in [&dir, &logs] {
-            std::fs::create_dir_all(folder)
-                .with_context(|| format!("making {}", folder.display()))?;
-        }
         let roster = dir.join("roster.json");
-        let mut cluster = Cluster::start(yin, &dir, &logs, 1)?;
-        if run.scale <= 0.0 {
-            cluster.disable_load_shedding();
-        }
-        cluster.while_stopped(|data| fill(&filler(run)?, data, objects, &roster))?;
+        let mut cluster = binary.bootstrap(&format!("{name}-{objects}"), dir, logs, 1)?;
+        cluster.complete()?;
+        cluster.while_stopped(|data| fill(&find(&binary.fill)?, data, objects, &roster))?;
         let text =
             std::fs::read(&roster).with_context(|| format!("reading {}", roster.display()))?;
         let roster: Roster = serde_json::from_slice(&text).context("what `fill` wrote")?;
         let turn = if run.scale > 0.0 { TURN } else { TURN_SHORT };
-        let side = Self::with(objects, turn, cluster, Disk::of(&dir)?, roster);
+        let mut side = Self::with(binary, objects, turn, cluster, Disk::of(dir)?, roster);
+        side.world
+            .add_extras(&side.cluster.nodes())
+            .context("adding blocks and descriptions")?;
+        // This moves the additions from the memtable to the database.
+        side.cluster.restart_for_production()?;
+        side.rest();
+        side.cluster.await_indexes()?;
         side.check()?;
         Ok(side)
     }
 
-    fn with(objects: usize, turn: u64, cluster: Cluster, disk: Disk, roster: Roster) -> Self {
+    fn with(
+        binary: &Binary,
+        objects: usize,
+        turn: u64,
+        cluster: Cluster,
+        disk: Disk,
+        roster: Roster,
+    ) -> Self {
         let expected = vec![
             ("follow_count", roster.follow_count),
             ("work_count", roster.work_count),
@@ -109,6 +117,7 @@ impl Side {
         Self {
             objects,
             turn,
+            is_before: binary.is_before,
             cluster,
             disk,
             probes: users.iter().step_by(every).cloned().collect(),
@@ -175,7 +184,12 @@ impl Side {
             world: Arc::clone(&self.world),
             scenario,
         };
-        measure(&self.cluster.pids(), self.disk, &plan, &api)
+        // Syncs are not reported here, so no metrics are requested.
+        let servers = Servers {
+            pids: self.cluster.pids(),
+            ..Servers::default()
+        };
+        measure(&servers, self.disk, &plan, &api)
     }
 
     /// Waits until earlier flushes and compactions are done, at most two minutes.
@@ -215,16 +229,6 @@ impl From<RosterUser> for User {
             token: somebody.token,
         }
     }
-}
-
-/// Returns the path of `fill`: from the flag, or beside this program.
-fn filler(run: &Run) -> Result<PathBuf> {
-    let path = match &run.fill {
-        Some(path) => path.clone(),
-        None => std::env::current_exe()?.with_file_name("fill"),
-    };
-    path.canonicalize()
-        .with_context(|| format!("no binary at {}", path.display()))
 }
 
 /// Runs `fill` on the state of the node that `data` belongs to. `fill` prints its own progress.

@@ -34,6 +34,7 @@ pub(crate) struct Settings {
     pub(crate) seconds: f64,
     pub(crate) lasting: f64,
     pub(crate) scale: f64,
+    pub(crate) memory_bytes: Option<u64>,
     pub(crate) has_etcd: bool,
     /// The one of MariaDB and Redis that is not installed, if any.
     pub(crate) stack_lacks: Option<&'static str>,
@@ -55,6 +56,8 @@ pub(crate) struct Line {
     pub(crate) name: String,
     pub(crate) is_ours: bool,
     pub(crate) connections: usize,
+    /// The names of the lines with as many connections, to which this one is shown as a ratio.
+    pub(crate) compared_with: Vec<String>,
     pub(crate) samples: Vec<Sample>,
 }
 
@@ -66,6 +69,7 @@ impl Settings {
             seconds: run.seconds,
             lasting: run.lasting,
             scale: run.scale,
+            memory_bytes: run.memory_bytes,
             has_etcd: stage.has_etcd(),
             stack_lacks: stage.stack_lacks,
             raised: RAISED,
@@ -97,10 +101,12 @@ pub(crate) fn machine_load() -> String {
 }
 
 impl Line {
-    pub(crate) fn of((case, samples): (&Case, Vec<Sample>)) -> Self {
+    pub(crate) fn of(case: &Case, samples: Vec<Sample>, all: &[Case]) -> Self {
+        let others = all.iter().filter(|other| case.is_compared_with(other));
         Self {
-            name: case.name.clone(),
-            is_ours: case.target == Target::Cluster,
+            name: case.label(),
+            is_ours: matches!(case.target, Target::Cluster | Target::Before),
+            compared_with: others.map(Case::label).collect(),
             connections: case.connections,
             samples,
         }
@@ -114,6 +120,9 @@ impl Line {
 /// Prints the tables and writes `results.json` to `dir`.
 pub(crate) fn write(results: &Results, dir: &Path) -> Result<()> {
     println!("{}\n", table::cases(results));
+    if let Some(ratios) = table::ratios(&results.cases) {
+        println!("{ratios}\n");
+    }
     if let Some(depth) = &results.depth {
         println!("{}\n", table::depth(depth));
     }

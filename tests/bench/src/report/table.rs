@@ -5,6 +5,7 @@ use comfy_table::presets::ASCII_MARKDOWN;
 use comfy_table::{CellAlignment, Table};
 
 use super::{Line, Results};
+use crate::binary::label;
 use crate::depth::{Depth, Point, Round};
 use crate::sample::Sample;
 use crate::spread::Spread;
@@ -21,7 +22,10 @@ pub(super) fn cases(results: &Results) -> String {
         "server µs/op (min–max)",
         "client µs/op",
         "disk B/op",
+        "syncs/op",
+        "datagrams/op",
         "MB",
+        "anon MB/node",
         "errors",
     ]);
     for line in &results.cases {
@@ -33,6 +37,10 @@ pub(super) fn cases(results: &Results) -> String {
             let spread = line.spread(of);
             spread.map_or_else(String::new, |spread: Spread| spread.text(0))
         };
+        let count = |of: fn(&Sample) -> Option<f64>| {
+            let spread = Spread::of(line.samples.iter().filter_map(of));
+            spread.map_or_else(String::new, |spread| format!("{:.2}", spread.median))
+        };
         table.add_row([
             line.name.clone(),
             line.connections.to_string(),
@@ -43,7 +51,10 @@ pub(super) fn cases(results: &Results) -> String {
             range(|sample| sample.server_cpu_us),
             median(|sample| sample.stats.client_cpu_us, 0),
             median(|sample| sample.written_bytes, 0),
+            count(|sample| sample.log_syncs),
+            count(|sample| sample.datagrams),
             median(|sample| sample.resident_bytes as f64 / 1e6, 0),
+            median(|sample| sample.anonymous_bytes as f64 / 1e6, 0),
             errors(line)
                 .iter()
                 .map(|(_, count)| count)
@@ -66,31 +77,77 @@ pub(super) fn cases(results: &Results) -> String {
     text
 }
 
+/// Returns the ratios to the other build and to etcd; `None` if there are none.
+pub(super) fn ratios(lines: &[Line]) -> Option<String> {
+    let mut table = table(&[
+        "case",
+        "divided by",
+        "conn",
+        "server CPU",
+        "syncs",
+        "datagrams",
+        "p50",
+        "p99",
+    ]);
+    for line in lines {
+        let others = lines.iter().filter(|other| {
+            other.connections == line.connections && line.compared_with.contains(&other.name)
+        });
+        for other in others {
+            let cell = |of: fn(&Sample) -> Option<f64>| ratio(&line.samples, &other.samples, of);
+            table.add_row([
+                line.name.clone(),
+                other.name.clone(),
+                line.connections.to_string(),
+                cell(|sample| Some(sample.server_cpu_us)),
+                cell(|sample| sample.log_syncs),
+                cell(|sample| sample.datagrams),
+                cell(|sample| Some(sample.stats.latency.p50_us)),
+                cell(|sample| Some(sample.stats.latency.p99_us)),
+            ]);
+        }
+    }
+    (!table.is_empty()).then(|| table.to_string())
+}
+
+/// Divides the values of each round, and formats the spread of these ratios.
+fn ratio<T>(rounds: &[T], others: &[T], of: fn(&T) -> Option<f64>) -> String {
+    let pairs = rounds.iter().zip(others);
+    let ratios = pairs.filter_map(|(round, other)| Some(of(round)? / of(other)?));
+    let spread = Spread::of(ratios.filter(|ratio| ratio.is_finite()));
+    spread.map_or_else(String::new, |spread| spread.text(2))
+}
+
 /// Names of the columns of [`depth_rows`].
-pub(super) const DEPTH: [&str; 5] = [
+pub(super) const DEPTH: [&str; 7] = [
     "large data sets",
     "objects",
     "op/s (min–max)",
     "server µs/op (min–max)",
+    "÷ before",
+    "anon MB",
     "errors",
 ];
 
 /// Returns a line for each case and size, followed by the restarts.
-pub(super) fn depth_rows(depth: &Depth) -> Vec<[String; 5]> {
+pub(super) fn depth_rows(depth: &Depth) -> Vec<[String; 7]> {
     let range = |point: &Point, of: fn(&Round) -> f64, digits: usize| {
         let spread = Spread::of(point.rounds.iter().map(of));
         spread.map_or_else(String::new, |spread| spread.text(digits))
     };
-    let mut rows: Vec<[String; 5]> = depth
+    let mut rows: Vec<[String; 7]> = depth
         .points
         .iter()
         .map(|point| {
             let errors: u64 = point.rounds.iter().map(|round| round.errors).sum();
+            let before = depth.before(point).map_or(&[][..], |it| &it.rounds);
             [
-                point.case.to_owned(),
+                label(point.case, point.is_before),
                 point.objects.to_string(),
                 range(point, |round| round.per_second, 0),
                 range(point, |round| round.server_cpu_us, 1),
+                ratio(&point.rounds, before, |round| Some(round.server_cpu_us)),
+                range(point, |round| round.anonymous_bytes as f64 / 1e6, 0),
                 errors.to_string(),
             ]
         })
@@ -100,6 +157,8 @@ pub(super) fn depth_rows(depth: &Depth) -> Vec<[String; 5]> {
             "kill -9 to first correct response".to_owned(),
             depth.objects[1].to_string(),
             format!("{} s", spread.text(2)),
+            String::new(),
+            String::new(),
             String::new(),
             String::new(),
         ]);

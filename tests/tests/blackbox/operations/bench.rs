@@ -107,7 +107,7 @@ fn run_the_bench() {
 fn check_depth(depth: &Value) {
     assert_eq!(depth["missing"], Value::Null);
     let points = depth["points"].as_array().expect("points");
-    assert_eq!(points.len(), 6, "three cases at two sizes: {depth:#}");
+    assert_eq!(points.len(), 8, "four cases at two sizes: {depth:#}");
     for point in points {
         assert_eq!(point["rounds"][0]["errors"], 0, "{point:#}");
     }
