@@ -17,7 +17,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::{VoteRequest, VoteResponse};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep_until};
 use transport::network::PeerId;
 
 use crate::codec;
@@ -30,7 +30,9 @@ use crate::types::{Types, Vote};
 pub(crate) async fn run(core: Arc<Core>) {
     let tick = core.heartbeat() / 2;
     loop {
-        sleep(tick).await;
+        let due = Instant::now() + tick;
+        sleep_until(due).await;
+        core.election_timer.lock().on_wakeup(due.elapsed());
         let Ok(raft) = core.raft() else { continue };
         update_timer(&core, &raft);
         let slack = slack(&core, &raft);

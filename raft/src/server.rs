@@ -150,7 +150,8 @@ impl ServiceHandler {
                 if let leader_check::Probe::Replace(_) = probe {
                     voter_check::check(&core, &raft, from).await?;
                 }
-                Ok(codec::encode(&leader_check::respond(&core, &raft, &probe)))
+                let response = leader_check::respond(&core, &raft, from.0, &probe).await;
+                Ok(codec::encode(&response))
             }
             service::VOTERS => Ok(codec::encode(&Voters::known(&core, &running(&core)?))),
             service::SNAPSHOT_KEPT => {

@@ -266,8 +266,11 @@ async def injected(cluster, fault, leader, seconds):
 async def measure(cluster, fault, seconds):
     """Returns the longest gap, whether each write sent after 5 s failed, and the number of new terms."""
 
+    # Voters back off if a successor becomes slow within 20 probes, so the rounds would not be independent.
+    healthy_seconds = 12 if fault == "flap" else 2
+
     async def is_healthy():
-        return all(succeeded and end - start < 1 for _, start, end, succeeded in await load(cluster, 2))
+        return all(succeeded and end - start < 1 for _, start, end, succeeded in await load(cluster, healthy_seconds))
 
     await until("fast writes at all nodes", is_healthy)
     leader, term = await leadership(cluster)

@@ -19,7 +19,7 @@ import urllib.parse
 import urllib.request
 
 from cluster import OPENER, TIMEOUT_S, Cluster, call, publish, register, until, v1, without_media_jobs
-from network import PRIVATE_ADDRESS, Link, Network, Throttle, require_own_namespace
+from network import Link, Network, Throttle, require_own_namespace
 
 READY_S = 10
 GAP_S = 2
@@ -47,7 +47,8 @@ def site(yin, work, voters, learners):
 def join_behind_nat(cluster, node):
     """All such nodes have the same private address and port."""
     cluster.network.translate(node, cluster.network.new_public_address(node))
-    cluster.cluster[node] = f"{PRIVATE_ADDRESS}:7001"
+    # The default, which the node must replace by itself.
+    cluster.cluster[node] = "127.0.0.1:7001"
     began = time.monotonic()
     cluster.spawn_node(node, *cluster.join_flags())
     cluster.wait_until_ready(node, READY_S)

@@ -1,13 +1,16 @@
 //! Replaces a leader that is alive but slow, whether its link, its disk or its CPU is the cause.
 //!
 //! The followers decide, because such a leader may be unable to complete a transfer. Each voter probes the leader
-//! through the stream that carries its clients' writes. If the probes stay slow, it tests whether it could do much
-//! better: a quorum must also find the leader slow, have fast disks, and quickly receive twice what the leader
-//! delivers in a second. The test fails if all nodes are equally slow, or if the load would saturate any leader.
+//! through the stream that carries its clients' writes, and the leader responds once that voter has its log.
+//!
+//! If the probes stay slow, the voter tests whether it could do much better: a quorum must also find the leader slow,
+//! have fast disks and no stalls, and quickly receive twice what the leader delivers in a second.
+//! The test fails if all nodes are equally slow, or if the load would saturate any leader.
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use openraft::async_runtime::watch::WatchReceiver as _;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 use transport::network::{Error, PeerId};
@@ -17,11 +20,18 @@ use crate::codec::{self, Raw};
 use crate::core::{Core, Leadership, Raft};
 use crate::message::service;
 use crate::store::disk_monitor::STALL_AFTER;
+use crate::types::index_of;
 
-/// In heartbeat intervals: the pause between probes, the latency at which one is slow, and its timeout.
+/// In heartbeat intervals: the pause between probes, the latency at which one is always slow, the usual wait for its
+/// response, and the latency that counts for a probe without one.
 const INTERVAL: u32 = 2;
 const SLOW: u32 = 3;
+const WAIT: u32 = 4;
 const TIMEOUT: u32 = 10;
+/// Below this latency, a probe is not slow merely because earlier ones were much faster.
+const SLOW_MIN: Duration = Duration::from_millis(200);
+/// A slow leader is tolerated this much longer than a silent one.
+const GRACE: Duration = Duration::from_secs(1);
 /// A successor must be faster by this factor.
 const ADVANTAGE: u32 = 3;
 /// The size of a test of the links. A leader that would need a larger one is busy, not slow.
@@ -31,6 +41,8 @@ const TEST_BYTES_MAX: u64 = 4 << 20;
 const DOUBLINGS_MAX: u32 = 10;
 /// This many consecutive fast probes end that backoff.
 const HEALTHY_PROBES: u32 = 20;
+/// This many cancel a successful test. A flapping link passes one or two.
+const RECOVERED_PROBES: u32 = 3;
 
 /// A request of [`service::PROBE`] or [`service::LINK_TEST`].
 #[derive(Debug, Serialize, Deserialize)]
@@ -43,7 +55,7 @@ pub(crate) enum Probe<'a> {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ProbeResponse {
-    /// What this node's disk adds to a write.
+    /// What this node's disk, or a follower's stalls, add to a write.
     pub(crate) delay: Duration,
     /// This node finds the leader slow, has none, or is a leader without a quorum.
     pub(crate) wants_leader: bool,
@@ -53,12 +65,14 @@ pub(crate) struct ProbeResponse {
 #[derive(Default)]
 struct LeaderCheck {
     leadership: Leadership,
-    /// The time spent in slow probes, less that in fast ones.
+    /// The time spent in slow probes, less half of that in fast ones.
     slow_for: Duration,
     /// When `slow_for` was last zero, and the bytes that this node had applied by then.
     baseline: Option<(Instant, u64)>,
     fast_probes: u32,
-    /// A test has succeeded, and no two consecutive probes were fast since.
+    /// The lowest latency of this leader.
+    fastest: Option<Duration>,
+    /// A test has succeeded, and the leader has not recovered since.
     is_faster: bool,
     /// Tests and replacements since a leader was last healthy.
     attempts: u32,
@@ -68,8 +82,13 @@ struct LeaderCheck {
 /// Probes the leader while this node is one of at least three voters. Never returns.
 pub(crate) async fn run(core: Arc<Core>) {
     let mut check = LeaderCheck::default();
+    let mut last_probe = Instant::now();
     loop {
-        sleep(core.heartbeat() * INTERVAL).await;
+        // After a probe that timed out, clients are waiting.
+        if last_probe.elapsed() < core.heartbeat() * WAIT {
+            sleep(core.heartbeat() * INTERVAL).await;
+        }
+        last_probe = Instant::now();
         let leadership = core.leader();
         if leadership != check.leadership {
             check.follow(&core, leadership);
@@ -87,11 +106,20 @@ pub(crate) async fn run(core: Arc<Core>) {
     }
 }
 
-pub(crate) fn respond(core: &Core, raft: &Raft, probe: &Probe<'_>) -> ProbeResponse {
+pub(crate) async fn respond(
+    core: &Core,
+    raft: &Raft,
+    from: u64,
+    probe: &Probe<'_>,
+) -> ProbeResponse {
     let disk = &core.applied.disk;
     let is_active = is_active(core, raft);
     let Leadership { term, leader } = core.leader();
     if leader == Some(core.me()) {
+        // Otherwise the response shows the fault by itself.
+        if is_active && disk.age() < core.heartbeat() {
+            until_replicated(raft, from).await;
+        }
         return ProbeResponse {
             delay: disk.age(),
             wants_leader: !is_active,
@@ -102,7 +130,7 @@ pub(crate) fn respond(core: &Core, raft: &Raft, probe: &Probe<'_>) -> ProbeRespo
         core.election_timer.lock().fence(*term, core.election());
     }
     ProbeResponse {
-        delay: disk.latency(),
+        delay: own_delay(core),
         wants_leader,
     }
 }
@@ -131,8 +159,8 @@ impl LeaderCheck {
         let (round_trip, delay) = measure(core, leader).await;
         let elapsed = began.elapsed().min(round_trip);
         let latency = round_trip + delay;
-        let is_slow = latency >= core.heartbeat() * SLOW;
-        let limit = core.election() * 5 / 4;
+        let is_slow = self.is_slow(latency, core.heartbeat());
+        let limit = core.election() / 2 + GRACE;
         self.record(is_slow, elapsed + core.heartbeat() * INTERVAL, limit);
         let slow_term = if self.slow_for >= limit / 4 {
             self.leadership.term
@@ -159,10 +187,19 @@ impl LeaderCheck {
             };
             // The first test is free, and shows whether the second is needed.
             if bytes <= TEST_BYTES_MAX && test(core, &raft, leader, 0, latency).await {
+                // This one is about bandwidth, so it may take several round trips.
+                let latency = latency.max(core.heartbeat() * TIMEOUT);
                 self.is_faster = test(core, &raft, leader, bytes, latency).await;
                 self.back_off(core);
             }
         }
+    }
+
+    /// The profile's limit alone would miss heavy loss between voters that are nearer than the profile assumes.
+    fn is_slow(&mut self, latency: Duration, heartbeat: Duration) -> bool {
+        let fastest = self.fastest.map_or(latency, |it| it.min(latency));
+        self.fastest = Some(fastest);
+        latency >= heartbeat * SLOW || latency >= SLOW_MIN.max(fastest * ADVANTAGE)
     }
 
     fn record(&mut self, is_slow: bool, time: Duration, limit: Duration) {
@@ -170,9 +207,9 @@ impl LeaderCheck {
             (self.slow_for, self.fast_probes) = ((self.slow_for + time).min(limit), 0);
             return;
         }
-        self.slow_for = self.slow_for.saturating_sub(time);
+        self.slow_for = self.slow_for.saturating_sub(time / 2);
         self.fast_probes = self.fast_probes.saturating_add(1);
-        self.is_faster &= self.fast_probes < 2;
+        self.is_faster &= self.fast_probes < RECOVERED_PROBES;
         if self.slow_for.is_zero() {
             self.baseline = None;
         }
@@ -220,10 +257,12 @@ impl LeaderCheck {
 async fn measure(core: &Core, leader: u64) -> (Duration, Duration) {
     let began = Instant::now();
     let timeout = core.heartbeat() * TIMEOUT;
+    // The leader is not blamed for its distance, or for this node's own delay.
+    let wait = core.heartbeat() * WAIT + core.slack(leader) + own_delay(core) * ADVANTAGE;
     let body = codec::encode(&Probe::Measure(Raw(&[])));
     let response = core
         .network
-        .request(PeerId(leader), service::PROBE, body, timeout);
+        .request(PeerId(leader), service::PROBE, body, wait.min(timeout));
     let response = response.await;
     let round_trip = began.elapsed().min(timeout);
     match response.map(|it| decode(&it)) {
@@ -253,10 +292,36 @@ async fn test(core: &Core, raft: &Raft, leader: u64, bytes: u64, latency: Durati
             .network
             .request(PeerId(node), service::LINK_TEST, body, limit);
         let response = decode(&response.await.ok()?)?;
-        let delay = response.delay.max(core.applied.disk.latency());
+        let delay = response.delay.max(own_delay(core));
         Some(response.wants_leader && began.elapsed().saturating_add(delay) <= limit)
     };
     poll_quorum(core, raft, is_fast).await
+}
+
+/// Waits until `follower` has the entries that this leader has now. The log travels on another connection than the
+/// probe, and on a lossy link either may be seconds behind the other. The probe's timeout limits the wait.
+async fn until_replicated(raft: &Raft, follower: u64) {
+    let mut metrics = raft.data_metrics();
+    let last = index_of(metrics.borrow_watched().last_log.as_ref());
+    loop {
+        let matched = metrics
+            .borrow_watched()
+            .replication
+            .as_ref()
+            .and_then(|it| it.get(&follower).copied());
+        if matched.is_none_or(|it| index_of(it.as_ref()) >= last)
+            || metrics.changed().await.is_err()
+        {
+            return;
+        }
+    }
+}
+
+/// Returns what this node's disk or its stalls would add to a write, which needs the CPU twice. A test alone would not
+/// show stalls, because it can fall between two.
+fn own_delay(core: &Core) -> Duration {
+    let stall = core.election_timer.lock().stall() * 2;
+    stall.max(core.applied.disk.latency())
 }
 
 fn decode(response: &[u8]) -> Option<ProbeResponse> {

@@ -34,6 +34,8 @@ pub(crate) struct ElectionTimer {
     has_deferred: bool,
     /// The term whose leader is ignored, and until when.
     fence: Option<(u64, Instant)>,
+    /// The longest delay of a recent tick.
+    stall: Duration,
 }
 
 impl ElectionTimer {
@@ -53,6 +55,7 @@ impl ElectionTimer {
             is_polling: false,
             has_deferred: false,
             fence: None,
+            stall: Duration::ZERO,
         };
         timer.draw_delay();
         timer
@@ -107,6 +110,16 @@ impl ElectionTimer {
             self.delay = self.delay.saturating_sub(tick);
         }
         self.delay.is_zero()
+    }
+
+    /// Records that this process woke up `late` for a tick. Earlier delays halve every eleven ticks.
+    pub(crate) fn on_wakeup(&mut self, late: Duration) {
+        self.stall = late.min(self.timeout()).max(self.stall * 15 / 16);
+    }
+
+    /// Returns how long this process has recently had to wait for a CPU.
+    pub(crate) fn stall(&self) -> Duration {
+        self.stall
     }
 
     /// Makes the timer expire at its next tick.
