@@ -90,7 +90,9 @@ impl Dialler {
         expected: Option<PeerId>,
         activity: Activity,
     ) -> Result<PeerConnection, DialFailure> {
-        let (connection, proven) = self.connect(address, expected, activity).await?;
+        let (connection, proven) = self
+            .connect(&self.endpoint, address, expected, activity)
+            .await?;
         let peer = proven.peer;
         let objection = match expected {
             Some(expected) if expected != peer => Some(format!(
@@ -127,8 +129,13 @@ impl Dialler {
     }
 
     /// Returns the node that responds at `address`, by its certificate. It can be this node.
+    ///
+    /// It dials from a new port, for which the peer's own packets cannot have opened a NAT or firewall.
     pub(crate) async fn node_at(&self, address: SocketAddr) -> Result<PeerId, String> {
-        let connected = self.connect(address, None, Activity::Busy).await;
+        let bind = |own: SocketAddr| quinn::Endpoint::client(SocketAddr::new(own.ip(), 0));
+        let endpoint = self.endpoint.local_addr().and_then(bind);
+        let endpoint = endpoint.map_err(|error| error.to_string())?;
+        let connected = self.connect(&endpoint, address, None, Activity::Busy).await;
         let (connection, proven) = connected.map_err(|failure| failure.reason)?;
         connection.close(close_codes::BYE, b"");
         Ok(proven.peer)
@@ -149,6 +156,7 @@ impl Dialler {
 
     async fn connect(
         &self,
+        endpoint: &quinn::Endpoint,
         address: SocketAddr,
         expected: Option<PeerId>,
         activity: Activity,
@@ -159,8 +167,7 @@ impl Dialler {
         };
         let mut config = self.config.read().clone();
         config.transport_config(tls::transport(activity));
-        let connecting = self
-            .endpoint
+        let connecting = endpoint
             .connect_with(config, address, &name)
             .map_err(|error| error.to_string())?;
         let connection = timeout(DIAL_TIME, connecting)

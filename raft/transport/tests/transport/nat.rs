@@ -52,7 +52,9 @@ async fn translate(
         // Errors of UDP sockets are lost packets.
         tokio::select! {
             Ok(bytes) = inside.recv(&mut outgoing) => drop(outside.send_to(&outgoing[..bytes], public).await),
-            Ok(bytes) = outside.recv(&mut incoming) => drop(inside.send(&incoming[..bytes]).await),
+            Ok((bytes, from)) = outside.recv_from(&mut incoming) => if from == public {
+                drop(inside.send(&incoming[..bytes]).await);
+            },
             request = rebind.recv() => {
                 let Some(done) = request else { return };
                 outside = UdpSocket::bind(LOOPBACK).await.unwrap();
@@ -104,4 +106,16 @@ async fn peers_with_the_same_private_address_get_their_own_replies() {
         public.message(message.address, message.body);
         assert_eq!(bounded(replies.recv()).await.unwrap().body, name);
     }
+}
+
+#[tokio::test]
+async fn a_mapping_that_the_peer_opened_does_not_make_it_dialable() {
+    let cluster = Cluster::new();
+    let public = cluster.node(1);
+    let mut inbox = public.messages().unwrap();
+    let private = Translated::start(cluster.node(2), &public).await;
+    private.node.message(private.inside, "hello".into());
+    let mapped = bounded(inbox.recv()).await.unwrap().address;
+    call_peer(&public, 2, FORWARD, b"x").await.unwrap();
+    assert!(public.node_at(mapped).await.is_err());
 }
