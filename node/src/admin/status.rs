@@ -175,6 +175,14 @@ fn warning_of_stall(node: u64) -> String {
 fn warnings_of_cluster(status: &StatusResponse, members: &MemberList) -> Vec<String> {
     let others = stalled(members).into_iter().filter(|it| *it != status.node);
     let mut warnings = Vec::from_iter(others.map(warning_of_stall));
+    if status.voters_alive == 0 && status.learners.contains(&status.node) {
+        warnings.push(
+            "this learner reaches no voter, so it has no quorum: check its own network connection, and that outgoing \
+             UDP is allowed. Then run `yin status` on a voter"
+                .to_owned(),
+        );
+        return warnings;
+    }
     if status.leader.is_none() {
         warnings.push(
             "no leader is known, so writes are blocked: `yin members` shows which nodes are down"

@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
 use anyhow::{Result, ensure};
 use transport::address::is_outbound_only;
-use yin_data::directory::DataDirectory;
+use yin_data::directory::StoredIdentity;
 
 use crate::config::host_port::HostPort;
 use crate::config::settings::ClusterConfig;
@@ -14,13 +14,14 @@ use crate::config::settings::ClusterConfig;
 ///
 /// # Errors
 /// When the node would advertise a wildcard, because it has no peers.
-pub(crate) fn complete(cluster: &mut ClusterConfig, directory: &DataDirectory) -> Result<()> {
-    // A later step of the startup reports an unreadable identity.
-    let identity = directory.identity().ok().flatten();
-    let stored = identity
-        .iter()
-        .flat_map(|it| it.other_nodes())
-        .map(|(_, address)| address);
+pub(crate) fn complete(
+    cluster: &mut ClusterConfig,
+    identity: Option<&StoredIdentity>,
+) -> Result<()> {
+    let peers = identity
+        .map(StoredIdentity::other_nodes)
+        .unwrap_or_default();
+    let stored = peers.into_iter().map(|(_, address)| address);
     let stored = Vec::from_iter(stored.filter(|it| !is_outbound_only(*it)));
     complete_for(cluster, &stored, source_towards)
 }
@@ -33,7 +34,7 @@ fn complete_for(
     let listen = cluster.listen.address;
     let is_default = cluster.listen == ClusterConfig::default().listen;
     let has_peers = !stored.is_empty() || !cluster.join.is_empty();
-    if cluster.advertise.is_none() && has_peers && (is_default || listen.ip().is_unspecified()) {
+    if has_peers && (is_default || cluster.advertised().address.ip().is_unspecified()) {
         let named = cluster
             .join
             .iter()
@@ -45,17 +46,16 @@ fn complete_for(
             .next();
         let own = peer.and_then(|peer| route(peer).ok());
         let is_local = peer.is_some_and(|it| it.ip().is_loopback() || Some(it.ip()) == own);
-        if is_default && is_local {
-            return Ok(());
-        }
-        if is_default {
+        if is_default && !is_local {
             cluster.listen =
                 SocketAddr::new(wildcard(peer.unwrap_or(listen)), listen.port()).into();
         }
-        // A node that starts before its network is up works as an outbound-only learner.
-        let advertise = SocketAddr::new(own.unwrap_or(Ipv4Addr::LOCALHOST.into()), listen.port());
-        tracing::info!(listen = %cluster.listen, %advertise, "chose the cluster addresses");
-        cluster.advertise = Some(advertise.into());
+        if cluster.advertise.is_none() && cluster.listen.address.ip().is_unspecified() {
+            // A node that starts before its network is up works as an outbound-only learner.
+            let own = own.unwrap_or(Ipv4Addr::LOCALHOST.into());
+            cluster.advertise = Some(SocketAddr::new(own, listen.port()).into());
+        }
+        tracing::info!(listen = %cluster.listen, advertise = %cluster.advertised(), "chose the cluster addresses");
     }
     let advertised = cluster.advertised();
     ensure!(
@@ -116,6 +116,8 @@ mod tests {
         }
         let stored = [SocketAddr::from(([192, 0, 2, 1], 7001))];
         assert_eq!(addresses("", &stored).unwrap(), private);
+        let forwarded = addresses("advertise = '192.0.2.9:7001'", &stored).unwrap();
+        assert_eq!(forwarded, "0.0.0.0:7001 192.0.2.9:7001");
         let error = addresses("listen = '0.0.0.0:7001'", &[]).unwrap_err();
         assert!(error.to_string().contains("--cluster-advertise"));
     }

@@ -512,12 +512,6 @@ mod tests {
     }
 
     #[test]
-    fn a_wildcard_needs_an_advertised_address() {
-        let text = "data = \"x\"\n[cluster]\nlisten = \"0.0.0.0:7001\"";
-        assert!(parse(text).unwrap_err().to_string().contains("advertise"));
-    }
-
-    #[test]
     fn a_join_token_may_lie_in_a_file() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), "secret\n").unwrap();

@@ -101,8 +101,14 @@ impl Observer {
     pub(crate) fn stuck(&self) -> BTreeSet<NodeId> {
         let members = self.members.borrow().clone();
         let previous = std::mem::replace(&mut *self.previous.lock(), members.clone());
-        let mut stuck = without_progress(&previous, &members, &self.replica.survey().silent);
         let status = self.replica.status();
+        let mut unresponsive = self.replica.survey().silent.clone();
+        // If a running leader does not respond, it is this node that is cut off.
+        if let Some(leader) = status.leader.filter(|it| unresponsive.contains(it)) {
+            let is_running = self.gossiping().contains(&leader);
+            unresponsive = BTreeSet::from_iter(is_running.then_some(self.me));
+        }
+        let mut stuck = without_progress(&previous, &members, &unresponsive);
         stuck.retain(|node| status.addresses.contains_key(node) && status.leader != Some(*node));
         lasting(&self.stuck_since, &stuck, STUCK_AFTER)
     }

@@ -39,7 +39,6 @@ use crate::admin::page::report;
 use crate::admin::{availability, drain};
 use crate::config::host_port::with_remedy;
 use crate::config::operators;
-use crate::config::own_address;
 use crate::config::settings::Config;
 use crate::membership::admission::ClusterAdmission;
 use crate::membership::observer::Observer;
@@ -76,7 +75,6 @@ pub(crate) async fn run(mut config: Config) -> Result<ExitReason> {
     let operator_ports = operator_ports.into_iter().flatten().count() + redirects;
     let files = OpenFiles::claim((operator_ports * operators::CONNECTIONS_MAX) as u64);
     let directory = Arc::new(DataDirectory::lock(&config.data)?);
-    own_address::complete(&mut config.cluster, &directory)?;
     let run_count = RunCount::begin(&directory);
     let (https, acme) = acme::open(&config, &directory)?;
     // Take the ports before bootstrapping or joining a cluster.
@@ -99,7 +97,8 @@ pub(crate) async fn run(mut config: Config) -> Result<ExitReason> {
         report::service(&admin_state),
         availability::service(&admin_state),
     ];
-    let (bucket, identity, stores) = prepare::node(&config, files, &directory, &startup).await?;
+    let (bucket, identity, stores) =
+        prepare::node(&mut config, files, &directory, &startup).await?;
     tasks.backups.access.moved_to = bucket.bucket.clone();
     startup.report("starting replication");
     let own_stores = stores.clone();

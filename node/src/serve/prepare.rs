@@ -11,6 +11,7 @@ use yin_data::log_and_state::{LogAndState, OpenResult};
 use yin_data::open_files::OpenFiles;
 use yin_data::{log_and_state, media_cache};
 
+use crate::config::own_address;
 use crate::config::settings::Config;
 use crate::membership::join;
 use crate::serve::startup::Startup;
@@ -19,12 +20,12 @@ use crate::telemetry::logs::disk::DiskOptions;
 use crate::telemetry::logs::line;
 
 /// Opens the bucket, reads or gets the node's identity, and opens its stores. A new node joins here. A
-/// corrupt one joins again under a new id.
+/// corrupt one joins again under a new id. It also completes the cluster addresses in `config`.
 ///
 /// # Errors
 /// When a setting cannot work, this build is too old for the data, or the cluster rejects the node.
 pub(crate) async fn node(
-    config: &Config,
+    config: &mut Config,
     files: OpenFiles,
     directory: &Arc<DataDirectory>,
     startup: &Startup,
@@ -38,7 +39,9 @@ pub(crate) async fn node(
     if let Some(aside) = aside.await? {
         tracing::warn!(kept = %aside.display(), "completed an interrupted change of identity");
     }
-    let (bucket, mut identity) = match directory.identity()? {
+    let stored = directory.identity()?;
+    own_address::complete(&mut config.cluster, stored.as_ref())?;
+    let (bucket, mut identity) = match stored {
         Some(identity) => {
             let local = || MonitoredBucket::open_local(&config.s3, directory);
             let bucket = match startup.when_disk_has_space(directory.path(), local).await? {
