@@ -288,11 +288,15 @@ async fn test(core: &Core, raft: &Raft, leader: u64, bytes: u64, latency: Durati
     let limit = latency / ADVANTAGE;
     let is_fast = |node| async move {
         let body = (node != leader).then(|| body.clone())?;
+        let lost = core.network.lost_packets(PeerId(node));
         let response = core
             .network
             .request(PeerId(node), service::LINK_TEST, body, limit);
         let response = decode(&response.await.ok()?)?;
         let delay = response.delay.max(own_delay(core));
+        // If this link loses packets too, it may be as bad as the leader's, and merely idle.
+        let is_lossy = core.network.lost_packets(PeerId(node)) > lost;
+        let limit = if is_lossy { limit / ADVANTAGE } else { limit };
         Some(response.wants_leader && began.elapsed().saturating_add(delay) <= limit)
     };
     poll_quorum(core, raft, is_fast).await

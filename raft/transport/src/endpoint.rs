@@ -293,6 +293,11 @@ impl Network for Endpoint {
         Some(connection.quic.rtt())
     }
 
+    fn lost_packets(&self, peer: PeerId) -> u64 {
+        let connection = self.shared.pool.open_connection(peer);
+        connection.map_or(0, |it| it.quic.stats().path.lost_packets)
+    }
+
     fn sent(&self) -> SentCounts {
         self.shared.counters.sent()
     }

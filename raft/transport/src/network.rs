@@ -198,6 +198,11 @@ pub trait Network: Send + Sync + 'static {
     /// Returns the smoothed round-trip time to `peer`, if there is a connection.
     fn round_trip(&self, peer: PeerId) -> Option<Duration>;
 
+    /// Returns how many packets to `peer` were lost on the current direct connection; 0 if that is unknown.
+    fn lost_packets(&self, _peer: PeerId) -> u64 {
+        0
+    }
+
     /// Returns what this node has sent since it started, excluding connection maintenance.
     fn sent(&self) -> SentCounts;
 

@@ -235,6 +235,10 @@ impl Network for RelayNetwork {
         relayed.or_else(|| self.direct.round_trip(peer))
     }
 
+    fn lost_packets(&self, peer: PeerId) -> u64 {
+        self.direct.lost_packets(peer)
+    }
+
     fn sent(&self) -> SentCounts {
         self.direct.sent()
     }
