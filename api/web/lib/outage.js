@@ -17,6 +17,8 @@ export const isCutOff = new Store(false);
 /** The nodes that were cut off when they were last checked. */
 export const cutOffNodes = new Set();
 let detection = new AbortController();
+/** A response was stale, and no probe has been answered since. A guest may cause no further response. */
+let isInDoubt = false;
 let isChecking = false;
 let checkedAt = -Infinity;
 let timer;
@@ -33,10 +35,11 @@ async function check() {
   clearTimeout(timer);
   const node = currentNode.value;
   const state = await probe(node);
+  if (state !== "unreachable") isInDoubt = false;
   if (state === "current") recover();
   else if (node === currentNode.value && (state === "lagging" || isCutOff.value)) await leave(node);
   [isChecking, checkedAt] = [false, performance.now()];
-  if (isCutOff.value) timer = setTimeout(check, RECHECK_MS);
+  if (isCutOff.value || isInDoubt) timer = setTimeout(check, RECHECK_MS);
 }
 
 async function leave(node) {
@@ -75,4 +78,8 @@ async function probe(node) {
   return isLagging(response) ? "lagging" : "current";
 }
 
-laggingResponses.subscribe(() => isCutOff.value || check());
+laggingResponses.subscribe(() => {
+  if (isCutOff.value) return;
+  isInDoubt = true;
+  check();
+});
