@@ -19,8 +19,8 @@ use crate::codec;
 use crate::election::timer::ElectionTimer;
 use crate::interface::{Error, Reading, Status};
 use crate::leader_breaker::LeaderBreaker;
-use crate::members::learner_pacing::LearnerPacing;
 use crate::members::member_survey::{LearnerReports, Survey};
+use crate::members::pacing::Pacing;
 use crate::members::voter_check::VoterCheck;
 use crate::message::WriteOutcome;
 use crate::options::{Options, Parts};
@@ -117,7 +117,7 @@ pub(crate) struct Core {
     /// The members' responses to the latest check.
     pub(crate) survey: Mutex<Arc<Survey>>,
     pub(crate) learner_reports: LearnerReports,
-    pub(crate) pacing: LearnerPacing,
+    pub(crate) pacing: Pacing,
     seal: Mutex<Option<Seal>>,
 }
 
@@ -197,7 +197,7 @@ impl Core {
             own_requests: AtomicU64::new(u64::try_from(started).unwrap_or(0)),
             survey: Mutex::default(),
             learner_reports: LearnerReports::default(),
-            pacing: LearnerPacing::default(),
+            pacing: Pacing::default(),
             seal: Mutex::default(),
         }
     }

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::core::{Core, Leadership};
 use crate::interface::Error;
-use crate::members::learner_pacing;
+use crate::members::pacing;
 use crate::options::BREAKER_RULES;
 
 /// The origin of a request.
@@ -99,7 +99,7 @@ async fn late(core: &Core, breaker: &CircuitBreaker) {
         .leader
         .map_or(Duration::ZERO, |it| core.slack(it));
     sleep((distance + core.applied.disk.latency() * 3).min(slow_after * 2)).await;
-    let interval = learner_pacing::heartbeat_interval(core, core.me());
+    let interval = pacing::heartbeat_interval(core, core.me());
     let heard_until = core.leader_contact.last() + interval + core.heartbeat() * 2;
     if core.leader().leader.is_none() || heard_until < Instant::now() {
         sleep_until(began + slow_after.max(core.election() * 2)).await;

@@ -1,10 +1,10 @@
 //! Cluster membership: membership changes, placement of voters and the leader, and health checks.
 pub(crate) mod health;
 pub mod leader_placement;
-pub(crate) mod learner_pacing;
 pub(crate) mod maintenance;
 pub mod member_survey;
 pub(crate) mod membership;
+pub(crate) mod pacing;
 pub mod plan;
 pub mod role_reason;
 pub mod round_trips;

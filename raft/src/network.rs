@@ -25,7 +25,7 @@ use transport::network::{Error, Network, PeerId, Service};
 
 use crate::codec::{self, Raw};
 use crate::core::Core;
-use crate::members::learner_pacing;
+use crate::members::pacing;
 use crate::message::{
     Appended, SnapshotHead, SnapshotRest, SnapshotTaken, Transfer, Transferred, WireVoteRequest,
     WireVoteResponse, encode_append, service,
@@ -165,7 +165,7 @@ impl Peer {
     /// Returns how long to wait instead of sending this client's request, if it is a heartbeat that is not due.
     fn dropped_heartbeat(&self) -> Option<Duration> {
         let core = self.core.upgrade().filter(|_| self.is_heartbeat)?;
-        (!learner_pacing::admit_heartbeat(&core, self.peer.0)).then(|| core.heartbeat() / 2)
+        (!pacing::admit_heartbeat(&core, self.peer.0)).then(|| core.heartbeat() / 2)
     }
 
     /// Returns whether another append may start while `in_flight` are in progress.
@@ -186,8 +186,7 @@ impl Peer {
             let [last, committed] =
                 [last_of(&request), request.leader_commit].map(|id| index_of(id.as_ref()));
             let core = peer.core.upgrade().filter(|_| !peer.is_heartbeat);
-            let pause =
-                core.and_then(|core| learner_pacing::pause(&core, peer.peer.0, last, committed));
+            let pause = core.and_then(|core| pacing::pause(&core, peer.peer.0, last, committed));
             Some((request, (peer, input, pause)))
         };
         Box::pin(futures_util::stream::unfold(

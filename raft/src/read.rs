@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use crate::core::Core;
 use crate::interface::{Consistency, Error, Reading};
 use crate::leader_breaker::{self, RequestOrigin};
-use crate::members::learner_pacing;
+use crate::members::pacing;
 use crate::read::position::Position;
 use crate::read::session_lease::member;
 
@@ -105,9 +105,7 @@ async fn reach(
     {
         return Err(Error::FuturePosition);
     }
-    if core.applied.progress.applied() < position.index
-        && learner_pacing::is_learner(core, core.me())
-    {
+    if core.applied.progress.applied() < position.index && pacing::is_learner(core, core.me()) {
         // Requesting a read index ends the leader's pause. If the queue is full, other reads request one.
         let _ = core.reads.try_send(tokio::sync::oneshot::channel().0);
     }

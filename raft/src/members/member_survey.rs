@@ -19,7 +19,7 @@ use transport::network::PeerId;
 
 use crate::codec;
 use crate::core::Core;
-use crate::members::learner_pacing::is_learner;
+use crate::members::pacing::is_learner;
 use crate::message::{NodeInfo, service};
 use crate::time::stamp::{ClockReading, MajorityClocks};
 

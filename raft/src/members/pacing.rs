@@ -22,7 +22,7 @@ const HEARTBEAT_DIVISOR: u32 = 5;
 
 /// What the clients of each peer are waiting for.
 #[derive(Default)]
-pub(crate) struct LearnerPacing(Mutex<BTreeMap<u64, watch::Sender<Demand>>>);
+pub(crate) struct Pacing(Mutex<BTreeMap<u64, watch::Sender<Demand>>>);
 
 #[derive(Default)]
 struct Demand {
@@ -36,7 +36,7 @@ struct Demand {
 /// Suspends the pacing of one peer until it is dropped.
 pub(crate) struct WriteGuard(watch::Sender<Demand>);
 
-impl LearnerPacing {
+impl Pacing {
     fn of(&self, node: u64) -> watch::Sender<Demand> {
         self.0.lock().entry(node).or_default().clone()
     }
