@@ -38,7 +38,7 @@ use crate::store::snapshot_transfer::{IncomingSnapshots, OutgoingSnapshots};
 use crate::store::state_machine::{AppliedState, StateMachine};
 use crate::time::clock::Clock;
 use crate::time::stamp::Stamps;
-use crate::types::{Types, Vote};
+use crate::types::{LogId, Types, Vote};
 use crate::write::origins::WriteOrigins;
 
 pub(crate) type Raft = openraft::Raft<Types, StateMachine>;
@@ -118,6 +118,8 @@ pub(crate) struct Core {
     pub(crate) survey: Mutex<Arc<Survey>>,
     pub(crate) learner_reports: LearnerReports,
     pub(crate) pacing: Pacing,
+    /// The latest entry of writes that this node has committed as the leader.
+    pub(crate) last_committed: Mutex<Option<LogId>>,
     seal: Mutex<Option<Seal>>,
 }
 
@@ -198,6 +200,7 @@ impl Core {
             survey: Mutex::default(),
             learner_reports: LearnerReports::default(),
             pacing: Pacing::default(),
+            last_committed: Mutex::default(),
             seal: Mutex::default(),
         }
     }

@@ -36,6 +36,7 @@ use crate::store::snapshot::{SnapshotData, SnapshotOf};
 use crate::store::snapshot_schedule;
 use crate::store::snapshot_transfer;
 use crate::types::{LogId, Member, Payload, Types, Vote, index_of};
+use crate::write::commit_index;
 
 /// Bytes of appends to one follower that are in progress at once, unless a single append is larger.
 const APPEND_BYTES_IN_FLIGHT: usize = 2 << 20;
@@ -286,7 +287,11 @@ impl RaftNetworkV2<Types> for Peer {
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
         let peer = self.clone();
-        let mut requests = self.paced(input).fuse();
+        let mut requests = self.paced(input);
+        if !self.is_heartbeat {
+            requests = commit_index::defer(Weak::clone(&self.core), self.peer.0, requests);
+        }
+        let mut requests = requests.fuse();
         let mut in_flight = FuturesOrdered::new();
         // Like `buffered`, with a limit that can change.
         let responses = futures_util::stream::poll_fn(move |context| {

@@ -13,7 +13,6 @@ use tokio::time::Instant;
 use crate::core::Core;
 use crate::interface::{Consistency, Error, Reading};
 use crate::leader_breaker::{self, RequestOrigin};
-use crate::members::pacing;
 use crate::read::position::Position;
 use crate::read::session_lease::member;
 
@@ -105,8 +104,8 @@ async fn reach(
     {
         return Err(Error::FuturePosition);
     }
-    if core.applied.progress.applied() < position.index && pacing::is_learner(core, core.me()) {
-        // Requesting a read index ends the leader's pause. If the queue is full, other reads request one.
+    if core.applied.progress.applied() < position.index {
+        // Requesting a read index ends the leader's pacing. If the queue is full, other reads request one.
         let _ = core.reads.try_send(tokio::sync::oneshot::channel().0);
     }
     let soon = deadline.min(Instant::now() + read_index::time_limit(core));

@@ -19,6 +19,7 @@ use crate::codec;
 use crate::core::{Core, Raft};
 use crate::election::{self, leader_check};
 use crate::members::membership;
+use crate::members::pacing;
 use crate::members::voter_check::{self, Voters};
 use crate::message::{
     Admin, Appended, NodeInfo, ReadIndex, Revocation, SnapshotHead, SnapshotRest, SnapshotTaken,
@@ -33,7 +34,7 @@ use crate::status;
 use crate::store::snapshot::snapshot_of;
 use crate::store::snapshot_transfer::{self, ArrivedPart, BrokenTransfer};
 use crate::types::{Entry, LogId, Payload, Vote};
-use crate::write::proposer;
+use crate::write::{commit_index, proposer};
 
 /// All services of this crate.
 pub(crate) fn handlers(core: &Arc<Core>) -> Handlers {
@@ -119,12 +120,14 @@ impl ServiceHandler {
                 core.write_origins.note(from.0, writes.len());
                 // The rest is for the way back: an outcome that arrives too late counts as unknown.
                 let timeout = left.mul_f32(0.9);
-                let _unpaced = core.pacing.begin_write(from.0);
+                let is_paced = pacing::is_learner(&core, from.0);
+                let _unpaced = is_paced.then(|| core.pacing.begin_write(from.0));
                 let outcomes = proposer::propose_forwarded(&core, from.0, writes, timeout).await;
-                core.pacing.require(from.0, core.applied.progress.applied());
-                Ok(codec::encode(&outcomes))
+                Ok(commit_index::encode_response(&core, from.0, &outcomes))
             }
             service::READ_INDEX => {
+                // A read at a known position need not wait for the quorum below.
+                core.pacing.require(from.0, core.applied.progress.applied());
                 let raft = running(&core)?;
                 match read_index::respond_as_leader(&core, &raft).await {
                     Some(response) => {

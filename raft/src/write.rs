@@ -4,6 +4,7 @@
 //! Retries are safe because the state machine deduplicates by request id. The caller gets "not applied" only if
 //! no attempt can have reached the log.
 pub(crate) mod batcher;
+pub(crate) mod commit_index;
 pub(crate) mod origins;
 pub(crate) mod proposer;
 

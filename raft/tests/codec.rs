@@ -222,6 +222,13 @@ fn requests_and_outcomes_keep_their_bytes() {
             }),
             "0102026e6fc801".to_owned(),
         ),
+        (
+            codec::encode(&(
+                Vec::<WriteOutcome>::new(),
+                codec::WireLogId::from(log_id(2, 300)),
+            )),
+            "010002ac02".to_owned(),
+        ),
         (codec::encode(&ReadIndex::At(300)), "0100ac02".to_owned()),
         (codec::encode(&ReadIndex::NoQuorum), "0102".to_owned()),
         (

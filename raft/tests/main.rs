@@ -25,4 +25,5 @@ mod stale_copies;
 mod subscriber;
 mod suite;
 pub(crate) mod support;
+mod write_cost;
 mod zones;

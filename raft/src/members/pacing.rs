@@ -3,6 +3,7 @@
 //! openraft treats a learner like a voter: it sends a heartbeat for each read index, and two appends for each entry.
 //! No quorum includes a learner, so the network layer drops most of those heartbeats, and pauses between appends.
 //! The pause ends as soon as a client of that learner writes, or reads an entry that the learner lacks.
+//! Voters get each entry at once, and only [their commit index](crate::write::commit_index) waits for such a client.
 //!
 //! Pacing affects only latency. A dropped heartbeat is reported as failed, never as acknowledged.
 use std::collections::BTreeMap;
@@ -45,6 +46,15 @@ impl Pacing {
     pub(crate) fn require(&self, node: u64, index: u64) {
         self.of(node)
             .send_modify(|it| it.index = it.index.max(index));
+    }
+
+    /// Waits until a client of `node` needs an entry after `index`.
+    pub(crate) fn until_required(&self, node: u64, index: u64) -> impl Future<Output = ()> + use<> {
+        let mut demand = self.of(node).subscribe();
+        async move {
+            // Fails if the replica has stopped, which ends the wait too.
+            let _ = demand.wait_for(|it| it.index > index).await;
+        }
     }
 
     pub(crate) fn begin_write(&self, node: u64) -> WriteGuard {

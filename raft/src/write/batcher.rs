@@ -11,10 +11,12 @@ use tokio::sync::{Semaphore, SemaphorePermit, mpsc, oneshot};
 use tokio::time::{Instant, timeout};
 use transport::network::{Error as NetworkError, PeerId};
 
-use crate::codec::{self, SequenceBuilder};
+use crate::codec::SequenceBuilder;
 use crate::core::{Core, leader_replaced, yield_to_others};
 use crate::message::{Write, WriteOutcome, service};
 use crate::queued::{Missing, MissingReason, OutgoingWrite, queued_write};
+use crate::types::LogId;
+use crate::write::commit_index;
 
 /// Sends `write` to `leader`, and waits at most `timeout` for its outcome.
 pub(crate) async fn forward(
@@ -143,18 +145,20 @@ impl Request {
         tokio::pin!(pending);
         // A slow leader must not block writes for another one. So the place is free again after two
         // heartbeats.
-        let response = match timeout(core.heartbeat() * 2, &mut pending).await {
+        let response = timeout(core.heartbeat() * 2, &mut pending).await;
+        drop(place);
+        let response = match response {
             Ok(response) => response,
-            Err(_) => {
-                drop(place);
-                pending.await
-            }
+            Err(_) => pending.await,
         };
         match outcomes(response, responses.len()) {
-            ControlFlow::Continue(outcomes) => {
+            ControlFlow::Continue((outcomes, committed)) => {
                 for (waiter, outcome) in responses.into_iter().zip(outcomes) {
                     // Fails if the caller has given up.
                     let _ = waiter.send(outcome);
+                }
+                if let Some(committed) = committed {
+                    commit_index::learn(core, self.leader, committed).await;
                 }
             }
             ControlFlow::Break(same) => {
@@ -166,16 +170,18 @@ impl Request {
     }
 }
 
-/// Returns an outcome for each of `count` writes, or one outcome for all of them.
+/// Returns an outcome for each of `count` writes with the leader's commit, or one outcome for all of them.
 fn outcomes(
     response: Result<Bytes, NetworkError>,
     count: usize,
-) -> ControlFlow<WriteOutcome, Vec<WriteOutcome>> {
+) -> ControlFlow<WriteOutcome, (Vec<WriteOutcome>, Option<LogId>)> {
     let unknown = |reason: String| ControlFlow::Break(WriteOutcome::Unknown { reason });
     match response {
-        Ok(response) => match codec::decode::<Vec<WriteOutcome>>("outcomes of writes", &response) {
-            Ok(outcomes) if outcomes.len() == count => ControlFlow::Continue(outcomes),
-            Ok(outcomes) => unknown(format!(
+        Ok(response) => match commit_index::decode_response(&response) {
+            Ok((outcomes, committed)) if outcomes.len() == count => {
+                ControlFlow::Continue((outcomes, committed))
+            }
+            Ok((outcomes, _)) => unknown(format!(
                 "the response to {count} writes contained {} outcomes",
                 outcomes.len()
             )),

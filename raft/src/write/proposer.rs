@@ -3,6 +3,9 @@
 //! When the log can accept another entry, all queued writes go into it. Under load an entry therefore carries
 //! many commands, while a single write is proposed immediately. A few entries are in flight concurrently, so a
 //! batch need not wait for the previous one's sync.
+//!
+//! An entry costs about ten times as much as one more command in it. While writes overlap, the first write of an
+//! entry therefore waits briefly for others (group commit). The writes of a single client never overlap.
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -31,6 +34,9 @@ use crate::read::session_lease::leader::{begin_revocation, revoke_leases};
 use crate::status;
 use crate::time::entry_times::EntryMoment;
 use crate::types::{CommandBatch, Types};
+
+/// How long the first write of a group waits for others. Timers round up by at most 1 ms.
+const GROUP_DELAY: Duration = Duration::from_millis(3);
 
 /// Proposes `write` of a client of this node, if this node leads. Waits at most `timeout` for its outcome.
 pub(crate) async fn propose(core: &Core, write: Write, timeout: Duration) -> WriteOutcome {
@@ -208,7 +214,9 @@ pub(crate) async fn run(core: Arc<Core>, mut queue: mpsc::Receiver<QueuedWrite>)
     let mut stopping = core.stopping.subscribe();
     let mut in_flight = FuturesUnordered::new();
     // The first write of a new leader that has not compared clocks yet. Others wait in the queue.
-    let mut held = None;
+    let mut held: Option<QueuedWrite> = None;
+    // When the previous entry began, if it had several writes.
+    let mut last_group: Option<Instant> = None;
     loop {
         let has_capacity = in_flight.len() < core.options.limits.entries_in_flight_max
             || (in_flight.len() < FAR_IN_FLIGHT_MAX && is_quorum_far(&core));
@@ -220,10 +228,25 @@ pub(crate) async fn run(core: Arc<Core>, mut queue: mpsc::Receiver<QueuedWrite>)
             first = queue.recv(), if has_capacity && held.is_none() => first,
         };
         let Some(first) = first else { return };
+        let delay = GROUP_DELAY.saturating_sub(first.waited());
+        let follows_group = last_group.is_some_and(|it| it.elapsed() < 3 * GROUP_DELAY);
+        if (follows_group || !in_flight.is_empty()) && !delay.is_zero() {
+            let delay = tokio::time::sleep(delay);
+            tokio::pin!(delay);
+            // Earlier entries complete meanwhile.
+            loop {
+                tokio::select! {
+                    biased;
+                    Some(()) = in_flight.next(), if !in_flight.is_empty() => {}
+                    () = &mut delay => break,
+                }
+            }
+        }
         yield_to_others().await;
         match stamp(&core) {
             Ok(Some(stamp)) => {
                 if let Some(entry) = gather(&core, stamp, first, &mut queue) {
+                    last_group = (entry.responses.len() > 1).then(Instant::now);
                     in_flight.push(entry.propose(&core));
                 }
             }
@@ -396,6 +419,9 @@ impl NextEntry {
             Ok(written) => {
                 metrics::histogram!("yin_raft_commit_seconds").record(begun.elapsed());
                 let id = written.log_id;
+                let mut last_committed = core.last_committed.lock();
+                *last_committed = (*last_committed).max(Some(id));
+                drop(last_committed);
                 let queued = begun.checked_sub(self.waited).unwrap_or(begun);
                 let times = &core.applied.times;
                 times.note_at(id.index(), EntryMoment::Queued, queued);
