@@ -28,6 +28,8 @@ pub mod local;
 pub mod memory;
 mod partial;
 pub mod problem;
+pub mod rejected_write;
+pub mod rules;
 mod store_clock;
 pub mod trace_context;
 mod transport;

@@ -2,6 +2,11 @@
 //!
 //! Local files are checked by size at startup and every hour, and by checksum every 30 days, together with their copies
 //! in the backup. A bucket checks itself, so its blobs are examined only after a read has failed, or on request.
+//! [`bucket_contents`] checks that it is the right bucket.
+mod bucket_contents;
+mod bucket_rules;
+mod lost;
+
 use std::time::Duration;
 
 use anyhow::Result;
@@ -10,9 +15,12 @@ use jobs::{Job, Spec};
 use model::cluster::{backup, bucket, timeline};
 use yin_data::backup_location::BackupLocation;
 use yin_data::bucket::integrity::{UnknownFiles, insert};
-use yin_data::bucket::local;
+use yin_data::bucket::{MonitoredBucket, local};
 use yin_data::disk_space;
 
+use self::bucket_contents::CheckContents;
+use self::bucket_rules::ReadRules;
+use self::lost::CheckLost;
 use crate::source::BackupSource;
 use crate::store::BackupStore;
 use crate::stored_file::StoredFile;
@@ -35,7 +43,7 @@ pub struct Scrub {
 }
 
 impl Scrub {
-    pub fn jobs(&self) -> [Box<dyn Job>; 3] {
+    pub fn jobs(&self, bucket: &MonitoredBucket) -> [Box<dyn Job>; 6] {
         let [suspects, sizes, hashes] = [(); 3].map(|()| self.clone());
         [
             Spec::every_node("check-failed-videos")
@@ -47,6 +55,9 @@ impl Scrub {
             Spec::every_node("scrub-videos")
                 .every(HOUR)
                 .run(move || hashes.clone().continue_pass()),
+            CheckLost::job(self.clone()),
+            CheckContents::job(self.clone(), bucket.clone()),
+            ReadRules::job(self.clone(), bucket.clone()),
         ]
     }
 
@@ -90,7 +101,7 @@ impl Scrub {
         let integrity = &self.source.integrity;
         let suspects = integrity.suspects.lock().clone();
         let record = integrity.record.lock().clone();
-        // A known loss is checked only every hour, or each request for it could cause a download.
+        // A known loss is left to `CheckLost`, or each request for it could cause a download.
         let mut keys: Vec<_> = suspects.difference(&record.lost).cloned().collect();
         for key in record.lost.union(&record.corrupt_copies) {
             if !bucket::is_used(&self.source.read_local().await?.view, key)? {

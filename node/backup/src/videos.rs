@@ -19,8 +19,10 @@ use crate::throttle::Throttle;
 
 /// The number of blobs per read from the state.
 const BLOBS_AT_ONCE: usize = 1_000;
-/// A restore looks for this many of the oldest blobs, and of the newest videos.
+/// A sample has this many of the oldest blobs, and of the newest videos.
 const SAMPLED: usize = 16;
+/// A sample considers this many folders of days: those of videos and covers for 13 years.
+const DAYS_MAX: usize = 10_000;
 
 /// Returns all videos and covers that a state names.
 pub(crate) fn named_by(view: &SharedView) -> Result<Vec<StoredFile>> {
@@ -61,6 +63,15 @@ pub(crate) fn count_missing(directory: &DataDirectory, view: &SharedView) -> Res
 /// # Errors
 /// When the state cannot be read, or the bucket does not respond.
 pub(crate) async fn sample(view: &SharedView, bucket: &dyn Blobs) -> Result<(usize, usize)> {
+    let keys = oldest_and_latest_published(view)?;
+    let mut missing = 0;
+    for key in &keys {
+        missing += usize::from(size(bucket, key).await?.is_none());
+    }
+    Ok((keys.len(), missing))
+}
+
+fn oldest_and_latest_published(view: &SharedView) -> Result<BTreeSet<String>> {
     let mut keys: BTreeSet<_> = bucket::used(view, None, SAMPLED)?
         .into_iter()
         .map(|(key, _)| key)
@@ -68,11 +79,35 @@ pub(crate) async fn sample(view: &SharedView, bucket: &dyn Blobs) -> Result<(usi
     for entry in view.list::<key::Feed>((), None).take(SAMPLED) {
         keys.extend(video::blobs(view, entry?.1)?.map(|(video, _)| video.key));
     }
-    let mut missing = 0;
-    for key in &keys {
-        missing += usize::from(size(bucket, key).await?.is_none());
+    Ok(keys)
+}
+
+/// Returns the keys that an incomplete copy of the bucket is most likely to lack. Those of the latest day include
+/// private videos, renditions and avatars.
+pub(crate) fn sample_keys(view: &SharedView) -> Result<BTreeSet<String>> {
+    let mut keys = oldest_and_latest_published(view)?;
+    for first in newest_keys(view)?.into_values().take(SAMPLED) {
+        let following = bucket::used(view, Some(&first), SAMPLED)?;
+        keys.extend(following.into_iter().map(|(key, _)| key));
+        keys.insert(first);
     }
-    Ok((keys.len(), missing))
+    Ok(keys)
+}
+
+/// Returns each folder `CLUSTER/KIND/` that is in use, with the first key of its latest day. Reads one key per day.
+pub(crate) fn newest_keys(view: &SharedView) -> Result<BTreeMap<String, String>> {
+    let mut newest = BTreeMap::new();
+    let mut after: Option<String> = None;
+    for _ in 0..DAYS_MAX {
+        let Some((key, _)) = bucket::used(view, after.as_deref(), 1)?.pop() else {
+            break;
+        };
+        let day = key.rsplit_once('/').map_or(key.as_str(), |(day, _)| day);
+        let folder = day.trim_end_matches(|it| it != '/').to_owned();
+        after = Some(format!("{day}/{}", char::MAX));
+        newest.insert(folder, key);
+    }
+    Ok(newest)
 }
 
 /// Copies the `named` videos and covers into the bucket, unless it has them. `listed` are those of the restored

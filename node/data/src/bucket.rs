@@ -8,6 +8,7 @@ mod advice;
 pub mod integrity;
 mod keys;
 pub mod local;
+mod reclaim;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -24,7 +25,8 @@ use storage::blob::Blobs;
 use storage::blob::bucket::S3Bucket;
 use storage::blob::config::BucketConfig;
 use storage::blob::credentials::KeySource;
-use storage::blob::problem::Problem;
+use storage::blob::problem::CheckError;
+use storage::blob::rules::BucketRule;
 use storage::blob::unusable::UnusableBucket;
 use storage::breaker::{BreakerStatus, CircuitBreaker};
 use tokio::sync::watch;
@@ -33,7 +35,6 @@ use self::integrity::Integrity;
 use self::local::{Destination, LocalVideos, VideoPlace};
 use crate::config::{S3Config, SavedKeys};
 use crate::directory::DataDirectory;
-use crate::disk_space::UploadDisks;
 use crate::random;
 
 /// Shortest time between a successful check and the next one.
@@ -58,17 +59,25 @@ pub struct MonitoredBucket {
     /// `None` unless the site began with its videos on this node's disk.
     pub local: Option<Arc<LocalVideos>>,
     pub integrity: Arc<Integrity>,
+    /// The node's settings. While the videos are local, they do not apply to them.
+    configured: Arc<S3Config>,
     status: Arc<watch::Sender<BucketStatus>>,
     /// Whether the last sweep found another cluster's mark.
     is_shared: Arc<AtomicBool>,
 }
 
 impl MonitoredBucket {
-    fn new(blobs: Arc<dyn Blobs>, bucket: Option<(S3Config, S3Bucket)>, is: BucketStatus) -> Self {
+    fn new(
+        configured: &S3Config,
+        blobs: Arc<dyn Blobs>,
+        bucket: Option<(S3Config, S3Bucket)>,
+        is: BucketStatus,
+    ) -> Self {
         Self {
             blobs,
             bucket: Arc::new(bucket.map(OnceLock::from).unwrap_or_default()),
             local: None,
+            configured: Arc::new(configured.clone()),
             integrity: Arc::default(),
             status: Arc::new(watch::Sender::new(is)),
             is_shared: Arc::default(),
@@ -84,20 +93,21 @@ impl MonitoredBucket {
                 let reason = format!("{error:#}");
                 tracing::error!("{reason}");
                 let blobs = Arc::new(UnusableBucket::new(&reason));
-                return Ok(Self::new(blobs, None, BucketStatus::Unusable(reason)));
+                return Ok(Self::new(s3, blobs, None, BucketStatus::Unusable(reason)));
             }
         };
         let monitored = Self::new(
+            s3,
             Arc::new(bucket.clone()),
             Some((s3.clone(), bucket.clone())),
             BucketStatus::NotChecked,
         );
         if is_first_start {
             let checked = check(&bucket).await;
-            if let Err(problem) = &checked
-                && !problem.is_transient()
+            if let Err(error) = &checked
+                && !error.problem.is_transient()
             {
-                bail!(advice::of(problem, s3));
+                bail!(advice::of_check(error, s3));
             }
             monitored.store_result(s3, checked);
         }
@@ -109,21 +119,17 @@ impl MonitoredBucket {
         configured: &S3Config,
         directory: &Arc<DataDirectory>,
     ) -> Result<Option<Self>> {
-        let Some(place) = VideoPlace::read(directory)? else {
+        let Some(mut place) = VideoPlace::read(directory)? else {
             return Ok(None);
         };
-        let local = Arc::new(LocalVideos::open(directory, place.clone())?);
-        let s3 = place.bucket.map(|it| it.settings(local.keys.clone()));
-        let is_same = |it: &S3Config| {
-            (&it.endpoint, &it.bucket) == (&configured.endpoint, &configured.bucket)
-        };
-        if configured.is_named() && !s3.as_ref().is_some_and(is_same) {
-            tracing::warn!(
-                "the S3 settings apply only to backups, because videos.json in the data directory records where \
-                 the videos are: `yin bucket move` moves local videos to a bucket"
-            );
-        }
-        let bucket = s3.as_ref().map(build).transpose().context(local::FILE)?;
+        let s3 = place.select_bucket(configured, directory)?;
+        let keys = s3.as_ref().map(|it| it.saved_keys.clone());
+        let local = Arc::new(LocalVideos::open(
+            directory,
+            place,
+            keys.unwrap_or_default(),
+        )?);
+        let bucket = s3.as_ref().map(build).transpose()?;
         let blobs: Arc<dyn Blobs> = match (&local.blobs, &bucket) {
             (Some(blobs), _) => blobs.clone(),
             (None, Some(bucket)) => Arc::new(bucket.clone()),
@@ -136,7 +142,7 @@ impl MonitoredBucket {
         }
         Ok(Some(Self {
             local: Some(local),
-            ..Self::new(blobs, s3.zip(bucket), status)
+            ..Self::new(configured, blobs, s3.zip(bucket), status)
         }))
     }
 
@@ -144,14 +150,20 @@ impl MonitoredBucket {
     /// retries a move without delay.
     ///
     /// # Errors
-    /// When there are no local videos, the bucket is unusable, or it differs from an earlier one.
+    /// When there are no local videos, the bucket is unusable, or it differs from an earlier or a configured one.
     pub async fn begin_move(&self, to: Option<Destination>) -> Result<()> {
         let local = self.local.as_ref();
         let local = local.context("this node has no local videos: it already uses a bucket")?;
         if let Some(to) = to {
             let s3 = to.settings(SavedKeys::default());
+            ensure!(
+                !self.configured.is_named() || self.configured.location() == s3.location(),
+                "this node's settings name {}, which it would use after a restart: name that one, or remove \
+                 s3.endpoint and s3.bucket and restart the node. A server for backups belongs in [backup.s3]",
+                self.configured.location()
+            );
             let checked = check(&build(&s3)?).await;
-            checked.map_err(|problem| anyhow::anyhow!(advice::of(&problem, &s3)))?;
+            checked.map_err(|error| anyhow::anyhow!(advice::of_check(&error, &s3)))?;
             // Also stores keys that come from this node's environment.
             let to = Destination::of(&s3)?;
             local.set_destination(&to)?;
@@ -195,9 +207,39 @@ impl MonitoredBucket {
     /// Returns the known problem with the bucket, if any.
     pub fn problem(&self) -> Option<String> {
         match &*self.status.borrow() {
-            BucketStatus::Unusable(reason) => Some(reason.clone()),
+            BucketStatus::Unusable(reason) | BucketStatus::RejectsWrites(reason) => {
+                Some(reason.clone())
+            }
             BucketStatus::NotChecked | BucketStatus::Usable => None,
         }
+    }
+
+    /// Says where this node stores videos.
+    pub fn location(&self) -> String {
+        match (self.bucket.get(), self.is_local()) {
+            (Some((s3, _)), false) => s3.location(),
+            (Some((s3, _)), true) => format!("the local disk, moving to {}", s3.location()),
+            (None, true) => "the local disk".to_owned(),
+            (None, false) => self.configured.location(),
+        }
+    }
+
+    /// Returns the client, if the latest check could list and delete blobs.
+    pub fn accessible(&self) -> Option<&S3Bucket> {
+        let (_, bucket) = self.bucket.get()?;
+        self.status.borrow().is_accessible().then_some(bucket)
+    }
+
+    /// Returns a warning if the bucket passes its checks, but rejects uploads.
+    pub fn upload_problem(&self) -> Option<String> {
+        let (s3, bucket) = self.bucket.get().filter(|_| self.problem().is_none())?;
+        Some(advice::of_rejected_write(&bucket.rejected_write()?, s3))
+    }
+
+    /// Explains `rule`, if the bucket is known to have it.
+    pub fn describe_rule(&self, rule: BucketRule) -> Option<String> {
+        let (s3, bucket) = self.bucket.get()?;
+        Some(advice::of_rule(rule, &bucket.evidence_of(rule)?, s3))
     }
 
     /// Returns the circuit breaker in front of the bucket; `None` if there is no client.
@@ -206,7 +248,7 @@ impl MonitoredBucket {
     }
 
     /// Returns whether another cluster uses this bucket, one that was started from a copy of this cluster's
-    /// data. Only the leader knows this.
+    /// data. Only a node that has swept knows this.
     pub fn is_shared(&self) -> bool {
         self.is_shared.load(Ordering::Relaxed)
     }
@@ -224,28 +266,8 @@ impl MonitoredBucket {
             listed: None,
             bucket: self.status.subscribe(),
             is_shared: self.is_shared.clone(),
-            is_complete: false,
+            completed: None,
         })
-    }
-
-    /// Returns the job that frees the space of local videos; `None` if they are in a bucket.
-    pub fn reclaim_job(&self, sweeper: Sweeper, disks: UploadDisks) -> Option<Box<dyn Job>> {
-        self.blobs.on_disk()?;
-        Some(
-            Spec::every_node("reclaim-space")
-                .every(Duration::from_secs(2))
-                .run(move || {
-                    let sweeper = sweeper.clone();
-                    let disks = disks.clone();
-                    async move {
-                        disks.maintain_ballast()?;
-                        if let Some(disk) = sweeper.blobs.on_disk() {
-                            sweeper.reclaim(disk, disks.space().is_short).await?;
-                        }
-                        Ok(())
-                    }
-                }),
-        )
     }
 
     /// Returns the job that checks the bucket; `None` if the settings are invalid.
@@ -261,22 +283,23 @@ impl MonitoredBucket {
     }
 
     /// Sets the bucket's status from the result of a check, and logs the status if it changed.
-    fn store_result(&self, s3: &S3Config, checked: Result<(), Problem>) {
+    fn store_result(&self, s3: &S3Config, checked: Result<(), CheckError>) {
         let status = match &checked {
             Ok(()) => BucketStatus::Usable,
-            Err(problem) => BucketStatus::Unusable(advice::of(problem, s3)),
+            Err(error) if error.rejects_only_writes => {
+                BucketStatus::RejectsWrites(advice::of_check(error, s3))
+            }
+            Err(error) => BucketStatus::Unusable(advice::of_check(error, s3)),
         };
         if *self.status.borrow() == status {
             return;
         }
-        match (&checked, &status) {
-            (Err(problem), BucketStatus::Unusable(reason)) if problem.is_transient() => {
-                tracing::warn!("{reason}; retrying");
+        match &checked {
+            Err(error) if error.problem.is_transient() => {
+                tracing::warn!("{}; retrying", advice::of_check(error, s3));
             }
-            (_, BucketStatus::Unusable(reason)) => tracing::error!("{reason}"),
-            (_, BucketStatus::Usable | BucketStatus::NotChecked) => {
-                tracing::info!(bucket = s3.bucket, "the bucket is usable");
-            }
+            Err(error) => tracing::error!("{}", advice::of_check(error, s3)),
+            Ok(()) => tracing::info!(bucket = s3.bucket, "the bucket is usable"),
         }
         self.status.send_replace(status);
     }
@@ -287,7 +310,7 @@ struct CheckBucket {
     monitored: MonitoredBucket,
     is_due: bool,
     /// Outlives a cancelled run, because a check must delete its test object.
-    running: Option<BoxFuture<'static, Result<(), Problem>>>,
+    running: Option<BoxFuture<'static, Result<(), CheckError>>>,
 }
 
 impl Job for CheckBucket {
@@ -337,9 +360,13 @@ impl Job for CheckBucket {
     }
 }
 
-async fn check(bucket: &S3Bucket) -> Result<(), Problem> {
-    let name = u64::from_le_bytes(random::bytes());
-    bucket.check(&format!("{name:016x}")).await?;
+/// Returns a new name for a test object.
+pub fn test_name() -> String {
+    format!("{:016x}", u64::from_le_bytes(random::bytes()))
+}
+
+async fn check(bucket: &S3Bucket) -> Result<(), CheckError> {
+    bucket.check(&test_name()).await?;
     if bucket.breaker().status() == BreakerStatus::HalfOpen {
         // A quiet node would have no trial request for a long time. The breaker records the result.
         drop(bucket.size("probe").await);

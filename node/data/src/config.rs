@@ -67,6 +67,19 @@ impl S3Config {
         self.endpoint.is_some() || self.bucket != Self::default().bucket
     }
 
+    /// Returns the endpoint, or the AWS region, for messages.
+    pub(crate) fn server(&self) -> String {
+        match self.endpoint.as_deref() {
+            None | Some("") => format!("AWS in {}", self.region),
+            Some(endpoint) => endpoint.trim_end_matches('/').to_owned(),
+        }
+    }
+
+    /// Names the bucket and its server. Settings with the same location refer to the same bucket.
+    pub fn location(&self) -> String {
+        format!("the bucket {:?} at {}", self.bucket, self.server())
+    }
+
     /// Returns the prefix of its environment variables, and its section in the configuration file.
     pub(crate) fn names(&self) -> (&'static str, &'static str) {
         if self.is_for_backups {

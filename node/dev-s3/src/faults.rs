@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::StreamExt;
-use http::{Method, StatusCode, Uri};
+use http::{HeaderValue, Method, StatusCode, Uri};
 use http_body_util::{BodyExt, BodyStream, StreamBody};
 use parking_lot::{Mutex, MutexGuard};
 use s3s::{Body, HttpError, HttpResponse, s3_error};
@@ -35,6 +35,10 @@ pub enum InjectedFault {
     CallWhole,
     /// The response has no headers, so no client can parse it.
     Bare,
+    /// The request is not run. The response has this status and body.
+    Respond(StatusCode, &'static str),
+    /// The response has an additional header with this name and value.
+    Header(&'static str, &'static str),
 }
 
 /// The planned faults. Clones share them.
@@ -158,6 +162,18 @@ impl FaultInjector {
                 if response.status() == StatusCode::PARTIAL_CONTENT {
                     *response.status_mut() = StatusCode::OK;
                 }
+                Ok(response)
+            }
+            InjectedFault::Respond(status, body) => {
+                let mut response = HttpResponse::new(Body::from(body.to_owned()));
+                *response.status_mut() = status;
+                Ok(response)
+            }
+            InjectedFault::Header(name, value) => {
+                let mut response = request.await?;
+                response
+                    .headers_mut()
+                    .insert(name, HeaderValue::from_static(value));
                 Ok(response)
             }
             InjectedFault::Bare => {

@@ -43,6 +43,9 @@ pub(crate) struct StatusResponse {
     /// `None` if the cache could not be opened.
     #[serde(default)]
     pub(crate) media_cache: Option<CacheStats>,
+    /// Where this node stores videos: the local disk, or a bucket and its endpoint.
+    #[serde(default)]
+    pub(crate) video_location: String,
     /// Why this node cannot store or fetch videos, and which setting to change.
     pub(crate) bucket_problem: Option<String>,
     /// The state of each circuit breaker: `closed`, `half-open` or `open`. Requests through an open one fail

@@ -88,6 +88,7 @@ pub(crate) async fn show(
         is_disk_low: disk.is_low,
         memory: super::memory::status(&admin),
         media_cache: admin.cache.as_ref().map(MediaCache::stats),
+        video_location: admin.bucket.location(),
         bucket_problem: admin.bucket.problem(),
         breakers: admin
             .breakers()

@@ -72,6 +72,7 @@ fn status(status: &StatusResponse) -> String {
         ("free disk", gib(status.disk_free_bytes)),
         ("memory", memory(status)),
         ("memory allows", memory_limits(status)),
+        ("videos", status.video_location.clone()),
         ("media cache", media_cache(status)),
         ("circuit breakers", breakers(status)),
         ("ffmpeg", ffmpeg(status)),

@@ -1,6 +1,6 @@
 //! Accesses a real bucket with object_store's S3 client, and adds timeouts.
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -8,17 +8,21 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt, TryStreamExt};
 use object_store::aws::{AmazonS3, AmazonS3Builder};
+use object_store::client::HttpClient;
 use object_store::path::Path;
 use object_store::{
     Attribute, Attributes, BackoffConfig, ClientOptions, GetOptions, GetRange, ObjectMeta,
     ObjectStore, ObjectStoreExt, PutOptions, PutPayload, RetryConfig,
 };
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::config::{BucketConfig, BucketConfigError};
 use super::credentials;
 use super::failure::{OUTSIDE, not_missing, reason, translate};
+use super::rejected_write::RejectedWrite;
+use super::rules::ObservedRules;
 use super::store_clock::StoreClock;
 use super::transport::Connector;
 use super::upload::BucketUpload;
@@ -41,7 +45,7 @@ const LIST: &str = "list";
 /// A bucket of an S3-compatible store. Clones share connections and the breaker.
 #[derive(Clone)]
 pub struct S3Bucket {
-    inner: Arc<S3BucketInner>,
+    pub(super) inner: Arc<S3BucketInner>,
 }
 
 impl std::fmt::Debug for S3Bucket {
@@ -50,13 +54,16 @@ impl std::fmt::Debug for S3Bucket {
     }
 }
 
-struct S3BucketInner {
+pub(super) struct S3BucketInner {
     store: AmazonS3,
     config: BucketConfig,
     clock: StoreClock,
     breaker: CircuitBreaker,
     /// Notified after each request that failed or was rejected.
     failed: Notify,
+    pub(super) rejected_write: Mutex<Option<RejectedWrite>>,
+    pub(super) rules: ObservedRules,
+    pub(super) http: Arc<OnceLock<HttpClient>>,
 }
 
 impl S3Bucket {
@@ -67,7 +74,9 @@ impl S3Bucket {
     pub fn new(config: BucketConfig) -> Result<Self, BucketConfigError> {
         config.check()?;
         let clock = StoreClock::default();
-        let store = client(&config, &clock);
+        let rules = ObservedRules::default();
+        let http = Arc::default();
+        let store = client(&config, &clock, &rules, &http);
         let store = store.map_err(|error| BucketConfigError::Client {
             reason: reason(&error),
         })?;
@@ -79,6 +88,9 @@ impl S3Bucket {
                 clock,
                 breaker,
                 failed: Notify::new(),
+                rejected_write: Mutex::default(),
+                rules,
+                http,
             }),
         })
     }
@@ -396,7 +408,9 @@ impl S3Bucket {
         };
         let putting = self.store().put_opts(path, payload, options);
         let put = self.send(PUT, key, bytes, putting).await;
-        put.map(|_| ()).map_err(not_missing)
+        let put = put.map(|_| ()).map_err(not_missing);
+        self.record_write(key, bytes, &put);
+        put
     }
 }
 
@@ -407,7 +421,12 @@ fn count(operation: &'static str, outcome: &'static str) {
     .increment(1);
 }
 
-fn client(config: &BucketConfig, clock: &StoreClock) -> object_store::Result<AmazonS3> {
+fn client(
+    config: &BucketConfig,
+    clock: &StoreClock,
+    rules: &ObservedRules,
+    http: &Arc<OnceLock<HttpClient>>,
+) -> object_store::Result<AmazonS3> {
     let backoff = BackoffConfig {
         init_backoff: Duration::from_millis(100),
         max_backoff: Duration::from_secs(2),
@@ -435,6 +454,8 @@ fn client(config: &BucketConfig, clock: &StoreClock) -> object_store::Result<Ama
             config: config.clone(),
             clock: clock.clone(),
             keys,
+            rules: rules.clone(),
+            http: http.clone(),
         });
     match config.address() {
         Some(endpoint) => builder.with_endpoint(endpoint).build(),

@@ -6,8 +6,6 @@
 //!
 //! The check uses one small blob, named `yin-check-…`, and deletes it at the end. If a killed process leaves
 //! one behind, a later check deletes it once it is an hour old.
-//!
-//! Other checks of the bucket, such as its owner, also belong here, after the permissions.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,11 +17,11 @@ use object_store::path::Path;
 use object_store::{GetOptions, ObjectStore, ObjectStoreExt};
 
 use super::bucket::S3Bucket;
-use super::problem::{Permission, Problem, RequestFailure};
+use super::problem::{CheckError, Permission, Problem, RequestFailure};
 
 /// Only these blobs have this prefix. It has no folder: file-based stores remove an empty folder,
 /// perhaps while another node writes its check into it.
-const PREFIX: &str = "yin-check-";
+pub(super) const PREFIX: &str = "yin-check-";
 /// The blob's name if the node may not delete. So all checks together leave one blob.
 const LASTING: &str = "yin-check-lasting";
 const BODY: &[u8] = b"yin asks whether it may use this bucket";
@@ -42,24 +40,39 @@ impl S3Bucket {
     /// A response from the store also lets the circuit breaker try it again.
     ///
     /// # Errors
-    /// Returns a [`Problem`]. All missing permissions are reported as one problem. The check takes
+    /// Returns a [`CheckError`]. All missing permissions are reported as one problem. The check takes
     /// at most the configured response timeout for each of its requests.
-    pub async fn check(&self, name: &str) -> Result<(), Problem> {
+    pub async fn check(&self, name: &str) -> Result<(), CheckError> {
         let mut check = Check {
             bucket: self,
             missing: BTreeSet::new(),
+            responses: Vec::new(),
         };
         let checked = check.run(name).await;
-        match checked {
+        let problem = match checked {
             Err(Problem::NoResponse { .. }) if self.is_path_style_forgotten().await => {
-                Err(Problem::PathStyle)
+                Problem::PathStyle
             }
-            Err(problem) => Err(problem),
-            Ok(()) if check.missing.is_empty() => Ok(()),
-            Ok(()) => Err(Problem::Rights {
+            Err(problem) => problem,
+            Ok(()) if check.missing.is_empty() => return Ok(()),
+            Ok(()) => Problem::Rights {
                 missing: check.missing,
-            }),
-        }
+            },
+        };
+        let is_rejected_write = |(right, response): &(Permission, Option<String>)| {
+            response.is_some()
+                && matches!(
+                    right,
+                    Permission::PutObject | Permission::AbortMultipartUpload
+                )
+        };
+        let response = check.responses.first().and_then(|(_, it)| it.clone());
+        Err(CheckError {
+            problem,
+            rejects_only_writes: response.is_some()
+                && check.responses.iter().all(is_rejected_write),
+            response,
+        })
     }
 
     /// Returns true if the endpoint's host has an address, but the same host with the bucket in front
@@ -77,6 +90,8 @@ impl S3Bucket {
 struct Check<'a> {
     bucket: &'a S3Bucket,
     missing: BTreeSet<Permission>,
+    /// The failed requests in order, each with the store's error response, if it sent one.
+    responses: Vec<(Permission, Option<String>)>,
 }
 
 impl Check<'_> {
@@ -232,7 +247,14 @@ impl Check<'_> {
                 self.bucket.on_response();
                 return Ok(Some(done));
             }
-            Err(failure) => Problem::of(right, failure),
+            Err(failure) => {
+                let response = match &failure {
+                    RequestFailure::Rejected(rejection) => Some(rejection.to_string()),
+                    _ => None,
+                };
+                self.responses.push((right, response));
+                Problem::of(right, failure)
+            }
         };
         if !problem.is_transient() {
             self.bucket.on_response();

@@ -31,6 +31,7 @@ struct MemoryBlobsInner {
     open_uploads: usize,
     is_down: bool,
     is_rejecting: bool,
+    is_over_quota: bool,
     slowness: Duration,
     failures: usize,
 }
@@ -53,6 +54,7 @@ impl MemoryBlobs {
             open_uploads: 0,
             is_down: false,
             is_rejecting: false,
+            is_over_quota: false,
             slowness: Duration::ZERO,
             failures: 0,
         };
@@ -69,6 +71,11 @@ impl MemoryBlobs {
     /// Makes the store reject all requests, as with wrong keys.
     pub fn set_rejecting(&self, is_rejecting: bool) {
         self.lock().is_rejecting = is_rejecting;
+    }
+
+    /// Makes the store reject all writes, even empty ones.
+    pub fn set_over_quota(&self, is_over_quota: bool) {
+        self.lock().is_over_quota = is_over_quota;
     }
 
     /// Makes every request wait this long.
@@ -139,6 +146,11 @@ impl MemoryBlobs {
 
 impl MemoryBlobsInner {
     fn reserve(&mut self, bytes: usize) -> Result<(), Error> {
+        if self.is_over_quota {
+            return Err(Error::Rejected {
+                reason: "QuotaExceeded (403): the quota is reached".into(),
+            });
+        }
         if self.bytes_max - self.bytes < bytes {
             return Err(Error::unavailable("it is full"));
         }

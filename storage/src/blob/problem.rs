@@ -21,6 +21,16 @@ pub enum Permission {
     AbortMultipartUpload,
 }
 
+/// The result of a failed check.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CheckError {
+    pub problem: Problem,
+    /// The store's own error code, status and message, if it sent any.
+    pub response: Option<String>,
+    /// Whether listing and deleting work, and the store responded to a write with an error.
+    pub rejects_only_writes: bool,
+}
+
 /// Why a node cannot use its bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Problem {
@@ -46,7 +56,11 @@ pub enum Problem {
     },
     /// The store needs path-style URLs.
     PathStyle,
+    /// The store rejects path-style URLs.
+    VirtualHostedStyle,
     NoBucket,
+    /// The bucket has reached its quota, or the store has no space.
+    Full,
     /// The source of temporary credentials returned none, so no request was sent.
     NoKeys {
         reason: String,
@@ -155,10 +169,13 @@ fn of_rejection(right: Permission, rejection: &StoreRejection) -> Problem {
     if rejection.is_transient() {
         return Problem::Failing { reason };
     }
-    let Some(code) = rejection.code.as_deref() else {
-        return Problem::NotS3 { reason };
-    };
-    match code {
+    if right == Permission::PutObject && rejection.is_full() {
+        return Problem::Full;
+    }
+    match rejection.code.as_deref().unwrap_or_default() {
+        "" if right == Permission::ListBucket => Problem::NotS3 { reason },
+        // Aliyun OSS and Tencent COS.
+        "SecondLevelDomainForbidden" | "PathStyleDomainForbidden" => Problem::VirtualHostedStyle,
         "NoSuchBucket" | "InvalidBucketName" => Problem::NoBucket,
         // `XAdminUserNotFound` comes from versitygw, `NotSignedUp` from `yin dev s3`.
         "InvalidAccessKeyId" | "XAdminUserNotFound" | "NotSignedUp" => Problem::AccessKey,
@@ -170,9 +187,14 @@ fn of_rejection(right: Permission, rejection: &StoreRejection) -> Problem {
                 expected: rejection.region.clone(),
             }
         }
-        "AuthorizationHeaderMalformed" if reason.contains("region") => Problem::Region {
-            expected: rejection.region.clone(),
-        },
+        "AuthorizationHeaderMalformed" if reason.contains("region") || reason.contains("scope") => {
+            Problem::Region {
+                expected: rejection.region.clone(),
+            }
+        }
+        // Garage has one code for all of these.
+        "AccessDenied" if reason.contains("No such key") => Problem::AccessKey,
+        "AccessDenied" if reason.contains("Invalid signature") => Problem::SecretKey,
         "AccessDenied" => Problem::Rights {
             missing: BTreeSet::from([right]),
         },

@@ -5,6 +5,7 @@
 //! error's source chain. If a retry cannot succeed, the request fails immediately. Only the response for a
 //! missing blob is passed through unchanged.
 
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -19,6 +20,7 @@ use object_store::client::{
 
 use super::config::BucketConfig;
 use super::partial::partial;
+use super::rules::ObservedRules;
 use super::store_clock::StoreClock;
 use super::trace_context;
 
@@ -46,6 +48,8 @@ impl StoreRejection {
         match self.status {
             // The store is busy.
             408 | 425 | 429 => true,
+            // Reads and deletions still work, so this must not open the circuit breaker.
+            _ if self.is_full() => false,
             // Two requests collided.
             409 => matches!(
                 self.code.as_deref(),
@@ -55,6 +59,14 @@ impl StoreRejection {
             501 | 505 => false,
             status => status >= 500,
         }
+    }
+
+    /// Returns whether the store reports a lack of space. S3 defines no response for that.
+    pub(super) fn is_full(&self) -> bool {
+        let text = self.to_string().to_lowercase();
+        let has_any = |words: &[&str]| words.iter().any(|word| text.contains(word));
+        let is_rate_limit = has_any(&["slowdown", "request rate"]);
+        self.status == 507 || (has_any(&["quota", "storage cap", "no space"]) && !is_rate_limit)
     }
 
     /// Returns whether only the blob or the upload is missing, and not the whole bucket.
@@ -78,17 +90,22 @@ pub(super) struct Connector {
     pub(super) config: BucketConfig,
     pub(super) clock: StoreClock,
     pub(super) keys: AwsCredentialProvider,
+    pub(super) rules: ObservedRules,
+    /// Receives the client, for requests that object_store lacks.
+    pub(super) http: Arc<OnceLock<HttpClient>>,
 }
 
 impl HttpConnector for Connector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
         let client = ReqwestConnector::default().connect(options)?;
-        Ok(HttpClient::new(AttemptService {
+        let client = HttpClient::new(AttemptService {
             client,
             config: self.config.clone(),
             clock: self.clock.clone(),
             keys: self.keys.clone(),
-        }))
+            rules: self.rules.clone(),
+        });
+        Ok(self.http.get_or_init(|| client).clone())
     }
 }
 
@@ -98,6 +115,7 @@ struct AttemptService {
     config: BucketConfig,
     clock: StoreClock,
     keys: AwsCredentialProvider,
+    rules: ObservedRules,
 }
 
 #[async_trait]
@@ -107,7 +125,13 @@ impl HttpService for AttemptService {
         let after = self.limit(&request);
         let range = request.headers().get(RANGE).cloned();
         let is_completion = completes(&request);
-        let attempt = async { evaluate(self.execute(request).await?).await };
+        let attempt = async {
+            let response = self.execute(request).await?;
+            if response.status().is_success() {
+                self.rules.observe(response.headers());
+            }
+            evaluate(response).await
+        };
         match tokio::time::timeout(after, attempt).await {
             Ok(response) => match range {
                 Some(range) => partial(response?, &range),
@@ -216,7 +240,7 @@ pub(super) fn rejected(rejection: StoreRejection) -> HttpError {
     HttpError::new(kind, rejection)
 }
 
-async fn beginning(body: HttpResponseBody) -> Result<Vec<u8>, HttpError> {
+pub(super) async fn beginning(body: HttpResponseBody) -> Result<Vec<u8>, HttpError> {
     let mut stream = body.bytes_stream();
     let mut beginning = Vec::new();
     while let Some(piece) = stream.next().await {
@@ -237,6 +261,8 @@ pub(super) fn rejection(status: u16, body: &[u8]) -> StoreRejection {
             300..=399 => "the bucket is in a different location: check the region and endpoint",
             401 | 403 => "check the keys and their permissions",
             408 | 409 | 425 | 429 => "the store is busy",
+            413 => "the request exceeds a size limit of the store, or of a proxy in front of it",
+            507 => "the store is full",
             500.. => "the store has an internal error",
             _ => "check the endpoint",
         };
@@ -251,7 +277,7 @@ pub(super) fn rejection(status: u16, body: &[u8]) -> StoreRejection {
 }
 
 /// Returns the text of an XML element, or `None` if it is missing or empty.
-fn element(xml: &str, name: &str) -> Option<String> {
+pub(super) fn element(xml: &str, name: &str) -> Option<String> {
     let (_, rest) = xml.split_once(&format!("<{name}>"))?;
     let (text, _) = rest.split_once(&format!("</{name}>"))?;
     let text = unescaped(text.trim());

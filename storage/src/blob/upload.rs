@@ -124,6 +124,13 @@ impl BucketUpload {
                 .put_payload(&self.key, &self.path, &self.content_type, payload)
                 .await;
         }
+        let completed = self.complete_parts().await;
+        self.bucket
+            .record_write(&self.key, self.sent_bytes, &completed);
+        completed
+    }
+
+    async fn complete_parts(&mut self) -> Result<(), Error> {
         if self.filling.is_some() {
             self.send().await?;
         }
@@ -205,6 +212,9 @@ impl Writer for BucketUpload {
             self.failed = Some(Error::unavailable("an earlier write was cancelled"));
             let taken = self.take(chunk).await;
             self.failed = taken.clone().err();
+            if taken.is_err() {
+                self.bucket.record_write(&self.key, self.sent_bytes, &taken);
+            }
             taken
         })
     }

@@ -358,7 +358,7 @@ impl Boot {
                 listed: None,
                 bucket: watch::channel(BucketStatus::Usable).1,
                 is_shared: Arc::default(),
-                is_complete: false,
+                completed: None,
             }),
         ];
         jobs.extend(media.all(1));

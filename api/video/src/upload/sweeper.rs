@@ -67,6 +67,8 @@ pub struct Swept {
     /// Keys that were checked.
     pub seen: u64,
     pub deleted: u64,
+    /// Whether the bucket did not take a new mark, so that orphans were kept.
+    pub is_unmarked: bool,
 }
 
 /// Why a sweep ended early. What it deleted stays deleted, and the next one continues.
@@ -81,26 +83,55 @@ pub enum Error {
     #[error("the command was rejected: {0}")]
     Rejected(#[from] model::error::Rejection),
     #[error(
-        "a cluster that was started from a copy of this one's data uses the same bucket, so nothing in \
-         it is deleted: once that cluster is gone for good, run `yin bucket claim`"
+        "a cluster that was started from a copy of this one's data uses the same bucket, or the bucket is a copy \
+         with an outdated mark, so nothing in it is deleted. Once that cluster is gone for good, run `yin bucket \
+         claim`. If you have only copied the bucket, add --force"
     )]
     Shared,
 }
 
 impl Sweeper {
-    /// Deletes the unused blobs in `scope`.
+    /// Deletes the unused blobs in `scope`. If the bucket takes no mark, only those that the state has released.
     ///
     /// # Errors
     /// [`Error`] when the bucket or the log does not respond, or another cluster's mark is found.
     pub async fn sweep(&self, scope: SweepScope) -> Result<Swept, Error> {
-        let mut swept = Swept::default();
         if let Some(disk) = self.blobs.on_disk() {
-            swept = self.sweep_disk(disk).await?;
+            let swept = self.sweep_disk(disk).await?;
             self.report_erasure().await?;
             return Ok(swept);
         }
-        self.mark().await?;
+        let is_marked = self.mark().await?;
         self.check_marks().await?;
+        let swept = self.delete_unused(scope, is_marked).await?;
+        // Only a listing finds a retired blob whose deletion has failed.
+        if scope == SweepScope::All {
+            self.report_erasure().await?;
+        }
+        Ok(swept)
+    }
+
+    /// Frees space in a bucket that rejects writes: deletes what the state has released, without the grace period.
+    /// It writes no mark and does not list the videos, so any node can run it every few seconds.
+    ///
+    /// # Errors
+    /// As for [`Sweeper::sweep`].
+    pub async fn reclaim_bucket(&self) -> Result<Swept, Error> {
+        self.check_marks().await?;
+        let without_grace = Self {
+            age_min: Duration::ZERO,
+            ..self.clone()
+        };
+        without_grace
+            .delete_unused(SweepScope::Replaced, false)
+            .await
+    }
+
+    async fn delete_unused(&self, scope: SweepScope, is_marked: bool) -> Result<Swept, Error> {
+        let mut swept = Swept {
+            is_unmarked: !is_marked,
+            ..Swept::default()
+        };
         for folder in self.folders() {
             let mut keys = match scope {
                 SweepScope::Replaced => self.replaced_in(&folder),
@@ -110,6 +141,11 @@ impl Sweeper {
                 let (key, age_s) = entry?;
 
                 swept.seen += 1;
+                // An unknown blob may belong to a copy of this cluster that cannot write its mark either.
+                if !is_marked && !local::is_known(&self.read(Consistency::Local).await?.view, &key)?
+                {
+                    continue;
+                }
                 if self.retire(&key, Duration::from_secs(age_s)).await? {
                     self.blobs.delete(&key).await?;
                     swept.deleted += 1;
@@ -121,10 +157,6 @@ impl Sweeper {
         while let Some(key) = pieces.try_next().await? {
             self.blobs.delete(&key).await?;
             swept.deleted += 1;
-        }
-        // Only a listing finds a retired blob whose deletion has failed.
-        if scope == SweepScope::All {
-            self.report_erasure().await?;
         }
         Ok(swept)
     }
@@ -218,7 +250,7 @@ impl Sweeper {
     }
 
     /// Returns the folders that only this cluster uses.
-    fn folders(&self) -> [String; 2] {
+    pub fn folders(&self) -> [String; 2] {
         [BlobKind::Video, BlobKind::Cover].map(|kind| blob_key::folder(&self.cluster, kind))
     }
 

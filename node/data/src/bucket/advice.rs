@@ -1,8 +1,13 @@
 //! Explains a problem with the bucket in one line that names the setting to change.
 use storage::blob::config::BucketConfigError;
-use storage::blob::problem::{Permission, Problem};
+use storage::blob::problem::{CheckError, Permission, Problem};
+use storage::blob::rejected_write::RejectedWrite;
+use storage::blob::rules::BucketRule;
 
 use crate::config::S3Config;
+
+const MAKE_ROOM: &str = "raise its quota, or delete videos. Their files are then deleted within seconds, unless a \
+                         backup is older than the deletion: `yin backup --keep 1` replaces all backups by a new one";
 
 /// Explains settings that are unusable.
 pub(super) fn of_invalid(invalid: &BucketConfigError) -> String {
@@ -15,14 +20,48 @@ pub(super) fn of_invalid(invalid: &BucketConfigError) -> String {
     }
 }
 
-/// Explains a problem that a check found.
-pub(super) fn of(problem: &Problem, s3: &S3Config) -> String {
+/// Explains a failed check, with the server's own message.
+pub(super) fn of_check(error: &CheckError, s3: &S3Config) -> String {
+    let advice = of(&error.problem, s3);
+    match &error.response {
+        Some(response) if !advice.contains(response) => {
+            format!("{advice}. The server responded: {response}")
+        }
+        _ => advice,
+    }
+}
+
+pub(super) fn of_rejected_write(write: &RejectedWrite, s3: &S3Config) -> String {
+    format!(
+        "uploads fail, because {} rejects a file of {} KiB. If it is full, {MAKE_ROOM}. The server responded: {}",
+        s3.location(),
+        write.bytes.div_ceil(1 << 10),
+        write.reason
+    )
+}
+
+pub(super) fn of_rule(rule: BucketRule, evidence: &str, s3: &S3Config) -> String {
+    let location = s3.location();
+    match rule {
+        BucketRule::Expiration => format!(
+            "{location} will delete videos that are in use ({evidence}): remove the lifecycle rule that expires \
+             current objects"
+        ),
+        BucketRule::Versioning => format!(
+            "{location} retains deleted files as versions ({evidence}). They use space and outlive the erasure \
+             deadline, unless a lifecycle rule expires noncurrent versions"
+        ),
+        BucketRule::ObjectLock => format!(
+            "{location} locks its objects ({evidence}), so no lifecycle rule can erase a deleted video before its \
+             retention period ends"
+        ),
+    }
+}
+
+fn of(problem: &Problem, s3: &S3Config) -> String {
     let bucket = &s3.bucket;
     let region = &s3.region;
-    let server = match s3.endpoint.as_deref() {
-        None | Some("") => format!("AWS in {region}"),
-        Some(endpoint) => endpoint.to_owned(),
-    };
+    let server = s3.server();
     match problem {
         Problem::NoResponse { reason } => format!(
             "the S3 server {server} does not respond ({reason}): start it, or change s3.endpoint (http or \
@@ -43,6 +82,13 @@ pub(super) fn of(problem: &Problem, s3: &S3Config) -> String {
         Problem::PathStyle => {
             format!("the S3 server {server} has no subdomain {bucket:?}: set s3.path_style = true")
         }
+        Problem::VirtualHostedStyle => {
+            format!("the S3 server {server} rejects path-style URLs: set s3.path_style = false")
+        }
+        Problem::Full => format!(
+            "uploads fail, because {} is full: {MAKE_ROOM}",
+            s3.location()
+        ),
         Problem::NoBucket => format!(
             "there is no bucket {bucket:?} at {server}: create it, or change s3.bucket{}{}",
             or_without_path(s3),
@@ -121,7 +167,7 @@ fn or_path_style(s3: &S3Config) -> &'static str {
         .as_deref()
         .is_some_and(|endpoint| !endpoint.is_empty());
     if is_own_server && !s3.path_style {
-        "; or set s3.path_style = true, which most servers but AWS need"
+        "; or set s3.path_style = true, which most self-hosted servers need"
     } else {
         ""
     }

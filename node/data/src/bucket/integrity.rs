@@ -1,6 +1,7 @@
 //! What this node knows about missing, corrupt and unknown video files. `yin_backup::scrub` maintains it.
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::Result;
 use parking_lot::Mutex;
@@ -18,6 +19,8 @@ pub struct Integrity {
     /// Blobs that a request or a backup failed to read, until the scrub checks them.
     pub suspects: Mutex<BTreeSet<String>>,
     pub unknown: Mutex<UnknownFiles>,
+    /// Whether this node's bucket lacks the leader's latest mark.
+    pub lacks_mark: AtomicBool,
     /// The contents of [`FILE`].
     saved: Mutex<ScrubRecord>,
 }
@@ -36,6 +39,10 @@ pub struct ScrubRecord {
     pub cursor: Option<String>,
     /// When the latest pass ended, in milliseconds since the Unix epoch.
     pub completed_ms: u64,
+    /// The location of the bucket at the latest start.
+    pub bucket: Option<String>,
+    /// Whether the bucket has changed or lacked a file, and has not been found complete since.
+    pub needs_audit: bool,
 }
 
 /// Files among the local videos that the state does not know.
@@ -71,8 +78,9 @@ impl Integrity {
         Ok(())
     }
 
-    /// Returns the warnings for `yin status`. `videos` is the directory of local videos.
-    pub fn warnings(&self, videos: &Path) -> Vec<String> {
+    /// Returns the warnings for `yin status`. `videos` is the directory of local videos, and `bucket` the location
+    /// of the bucket, if there is one.
+    pub fn warnings(&self, videos: &Path, bucket: Option<&str>) -> Vec<String> {
         let record = self.record.lock();
         let unknown = self.unknown.lock();
         let count = |keys: &BTreeSet<String>| match keys.len() {
@@ -80,7 +88,21 @@ impl Integrity {
             count => count.to_string(),
         };
         let mut warnings = Vec::new();
-        if !record.lost.is_empty() {
+        if let Some(bucket) = bucket.filter(|_| self.lacks_mark.load(Ordering::Relaxed)) {
+            warnings.push(format!(
+                "{bucket} lacks the leader's latest mark, so the leader uses another bucket or cannot write to it. \
+                 Compare `yin status` there: s3.endpoint and s3.bucket must lead to the same bucket on all nodes"
+            ));
+        }
+        if let Some(bucket) = bucket.filter(|_| !record.lost.is_empty()) {
+            warnings.push(format!(
+                "files of videos or images are missing or corrupt (at least {}) in {bucket}. It may be the wrong \
+                 bucket or an outdated copy: check s3.endpoint and s3.bucket on all nodes, and keep the previous \
+                 bucket. `yin verify --blobs` lists the files: add them with `rclone copy`. Only if no copy exists, \
+                 delete their videos with `yin video delete`",
+                record.lost.len()
+            ));
+        } else if !record.lost.is_empty() {
             warnings.push(format!(
                 "files of videos or images are missing or corrupt ({}), and were not restored from a backup. `yin \
                  verify --blobs` lists them: put the files back, or delete their videos with `yin video delete`",

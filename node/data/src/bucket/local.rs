@@ -1,10 +1,11 @@
 //! Videos on the local disk, as `yin up` sets them up, and their move to a bucket.
 //!
-//! `videos.json` records where the videos are. It names the bucket before the first object is written there, and
-//! overrides the `[s3]` settings from then on, so no restart can look for a video in the wrong place.
+//! `videos.json` records where the videos are. It names the bucket before the first object is written there, so
+//! a restart needs no S3 settings. Those that the operator names take precedence, but they can select another bucket
+//! only when the move is complete.
 use std::sync::Arc;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use futures_util::future::{BoxFuture, join_all};
 use jobs::{Job, Progress, Spec};
 use parking_lot::Mutex;
@@ -28,6 +29,9 @@ pub struct VideoPlace {
     /// `None` until a move begins.
     pub(super) bucket: Option<Destination>,
     pub(super) is_moved: bool,
+    /// The other bucket that the settings named at the latest start. `bucket` lacks the uploads since then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    replaced_by: Option<String>,
 }
 
 /// The bucket to which the videos move.
@@ -72,6 +76,54 @@ impl VideoPlace {
         directory.load(FILE)
     }
 
+    /// Combines the stored bucket with the `configured` settings, and records whether they replace it. Returns
+    /// `None` until a move begins.
+    ///
+    /// # Errors
+    /// When the node would look for videos in the wrong place, or a file cannot be read or written.
+    pub(super) fn select_bucket(
+        &mut self,
+        configured: &S3Config,
+        directory: &DataDirectory,
+    ) -> Result<Option<S3Config>> {
+        let Some(destination) = &self.bucket else {
+            return Ok(None);
+        };
+        let stored = destination.settings(SavedKeys::default());
+        let mut selected = configured.clone();
+        if !configured.is_named() {
+            if let Some(latest) = &self.replaced_by {
+                bail!(
+                    "this node last used {latest}, but its settings name no bucket: set s3.endpoint and s3.bucket \
+                     again. Before that, it used {}",
+                    stored.location()
+                );
+            }
+            selected = with_defaults_from(configured, &stored);
+        }
+        let is_same = !configured.is_named() || selected.location() == stored.location();
+        ensure!(
+            is_same || self.is_moved,
+            "the settings name {}, but the videos are still moving to {}: remove s3.endpoint and s3.bucket until \
+             `yin bucket move` is complete. A server for backups belongs in [backup.s3]",
+            selected.location(),
+            stored.location()
+        );
+        selected.saved_keys = if is_same && super::keys::read(configured)?.is_none() {
+            stored.saved_keys
+        } else {
+            SavedKeys::default()
+        };
+        let replaced_by = (!is_same).then(|| selected.location());
+        if self.replaced_by != replaced_by {
+            // Settings with which the node cannot start replace nothing.
+            super::build(&selected)?;
+            self.replaced_by = replaced_by;
+            directory.save(FILE, self)?;
+        }
+        Ok(Some(selected))
+    }
+
     /// Returns whether all videos belong in the data directory, even if [`FILE`] is corrupt or missing.
     pub fn is_local(directory: &DataDirectory) -> bool {
         if let Ok(Some(place)) = Self::read(directory) {
@@ -89,6 +141,24 @@ impl VideoPlace {
         create_directory(directory)?;
         directory.save(FILE, &Self::default())
     }
+}
+
+/// Completes `configured` settings that name no bucket with the `stored` ones.
+fn with_defaults_from(configured: &S3Config, stored: &S3Config) -> S3Config {
+    let default = S3Config::default();
+    let mut settings = S3Config {
+        endpoint: stored.endpoint.clone(),
+        bucket: stored.bucket.clone(),
+        path_style: configured.path_style || stored.path_style,
+        ..configured.clone()
+    };
+    if settings.region == default.region {
+        settings.region.clone_from(&stored.region);
+    }
+    if settings.response_timeout_ms == default.response_timeout_ms {
+        settings.response_timeout_ms = stored.response_timeout_ms;
+    }
+    settings
 }
 
 /// Nodes respond with the type in their state. This one is for other readers of the bucket.
@@ -152,13 +222,17 @@ impl Destination {
 }
 
 impl LocalVideos {
-    pub(super) fn open(directory: &Arc<DataDirectory>, place: VideoPlace) -> Result<Self> {
+    pub(super) fn open(
+        directory: &Arc<DataDirectory>,
+        place: VideoPlace,
+        keys: SavedKeys,
+    ) -> Result<Self> {
         let blobs = (!place.is_moved).then(|| open_blobs(directory).map(Arc::new));
         Ok(Self {
             directory: directory.clone(),
             blobs: blobs.transpose()?,
             place: Mutex::new(place),
-            keys: SavedKeys::default(),
+            keys,
             progress: Mutex::default(),
             wake: Notify::new(),
         })
@@ -182,14 +256,15 @@ impl LocalVideos {
         if let Some(old) = &place.bucket {
             ensure!(
                 (&old.endpoint, &old.bucket) == (&new.endpoint, &new.bucket),
-                "videos have already been moved to the bucket {:?} at {}: name that one",
+                "videos have already been moved to the bucket {:?} at {}: name that one. To change the bucket, copy \
+                 it and restart the node with new S3 settings",
                 old.bucket,
                 old.endpoint.as_deref().unwrap_or("AWS")
             );
         }
         let changed = VideoPlace {
             bucket: Some(new.clone()),
-            is_moved: place.is_moved,
+            ..place.clone()
         };
         self.directory.save(FILE, &changed)?;
         *place = changed;

@@ -206,8 +206,8 @@ impl RunningNode {
         jobs.extend(self.bucket.check_job());
         let disks = UploadDisks::new(self.directory.path(), &config.storage);
         jobs.push(disks.clone().probe_job(replica().disk().clone()));
-        jobs.extend(self.bucket.reclaim_job(self.sweeper.clone(), disks));
-        jobs.extend(self.scrub().jobs());
+        jobs.push(self.bucket.reclaim_job(self.sweeper.clone(), disks));
+        jobs.extend(self.scrub().jobs(&self.bucket));
         jobs.extend(self.bucket.local.as_ref().and_then(|it| it.job()));
         jobs.push(community::metrics_job(replica()));
         let acme = self.tasks.acme.iter();

@@ -30,10 +30,15 @@ async fn empty_server(parent: Option<&Path>) -> Cluster {
 
 /// Runs `yin up` without S3 flags or keys. Returns the code in the first admin's link, if it prints one.
 async fn up(cluster: &mut Cluster) -> Option<String> {
-    let node = &mut cluster.nodes[0];
     let mut up = Command::new(yin());
     hide_settings(&mut up);
-    up.args(["up", "--data", path(&node.data), "--config"])
+    up.arg("up");
+    start(cluster, up).await
+}
+
+async fn start(cluster: &mut Cluster, mut up: Command) -> Option<String> {
+    let node = &mut cluster.nodes[0];
+    up.args(["--data", path(&node.data), "--config"])
         .arg(cluster.dir.path().join("yin.toml"))
         .args(["--http-listen", &node.http.to_string()])
         .args(["--cluster-listen", &node.cluster.to_string()]);
@@ -233,6 +238,68 @@ async fn slow_one_command_makes_a_site_whose_videos_survive_a_restore_and_a_move
     watch(&client, &ada, &uploads).await;
     run_admin(&cluster, "verify --blobs").await.unwrap();
     run_admin(&cluster, "token").await.unwrap();
+}
+
+async fn restart_with_bucket(cluster: &mut Cluster, bucket: &str) {
+    let endpoint = format!("http://{}", cluster.s3.address);
+    let mut up = command(yin());
+    up.args([
+        "up",
+        "--s3-path-style",
+        "--s3-endpoint",
+        &endpoint,
+        "--s3-bucket",
+        bucket,
+    ]);
+    cluster.kill(0);
+    start(cluster, up).await;
+}
+
+async fn until_warning(cluster: &Cluster, words: &str, is_expected: bool) {
+    wait::until(words, TIMEOUT, || async {
+        let warnings = cluster.nodes[0].query("status").ok()?["warnings"].to_string();
+        (warnings.contains(words) == is_expected).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn slow_named_s3_settings_apply_after_a_move_and_an_empty_bucket_is_reported() {
+    let mut cluster = empty_server(None).await;
+    let code = up(&mut cluster).await;
+    let client = cluster.nodes[0].client();
+    let ada = sign_up(&client, "ada", code.as_deref()).await.unwrap();
+    assert!(upload(&client, &ada, 1_000, &mut Uploads::new()).await);
+    let buckets = cluster.dir.path().join("s3");
+    std::fs::create_dir(buckets.join("new")).unwrap();
+
+    restart_with_bucket(&mut cluster, "yin").await;
+    until_warning(&cluster, "the videos are on this node's disk", true).await;
+    let move_videos = move_command(&cluster);
+    let other = run_admin(&cluster, &format!("{move_videos} --s3-bucket new")).await;
+    assert!(other.unwrap_err().contains("would use after a restart"));
+    run_admin(&cluster, &move_videos).await.unwrap();
+
+    restart_with_bucket(&mut cluster, "new").await;
+    until_warning(&cluster, "wrong bucket or an outdated copy", true).await;
+    let mut copy = Command::new("cp");
+    copy.args(["-r", "yin/.", "new"]).current_dir(buckets);
+    assert!(copy.status().unwrap().success());
+    until_warning(&cluster, "missing or corrupt", false).await;
+    let verified = run_admin(&cluster, "verify --blobs").await.unwrap();
+    assert!(
+        verified.contains("the bucket \"new\" at http"),
+        "{verified}"
+    );
+
+    // The first bucket may be outdated now.
+    cluster.kill(0);
+    let unnamed = run_admin(
+        &cluster,
+        "up --http-listen 127.0.0.1:0 --cluster-listen 127.0.0.1:0",
+    )
+    .await;
+    assert!(unnamed.unwrap_err().contains("this node last used"));
 }
 
 #[tokio::test]

@@ -9,10 +9,12 @@ use jobs::{Job, Progress, Spec};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use crate::upload::sweeper::{self, SweepScope, Sweeper};
+use crate::upload::sweeper::{self, SweepScope, Sweeper, Swept};
 
 /// How often the blob sweep looks for a changed erasure deadline.
 const DEADLINE_POLL: Duration = Duration::from_secs(2);
+/// How soon a sweep is repeated if the bucket has rejected its mark. Other nodes warn until it is written.
+const MARK_AGAIN_AFTER: Duration = Duration::from_secs(15);
 
 /// The result of the latest check of the bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,6 +23,15 @@ pub enum BucketStatus {
     Usable,
     /// The problem and the setting to change, in one line.
     Unusable(String),
+    /// The same, but listing and deleting work, as in a full bucket.
+    RejectsWrites(String),
+}
+
+impl BucketStatus {
+    /// Returns whether blobs can be listed and deleted.
+    pub fn is_accessible(&self) -> bool {
+        matches!(self, Self::Usable | Self::RejectsWrites(_))
+    }
 }
 
 /// Deletes blobs that no video references. Each sweep also marks the bucket, to detect a cluster that was
@@ -32,18 +43,18 @@ pub struct BlobSweep {
     pub listing_interval: Duration,
     /// When this process began its latest complete listing. Initially `None`.
     pub listed: Option<Instant>,
-    /// A sweep waits until the bucket is usable.
+    /// A sweep waits until the bucket is accessible.
     pub bucket: watch::Receiver<BucketStatus>,
     /// Whether the latest sweep found another cluster's mark.
     pub is_shared: Arc<AtomicBool>,
-    /// Whether the latest sweep was complete. Initially false.
-    pub is_complete: bool,
+    /// The result of the latest sweep, if it was complete. Initially `None`.
+    pub completed: Option<Swept>,
 }
 
 impl Job for BlobSweep {
     fn spec(&self) -> Spec {
-        // No early retries: each attempt adds a mark to the state, which keeps only the latest marks. After
-        // many failed attempts, this cluster's own mark in the bucket would look foreign.
+        // No early retries: an attempt may add a mark that it cannot delete, and the state keeps only the latest
+        // marks. After many failed attempts, this cluster's own marks in the bucket would look foreign.
         Spec::leader("sweep-blobs")
             .every(self.interval)
             .first_retry(self.interval)
@@ -51,7 +62,7 @@ impl Job for BlobSweep {
 
     fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
         Box::pin(async move {
-            let usable = self.bucket.wait_for(|it| *it == BucketStatus::Usable);
+            let usable = self.bucket.wait_for(BucketStatus::is_accessible);
             usable.await.map(drop).context("waiting for the bucket")?;
             let began = Instant::now();
             let interval = self
@@ -65,7 +76,7 @@ impl Job for BlobSweep {
                 .sweep(recent.map_or(SweepScope::All, |_| SweepScope::Replaced))
                 .await;
             self.listed = recent.or(swept.is_ok().then_some(began));
-            self.is_complete = swept.is_ok();
+            self.completed = swept.as_ref().ok().copied();
             let is_shared = matches!(swept, Err(sweeper::Error::Shared));
             self.is_shared.store(is_shared, Ordering::Relaxed);
             match swept {
@@ -81,11 +92,14 @@ impl Job for BlobSweep {
         })
     }
 
-    /// Starts the next sweep early if the erasure deadline is short, except after a failure.
+    /// Starts the next sweep early if the erasure deadline is short or the mark was rejected, except after a failure.
     fn wait(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            if !self.is_complete {
+            let Some(swept) = self.completed else {
                 return std::future::pending().await;
+            };
+            if swept.is_unmarked {
+                return sleep(MARK_AGAIN_AFTER).await;
             }
             let begun = Instant::now();
             loop {

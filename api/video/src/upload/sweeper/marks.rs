@@ -12,6 +12,9 @@
 //!
 //! Both write before they list, so at least one of two that sweep at the same time sees the other.
 //!
+//! A full bucket may reject marks. The cluster then still looks for foreign ones, and deletes only what its state
+//! has released.
+//!
 //! Not recognised: a copy that starts within a sweep's interval after it was taken, when the original has
 //! stopped for good. It is the original's successor then.
 use std::time::Duration;
@@ -21,19 +24,44 @@ use futures_util::TryStreamExt;
 use model::cluster::bucket::{self, Bucket, Mark, MarkBucket};
 use model::engine::command::Operation;
 use raft::interface::Consistency;
+use storage::blob;
 
 use super::{Error, Sweeper};
 use crate::upload::blob_key::{self, BlobKind};
 
 impl Sweeper {
-    /// Leaves a new mark.
-    pub(super) async fn mark(&self) -> Result<(), Error> {
+    /// Leaves a new mark. Returns false if the bucket rejects it.
+    pub(super) async fn mark(&self) -> Result<bool, Error> {
+        // The state remembers only the latest marks. Unwritten ones must not displace the one in the bucket.
+        if let Some(unwritten) = self.missing_mark().await?
+            && !self.put_mark(unwritten).await?
+        {
+            return Ok(false);
+        }
         let mark = Mark(runtime::random(&*self.random));
         self.write(Operation::MarkBucket(MarkBucket { mark }))
             .await?;
+        self.put_mark(mark).await
+    }
+
+    async fn put_mark(&self, mark: Mark) -> Result<bool, Error> {
         let key = self.folder() + &name(mark);
-        self.blobs.put(&key, "text/plain", "".into()).await?;
-        Ok(())
+        match self.blobs.put(&key, "text/plain", "".into()).await {
+            Ok(()) => Ok(true),
+            Err(blob::Error::Rejected { .. }) => Ok(false),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Returns the latest mark in the log, if the bucket lacks it. Then the leader has not written it yet, or uses
+    /// another bucket than this node.
+    ///
+    /// # Errors
+    /// [`Error`] when the log or the bucket does not respond.
+    pub async fn missing_mark(&self) -> Result<Option<Mark>, Error> {
+        let (known, found) = self.marks().await?;
+        let latest = known.marks.last().copied();
+        Ok(latest.filter(|mark| !found.contains(&name(*mark))))
     }
 
     /// Records an operator's word that no other cluster uses this cluster's id: marks that the log lacks are
@@ -61,7 +89,7 @@ impl Sweeper {
         Ok(age_s.map(Duration::from_secs))
     }
 
-    /// Deletes this cluster's older marks. Returns whether the bucket was claimed.
+    /// Deletes this cluster's older marks, unless the bucket has a foreign one.
     pub(super) async fn check_marks(&self) -> Result<(), Error> {
         let (known, found) = self.marks().await?;
         let own: Vec<_> = known.marks.iter().copied().map(name).collect();
