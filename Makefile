@@ -124,6 +124,8 @@ test-long: long-deps docs release
 	@tests/scripts/ffmpeg-versions.sh
 	@tests/scripts/foreign-s3.sh
 	@tests/stores/run.sh
+	@$(ENV); if command -v micromamba >/dev/null; then tests/clients/buckets.py --yin "$$CARGO_TARGET_DIR/debug/yin"; \
+		else echo "SKIPPED buckets.py: it needs micromamba"; fi
 	@if $(HAS_NODE_20); then $(MAKE) clients; else echo "SKIPPED make clients: it needs Node.js 20"; fi
 	@tests/scripts/chart-check.sh
 	@$(ENV); if [ "$$(id -u)" -eq 0 ] && command -v micromamba >/dev/null; then tests/scripts/chart-api-server.sh && \

@@ -77,6 +77,12 @@ start_s3mock() {
         --com.adobe.testing.s3mock.store.retainFilesOnExit=true
 }
 
+# Garage 2.2.0, MinIO 2025-01-20 with its client, and rclone 1.73.3, conda-forge. tests/clients/buckets.py starts them.
+install_garage_minio() {
+    micromamba create --yes --quiet --prefix "$1/conda" --override-channels --channel conda-forge \
+        garage=2.2.0 minio-server=2025.01.20.14.49.07 minio-client=2025.08.13.08.35.41 rclone=1.73.3
+}
+
 # yin's own server, to try this script without an installation: run.sh yin
 install_yin() {
     true
