@@ -125,3 +125,26 @@ async fn a_schedule_does_not_override_a_private_default_audience() {
         assert_eq!(got["publish_audience"], "followers");
     }
 }
+
+#[tokio::test]
+async fn lists_of_new_videos_are_ordered_by_date_and_not_by_arrival() {
+    let (_cluster, guest) = start(1).await;
+    let ana = guest.register("ana").await;
+    let description = ("description", "#cats purr");
+    let new = upload(&ana, &[description]).await.is(201);
+    let mut expected = vec![id(&new).to_owned()];
+    for date in [OLD, "2019-01-01T00:00:00Z"] {
+        let fields = [description, ("import_key", date), ("created_at", date)];
+        expected.push(id(&upload(&ana, &fields).await.is(201)).to_owned());
+    }
+    for list in [
+        "/feeds/latest",
+        "/feeds/trending",
+        "/tags/cats/videos",
+        "/search/videos?q=cats",
+        "/search/videos?q=sam",
+        "/search/videos?q=purr",
+    ] {
+        assert_eq!(guest.list(list, "/id").await, expected, "{list}");
+    }
+}

@@ -36,6 +36,8 @@ use crate::{Coverage, Index, newest};
 const CONTENT: u64 = 1 << 62;
 /// A tag's rank has its number of videos above this many bits of a hash.
 const TAG_HASH_BITS: u32 = 40;
+/// A video's [`recency`] has its publish time above this many bits of its number.
+const NUMBER_BITS: u32 = 10;
 
 /// The search index. Each query returns a page of at most `limit` results, which is at least 1. `after` is the `next`
 /// of the previous page. A page may be short or empty before the end.
@@ -91,7 +93,7 @@ impl Search {
         };
         let contents = &self.contents.table;
         contents.append(&mut page, query, (resumed, limit), CONTENT, is_new);
-        ids(page, VideoId)
+        self.video_ids(page)
     }
 
     /// Finds users by name and display name: exact matches first, then by followers and by age.
@@ -118,7 +120,9 @@ impl Search {
                 hits.next = hits.last().map(|(key, _)| *key);
             }
         }
-        ids(hits, UserId)
+        let Page { items, next } = hits;
+        let items = items.iter().map(|(key, _)| UserId(key & ID_MAX)).collect();
+        Page { items, next }
     }
 
     /// Finds hashtags: an exact match first, then by their number of videos.
@@ -130,7 +134,7 @@ impl Search {
             let best = self.videos.table.with_key(key, !0, None, 1);
             Some(Tag {
                 key: key.to_owned(),
-                example: *ids(best, VideoId).first()?,
+                example: *self.video_ids(best).first()?,
                 video_count: self.tags.ranks[slot] >> TAG_HASH_BITS,
             })
         };
@@ -138,11 +142,20 @@ impl Search {
         Page { items, next }
     }
 
-    /// Lists the videos whose hashtag is `tag`, newest first.
+    /// Lists the videos whose hashtag is `tag`, by their publish times, newest first.
     #[must_use]
     pub fn tagged(&self, tag: &Query, after: Option<u64>, limit: usize) -> Page<VideoId> {
         let hits = self.videos.table.with_key(&tag.key, ID_MAX, after, limit);
-        ids(hits, VideoId)
+        self.video_ids(hits)
+    }
+
+    fn video_ids(&self, Page { items, next }: Page<Hit>) -> Page<VideoId> {
+        let id = |(key, slot): Hit| match key & CONTENT {
+            0 => VideoId(self.videos.entries[slot].id),
+            _ => VideoId(self.contents.entries[slot].id),
+        };
+        let items = items.into_iter().map(id).collect();
+        Page { items, next }
     }
 
     fn set_video(
@@ -151,7 +164,7 @@ impl Search {
         id: VideoId,
         record: &record::Video,
     ) -> Result<(), Fault> {
-        let Some(slot) = self.videos.claim(id.0) else {
+        let Some(slot) = self.videos.claim(id.0, recency(id, record)) else {
             return Ok(());
         };
         let is_shown = is_public(&record.access, &visibility::standing(view, record.author)?);
@@ -181,7 +194,7 @@ impl Search {
         id: VideoId,
         record: &record::Video,
     ) -> Result<(), Fault> {
-        if let Some(slot) = self.contents.claim(id.0) {
+        if let Some(slot) = self.contents.claim(id.0, recency(id, record)) {
             let document =
                 match is_public(&record.access, &visibility::standing(view, record.author)?) {
                     true => content::document(view, id, &record.title)?,
@@ -210,7 +223,7 @@ impl Search {
         let names = [&record.name[..], &record.display_name];
         let names = if is_shown { &names[..] } else { &[] };
         if !id.is_remote()
-            && let Some(slot) = self.users.claim(id.0)
+            && let Some(slot) = self.users.claim(id.0, id.0)
         {
             let text = text::document(&names.join(" "), names.iter().copied());
             self.users.table.set(slot, text);
@@ -303,6 +316,7 @@ impl Index for Search {
                 Event::Followed { followee, .. } => self.users.add(followee.0, 1),
                 Event::Unfollowed { followee, .. } => self.users.add(followee.0, -1),
                 Event::VideoPublished { video, .. }
+                | Event::VideoReleased { video, .. }
                 | Event::VideoEdited { video }
                 | Event::DetailsEdited { video }
                 | Event::VideoAccessChanged { video, .. } => self.refresh_video(view, video)?,
@@ -376,34 +390,47 @@ impl Ring {
         usize::try_from((id >> SLOT_BITS) % self.capacity).expect("the capacity is small")
     }
 
-    /// Returns the slot of `id`, unless a newer object has it.
-    fn claim(&mut self, id: u64) -> Option<usize> {
+    /// Returns the slot of `id`, unless a newer object has it. `recency` is at most [`ID_MAX`], and orders objects
+    /// with similar scores.
+    fn claim(&mut self, id: u64, recency: u64) -> Option<usize> {
         let slot = self.slot(id);
         if slot >= self.entries.len() {
             self.entries.resize(slot + 1, Entry::default());
             self.table.grow(slot);
         }
         let entry = &mut self.entries[slot];
-        if entry.id < id {
-            (entry.id, entry.score, self.table.ranks[slot]) = (id, 0, id);
+        if entry.id > id {
+            return None;
         }
-        (entry.id == id).then_some(slot)
+        if entry.id < id {
+            entry.id = id;
+            entry.score = 0;
+        }
+        self.table.ranks[slot] = rank(entry.score, recency);
+        Some(slot)
     }
 
-    /// Changes a score. The rank has only its binary magnitude, so that results rarely move between two pages.
+    /// Changes a score.
     fn add(&mut self, id: u64, step: i64) {
         let slot = self.slot(id);
         if let Some(entry) = self.entries.get_mut(slot).filter(|it| it.id == id) {
             entry.score = u32::try_from(i64::from(entry.score) + step).unwrap_or(entry.score);
-            let magnitude = u64::from(u32::BITS - entry.score.leading_zeros());
-            self.table.ranks[slot] = magnitude * (ID_MAX + 1) + id;
+            self.table.ranks[slot] = rank(entry.score, self.table.ranks[slot] & ID_MAX);
         }
     }
 }
 
-fn ids<T>(Page { items, next }: Page<Hit>, id: fn(u64) -> T) -> Page<T> {
-    let items = items.iter().map(|(key, _)| id(key & ID_MAX)).collect();
-    Page { items, next }
+/// A rank has only the binary magnitude of the score, so that results rarely move between two pages.
+fn rank(score: u32, recency: u64) -> u64 {
+    let magnitude = u64::from(u32::BITS - score.leading_zeros());
+    magnitude * (ID_MAX + 1) + recency
+}
+
+/// Orders videos by publish time. That is unique in the feed; the number separates videos that have yet to enter it.
+fn recency(id: VideoId, record: &record::Video) -> u64 {
+    let time = record.published.0.min(ID_MAX >> NUMBER_BITS);
+    let number = (id.0 >> SLOT_BITS) % (1 << NUMBER_BITS);
+    time << NUMBER_BITS | number
 }
 
 fn is_public(video: &Access, author: &Standing) -> bool {
