@@ -13,7 +13,7 @@ use api_common::http::trace::RequestTrace;
 use api_video::captions;
 use api_video::delivery::player::{Player, Viewer};
 use api_video::delivery::range::RequestedBytes;
-use api_video::delivery::slice::MediaFile;
+use api_video::delivery::slice::{MediaFile, Owner};
 use api_video::delivery::{outage, url};
 use axum::body::Body;
 use axum::extract::rejection::PathRejection;
@@ -104,8 +104,11 @@ pub(crate) async fn media(
         };
         let response = match located {
             Some(Located::Current(blob, part)) => {
-                let video = (kind != "avatar").then_some(VideoId(id));
-                serve(request, MediaFile { video, blob }, part).await?
+                let owner = Some(match kind.as_str() {
+                    "avatar" => Owner::User(UserId(id)),
+                    _ => Owner::Video(VideoId(id)),
+                });
+                serve(request, MediaFile { owner, blob }, part).await?
             }
             Some(Located::Playlist(playlist)) => Box::pin(playlist.respond(request)).await?,
             Some(Located::ReplacedBy(blob)) => {

@@ -262,7 +262,7 @@ impl Download {
         for (name, blob) in files {
             // Without a video, the file bypasses the media cache.
             let range = 0..blob.bytes;
-            let file = MediaFile { video: None, blob };
+            let file = MediaFile { owner: None, blob };
             let viewer = Viewer {
                 client: self.origin.client,
                 slot: None,

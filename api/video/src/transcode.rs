@@ -34,7 +34,7 @@ use tempfile::TempPath;
 pub use self::error::ProcessError;
 use crate::captions::{self, speech};
 use crate::delivery::fetch::Fetcher;
-use crate::delivery::slice::MediaFile;
+use crate::delivery::slice::{MediaFile, Owner};
 use crate::upload::Uploads;
 use crate::upload::picture::read_cover;
 use crate::upload::video::{self, properties};
@@ -142,7 +142,8 @@ impl MediaProcessor {
         let blob = blob.clone();
         let reading = self.replica.read(Consistency::Local, READ_TIMEOUT);
         let video = reading.await?.view.read(&key::UsedBlob { key })?;
-        let file = MediaFile { video, blob };
+        let owner = video.map(Owner::Video);
+        let file = MediaFile { owner, blob };
         let mut copy = self.uploads.spool.create()?;
         for index in 0..file.slices() {
             let Some(slice) = self.fetcher.read_cached(&file, index).await else {

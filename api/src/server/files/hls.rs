@@ -8,7 +8,7 @@ use api_common::http::error::{ApiError, Code};
 use api_video::captions;
 use api_video::delivery::playlist;
 use api_video::delivery::playlist::{Name, Playlists, Variant};
-use api_video::delivery::slice::MediaFile;
+use api_video::delivery::slice::{MediaFile, Owner};
 use axum::response::Response;
 use futures_util::future::try_join_all;
 use http::{HeaderMap, HeaderValue, Method};
@@ -158,7 +158,7 @@ async fn read_variant<'a>(
     let method = &Method::GET;
     let headers = &HeaderMap::new();
     let file = MediaFile {
-        video: Some(video),
+        owner: Some(Owner::Video(video)),
         blob: rendition.file.clone(),
     };
     let head = Some(0..end.min(file.blob.bytes));

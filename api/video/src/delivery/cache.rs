@@ -253,29 +253,29 @@ impl MediaCache {
         .await
     }
 
-    /// Marks a video for comparison with the replicated state, if it is cached. Returns whether it is.
-    pub(super) fn mark_unchecked(&self, video: u64) -> bool {
+    /// Marks an owner for comparison with the replicated state, if it is cached. Returns whether it is.
+    pub(super) fn mark_unchecked(&self, owner: u64) -> bool {
         let mut state = self.0.state.lock();
-        let is_cached = state.slices_of(video).next().is_some();
+        let is_cached = state.slices_of(owner).next().is_some();
         if is_cached {
-            state.unchecked.insert(video);
+            state.unchecked.insert(owner);
         }
         is_cached
     }
 
     pub(super) fn mark_all_unchecked(&self) {
         let state = &mut *self.0.state.lock();
-        let videos = state.slices.range(..).map(|(key, _)| key.video);
-        state.unchecked.extend(videos);
+        let owners = state.slices.range(..).map(|(key, _)| key.owner);
+        state.unchecked.extend(owners);
     }
 
     pub(super) fn next_unchecked(&self) -> Option<u64> {
         self.0.state.lock().unchecked.pop_first()
     }
 
-    /// Discards the slices of `video` unless `is_current` accepts their content.
-    pub(super) fn retain(&self, video: u64, is_current: impl Fn(u128) -> bool) {
-        self.0.retain(video, is_current);
+    /// Discards the slices of `owner` unless `is_current` accepts their content.
+    pub(super) fn retain(&self, owner: u64, is_current: impl Fn(u128) -> bool) {
+        self.0.retain(owner, is_current);
     }
 
     async fn on_disk<T: Send + 'static>(
@@ -387,15 +387,15 @@ impl Shared {
         state.mismatched.push_front(key.content);
         state.mismatched.truncate(MISMATCHED_MAX);
         drop(state);
-        self.retain(key.video, |content| content != key.content);
+        self.retain(key.owner, |content| content != key.content);
         let reason = format!("the copy of blob {} does not match its hash", of.blob.key);
         Err(io::Error::new(ErrorKind::InvalidData, reason))
     }
 
-    fn retain(&self, video: u64, is_current: impl Fn(u128) -> bool) {
+    fn retain(&self, owner: u64, is_current: impl Fn(u128) -> bool) {
         let mut state = self.state.lock();
         let stale = state
-            .slices_of(video)
+            .slices_of(owner)
             .filter(|it| !is_current(it.0.content));
         for (key, file) in stale.collect::<Vec<_>>() {
             state.discard_file(key, file);
@@ -424,8 +424,8 @@ impl State {
         if let Some(replaced) = self.slices.insert(key, file, bytes, is_main) {
             self.discarded.push((key, replaced));
         }
-        // The video may have been deleted since the slice was requested.
-        self.unchecked.insert(key.video);
+        // The owner may have been deleted since the slice was requested.
+        self.unchecked.insert(key.owner);
     }
 
     fn evict(&mut self, limit: u64) {
@@ -443,14 +443,14 @@ impl State {
         self.discarded.push((key, file));
     }
 
-    fn slices_of(&self, video: u64) -> impl Iterator<Item = (SliceKey, SliceFile)> {
+    fn slices_of(&self, owner: u64) -> impl Iterator<Item = (SliceKey, SliceFile)> {
         let lowest = SliceKey {
-            video,
+            owner,
             content: 0,
             index: 0,
         };
         let slices = self.slices.range(lowest..).map(|(key, file)| (*key, *file));
-        slices.take_while(move |(key, _)| key.video == video)
+        slices.take_while(move |(key, _)| key.owner == owner)
     }
 }
 

@@ -26,7 +26,7 @@ use tokio::time;
 
 use crate::delivery::cache::MediaCache;
 use crate::delivery::eviction::PROBATION_SHARE;
-use crate::delivery::slice::{COPY_BYTES, MediaFile, SLICE_BYTES, SliceKey, first};
+use crate::delivery::slice::{COPY_BYTES, MediaFile, Owner, SLICE_BYTES, SliceKey, first};
 use crate::delivery::warming::{self, Demand, Queue};
 use crate::delivery::zone::Zone;
 
@@ -91,7 +91,7 @@ impl Fetcher {
 
     /// Returns the cache, if it may have this file.
     pub(super) fn cache(&self, file: &MediaFile) -> Option<&MediaCache> {
-        file.video.and(self.active_cache())
+        file.owner.and(self.active_cache())
     }
 
     /// Videos on this node's disk are not cached: that would only halve its capacity.
@@ -217,7 +217,9 @@ impl Fetcher {
         };
         let fitting = files.take(usize::try_from(unused_slices_max(cache)).unwrap_or(usize::MAX));
         let mut missing = fitting
-            .filter(|(video, blob)| !cache.contains(SliceKey::new(Some(*video), blob, 0)))
+            .filter(|(video, blob)| {
+                !cache.contains(SliceKey::new(Some(Owner::Video(*video)), blob, 0))
+            })
             .peekable();
         if missing.peek().is_some() && self.0.warming.lock().push_page(missing) {
             tokio::spawn(self.clone().warm_queued());

@@ -1,8 +1,8 @@
 //! Keeps the cache consistent with the replicated state and with the free disk space.
 //!
-//! A video is compared with the state after each insertion of one of its slices, and after each event that can
+//! An [`Owner`] is compared with the state after each insertion of one of its slices, and after each event that can
 //! delete it or replace a file. Whichever of an insertion and a deletion comes second therefore triggers a
-//! comparison that sees both. All videos are compared at startup, and whenever events were missed.
+//! comparison that sees both. All owners are compared at startup, and whenever events were missed.
 use std::io;
 use std::time::Duration;
 
@@ -10,17 +10,15 @@ use anyhow::Context as _;
 use futures_util::future::BoxFuture;
 use jobs::{Job, Progress, Spec};
 use model::engine::event::Event;
-use model::id::VideoId;
-use model::privacy::visibility::VideoState;
 use raft::interface::Consistency;
 use raft::replica::Replica;
 use raft::subscriber::{Subscriber, Update};
 
 use crate::delivery::cache::MediaCache;
-use crate::delivery::slice::content;
+use crate::delivery::slice::{Owner, content};
 
-/// The maximum number of videos that one step compares.
-const STEP_VIDEOS: usize = 256;
+/// The maximum number of owners that one step compares.
+const STEP_OWNERS: usize = 256;
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The job that removes deleted videos and replaced files from a [`MediaCache`], and shrinks it if disk space is short.
@@ -41,27 +39,27 @@ impl CacheKeeper {
         }
     }
 
-    async fn compare_videos(&self) -> io::Result<Progress> {
-        for _ in 0..STEP_VIDEOS {
-            let Some(video) = self.cache.next_unchecked() else {
+    async fn compare_owners(&self) -> io::Result<Progress> {
+        for _ in 0..STEP_OWNERS {
+            let Some(owner) = self.cache.next_unchecked() else {
                 return Ok(Progress::Done);
             };
-            if let Err(error) = self.compare(video).await {
-                self.cache.mark_unchecked(video);
+            if let Err(error) = self.compare(owner).await {
+                self.cache.mark_unchecked(owner);
                 return Err(error);
             }
         }
         Ok(Progress::More)
     }
 
-    async fn compare(&self, video: u64) -> io::Result<()> {
+    async fn compare(&self, owner: u64) -> io::Result<()> {
         let reading = self.replica.read(Consistency::Local, READ_TIMEOUT).await;
         let view = reading.map_err(io::Error::other)?.view;
-        let record = model::video::record(&view, VideoId(video)).map_err(io::Error::other)?;
-        let record = record.filter(|record| record.access.state != VideoState::Deleted);
-        self.cache.retain(video, |cached| {
-            let mut files = record.iter().flat_map(|record| record.blobs());
-            files.any(|file| content(&file.sha256) == cached)
+        let files = Owner::from_number(owner)
+            .served_files(&view)
+            .map_err(io::Error::other)?;
+        self.cache.retain(owner, |cached| {
+            files.iter().any(|file| content(&file.sha256) == cached)
         });
         Ok(())
     }
@@ -74,7 +72,7 @@ impl Job for CacheKeeper {
 
     fn work(&mut self) -> BoxFuture<'_, anyhow::Result<Progress>> {
         Box::pin(async move {
-            let compared = self.compare_videos().await;
+            let compared = self.compare_owners().await;
             self.cache
                 .trim()
                 .await
@@ -86,7 +84,7 @@ impl Job for CacheKeeper {
         })
     }
 
-    /// Returns when a cached video may have changed.
+    /// Returns when a cached file may have changed.
     fn wait(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             while let Ok(update) = self.subscriber.next().await {
@@ -95,7 +93,10 @@ impl Job for CacheKeeper {
                 };
                 let changed = events.iter().filter(|event| match event {
                     Event::VideoEdited { video } | Event::VideoAccessChanged { video, .. } => {
-                        self.cache.mark_unchecked(video.0)
+                        self.cache.mark_unchecked(Owner::Video(*video).number())
+                    }
+                    Event::ProfileEdited { user } | Event::StandingChanged { user, .. } => {
+                        self.cache.mark_unchecked(Owner::User(*user).number())
                     }
                     _ => false,
                 });

@@ -2,7 +2,11 @@
 use std::ops::Range;
 
 use api_common::http::sendfile::MAPPED_BYTES_MAX;
-use model::id::VideoId;
+use model::account::profile::{self, AvatarId};
+use model::engine::view::View;
+use model::error::Fault;
+use model::id::{UserId, VideoId};
+use model::privacy::visibility::{self, VideoState};
 use model::video::BlobRef;
 use serde::{Deserialize, Serialize};
 
@@ -10,29 +14,82 @@ use serde::{Deserialize, Serialize};
 pub(super) const SLICE_BYTES: usize = MAPPED_BYTES_MAX;
 /// The size of a frame that is copied for one response. A paused player holds two of them at most.
 pub(super) const COPY_BYTES: usize = 16 << 10;
+/// Set in the [number](Owner::number) of a user. No id has this bit.
+const USER: u64 = 1 << 63;
 
 /// A file in the bucket.
 #[derive(Clone, Debug)]
 pub struct MediaFile {
-    /// The video that it belongs to. Other files, such as avatars, are not cached.
-    pub video: Option<VideoId>,
+    /// A file without one is not cached.
+    pub owner: Option<Owner>,
     pub blob: BlobRef,
 }
 
-/// Identifies a slice by its content. The video comes first, so that its slices can be found and deleted.
+/// The object whose record names a file. The file is cached only while it does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Owner {
+    Video(VideoId),
+    /// The file is an avatar.
+    User(UserId),
+}
+
+/// Identifies a slice by its content. The owner comes first, so that its slices can be found and deleted.
 /// Nodes send it to each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(super) struct SliceKey {
-    pub(super) video: u64,
+    /// See [`Owner::number`].
+    pub(super) owner: u64,
     /// See [`content`].
     pub(super) content: u128,
     pub(super) index: u64,
 }
 
+impl Owner {
+    /// Returns its encoding in file names and in requests to peers.
+    pub(super) fn number(self) -> u64 {
+        match self {
+            Self::Video(video) => video.0,
+            Self::User(user) => USER | user.0,
+        }
+    }
+
+    pub(super) fn from_number(number: u64) -> Self {
+        match number & USER {
+            0 => Self::Video(VideoId(number)),
+            _ => Self::User(UserId(number - USER)),
+        }
+    }
+
+    /// Returns its files that some viewer may get: none after a deletion, and no original that is withheld.
+    pub(super) fn served_files(self, view: &impl View) -> Result<Vec<BlobRef>, Fault> {
+        match self {
+            Self::Video(video) => {
+                let record = model::video::record(view, video)?;
+                let Some(record) = record.filter(|it| it.access.state != VideoState::Deleted)
+                else {
+                    return Ok(Vec::new());
+                };
+                let is_withheld = record.media.as_ref().is_some_and(|it| it.is_withheld());
+                let served = record
+                    .blobs()
+                    .filter(|it| !is_withheld || it.key != record.video.key);
+                Ok(served.cloned().collect())
+            }
+            Self::User(user) => {
+                let Some(tag) = visibility::user(view, None, user)?.and_then(|it| it.avatar) else {
+                    return Ok(Vec::new());
+                };
+                let avatar = profile::current_avatar(view, AvatarId { user, tag })?;
+                Ok(Vec::from_iter(avatar))
+            }
+        }
+    }
+}
+
 impl SliceKey {
-    pub(super) fn new(video: Option<VideoId>, blob: &BlobRef, index: u64) -> Self {
+    pub(super) fn new(owner: Option<Owner>, blob: &BlobRef, index: u64) -> Self {
         Self {
-            video: video.map_or(0, |video| video.0),
+            owner: owner.map_or(0, Owner::number),
             content: content(&blob.sha256),
             index,
         }
@@ -41,7 +98,7 @@ impl SliceKey {
 
 impl MediaFile {
     pub(super) fn key(&self, index: u64) -> SliceKey {
-        SliceKey::new(self.video, &self.blob, index)
+        SliceKey::new(self.owner, &self.blob, index)
     }
 
     pub(crate) fn slices(&self) -> u64 {

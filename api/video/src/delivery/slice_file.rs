@@ -43,18 +43,18 @@ impl SliceFile {
     pub(super) fn name(self, key: SliceKey) -> String {
         format!(
             "{}-{:032x}-{}-{}-{}-{:08x}",
-            key.video, key.content, key.index, self.serial, self.bytes, self.crc
+            key.owner, key.content, key.index, self.serial, self.bytes, self.crc
         )
     }
 
     /// The inverse of [`Self::name`].
     pub(super) fn parse(name: &str) -> Option<(SliceKey, Self)> {
         let parts: Vec<&str> = name.split('-').collect();
-        let [video, content, index, serial, bytes, crc] = parts[..] else {
+        let [owner, content, index, serial, bytes, crc] = parts[..] else {
             return None;
         };
         let key = SliceKey {
-            video: video.parse().ok()?,
+            owner: owner.parse().ok()?,
             content: u128::from_str_radix(content, 16).ok()?,
             index: index.parse().ok()?,
         };

@@ -1,19 +1,18 @@
 //! Serves slices to the other nodes of the zone; see `zone`.
 //!
-//! A request names a video and a hash, never a key in the bucket. This node's state decides what they refer to, so a
+//! A request names an owner and a hash, never a key in the bucket. This node's state decides what they refer to, so a
 //! peer gets only files that some viewer could get. The peer has authorised its viewer.
 use std::time::Duration;
 
 use bytes::Bytes;
-use model::id::{NodeId, VideoId};
-use model::privacy::visibility::VideoState;
+use model::id::NodeId;
 use raft::interface::Consistency;
 use raft::replica::Replica;
 use tokio::sync::Semaphore;
 use tokio::time;
 
 use crate::delivery::fetch::Fetcher;
-use crate::delivery::slice::{MediaFile, SliceKey, content};
+use crate::delivery::slice::{MediaFile, Owner, SliceKey, content};
 use crate::delivery::zone::{Action, REQUEST_TIMEOUT, Request, Status, Zone, ZoneNetwork};
 
 /// A response waits this long for bytes from the bucket. An empty one shows the peer that this node is alive.
@@ -65,18 +64,13 @@ impl SliceServer {
     async fn find(&self, key: SliceKey) -> Result<Option<MediaFile>, String> {
         let reading = self.replica.read(Consistency::Local, REQUEST_TIMEOUT).await;
         let view = reading.map_err(|it| it.to_string())?.view;
-        let video = VideoId(key.video);
-        let record = model::video::record(&view, video).map_err(|it| it.to_string())?;
-        let Some(record) = record.filter(|it| it.access.state != VideoState::Deleted) else {
-            return Ok(None);
-        };
-        let is_withheld = record.media.as_ref().is_some_and(|it| it.is_withheld());
-        let mut served = record
-            .blobs()
-            .filter(|it| !is_withheld || it.key != record.video.key);
-        let blob = served.find(|it| content(&it.sha256) == key.content);
-        let video = Some(video);
-        Ok(blob.cloned().map(|blob| MediaFile { video, blob }))
+        let owner = Owner::from_number(key.owner);
+        let served = owner.served_files(&view).map_err(|it| it.to_string())?;
+        let blob = served
+            .into_iter()
+            .find(|it| content(&it.sha256) == key.content);
+        let owner = Some(owner);
+        Ok(blob.map(|blob| MediaFile { owner, blob }))
     }
 }
 

@@ -27,7 +27,7 @@ use tokio::time;
 use super::cache::{CacheOptions, MediaCache};
 use super::fetch::{Fetcher, PAUSE};
 use super::player::{Player, TIMEOUT, Viewer};
-use super::slice::{MediaFile, SLICE_BYTES};
+use super::slice::{MediaFile, Owner, SLICE_BYTES};
 
 const SLICE: u64 = SLICE_BYTES as u64;
 const FETCH_BYTES: usize = 512 << 20;
@@ -143,8 +143,8 @@ impl Node {
             content_type: "video/mp4".to_owned(),
         };
         self.bucket.put(&blob.key, "", body.clone()).await.unwrap();
-        let video = Some(VideoId(id));
-        let file = MediaFile { video, blob };
+        let owner = Some(Owner::Video(VideoId(id)));
+        let file = MediaFile { owner, blob };
         Video { file, body }
     }
 

@@ -7,7 +7,7 @@ use tokio::time;
 
 use crate::delivery::cache::{MediaCache, report};
 use crate::delivery::fetch::{Fetcher, unused_slices_max};
-use crate::delivery::slice::MediaFile;
+use crate::delivery::slice::{MediaFile, Owner};
 use crate::upload::video::StoredVideo;
 
 /// At most this many slices of an upload are kept: 64 MiB.
@@ -21,7 +21,7 @@ impl Fetcher {
             return;
         };
         let [file, cover] = [&stored.video, &stored.cover].map(|blob| MediaFile {
-            video: Some(video),
+            owner: Some(Owner::Video(video)),
             blob: blob.clone(),
         });
         let kept = async {

@@ -9,7 +9,7 @@ use model::video::{BlobRef, VideoItem};
 use tokio::sync::watch;
 use tokio::time;
 
-use crate::delivery::slice::{MediaFile, SliceKey};
+use crate::delivery::slice::{MediaFile, Owner, SliceKey};
 
 /// The maximum number of queued files: about two pages of the feed.
 pub(super) const QUEUED_MAX: usize = 256;
@@ -42,8 +42,8 @@ impl Queue {
         page: impl Iterator<Item = (VideoId, &'a BlobRef)>,
     ) -> bool {
         for (round, (video, blob)) in (self.round + 1..).zip(page) {
-            let video = Some(video);
-            let key = SliceKey::new(video, blob, 0);
+            let owner = Some(Owner::Video(video));
+            let key = SliceKey::new(owner, blob, 0);
             if self.files.contains_key(&key) {
                 continue;
             }
@@ -54,7 +54,7 @@ impl Queue {
                 self.files.remove(&last);
             }
             let blob = blob.clone();
-            self.files.insert(key, (round, MediaFile { video, blob }));
+            self.files.insert(key, (round, MediaFile { owner, blob }));
         }
         let needs_worker = !self.has_worker && !self.files.is_empty();
         self.has_worker |= needs_worker;

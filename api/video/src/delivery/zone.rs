@@ -258,7 +258,7 @@ impl Peer {
 
 /// All releases must compute the same rank.
 fn rank(node: NodeId, key: SliceKey) -> [u8; 32] {
-    let numbers = [node.0, key.video, key.index].map(u64::to_be_bytes);
+    let numbers = [node.0, key.owner, key.index].map(u64::to_be_bytes);
     let hash = Sha256::new_with_prefix(numbers.as_flattened());
     hash.chain_update(key.content.to_be_bytes())
         .finalize()

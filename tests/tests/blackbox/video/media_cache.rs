@@ -53,6 +53,20 @@ async fn await_files(node: &Node, count: usize) -> Vec<PathBuf> {
     .await
 }
 
+/// Sets an avatar, and fetches it once. Returns its path and its bytes.
+async fn set_avatar(node: &Node, token: &str) -> (String, Vec<u8>) {
+    let image = include_bytes!("../../../../api/web/icons/icon-180.png");
+    let client = node.client();
+    let request = client.raw(Method::PUT, "/v1/me/avatar").bearer_auth(token);
+    let response = request.body(&image[..]).send().await.expect("a response");
+    let profile = response.text().await.expect("a body");
+    let start = profile.find("/media/avatar/").expect("a URL");
+    let (path, _) = profile[start..].split_once('"').expect("a string");
+    let fetched = client.raw(Method::GET, path).send().await;
+    let avatar = fetched.expect("a response").bytes().await.expect("a body");
+    (path.to_owned(), avatar.to_vec())
+}
+
 async fn restart(cluster: &mut Cluster, n: usize) {
     cluster.run(n);
     cluster.nodes[n].ready().await;
@@ -129,11 +143,13 @@ async fn slow_a_deleted_video_leaves_every_cache() {
 }
 
 #[tokio::test]
-async fn slow_a_zone_shares_a_video_without_the_bucket_until_it_is_deleted() {
+async fn slow_a_zone_shares_a_video_and_an_avatar_without_the_bucket_until_they_are_deleted() {
     let mut cluster =
         Cluster::start_configured(3, "[cluster]\nzone = \"a\"\n[media]\njobs_max = 0\n").await;
     let (path, video, token) = publish(&cluster.nodes[0], "anna").await;
     check(&cluster.nodes[0], &path, &video).await;
+    let (avatar_path, avatar) = set_avatar(&cluster.nodes[0], &token).await;
+    await_files(&cluster.nodes[0], FILES + 1).await;
     cluster.s3.kill();
     for node in &cluster.nodes {
         // Gossip may not have reported the zones yet.
@@ -142,15 +158,16 @@ async fn slow_a_zone_shares_a_video_without_the_bucket_until_it_is_deleted() {
             response.error_for_status().ok()?.bytes().await.ok()
         });
         assert!(played.await == video);
+        check(node, &avatar_path, &avatar).await;
     }
     let feed = cluster.nodes[0].client().get("/douyin/feed/", &[]).await;
     let route = format!("/v1/videos/{}", feed["video_list"][0]["id"]);
-    let deleted = cluster.nodes[0]
-        .client()
-        .raw(Method::DELETE, &route)
-        .bearer_auth(token);
-    assert_eq!(deleted.send().await.expect("a response").status(), 204);
-    for node in &cluster.nodes {
-        await_files(node, 0).await;
+    let author = cluster.nodes[0].client();
+    for (route, files) in [(&route[..], 1), ("/v1/me/avatar", 0)] {
+        let deleted = author.raw(Method::DELETE, route).bearer_auth(&token);
+        assert_eq!(deleted.send().await.expect("a response").status(), 204);
+        for node in &cluster.nodes {
+            await_files(node, files).await;
+        }
     }
 }

@@ -41,7 +41,7 @@ async fn start() -> (Node, Vec<Video>, TempDir) {
 
 fn warm(node: &Node, videos: &[Video]) {
     let files = videos.iter().map(|it| &it.file);
-    let page = files.map(|it| (it.video.unwrap(), &it.blob));
+    let page = files.map(|it| (VideoId(it.key(0).owner), &it.blob));
     node.fetcher.warm_files(page);
 }
 
@@ -117,7 +117,7 @@ async fn pages_take_turns_in_a_bounded_queue() {
     assert!(queue.push_page(page(100..1_000)));
     assert!(!queue.push_page(page(1..3)));
     let taken = std::iter::from_fn(|| queue.pop());
-    let taken: Vec<_> = taken.map(|it| it.video.unwrap().0).collect();
+    let taken: Vec<_> = taken.map(|it| it.key(0).owner).collect();
     assert_eq!(taken[..5], [2, 999, 1, 998, 997]);
     assert_eq!(taken.len(), QUEUED_MAX);
     assert!(queue.push_page(page(1..3)));
