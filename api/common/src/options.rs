@@ -148,10 +148,12 @@ pub struct RateLimits {
     pub read_per_address: Rate,
     pub read_per_user: Rate,
     pub register_per_address: Rate,
+    /// Also limits the successful logins and password changes of one account, from all addresses.
     pub login_per_address: Rate,
     pub upload_per_address: Rate,
     pub upload_per_user: Rate,
     pub write_per_address: Rate,
+    /// A write counts once more for every 256 bytes that it logs or stores, except for the file of a video.
     pub write_per_user: Rate,
 }
 

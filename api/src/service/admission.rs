@@ -2,11 +2,18 @@
 use api_common::http::address::subnet;
 use api_common::http::error::{ApiError, Code};
 use api_common::http::route::{Route, RouteClass, Tag};
-use api_common::limits::rate_limit::{Allowance, LimitKey, LimitScope};
+use api_common::limits::rate_limit::{Allowance, Cost, LimitKey, LimitScope, UNIT_BYTES};
 use api_common::limits::rejections::OVERLOAD;
+use model::account::token::TokenHash;
+use model::engine::command::Operation;
+use model::id::UserId;
 
 use crate::service::call::Call;
 use crate::service::session::Caller;
+
+/// The limit for uploads covers this much of the command that publishes a video. The write limit thus cannot reject
+/// an ordinary video after it has been received.
+const PUBLISH_BYTES_INCLUDED: u64 = 1_024;
 
 impl Call {
     /// Checks what can be checked without the body or the state, so that a rejection is cheap.
@@ -26,7 +33,7 @@ impl Call {
         if let Some(scope) = scope_per_address(route) {
             self.limit_address(scope)?;
         }
-        self.limit(LimitScope::Requests, LimitKey::AllClients)?;
+        self.limit(LimitScope::Requests, LimitKey::AllClients, Cost::Request)?;
         let nodes = self.app.parts.edge.living();
         let counted = self.app.options().limiter.count_route(route.path, nodes);
         self.evaluate(counted, Code::Overloaded)
@@ -37,7 +44,11 @@ impl Call {
     /// # Errors
     /// [`Code::RateLimited`] when the client has to wait.
     pub(crate) fn limit_address(&self, scope: LimitScope) -> Result<(), ApiError> {
-        self.limit(scope, LimitKey::Address(subnet(self.origin.address)))
+        self.limit(
+            scope,
+            LimitKey::Address(subnet(self.origin.address)),
+            Cost::Request,
+        )
     }
 
     /// Counts this request for its user.
@@ -45,12 +56,59 @@ impl Call {
     /// # Errors
     /// [`Code::RateLimited`] when the user has to wait.
     pub(crate) fn limit_user(&self, scope: LimitScope, caller: Caller) -> Result<(), ApiError> {
-        self.limit(scope, LimitKey::User(caller.user))
+        self.limit(scope, LimitKey::User(caller.user), Cost::Request)
     }
 
-    fn limit(&self, scope: LimitScope, key: LimitKey) -> Result<(), ApiError> {
+    /// Counts `cost` against the write limit of `user`, in addition to the request itself.
+    ///
+    /// # Errors
+    /// [`Code::RateLimited`] when the user has to wait.
+    pub(crate) fn charge(&self, user: UserId, cost: Cost) -> Result<(), ApiError> {
+        self.limit(LimitScope::WritePerUser, LimitKey::User(user), cost)
+    }
+
+    /// Decides whether `operation` may enter the log. A large one is tried on this node's state, and counts by its size.
+    ///
+    /// # Errors
+    /// The operation's rejection, or [`Code::RateLimited`].
+    pub(super) async fn admit_write(
+        &self,
+        actor: Option<TokenHash>,
+        operation: &Operation,
+    ) -> Result<(), ApiError> {
+        let bytes = operation.encoded_bytes();
+        if bytes >= UNIT_BYTES {
+            // Boxed, so that the future of a small write stays small.
+            Box::pin(self.dry_run(actor, operation)).await?;
+        }
+        // Apart from the write limit, which somebody with a stolen token can use up.
+        let count_login = |user| {
+            self.limit(
+                LimitScope::LoginPerAddress,
+                LimitKey::User(user),
+                Cost::Request,
+            )
+        };
+        let user = || self.trace.steps().user;
+        let charged = match operation.inner().unwrap_or(operation) {
+            Operation::Login(login) => return count_login(login.user),
+            Operation::ChangePassword(_) | Operation::SecureAccount(_) => {
+                return user().map_or(Ok(()), count_login);
+            }
+            Operation::Publish(_) => bytes.saturating_sub(PUBLISH_BYTES_INCLUDED),
+            _ => bytes,
+        };
+        if charged >= UNIT_BYTES
+            && let Some(user) = user()
+        {
+            self.charge(user, Cost::Bytes(charged))?;
+        }
+        Ok(())
+    }
+
+    fn limit(&self, scope: LimitScope, key: LimitKey, cost: Cost) -> Result<(), ApiError> {
         let nodes = self.app.parts.edge.living();
-        let counted = self.app.options().limiter.count(scope, key, nodes);
+        let counted = self.app.options().limiter.count(scope, key, cost, nodes);
         let code = match key {
             LimitKey::AllClients => Code::Overloaded,
             LimitKey::Address(_) | LimitKey::User(_) => Code::RateLimited,

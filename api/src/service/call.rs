@@ -263,6 +263,7 @@ impl Call {
         // An older leader could not even decode a newer command.
         self.require_level(operation.level()).await?;
         let operation = self.with_key(actor, sent, operation).await?;
+        self.admit_write(actor, &operation).await?;
         let parts = &self.app.parts;
         let proposal = Proposal {
             request: RequestId(runtime::id(&*parts.random)),

@@ -3,8 +3,10 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use api_common::http::error::ApiError;
 use model::account::quota;
+use model::account::token::TokenHash;
+use model::engine::command::Operation;
 use model::engine::read::Read as _;
-use model::engine::{key, level};
+use model::engine::{apply, key, level};
 use model::error::{Error, Fault};
 use model::time;
 use model::time::{Timestamp, log_time};
@@ -48,6 +50,16 @@ impl Call {
             Error::Rejected(rejection) => rejection.into(),
             Error::Fault(fault) => fault.into(),
         })
+    }
+
+    /// Fails with the rejection that `operation` would get, so that it need not enter the log.
+    pub(super) async fn dry_run(
+        &self,
+        actor: Option<TokenHash>,
+        operation: &Operation,
+    ) -> Result<(), ApiError> {
+        self.precheck(|view| apply::dry_run(view, self.now(view)?, actor, operation.clone()))
+            .await
     }
 
     /// Checks the caller's quotas for a video of at least `bytes_min` bytes.

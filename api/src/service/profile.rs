@@ -1,5 +1,6 @@
 //! Editing the caller's profile: display name, bio and avatar.
 use api_common::http::error::ApiError;
+use api_common::limits::rate_limit::Cost;
 use model::account::profile::{EditProfile, SetAvatar};
 use model::engine::idempotency::fingerprint;
 use raft::interface::Written;
@@ -58,8 +59,14 @@ pub(crate) async fn set_avatar(
 ) -> Result<Written, ApiError> {
     let uploads = &call.app.uploads;
     let _slot = uploads.enter_as(caller.user).await?;
-    let stored = uploads.store_avatar(image).await;
-    let operation = stored.map(|blob| SetAvatar { image: Some(blob) }.into());
+    let stored = async {
+        let avatar = uploads.square(image, None).await?;
+        call.charge(caller.user, Cost::Bytes(avatar.bytes.len() as u64))?;
+        uploads.store_avatar(&avatar).await
+    };
+    let operation = stored
+        .await
+        .map(|blob| SetAvatar { image: Some(blob) }.into());
     call.write_checked(
         caller,
         super::idempotency::fingerprint_of(&[image]),

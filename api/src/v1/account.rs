@@ -147,7 +147,7 @@ pub(super) async fn register(
     responses((status = 204, description = "The password was changed"))
 )]
 pub(super) async fn change_password(call: V1Call) -> HandlerResult {
-    let caller = call.authenticate_writer().await?;
+    let caller = call.authenticate().await?;
     let change: PasswordChange = call.json()?;
     let old = Input::new("old_password", &change.old_password);
     let new = Input::new("new_password", &change.new_password);
@@ -165,7 +165,7 @@ pub(super) async fn change_password(call: V1Call) -> HandlerResult {
     responses((status = 201, description = "The new codes", body = RecoveryCodes))
 )]
 pub(super) async fn secure_account(call: V1Call) -> HandlerResult {
-    let caller = call.authenticate_writer().await?;
+    let caller = call.authenticate().await?;
     let reset: SecurityReset = call.json()?;
     let old = Input::new("old_password", &reset.old_password);
     let new = Input::new("new_password", &reset.new_password);

@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 
 use api_common::http::address::subnet;
 use api_common::http::error::{ApiError, Code, HandlerResult};
-use api_common::limits::rate_limit::{LimitKey, LimitScope};
+use api_common::limits::rate_limit::{Cost, LimitKey, LimitScope};
 use api_video::delivery::url;
 use axum::response::IntoResponse;
 use http::StatusCode;
@@ -33,6 +33,8 @@ use crate::v1::user::User;
 use crate::v1::video::{self, VideoPage};
 
 const REPORTS_MAX: usize = 100;
+/// About what one reported view adds to the log, with its statistics.
+const REPORT_BYTES: u64 = 16;
 const MUTED_WORDS_MAX: usize = 100;
 const MUTED_CHARACTERS_MAX: usize = 50;
 /// A cursor of the following feed lists this many of the latest reposts, so that their videos are not shown again.
@@ -147,6 +149,7 @@ pub(super) async fn report_views(call: V1Call) -> HandlerResult {
         if visibility::standing(view, user)?.state != UserState::Active {
             return Ok(StatusCode::ACCEPTED.into_response());
         }
+        call.charge(user, Cost::Bytes(signals.len() as u64 * REPORT_BYTES))?;
         call.app.views.add(view, user, signals)?;
         client = LimitKey::User(user);
     }

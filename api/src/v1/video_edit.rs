@@ -1,5 +1,6 @@
 //! Editing and deleting videos.
 use api_common::http::error::{ApiError, Code, HandlerResult};
+use api_common::limits::rate_limit::Cost;
 use axum::response::IntoResponse;
 use http::StatusCode;
 use model::engine::command::Operation;
@@ -176,7 +177,8 @@ pub(super) async fn choose_cover(call: V1Call) -> HandlerResult {
     let found = call.find(Code::VideoNotFound, |view, viewer| {
         visibility::video(view, viewer, video, Context::Direct)
     });
-    let media = found.await?.1.media;
+    let (_, record) = found.await?;
+    let media = record.media;
     if media.as_ref().is_some_and(|it| it.is_unavailable()) {
         return Err(ApiError::invalid(
             Code::NumberInvalid,
@@ -190,6 +192,8 @@ pub(super) async fn choose_cover(call: V1Call) -> HandlerResult {
         let message = format!("time_ms must be at most {}", media.original.duration_ms);
         return Err(ApiError::invalid(Code::NumberInvalid, "time_ms", message));
     }
+    // The job stores a file of about this size, which no quota counts.
+    call.charge(caller.user, Cost::Bytes(record.cover.bytes))?;
     call.write(Some(caller.token), ChooseCover { video, time_ms }.into())
         .await?;
     Ok(StatusCode::ACCEPTED.into_response())

@@ -128,8 +128,8 @@ impl Uploads {
     }
 
     /// Re-encodes an uploaded image as an avatar, and stores it in the bucket, next to the covers.
-    pub async fn store_avatar(&self, image: &[u8]) -> Result<BlobRef, ApiError> {
-        video::put(self, &self.square(image, None).await?, Duration::ZERO).await
+    pub async fn store_avatar(&self, avatar: &picture::Cover) -> Result<BlobRef, ApiError> {
+        video::put(self, avatar, Duration::ZERO).await
     }
 
     /// Re-encodes an image as an avatar, or as an icon that is at most `icon_side` pixels wide.

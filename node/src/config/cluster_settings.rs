@@ -2,11 +2,12 @@
 //!
 //! To add one, add a row to [`SETTINGS`]. [`ClusterOptions`](super::cluster_options::ClusterOptions) has the
 //! values that a node uses.
+use api_common::limits::rate_limit::PUBLIC_WRITE_LIMIT;
 use model::cluster::setting::{APPLIED, SettingKind, SettingSpec};
 use model::cluster::site;
 
 /// The values that `yin config preset public` and `yin up` set.
-pub(crate) const PUBLIC_PRESET: [(&str, &str); 10] = [
+pub(crate) const PUBLIC_PRESET: [(&str, &str); 11] = [
     (site::REGISTRATION.name, "invite"),
     (site::CONFUSABLE_NAMES.name, "all"),
     (site::STORED_BYTES.name, "5000000000"),
@@ -17,6 +18,7 @@ pub(crate) const PUBLIC_PRESET: [(&str, &str); 10] = [
     (site::CONVERSATIONS.name, "20"),
     (site::NEW_ACCOUNT_ACTIONS.name, "60"),
     ("api.limits.register_per_address", "1/100"),
+    ("api.limits.write_per_user", PUBLIC_WRITE_LIMIT),
 ];
 
 /// The settings that admins may read and change in the browser, by section of the form. All others need `yin config`.
@@ -218,7 +220,7 @@ pub(crate) static SETTINGS: [SettingRow; 52] = [
         "api.limits.write_per_user",
         RATE,
         "writes",
-        "Rate limit for writes per user and node.",
+        "Rate limit for writes per user and node. A write counts once more for every 256 bytes that it logs or stores.",
     ),
     api_option(
         "api.list_items_max",

@@ -2,19 +2,19 @@
 //!
 //! Each node counts independently. With `limits.cluster_wide`, each node allows only its share of a limit: with
 //! three live nodes, a request counts three times. Nodes therefore need no coordination.
+//!
+//! A request also counts for its bytes. These may exceed what the client has left, or even its burst: the client is then
+//! in debt, and waits for that much longer. So any size is possible with any limit, and the sustained rate is exact.
 use std::fmt;
 use std::net::IpAddr;
 use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use governor::clock::{Clock as _, MonotonicClock};
-use governor::middleware::StateInformationMiddleware;
-use governor::state::keyed::DefaultKeyedStateStore;
-use governor::{Quota, RateLimiter};
+use dashmap::DashMap;
 use http::{HeaderName, HeaderValue, Method};
 use model::id::UserId;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 use crate::http::route::Route;
 use crate::options::{Rate, RateLimits};
@@ -22,6 +22,12 @@ use crate::options::{Rate, RateLimits};
 /// How often the limiter forgets keys that have their full burst again. Otherwise memory would grow
 /// with every client that ever came.
 const FORGET_EVERY: Duration = Duration::from_secs(30);
+
+/// This many bytes count as one request.
+pub const UNIT_BYTES: u64 = 256;
+/// The `write_per_user` of the preset for public sites. Its burst suffices to import 100 videos with 25 kB of captions
+/// each, and its first minute allows less than the default.
+pub const PUBLIC_WRITE_LIMIT: &str = "50/12000";
 
 pub const POLICY_HEADER: HeaderName = HeaderName::from_static("ratelimit-policy");
 pub const ALLOWANCE_HEADER: HeaderName = HeaderName::from_static("ratelimit");
@@ -50,6 +56,17 @@ pub enum LimitKey {
     AllClients,
 }
 
+/// What is counted. Bytes are rounded down to a multiple of [`UNIT_BYTES`], because their request has counted too.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cost {
+    /// Rejected unless the client has one left.
+    Request,
+    /// Bytes that a request is about to write. Rejected if the client is already in debt.
+    Bytes(u64),
+    /// Bytes that a request has written. Never rejected.
+    WrittenBytes(u64),
+}
+
 /// All rate limits of this node.
 pub struct Limiter {
     /// In the order of [`LimitScope::ALL`].
@@ -64,20 +81,9 @@ pub struct Limiter {
 struct KeyedLimit {
     name: &'static str,
     rate: Rate,
-    /// `None` when the rate is zero.
-    counts: Option<Arc<RateCounts>>,
-    /// Counts in their place while more nodes share the limit than its burst has requests. Its burst is that number
-    /// of nodes, so each allows one request at once.
-    widened: Mutex<Option<(NonZeroU32, RateCounts)>>,
+    /// When each key has its full burst again. This is the generic cell rate algorithm.
+    full_at: Arc<DashMap<LimitKey, Instant>>,
 }
-
-/// governor's default clock can run backwards between CPUs, and then rejects too early.
-type RateCounts = RateLimiter<
-    LimitKey,
-    DefaultKeyedStateStore<LimitKey>,
-    MonotonicClock,
-    StateInformationMiddleware,
->;
 
 /// What a limit still allows to a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -194,13 +200,13 @@ impl Limiter {
             let mut own = self.scopes.iter().chain(&self.routes);
             let same = own.find(|own| own.name == limit.name && own.rate == limit.rate);
             if let Some(same) = same {
-                limit.counts.clone_from(&same.counts);
+                limit.full_at.clone_from(&same.full_at);
             }
         }
         changed
     }
 
-    /// Counts a request. `nodes`: how many nodes of the cluster live. Returns `None` if there is no limit.
+    /// Counts `cost`. `nodes`: how many nodes of the cluster live. Returns `None` if there is no limit.
     ///
     /// # Errors
     /// The allowance of a client that has used it up.
@@ -208,13 +214,14 @@ impl Limiter {
         &self,
         scope: LimitScope,
         key: LimitKey,
+        cost: Cost,
         nodes: NonZeroU32,
     ) -> Result<Option<Allowance>, Allowance> {
         let nodes = match scope {
             LimitScope::Requests => NonZeroU32::MIN,
             _ => nodes,
         };
-        self.count_in(&self.scopes[scope as usize], key, nodes)
+        self.count_in(&self.scopes[scope as usize], key, cost, nodes)
     }
 
     /// Counts a request for the route with this path.
@@ -227,7 +234,7 @@ impl Limiter {
         nodes: NonZeroU32,
     ) -> Result<Option<Allowance>, Allowance> {
         match self.routes.iter().find(|limit| limit.name == path) {
-            Some(limit) => self.count_in(limit, LimitKey::AllClients, nodes),
+            Some(limit) => self.count_in(limit, LimitKey::AllClients, Cost::Request, nodes),
             None => Ok(None),
         }
     }
@@ -236,36 +243,33 @@ impl Limiter {
         &self,
         limit: &KeyedLimit,
         key: LimitKey,
+        cost: Cost,
         nodes: NonZeroU32,
     ) -> Result<Option<Allowance>, Allowance> {
-        let Some(counts) = &limit.counts else {
+        if limit.rate.per_second == 0 {
             return Ok(None);
-        };
-        self.forget();
+        }
+        let now = Instant::now();
+        self.forget(now);
         let nodes = if self.is_cluster_wide {
             nodes
         } else {
             NonZeroU32::MIN
         };
-        limit.count(counts, key, nodes).map(Some)
+        limit.count(key, cost, nodes, now).map(Some)
     }
 
-    fn forget(&self) {
+    fn forget(&self, now: Instant) {
         // If the lock is taken, another request is doing this already.
         let Some(mut forgot) = self.forgot.try_lock() else {
             return;
         };
-        if forgot.elapsed() < FORGET_EVERY {
+        if now.duration_since(*forgot) < FORGET_EVERY {
             return;
         }
-        *forgot = Instant::now();
+        *forgot = now;
         for limit in self.scopes.iter().chain(&self.routes) {
-            if let Some(counts) = &limit.counts {
-                counts.retain_recent();
-            }
-            if let Some((_, counts)) = &*limit.widened() {
-                counts.retain_recent();
-            }
+            limit.full_at.retain(|_, full_at| *full_at > now);
         }
     }
 }
@@ -275,44 +279,45 @@ impl KeyedLimit {
         Self {
             name,
             rate,
-            counts: new_counts(rate.per_second, burst(rate)).map(Arc::new),
-            widened: Mutex::default(),
+            full_at: Arc::default(),
         }
     }
 
-    /// Counts a request as often as `nodes` says.
+    /// Counts `cost` as often as `nodes` says. The rate must not be zero.
     fn count(
         &self,
-        counts: &RateCounts,
         key: LimitKey,
+        cost: Cost,
         nodes: NonZeroU32,
+        now: Instant,
     ) -> Result<Allowance, Allowance> {
-        let burst = burst(self.rate).max(nodes);
+        // However many nodes share the limit, each allows one request at once.
+        let burst = self.rate.burst.max(nodes.get());
+        let interval = (Duration::from_secs(1) / self.rate.per_second).max(Duration::from_nanos(1));
+        let window = interval * burst;
+        let per_request = interval * nodes.get();
         let allowance = |left: u32, wait: Duration| Allowance {
             limit: self.name,
-            burst: burst.get() / nodes,
-            window_s: burst.get().div_ceil(self.rate.per_second),
-            left: left / nodes,
+            burst: burst / nodes,
+            window_s: burst.div_ceil(self.rate.per_second),
+            left,
             wait,
         };
-        let counted = if burst == self::burst(self.rate) {
-            counts.check_key_n(&key, nodes)
-        } else {
-            let mut widened = self.widened();
-            if widened.as_ref().is_none_or(|(before, _)| *before != burst) {
-                *widened = new_counts(self.rate.per_second, burst).map(|new| (burst, new));
-            }
-            let (_, counts) = widened.as_ref().expect("a limit with counts has a rate");
-            counts.check_key_n(&key, nodes)
+        let mut full_at = self.full_at.entry(key).or_insert(now);
+        let used = full_at.saturating_duration_since(now);
+        let (requests, is_allowed) = match cost {
+            Cost::Request => (1, used + per_request <= window),
+            Cost::Bytes(bytes) => (bytes / UNIT_BYTES, used <= window),
+            Cost::WrittenBytes(bytes) => (bytes / UNIT_BYTES, true),
         };
-        match counted.expect("a burst has space for one request") {
-            Ok(state) => Ok(allowance(state.remaining_burst_capacity(), Duration::ZERO)),
-            Err(rejected) => Err(allowance(0, rejected.wait_time_from(MonotonicClock.now()))),
+        if !is_allowed {
+            return Err(allowance(0, (used + per_request).saturating_sub(window)));
         }
-    }
-
-    fn widened(&self) -> MutexGuard<'_, Option<(NonZeroU32, RateCounts)>> {
-        self.widened.lock()
+        let used = used + per_request * u32::try_from(requests).unwrap_or(u32::MAX);
+        *full_at = now + used;
+        let left = window.saturating_sub(used).as_nanos() / per_request.as_nanos();
+        let left = u32::try_from(left).expect("at most the burst");
+        Ok(allowance(left, Duration::ZERO))
     }
 }
 
@@ -344,17 +349,6 @@ impl Allowance {
             (ALLOWANCE_HEADER, value(allowance)),
         ]
     }
-}
-
-/// Returns `None` for a rate of zero, which means no limit.
-fn new_counts(per_second: u32, burst: NonZeroU32) -> Option<RateCounts> {
-    let quota = Quota::per_second(NonZeroU32::new(per_second)?).allow_burst(burst);
-    let store = DefaultKeyedStateStore::default();
-    Some(RateLimiter::new(quota, store, MonotonicClock))
-}
-
-fn burst(rate: Rate) -> NonZeroU32 {
-    NonZeroU32::new(rate.burst).unwrap_or(NonZeroU32::MIN)
 }
 
 #[cfg(test)]
@@ -390,13 +384,15 @@ mod tests {
 
     fn register(limiter: &Limiter, address: &str) -> Result<Option<Allowance>, Allowance> {
         let key = LimitKey::Address(address.parse().unwrap());
-        limiter.count(LimitScope::RegisterPerAddress, key, ALONE)
+        limiter.count(LimitScope::RegisterPerAddress, key, Cost::Request, ALONE)
     }
 
     fn write(limiter: &Limiter, user: u64, nodes: u32) -> bool {
         let nodes = NonZeroU32::new(nodes).unwrap();
         let key = LimitKey::User(UserId(user));
-        limiter.count(LimitScope::WritePerUser, key, nodes).is_ok()
+        limiter
+            .count(LimitScope::WritePerUser, key, Cost::Request, nodes)
+            .is_ok()
     }
 
     /// Returns how many writes pass at once.
@@ -424,6 +420,26 @@ mod tests {
         assert_eq!(headers[0], "\"register_per_address\";q=2;w=2");
         assert_eq!(headers[1], "\"register_per_address\";r=0;t=1");
         register(&limiter, "10.0.0.2").unwrap();
+    }
+
+    #[test]
+    fn bytes_beyond_the_burst_are_allowed_once_and_counted_in_full() {
+        let limit = KeyedLimit::new("test", rate(4));
+        let start = Instant::now();
+        let wait_s = |second, cost| {
+            let now = start + Duration::from_secs(second);
+            let counted = limit.count(LimitKey::AllClients, cost, ALONE, now);
+            counted.err().map(|it| it.wait.as_secs())
+        };
+        let large = Cost::Bytes(10 * UNIT_BYTES);
+        assert_eq!(wait_s(0, Cost::Request), None);
+        assert_eq!(wait_s(0, large), None);
+        assert_eq!(wait_s(0, large), Some(8));
+        assert_eq!(wait_s(7, Cost::Request), Some(1));
+        assert_eq!(wait_s(8, Cost::Request), None);
+        assert_eq!(wait_s(8, large), None);
+        assert_eq!(wait_s(8, Cost::WrittenBytes(5 * UNIT_BYTES)), None);
+        assert_eq!(wait_s(8, Cost::Request), Some(16));
     }
 
     #[test]
@@ -458,7 +474,7 @@ mod tests {
         assert!(write(&limiter, 1, 60));
         let key = LimitKey::User(UserId(1));
         let nodes = NonZeroU32::new(60).unwrap();
-        let rejected = limiter.count(LimitScope::WritePerUser, key, nodes);
+        let rejected = limiter.count(LimitScope::WritePerUser, key, Cost::Request, nodes);
         assert!(rejected.unwrap_err().wait > Duration::from_secs(30));
     }
 
@@ -496,7 +512,7 @@ mod tests {
         let limiter = Limiter::new(&tight(), &routes());
         let key = LimitKey::Address([1, 1, 1, 1].into());
         for _ in 0..5_000 {
-            let counted = limiter.count(LimitScope::LoginPerAddress, key, ALONE);
+            let counted = limiter.count(LimitScope::LoginPerAddress, key, Cost::Request, ALONE);
             assert_eq!(counted, Ok(None));
         }
     }

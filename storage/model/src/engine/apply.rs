@@ -9,6 +9,7 @@
 //!
 //! [`mod@crate::engine::idempotency`] recognises repeats that come as new requests.
 use crate::account::quota;
+use crate::account::token::TokenHash;
 use crate::engine::command::{Command, Operation, Reply};
 use crate::engine::event::Event;
 use crate::engine::overlay::{Changes, Overlay};
@@ -75,6 +76,22 @@ pub fn apply_all(
     }
     batch.changes = db.into_changes();
     Ok(batch)
+}
+
+/// Runs the rule of `operation` as that of a new command with this `stamp`, and discards its changes.
+///
+/// # Errors
+/// The rejection that the command would get on `view`, or a [`Fault`] when the state cannot be read.
+pub fn dry_run(
+    view: &impl View,
+    stamp: Timestamp,
+    actor: Option<TokenHash>,
+    operation: Operation,
+) -> Result<(), Error> {
+    let totals = view.read(&key::Watermarks {})?.unwrap_or_default();
+    let mut transaction = Transaction::new(Overlay::new(view), totals, stamp, actor);
+    let issued = transaction.request_time;
+    run(&mut transaction, issued, operation).map(drop)
 }
 
 /// Adds the changes of `command` to `db`, and its events to `events`.

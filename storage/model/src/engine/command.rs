@@ -310,8 +310,18 @@ commands! {
 }
 
 impl Operation {
+    /// Returns its size in the log, without the other fields of its [`Command`].
+    #[must_use]
+    pub fn encoded_bytes(&self) -> u64 {
+        let counter = postcard::ser_flavors::Size::default();
+        let bytes: usize =
+            postcard::serialize_with_flavor(self, counter).expect("operations can be encoded");
+        bytes as u64
+    }
+
     /// Returns the operation that this one wraps, if any.
-    pub(crate) fn inner(&self) -> Option<&Self> {
+    #[must_use]
+    pub fn inner(&self) -> Option<&Self> {
         match self {
             Self::Idempotent(it) => Some(&it.operation),
             Self::WithLink(it) => Some(&it.operation),
