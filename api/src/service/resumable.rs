@@ -7,12 +7,14 @@ use std::time::Duration;
 use api_common::http::body::too_large;
 use api_common::http::error::{ApiError, Code};
 use api_common::http::trace::WriteStatus;
+use api_common::limits::rate_limit::Cost;
 use api_video::upload::body::{UploadBody, UploadBodyError};
 use api_video::upload::picture::{SNIFF_BYTES, sniff};
 use api_video::upload::pieces::Pieces;
 use api_video::upload::video::{IncomingVideo, ReceivedVideo};
 use bytes::Bytes;
 use futures_util::StreamExt as _;
+use model::engine::level;
 use model::video::import::Source;
 use model::video::upload::{self, AppendUpload, EndUpload, Piece, Upload};
 use storage::blob::buffer::Buffer;
@@ -88,7 +90,7 @@ impl<'a> Resumable<'a> {
                 .check_space_for_video(total, total - offset)?;
         }
         if length.is_some() && length != self.state.length {
-            self.commit(length, None).await?;
+            self.commit(length, None, None).await?;
         }
         Ok(())
     }
@@ -98,6 +100,10 @@ impl<'a> Resumable<'a> {
         let mut buffer = Buffer::new(PIECE_BYTES)?;
         loop {
             let Ok(next) = time::timeout(SILENCE, body.next()).await else {
+                // Otherwise one request could write a command every second.
+                if buffer.filled() > 0 {
+                    self.call.charge(self.caller.user, Cost::Request)?;
+                }
                 self.store(&mut buffer).await?;
                 continue;
             };
@@ -206,39 +212,66 @@ impl<'a> Resumable<'a> {
         }
         let mut bytes = std::mem::replace(buffer, Buffer::new(PIECE_BYTES)?).freeze();
         let offset = self.state.offset();
-        let tail = self.state.tail();
-        if let Some(tail) = tail {
-            let earlier = self.read(tail).await?;
-            let mut both = Buffer::new(earlier.len() + bytes.len())?;
-            both.fill(earlier);
-            both.fill(bytes);
-            bytes = both.freeze();
+        let new_bytes = bytes.len() as u64;
+        let completes_header = (offset + 1..=offset + new_bytes).contains(&(SNIFF_BYTES as u64));
+        let is_upgraded = level::of(&self.call.read_locally().await?.view)? >= level::V0_12;
+        // The header is checked as a whole, so all of its pieces are merged.
+        let added = (is_upgraded && !completes_header).then_some(new_bytes);
+        let tail = self.state.tail(added).to_vec();
+        if !tail.is_empty() {
+            bytes = self.merge(&tail, bytes).await?;
         }
         // The sender of another kind of file learns it now, and not after the last byte.
-        if offset < SNIFF_BYTES as u64 && bytes.len() >= SNIFF_BYTES {
+        if completes_header {
             sniff(&bytes, self.call.can_convert().await?)?;
         }
         let bucket_wait = Duration::from_millis(self.call.app.options().upload.bucket_wait_ms);
         let put = self.pieces.put(bytes, bucket_wait);
         let piece = self.call.trace.time_bucket("bucket write", put).await?;
-        let committed = self.commit(None, Some(piece)).await;
-        let unlisted = match committed {
-            Ok(()) => tail,
-            // After an unknown outcome, the upload may list either.
-            Err(_) => Some(piece).filter(|_| self.call.write_status() != WriteStatus::Unknown),
-        };
-        if let Some(piece) = unlisted {
-            self.pieces.remove(piece).await;
+        if let Err(error) = self.commit(None, Some(piece), added).await {
+            // After an unknown outcome, the upload may list either the piece or the tail.
+            if self.call.write_status() != WriteStatus::Unknown {
+                self.pieces.remove(piece).await;
+            }
+            // The tail remains, so the client could have it rewritten any number of times.
+            if error.code.status().is_client_error() {
+                let rewritten = Cost::WrittenBytes(piece.bytes - new_bytes);
+                self.call.charge(self.caller.user, rewritten)?;
+            }
+            return Err(error);
         }
-        committed
+        for replaced in tail {
+            self.pieces.remove(replaced).await;
+        }
+        Ok(())
     }
 
-    async fn commit(&mut self, length: Option<u64>, piece: Option<Piece>) -> Result<(), ApiError> {
+    /// Returns the bytes of `tail`, followed by `new`.
+    async fn merge(&self, tail: &[Piece], new: Bytes) -> Result<Bytes, ApiError> {
+        let mut parts = Vec::new();
+        for piece in tail {
+            parts.push(self.read(*piece).await?);
+        }
+        parts.push(new);
+        let mut merged = Buffer::new(parts.iter().map(Bytes::len).sum())?;
+        for part in parts {
+            merged.fill(part);
+        }
+        Ok(merged.freeze())
+    }
+
+    async fn commit(
+        &mut self,
+        length: Option<u64>,
+        piece: Option<Piece>,
+        added: Option<u64>,
+    ) -> Result<(), ApiError> {
         let append = AppendUpload {
             upload: self.id,
             offset: self.state.offset(),
             length,
             piece,
+            added,
         };
         let written = self.call.write(Some(self.caller.token), append.into());
         written.await.map_err(|error| match error.code {

@@ -142,6 +142,22 @@ async fn the_protocol_plays_as_written() {
 }
 
 #[tokio::test]
+async fn small_chunks_leave_a_larger_piece_alone_and_are_merged_in_order() {
+    let tus = Tus::begin(H264.len(), &H264[..9_000]).await;
+    let first = tus.pieces().remove(0);
+    let mut offset = 9_000;
+    for (node, bytes) in [2_000, 500, 1, 1].into_iter().enumerate() {
+        tus.patch(node, offset, &H264[offset..][..bytes])
+            .await
+            .is(204);
+        offset += bytes;
+        assert!(tus.pieces().contains(&first));
+    }
+    tus.patch(1, offset, &H264[offset..]).await.is(204);
+    tus.has(H264).await;
+}
+
+#[tokio::test]
 async fn a_silent_or_broken_request_keeps_its_bytes_and_blocks_nobody() {
     let tus = Tus::begin(20, b"a").await;
     let mut in_tunnel = tus.stall(1, "bc").await;

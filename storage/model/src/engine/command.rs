@@ -307,6 +307,7 @@ commands! {
     142 RecordImpressions of RecordViews [since V0_11],
     144 PublishDated of Publish [since V0_11],
     145 EditSchedule of EditVideo [since V0_11],
+    167 ExtendUpload of AppendUpload [since V0_12],
 }
 
 impl Operation {

@@ -23,6 +23,7 @@ use crate::video::import::Source;
 use crate::video::media::{self, Properties, Status, Trim};
 use crate::video::schedule::PublishAt;
 use crate::video::statistics::PlayList;
+use crate::video::upload::AppendUpload;
 use crate::video::viewing::RecordViews;
 use crate::video::{self, BlobRef, EditVideo, Publish};
 
@@ -55,6 +56,25 @@ impl Form for SendVideo {
         let Self(base, video) = self;
         SendMessage {
             video: Some(video),
+            ..base
+        }
+    }
+}
+
+#[derive(Deserialize)]
+pub(super) struct ExtendUpload(AppendUpload, u64);
+
+impl Form for ExtendUpload {
+    type Command = AppendUpload;
+
+    fn encode(it: &AppendUpload) -> Option<impl Serialize> {
+        Some((it, it.added?))
+    }
+
+    fn decode(self) -> AppendUpload {
+        let Self(base, added) = self;
+        AppendUpload {
+            added: Some(added),
             ..base
         }
     }

@@ -4,14 +4,14 @@ use crate::engine::key::{self, Key as _};
 use crate::engine::read::Read;
 use crate::engine::view::View;
 use crate::error::Fault;
-use crate::video::upload::{PIECE_BYTES_MIN, Upload, expiry};
+use crate::video::upload::{Upload, expiry};
 
 pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list((), None) {
         let (key @ key::UploadOf { user, .. }, it): (_, Upload) = entry?;
-        let mut earlier = it.pieces.iter().rev().skip(1);
+        let mut pairs = it.pieces.windows(2);
         let is_valid = it.length.is_none_or(|length| it.offset() <= length)
-            && earlier.all(|piece| piece.bytes >= PIECE_BYTES_MIN);
+            && pairs.all(|pair| pair[0].may_precede(pair[1].bytes));
         let what = || key::describe(&key.encode()) + " is valid";
         audit.compare(what, &is_valid, &true);
         audit.expect(&key, &expiry(&key, it.expires), ())?;

@@ -18,8 +18,10 @@ use crate::time::Timestamp;
 
 /// The maximum number of uploads of one user.
 pub const UPLOADS_MAX: usize = 32;
-/// A smaller piece is rewritten together with the next bytes. This bounds the number of pieces for any chunk size.
+/// A smaller piece is rewritten together with later bytes. This bounds the number of pieces for any chunk size.
 pub const PIECE_BYTES_MIN: u64 = 1 << 20;
+/// A smaller piece is rewritten even for one more byte.
+const KEPT_BYTES_MIN: u64 = 256;
 /// The maximum number of uploads that one sweep removes.
 const SWEPT_MAX: usize = 100;
 
@@ -68,12 +70,25 @@ pub struct AppendUpload {
     pub length: Option<u64>,
     /// Begins with the bytes of the [`Upload::tail`], which it replaces.
     pub piece: Option<Piece>,
+    /// How many bytes of `piece` are new, which determines the tail.
+    #[serde(skip)]
+    pub added: Option<u64>,
 }
 
 /// The actor abandons an unfinished upload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EndUpload {
     pub upload: u64,
+}
+
+impl Piece {
+    /// Returns whether this piece is large enough to stay before one of `bytes` bytes.
+    pub(crate) fn may_precede(self, bytes: u64) -> bool {
+        self.bytes
+            >= bytes
+                .saturating_mul(2)
+                .clamp(KEPT_BYTES_MIN, PIECE_BYTES_MIN)
+    }
 }
 
 impl Upload {
@@ -88,11 +103,21 @@ impl Upload {
         self.published.is_none()
     }
 
-    /// Returns the last piece, if it is smaller than [`PIECE_BYTES_MIN`].
+    /// Returns the last pieces, which are rewritten together with `added` new bytes. For `None`, these are all below
+    /// [`PIECE_BYTES_MIN`].
+    ///
+    /// A piece stays if it is at least twice as large as what follows it. An upload therefore has at most 13 small
+    /// pieces, and the bytes that are written are proportional to those that arrive.
     #[must_use]
-    pub fn tail(&self) -> Option<Piece> {
-        let last = self.pieces.last().copied();
-        last.filter(|piece| piece.bytes < PIECE_BYTES_MIN)
+    pub fn tail(&self, added: Option<u64>) -> &[Piece] {
+        let mut merged = added.unwrap_or(PIECE_BYTES_MIN);
+        for (index, piece) in self.pieces.iter().enumerate().rev() {
+            if piece.may_precede(merged) {
+                return &self.pieces[index + 1..];
+            }
+            merged = merged.saturating_add(piece.bytes);
+        }
+        &self.pieces
     }
 
     /// Returns the bytes that count against the owner's storage quota.
@@ -109,11 +134,18 @@ impl Upload {
         let mut next = self.clone();
         next.length = self.length.or(append.length);
         if let Some(piece) = append.piece {
-            next.pieces.pop_if(|_| self.tail().is_some());
+            next.pieces
+                .truncate(self.pieces.len() - self.tail(append.added).len());
             next.pieces.push(piece);
         }
         // Offsets only grow, so an offset identifies the pieces before it.
         if append.offset != offset || (append.piece.is_some() && next.offset() <= offset) {
+            return Err(Rejection::UploadOffset { offset });
+        }
+        if append
+            .added
+            .is_some_and(|added| next.offset() - offset != added)
+        {
             return Err(Rejection::UploadOffset { offset });
         }
         match next.length {

@@ -221,6 +221,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.extend(crate::dates::operations());
     operations.extend(crate::federation::operations(Some("m"), 300));
     operations.extend(crate::remote::operations());
+    operations.push(crate::upload::extend(5, 6, 9, 3).into());
     operations
 }
 

@@ -23,10 +23,17 @@ fn commands(upload: u64, offset: u64, length: Option<u64>, bytes: Option<u64>) -
     let video = publish_video();
     [
         CreateUpload { upload, length, metadata: "m".to_owned(), lifetime_ms: 1_000 }.into(),
-        AppendUpload { upload, offset, length, piece }.into(),
+        AppendUpload { upload, offset, length, piece, added: None }.into(),
         EndUpload { upload }.into(),
         Publish { upload: Some(upload), ..video }.into(),
     ]
+}
+
+/// Appends a piece of `bytes` bytes, of which `added` are new.
+#[rustfmt::skip]
+pub(crate) fn extend(upload: u64, offset: u64, bytes: u64, added: u64) -> AppendUpload {
+    let piece = Some(Piece { tag: 7, bytes, checksum: 8 });
+    AppendUpload { upload, offset, length: None, piece, added: Some(added) }
 }
 
 pub(crate) fn operations() -> [Operation; 4] {
@@ -48,6 +55,9 @@ pub(crate) fn operation(word: &str, args: &Args) -> Option<Operation> {
     word.strip_suffix("_upload")?;
     let upload = args.word(0).parse().unwrap();
     let offset = args.number("offset").unwrap_or(0);
+    if word == "extend_upload" {
+        return Some(extend(upload, offset, args.number("piece")?, args.number("added")?).into());
+    }
     let all = commands(upload, offset, args.number("length"), args.number("piece"));
     all.into_iter().find(|it| samples::word(it) == word)
 }
@@ -72,4 +82,32 @@ fn beyond_the_limit_published_uploads_end_first_and_then_the_oldest() {
         [gone.clone(), gone, Reply::Done]
     );
     assert_eq!(world.recount().differences, []);
+}
+
+#[test]
+fn any_chunk_size_keeps_the_pieces_few_and_the_written_bytes_proportional() {
+    let sizes: [fn(u64) -> u64; 5] = [
+        |_| 1,
+        |_| 1_000,
+        |_| 256 << 10,
+        |number| 3_000 - number,
+        |number| 1 << (19 - number % 20),
+    ];
+    for size in sizes {
+        let mut upload = Upload::default()
+            .after(extend(1, 0, 1_000_000, 1_000_000))
+            .unwrap();
+        let mut allowed = 0;
+        let mut written = 0;
+        for added in (0..1_000).map(size) {
+            let rewritten: u64 = upload.tail(Some(added)).iter().map(|it| it.bytes).sum();
+            upload = upload
+                .after(extend(1, upload.offset(), rewritten + added, added))
+                .unwrap();
+            written += rewritten + added;
+            allowed += 256 + 8 * added;
+            assert!(upload.tail(None).len() <= 13, "{upload:?}");
+        }
+        assert!(written <= allowed, "{written} > {allowed}");
+    }
 }

@@ -126,7 +126,8 @@ impl Oracle {
         let mut upload @ Upload { offset, .. } = self.unfinished(self.active(me)?, it.upload)?;
         let end = it.piece.map_or(offset, |piece| piece.bytes);
         let length = upload.length.or(it.length);
-        if it.offset != offset || (it.piece.is_some() && end <= offset) {
+        let is_miscounted = it.added.is_some_and(|added| offset + added != end);
+        if it.offset != offset || is_miscounted || (it.piece.is_some() && end <= offset) {
             return Err(Rejection::UploadOffset { offset });
         } else if length.is_some_and(|length| end > length) || it.length.or(length) != length {
             return Err(Rejection::UploadLength);

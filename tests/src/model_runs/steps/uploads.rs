@@ -15,6 +15,7 @@ impl Steps {
         let known = oracle.uploads.get(&(me, upload)).map(|it| it.offset);
         let offset = known.filter(|_| rng.in_thousand(900)).unwrap_or(0);
         let piece = rng.in_thousand(800).then(|| Piece { tag: 0, bytes: offset + 10 * rng.below(2), checksum: 0 });
+        let added = rng.in_thousand(400).then_some(10);
         let lifetime_ms = rng.below(200 * MINUTE_MS);
         if oracle.uploads.get(&(me, upload)).is_some_and(|it| it.length == Some(it.offset)) && rng.in_thousand(500) {
             return Publish { upload: Some(upload), ..self.publish(rng) }.into();
@@ -23,7 +24,7 @@ impl Steps {
             (0, _) => CreateUpload { upload, length, metadata: String::new(), lifetime_ms }.into(),
             (_, Operation::Publish(video)) => Publish { upload: Some(upload), is_current: oracle.has_v0_10() && rng.in_thousand(500), ..video }.into(),
             (2, _) => EndUpload { upload }.into(),
-            _ => AppendUpload { upload, offset, length, piece }.into(),
+            _ => AppendUpload { upload, offset, length, piece, added }.into(),
         }
     }
 }
