@@ -127,7 +127,7 @@ impl Uploads {
         place.ok_or_else(|| ApiError::after(Code::Overloaded, self.wait).by(UPLOADS))
     }
 
-    /// Re-encodes an uploaded image as an avatar, and stores it in the bucket, next to the covers.
+    /// Stores an avatar from [`Self::square`] in the bucket, next to the covers.
     pub async fn store_avatar(&self, avatar: &picture::Cover) -> Result<BlobRef, ApiError> {
         video::put(self, avatar, Duration::ZERO).await
     }

@@ -25,9 +25,9 @@ const FORGET_EVERY: Duration = Duration::from_secs(30);
 
 /// This many bytes count as one request.
 pub const UNIT_BYTES: u64 = 256;
-/// The `write_per_user` of the preset for public sites. Its burst suffices to import 100 videos with 25 kB of captions
+/// The `write_per_user` of the preset for public sites. Its burst suffices to import 100 videos with 15 kB of captions
 /// each, and its first minute allows less than the default.
-pub const PUBLIC_WRITE_LIMIT: &str = "50/12000";
+pub const PUBLIC_WRITE_LIMIT: &str = "50/8000";
 
 pub const POLICY_HEADER: HeaderName = HeaderName::from_static("ratelimit-policy");
 pub const ALLOWANCE_HEADER: HeaderName = HeaderName::from_static("ratelimit");

@@ -1,4 +1,4 @@
-//! The disk cache of videos and covers: one immutable file per slice, and an index in memory.
+//! The disk cache of videos, covers and avatars: one immutable file per slice, and an index in memory.
 //!
 //! Any disk error or timeout is a cache miss. The threads that serve requests only make calls that fail rather
 //! than wait for the disk; all others run on a bounded number of blocking threads.
@@ -62,7 +62,7 @@ pub struct CacheStats {
     pub miss_bytes: u64,
 }
 
-/// A node's cache of videos and covers. Clones share it. A [`CacheKeeper`](crate::delivery::maintenance::CacheKeeper) must run for it.
+/// A node's cache of videos, covers and avatars. Clones share it. A [`CacheKeeper`](crate::delivery::maintenance::CacheKeeper) must run for it.
 #[derive(Clone)]
 pub struct MediaCache(Arc<Shared>);
 
@@ -83,7 +83,7 @@ struct State {
     open: HashMap<u64, Arc<MappedSlice>>,
     /// Files that have left the index and must be deleted.
     discarded: Vec<(SliceKey, SliceFile)>,
-    /// Videos whose slices must be compared with the replicated state.
+    /// Owners whose slices must be compared with the replicated state.
     unchecked: BTreeSet<u64>,
     /// The contents of the latest files that did not match their hash.
     mismatched: VecDeque<u128>,
