@@ -28,6 +28,7 @@ mod site;
 mod stories;
 mod uploads;
 mod visibility;
+mod write_costs;
 
 use model::engine::level;
 use reqwest::multipart::{Form, Part};

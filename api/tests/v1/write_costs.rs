@@ -1,0 +1,407 @@
+//! What one account can add to the log and the bucket. With `--nocapture`, the sweep prints each route's bytes.
+use std::time::Instant;
+
+use api_common::limits::rate_limit::{PUBLIC_WRITE_LIMIT, UNIT_BYTES};
+use api_common::options::{Rate, RateLimits};
+use expect_test::expect_file;
+use model::engine::command::Reply;
+use model::engine::level;
+use model::moderation::action::Measure;
+use model::privacy::visibility::Role;
+use model::social::comment::AddComment;
+use model::video::upload::CreateUpload;
+use model::video::{BlobRef, Publish};
+use reqwest::RequestBuilder;
+use reqwest::multipart::{Form, Part};
+use serde_json::{Value, json};
+use storage::log::LogStore as _;
+
+use super::{Api, id};
+use crate::support::client::{TestResponse, with_form};
+use crate::support::clip::H264;
+use crate::support::node::{Cluster, options};
+
+const IMAGE: &[u8] = include_bytes!("../../web/icons/icon-180.png");
+/// The most that one counted write may add to the log: its operation, and the other fields of the entry.
+const COUNTED_BYTES_MAX: u64 = UNIT_BYTES + 128;
+/// The same for a login or an upload, which have limits of their own.
+const OTHER_BYTES_MAX: u64 = 1_500;
+const BURST: u32 = 4;
+
+/// An admin with a video, a comment, an upload and a decision to appeal against, who has not used any limit.
+struct Member {
+    api: Api,
+    name: String,
+    peer: String,
+    video: String,
+    comment: String,
+    decision: Value,
+}
+
+/// Starts a node that allows each user `burst` writes, and then one a second.
+async fn start(burst: u32) -> (Cluster, Api) {
+    let rate = Rate {
+        per_second: 1,
+        burst,
+    };
+    let mut options = options();
+    options.limits.write_per_user = rate;
+    options.limits.upload_per_user = rate;
+    options.limits.login_per_address = rate;
+    options.trusted_proxies = vec!["127.0.0.1".to_owned()];
+    let cluster = Cluster::with(1, options).await;
+    cluster.propose(level::raise(level::LATEST)).await;
+    let guest = Api::new(cluster.client());
+    (cluster, guest)
+}
+
+fn log_bytes(cluster: &Cluster) -> u64 {
+    let log = &cluster.first().log;
+    log.bytes(0..log.status().last.unwrap() + 1)
+}
+
+fn preset() -> Rate {
+    let (per_second, burst) = PUBLIC_WRITE_LIMIT.split_once('/').unwrap();
+    Rate {
+        per_second: per_second.parse().unwrap(),
+        burst: burst.parse().unwrap(),
+    }
+}
+
+/// Returns a text with four bytes in each character.
+fn text(characters: u64) -> String {
+    (0..characters).map(|_| '𠀀').collect()
+}
+
+fn captions(kilobytes: u64) -> String {
+    let cue = |it| {
+        format!(
+            "00:00:01,{it:02}0 --> 00:00:01,{it:02}9\n{it}{}\n\n",
+            text(248)
+        )
+    };
+    (0..kilobytes).map(cue).collect()
+}
+
+impl Member {
+    async fn new(cluster: &Cluster, guest: &Api, name: &str) -> Self {
+        let api = guest.register_as(cluster, name, Role::Admin).await;
+        let token = Some(&api.user.as_ref().unwrap().token[..]);
+        let blob = |kind| BlobRef {
+            key: format!("{kind}/{name}"),
+            bytes: 50_000,
+            ..BlobRef::default()
+        };
+        let publish = Publish {
+            video: blob("v"),
+            cover: blob("c"),
+            ..Publish::default()
+        };
+        let Reply::Published { video, .. } = cluster.propose_as(token, publish.into()).await.reply
+        else {
+            panic!("no video");
+        };
+        let comment = AddComment {
+            video,
+            text: text(1),
+        };
+        let Reply::Commented { comment } = cluster.propose_as(token, comment.into()).await.reply
+        else {
+            panic!("no comment");
+        };
+        let upload = CreateUpload {
+            upload: 1,
+            length: None,
+            metadata: String::new(),
+            lifetime_ms: 3_600_000,
+        };
+        cluster.propose_as(token, upload.into()).await;
+        api.decide(cluster, Measure::ResetBio).await;
+        Self {
+            name: name.to_owned(),
+            peer: guest.register(&format!("{name}peer")).await.id(),
+            video: video.to_string(),
+            comment: comment.id.to_string(),
+            decision: api.get("/me/actions").await["items"][0]["id"].clone(),
+            api,
+        }
+    }
+
+    async fn put(&self, path: &str, body: impl Into<reqwest::Body>) -> TestResponse {
+        let request = self.api.request(&format!("PUT {path}")).body(body);
+        self.api.client.send(request).await
+    }
+
+    /// Returns a request without a body, whose path names this member's objects.
+    fn request(&self, method: &str, pattern: &str) -> RequestBuilder {
+        let path = pattern
+            .replace("videos/{id}", &format!("videos/{}", self.video))
+            .replace("uploads/{id}", "uploads/1")
+            .replace("sessions/{id}", "sessions/current")
+            .replace("{id}", &self.peer)
+            .replace("{user_id}", &self.peer)
+            .replace("{comment_id}", &self.comment)
+            .replace("{language}", "en")
+            .replace("{name}", "site.privacy");
+        let request = self.api.client.request(method.parse().unwrap(), &path);
+        request.bearer_auth(&self.api.user.as_ref().unwrap().token)
+    }
+
+    fn patch(&self, method: &str, offset: u64, chunk: &'static [u8]) -> RequestBuilder {
+        self.request(method, "/v1/uploads/{id}")
+            .header("Tus-Resumable", "1.0.0")
+            .header("X-HTTP-Method-Override", "PATCH")
+            .header("Content-Type", "application/offset+octet-stream")
+            .header("Upload-Offset", offset)
+            .body(chunk)
+    }
+
+    /// Returns the request for a route that logs the most. `number` counts the earlier ones.
+    fn largest(&self, site: &Site, (method, path): (&str, &str), number: u64) -> RequestBuilder {
+        let request = self.request(method, path).header("Tus-Resumable", "1.0.0");
+        let form = |file: &'static str| {
+            Form::new()
+                .text("title", text(100))
+                .part(file, Part::bytes(H264))
+        };
+        match (method, path) {
+            ("PUT", "/v1/me/avatar" | "/v1/admin/icon") => request.body(IMAGE),
+            ("PUT", "/v1/videos/{id}/captions/{language}") => request.body(captions(63)),
+            (_, "/v1/videos") => request.multipart(form("file").text("description", text(2_200))),
+            (_, "/douyin/user/register") => {
+                request.query(&[("username", "new"), ("password", "password")])
+            }
+            (_, "/douyin/publish/action") => request.multipart(form("data")),
+            (_, "/v1/uploads") => request
+                .header("Upload-Length", 9)
+                .header("Upload-Metadata", "m".repeat(2_048)),
+            ("PATCH" | "POST", "/v1/uploads/{id}") => self.patch(method, number, b"a"),
+            ("DELETE", "/v1/me/push-subscriptions") => request.query(&[("endpoint", text(512))]),
+            _ if path.starts_with("/douyin/") => with_form(
+                request,
+                &[
+                    ("username", &self.name[..]),
+                    ("password", &format!("secret-{}", self.name)),
+                    ("action_type", "1"),
+                    ("video_id", &self.video),
+                    ("to_user_id", &self.peer),
+                    ("comment_text", &text(500)),
+                    ("content", &text(500)),
+                ],
+            ),
+            _ => {
+                let body = &site.document["paths"][path][method.to_lowercase()]["requestBody"];
+                let Some(name) = body["content"]["application/json"]["schema"]["$ref"].as_str()
+                else {
+                    return request;
+                };
+                let schema = site.document.pointer(&name[1..]).unwrap();
+                let members = schema["properties"].as_object().unwrap().keys();
+                let members =
+                    members.filter_map(|it| Some((it.clone(), self.value(site, schema, it)?)));
+                request.body(members.collect::<Value>().to_string())
+            }
+        }
+    }
+
+    /// Returns the largest value for the member `name` of `schema`, or `None` to omit it.
+    fn value(&self, site: &Site, schema: &Value, name: &str) -> Option<Value> {
+        let member = &schema["properties"][name];
+        let is_required = schema["required"]
+            .as_array()
+            .is_some_and(|it| it.contains(&json!(name)));
+        Some(match (name, member["maxLength"].as_u64()) {
+            ("password" | "old_password", _) => json!(format!("secret-{}", self.name)),
+            ("name", None) | ("handle", _) => json!(self.name),
+            (_, Some(characters)) => json!(text(characters)),
+            ("user_id", _) => json!(self.peer),
+            ("action_id", _) if is_required => self.decision.clone(),
+            ("user_ids", _) => json!([self.peer]),
+            ("token", _) => json!(self.api.user.as_ref().unwrap().token),
+            ("views", _) => json!([{"video_id": self.video, "watched_ms": 60_000}]),
+            ("muted_words", _) => (0..100).map(|it| format!("{it}{}", text(48))).collect(),
+            ("endpoint", _) => json!(format!("https://a.example/{}", "a".repeat(2_000))),
+            ("keys", _) => json!({"p256dh": site.push_key, "auth": "A".repeat(22)}),
+            ("value", _) => json!(text(8_000)),
+            ("language", _) => json!("en"),
+            ("category", _) => json!("spam"),
+            ("kind", _) => json!("reset_bio"),
+            ("role", _) => json!("moderator"),
+            ("scopes", _) => json!(["read"]),
+            _ if !is_required => return None,
+            _ if member["type"] == "integer" => json!(0),
+            _ => json!("1"),
+        })
+    }
+}
+
+/// The node of the sweep.
+struct Site {
+    cluster: Cluster,
+    /// The OpenAPI document.
+    document: Value,
+    push_key: Value,
+    /// How many client addresses have been used.
+    addresses: u32,
+}
+
+impl Site {
+    /// Repeats a request, each time from another address, and checks its log bytes against the limits. Returns the
+    /// bytes of the largest one.
+    async fn measure(&mut self, member: &Member, route: (&str, &str)) -> u64 {
+        let started = Instant::now();
+        let mut sizes = Vec::new();
+        let unit_bytes = match route.1 {
+            "/v1/sessions" | "/douyin/user/login" | "/v1/videos" | "/douyin/publish/action" => {
+                OTHER_BYTES_MAX
+            }
+            _ => COUNTED_BYTES_MAX,
+        };
+        for number in 0..3 * u64::from(BURST) {
+            self.addresses += 1;
+            let address = std::net::Ipv4Addr::from(10 << 24 | self.addresses);
+            let request = member
+                .largest(self, route, number)
+                .header("X-Forwarded-For", address.to_string())
+                .header("Idempotency-Key", number)
+                .header("User-Agent", "a".repeat(1_000));
+            let before = log_bytes(&self.cluster);
+            let got = member.api.client.send(request).await;
+            api::views::flush(&self.cluster.first().app).await.unwrap();
+            let bytes = log_bytes(&self.cluster) - before;
+            if bytes == 0 {
+                assert_ne!(got.status, 431, "{route:?} has not reached its handler");
+                println!(
+                    "{route:?}: {sizes:?}, and then {} {:.160}",
+                    got.status, got.text
+                );
+                break;
+            }
+            assert!(
+                got.status.is_success() || bytes <= COUNTED_BYTES_MAX,
+                "{route:?} logs a rejected command of {bytes} bytes"
+            );
+            sizes.push(bytes);
+        }
+        let allowed = u64::from(BURST) + started.elapsed().as_secs();
+        assert!(
+            sizes.len() as u64 <= allowed,
+            "{route:?} is not limited: {sizes:?}"
+        );
+        // The last one may leave its user in debt.
+        let paid: u64 = sizes.iter().rev().skip(1).sum();
+        assert!(
+            paid <= allowed * unit_bytes,
+            "{route:?} does not count its bytes: {sizes:?}"
+        );
+        sizes.into_iter().max().unwrap_or(0)
+    }
+}
+
+#[tokio::test]
+async fn slow_no_write_route_logs_more_than_it_is_charged_for() {
+    let (cluster, guest) = start(BURST).await;
+    let operator = super::admin::operator();
+    cluster.first().app.set_operator(&operator);
+    let mut site = Site {
+        cluster,
+        document: guest.get("/openapi.json").await,
+        push_key: guest.get("/site").await["push_public_key"].clone(),
+        addresses: 0,
+    };
+    let mut largest = 0;
+    let mut unmeasured = Vec::new();
+    let writes = api::route_scopes().filter(|it| !["GET", "HEAD"].contains(&it.0));
+    for (number, (method, path, _)) in writes.enumerate() {
+        let member = Member::new(&site.cluster, &guest, &format!("member{number}")).await;
+        match site.measure(&member, (method, path)).await {
+            0 => unmeasured.push(format!("{method} {path}\n")),
+            bytes => largest = largest.max(bytes),
+        }
+    }
+    // These need mail, a provider or an authenticator, for example. For a new route, extend `Member::largest` instead.
+    expect_file!["unmeasured_writes.txt"].assert_eq(&unmeasured.concat());
+
+    let per_minute = |rate: Rate| u64::from(rate.burst + 60 * rate.per_second);
+    let defaults = RateLimits::default();
+    // Release 0.11.0 has the same default and the same commands, but counts only requests.
+    let by_requests = per_minute(defaults.write_per_user) * largest;
+    let others = per_minute(defaults.login_per_address) + per_minute(defaults.upload_per_user);
+    // A site that applied the preset of 0.11.0 has the default.
+    for rate in [preset(), defaults.write_per_user] {
+        let by_bytes = per_minute(rate) * COUNTED_BYTES_MAX + largest + others * OTHER_BYTES_MAX;
+        println!("{rate:?}: at most {by_bytes} bytes a minute, instead of {by_requests}");
+        assert!(by_bytes * 20 <= by_requests);
+    }
+}
+
+#[tokio::test]
+async fn rejected_captions_are_not_logged_and_concurrent_ones_exceed_the_limit_once() {
+    let (cluster, guest) = start(20).await;
+    let anna = Member::new(&cluster, &guest, "anna").await;
+    let bert = Member::new(&cluster, &guest, "bert").await;
+    let path = format!("/videos/{}/captions/en", anna.video);
+    let before = log_bytes(&cluster);
+    bert.put(&path, captions(60)).await.is(403);
+    assert_eq!(log_bytes(&cluster), before);
+
+    let requests = (0..4).map(|_| anna.put(&path, captions(60)));
+    let responses = futures_util::future::join_all(requests).await;
+    let mut statuses = Vec::from_iter(responses.iter().map(|it| it.status.as_u16()));
+    statuses.sort_unstable();
+    assert_eq!(statuses, [204, 429, 429, 429]);
+
+    // If a thief has done that, the owner can still end it.
+    let login = json!({"name": "anna", "password": "secret-anna"});
+    guest.send("POST /sessions", login).await.is(201);
+    let reset = json!({"old_password": "secret-anna", "new_password": "another password"});
+    anna.api
+        .send("POST /me/security-reset", reset)
+        .await
+        .is(201);
+}
+
+#[tokio::test]
+async fn files_without_a_quota_count_by_their_size() {
+    let (cluster, guest) = start(BURST).await;
+    let anna = Member::new(&cluster, &guest, "anna").await;
+    let photo = &include_bytes!("../../../docs/images/app-wide.jpg")[..];
+    anna.put("/me/avatar", photo).await.is(200);
+    anna.put("/me/avatar", photo).await.is(429);
+    assert_eq!(cluster.blobs.keys().len(), 1);
+
+    let bert = Member::new(&cluster, &guest, "bert").await;
+    let cover = format!("/videos/{}/cover", bert.video);
+    for status in [202, 429] {
+        assert_eq!(bert.put(&cover, r#"{"time_ms": 0}"#).await.status, status);
+    }
+
+    let cleo = Member::new(&cluster, &guest, "cleo").await;
+    let chunk = &H264[..13_000];
+    guest
+        .client
+        .send(cleo.patch("PATCH", 0, chunk))
+        .await
+        .is(204);
+    super::site::set(&cluster, &[("quota.stored_bytes", "1")]).await;
+    for name in ["storage_quota", "rate_limited"] {
+        let got = guest.client.send(cleo.patch("PATCH", 13_000, chunk)).await;
+        assert_eq!(got.json()["name"], name);
+    }
+}
+
+#[tokio::test]
+async fn an_import_with_captions_needs_less_than_a_hundredth_of_the_presets_burst() {
+    let (cluster, guest) = start(preset().burst / 100).await;
+    let anna = Member::new(&cluster, &guest, "anna").await;
+    let form = Form::new()
+        .text("title", text(100))
+        .text("description", "a".repeat(2_200))
+        .text("import_key", "a")
+        .part("file", Part::bytes(H264));
+    let video = format!("/videos/{}", id(&anna.api.upload(form).await.is(201)));
+    anna.put(&format!("{video}/captions/en"), captions(15))
+        .await
+        .is(204);
+    anna.api.run(format!("PUT {video}/like")).await;
+}
