@@ -11,6 +11,7 @@ use api_common::http::error::{ApiError, Code, HandlerResult};
 use api_common::http::log_throttle::is_new_cause;
 use api_common::http::trace::RequestTrace;
 use api_video::captions;
+use api_video::delivery::generation::Generation;
 use api_video::delivery::player::{Player, Viewer};
 use api_video::delivery::range::RequestedBytes;
 use api_video::delivery::slice::{MediaFile, Owner};
@@ -80,12 +81,7 @@ pub(crate) async fn media(
         "video" if tag == "hls" => hls::locate(view, VideoId(id), &file, grant.as_ref()),
         "video" | "cover" => locate(view, &kind, VideoId(id), tag, grant.as_ref()),
         "captions" => locate_captions(view, VideoId(id), &file, grant.as_ref()),
-        "avatar" => {
-            let tag = u64::from_str_radix(tag, 16).map_err(|_| Code::FileNotFound)?;
-            let user = UserId(id);
-            let avatar = profile::current_avatar(view, AvatarId { user, tag })?;
-            Ok(avatar.map(|it| Located::Current(it, None)))
-        }
+        "avatar" => locate_avatar(view, UserId(id), tag),
         _ => Err(Code::FileNotFound.into()),
     };
     // Staleness is bounded, so that a node that is cut off does not serve a removed video indefinitely. The node
@@ -93,7 +89,8 @@ pub(crate) async fn media(
     // replaced and deleted from the bucket.
     for consistency in [Consistency::Bounded(stale_max), Consistency::Session(None)] {
         let timeout = app.options().read_timeout();
-        let located = find(&app.parts.replica.read(consistency, timeout).await?.view)?;
+        let view = app.parts.replica.read(consistency, timeout).await?.view;
+        let located = find(&view)?;
         let request = FileRequest {
             app: &app,
             permit: &permit,
@@ -101,14 +98,16 @@ pub(crate) async fn media(
             headers: &headers,
             keep: &keep,
             may_be_stale: matches!(consistency, Consistency::Bounded(_)),
+            generation: Generation::of(&view)?,
         };
+        drop(view);
         let response = match located {
             Some(Located::Current(blob, part)) => {
                 let owner = Some(match kind.as_str() {
                     "avatar" => Owner::User(UserId(id)),
                     _ => Owner::Video(VideoId(id)),
                 });
-                serve(request, MediaFile { owner, blob }, part).await?
+                serve(request, request.file(owner, blob), part).await?
             }
             Some(Located::Playlist(playlist)) => Box::pin(playlist.respond(request)).await?,
             Some(Located::ReplacedBy(blob)) => {
@@ -152,6 +151,18 @@ struct FileRequest<'a> {
     keep: &'a HeaderValue,
     /// Whether the view that named the file may be outdated.
     may_be_stale: bool,
+    /// The generation of that view.
+    generation: Generation,
+}
+
+impl FileRequest<'_> {
+    fn file(&self, owner: Option<Owner>, blob: BlobRef) -> MediaFile {
+        MediaFile {
+            owner,
+            blob,
+            generation: self.generation,
+        }
+    }
 }
 
 /// Returns the record of a video if a guest, or the viewer of `grant`, may fetch its files.
@@ -165,6 +176,16 @@ fn granted(
         Some(grant) if public.is_none() => grant.video(view, id),
         _ => Ok(public),
     }
+}
+
+fn locate_avatar(
+    view: &SharedView,
+    user: UserId,
+    tag: &str,
+) -> Result<Option<Located<'static>>, ApiError> {
+    let tag = u64::from_str_radix(tag, 16).map_err(|_| Code::FileNotFound)?;
+    let avatar = profile::current_avatar(view, AvatarId { user, tag })?;
+    Ok(avatar.map(|it| Located::Current(it, None)))
 }
 
 fn locate_captions(
@@ -297,10 +318,12 @@ async fn serve(
         headers,
         keep,
         may_be_stale,
+        ..
     } = request;
     let blob = &file.blob;
     let keep = keep.clone();
-    let etag = etag(&blob.sha256);
+    // With the hash alone, a browser or a CDN could revalidate altered bytes indefinitely.
+    let etag = etag(&file.version());
     let Range { start, end } = part.unwrap_or(0..blob.bytes);
     let requested = RequestedBytes::of(method, headers, &etag, end - start);
     let mut response = head(requested, &etag, &blob.content_type, end - start, keep)?;

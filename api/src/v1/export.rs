@@ -19,6 +19,7 @@ use api_common::limits::fair_share::Share;
 use api_common::limits::rate_limit::LimitScope;
 use api_common::runtime;
 use api_common::signing::SigningKey;
+use api_video::delivery::generation::Generation;
 use api_video::delivery::player::{Player, Viewer};
 use api_video::delivery::slice::MediaFile;
 use axum::body::Body;
@@ -262,7 +263,11 @@ impl Download {
         for (name, blob) in files {
             // Without a video, the file bypasses the media cache.
             let range = 0..blob.bytes;
-            let file = MediaFile { owner: None, blob };
+            let file = MediaFile {
+                owner: None,
+                blob,
+                generation: Generation::default(),
+            };
             let viewer = Viewer {
                 client: self.origin.client,
                 slot: None,

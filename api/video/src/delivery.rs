@@ -6,6 +6,7 @@
 pub mod cache;
 mod eviction;
 pub mod fetch;
+pub mod generation;
 mod hot;
 pub mod maintenance;
 pub mod outage;

@@ -34,6 +34,7 @@ use tempfile::TempPath;
 pub use self::error::ProcessError;
 use crate::captions::{self, speech};
 use crate::delivery::fetch::Fetcher;
+use crate::delivery::generation::Generation;
 use crate::delivery::slice::{MediaFile, Owner};
 use crate::upload::Uploads;
 use crate::upload::picture::read_cover;
@@ -141,9 +142,16 @@ impl MediaProcessor {
         let key = blob.key.clone();
         let blob = blob.clone();
         let reading = self.replica.read(Consistency::Local, READ_TIMEOUT);
-        let video = reading.await?.view.read(&key::UsedBlob { key })?;
+        let view = reading.await?.view;
+        let video = view.read(&key::UsedBlob { key })?;
+        let generation = Generation::of(&view)?;
+        drop(view);
         let owner = video.map(Owner::Video);
-        let file = MediaFile { owner, blob };
+        let file = MediaFile {
+            owner,
+            blob,
+            generation,
+        };
         let mut copy = self.uploads.spool.create()?;
         for index in 0..file.slices() {
             let Some(slice) = self.fetcher.read_cached(&file, index).await else {

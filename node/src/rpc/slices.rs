@@ -73,10 +73,15 @@ impl ZoneNetwork for Peers {
             .values()
             .filter(|it| it.peer != me && it.report.zone == own.report.zone)
             .filter(|it| it.is_alive && !it.report.is_disk_stalled && !retired.contains(&it.peer))
+            .filter(|it| status.addresses.contains_key(&NodeId(it.peer.0)))
             // Gossip connects to such a peer if that is possible. A viewer must not wait for the attempt.
             .filter(|it| it.round_trip.is_some() || !status.is_outbound_only(NodeId(it.peer.0)))
             .map(|it| NodeId(it.peer.0))
             .collect()
+    }
+
+    fn rotation(&self) -> u64 {
+        self.endpoint.trust(BTreeSet::new()).rotation
     }
 
     fn request(

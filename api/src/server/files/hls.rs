@@ -8,7 +8,7 @@ use api_common::http::error::{ApiError, Code};
 use api_video::captions;
 use api_video::delivery::playlist;
 use api_video::delivery::playlist::{Name, Playlists, Variant};
-use api_video::delivery::slice::{MediaFile, Owner};
+use api_video::delivery::slice::Owner;
 use axum::response::Response;
 use futures_util::future::try_join_all;
 use http::{HeaderMap, HeaderValue, Method};
@@ -152,15 +152,12 @@ async fn read_variant<'a>(
             segments,
         })
     };
-    if let Some(segments) = app.segments.get(&rendition.file) {
+    let file = request.file(Some(Owner::Video(video)), rendition.file.clone());
+    if let Some(segments) = app.segments.get(&file) {
         return Ok(variant(segments));
     }
     let method = &Method::GET;
     let headers = &HeaderMap::new();
-    let file = MediaFile {
-        owner: Some(Owner::Video(video)),
-        blob: rendition.file.clone(),
-    };
     let head = Some(0..end.min(file.blob.bytes));
     let Some(response) = serve(
         FileRequest {
@@ -168,7 +165,7 @@ async fn read_variant<'a>(
             headers,
             ..request
         },
-        file,
+        file.clone(),
         head,
     )
     .await?
@@ -185,6 +182,6 @@ async fn read_variant<'a>(
         tracing::error!(%error, key = rendition.file.key, "a rendition's index is corrupt");
         Code::Internal
     })?);
-    app.segments.insert(&rendition.file, &segments);
+    app.segments.insert(&file, &segments);
     Ok(variant(segments))
 }

@@ -22,6 +22,7 @@ use sha2::{Digest as _, Sha256};
 use tokio::sync::Semaphore;
 
 use crate::delivery::eviction::Index;
+use crate::delivery::generation::Generation;
 use crate::delivery::hot::{BLOCK_BYTES, HotBlocks};
 use crate::delivery::slice::{COPY_BYTES, MediaFile, SliceKey, first};
 use crate::delivery::slice_file::{Loaded, Plan, SliceFile};
@@ -87,6 +88,7 @@ struct State {
     unchecked: BTreeSet<u64>,
     /// The contents of the latest files that did not match their hash.
     mismatched: VecDeque<u128>,
+    generation: Generation,
 }
 
 impl MediaCache {
@@ -100,6 +102,7 @@ impl MediaCache {
             discarded: Vec::new(),
             unchecked: BTreeSet::new(),
             mismatched: VecDeque::new(),
+            generation: Generation::default(),
         };
         let mut next_serial = 0;
         for entry in fs::read_dir(&options.directory)? {
@@ -138,6 +141,18 @@ impl MediaCache {
 
     pub(super) fn limit_bytes(&self) -> u64 {
         self.0.limit_bytes.load(Relaxed)
+    }
+
+    /// Returns the generation that the keeper saw last. A view may have a later one.
+    pub(super) fn generation(&self) -> Generation {
+        self.0.state.lock().generation
+    }
+
+    pub(super) fn set_generation(&self, generation: Generation) {
+        let previous = std::mem::replace(&mut self.0.state.lock().generation, generation);
+        if previous != generation {
+            self.mark_all_unchecked();
+        }
     }
 
     pub(super) fn count_sent(&self, bytes: u64, is_hit: bool) {

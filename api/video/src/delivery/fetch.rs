@@ -113,7 +113,11 @@ impl Fetcher {
 
     /// Returns the zone, if this file may come from there. After a wrong hash, peers might repeat the wrong bytes.
     fn zone(&self, file: &MediaFile) -> Option<&Zone> {
-        let zone = self.0.zone.get()?;
+        let zone = self
+            .0
+            .zone
+            .get()
+            .filter(|it| it.is_trusted(file.generation))?;
         let cache = self.cache(file)?;
         (!cache.has_mismatched(file.key(0))).then_some(zone)
     }
@@ -216,12 +220,18 @@ impl Fetcher {
             return;
         };
         let fitting = files.take(usize::try_from(unused_slices_max(cache)).unwrap_or(usize::MAX));
+        let generation = cache.generation();
         let mut missing = fitting
             .filter(|(video, blob)| {
-                !cache.contains(SliceKey::new(Some(Owner::Video(*video)), blob, 0))
+                !cache.contains(SliceKey::new(
+                    Some(Owner::Video(*video)),
+                    blob,
+                    generation,
+                    0,
+                ))
             })
             .peekable();
-        if missing.peek().is_some() && self.0.warming.lock().push_page(missing) {
+        if missing.peek().is_some() && self.0.warming.lock().push_page(missing, generation) {
             tokio::spawn(self.clone().warm_queued());
         }
     }

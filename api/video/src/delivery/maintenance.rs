@@ -2,7 +2,7 @@
 //!
 //! An [`Owner`] is compared with the state after each insertion of one of its slices, and after each event that can
 //! delete it or replace a file. Whichever of an insertion and a deletion comes second therefore triggers a
-//! comparison that sees both. All owners are compared at startup, and whenever events were missed.
+//! comparison that sees both. All owners are compared at startup, after a key rotation, and whenever events were missed.
 use std::io;
 use std::time::Duration;
 
@@ -13,8 +13,10 @@ use model::engine::event::Event;
 use raft::interface::Consistency;
 use raft::replica::Replica;
 use raft::subscriber::{Subscriber, Update};
+use storage::state::SharedView;
 
 use crate::delivery::cache::MediaCache;
+use crate::delivery::generation::Generation;
 use crate::delivery::slice::{Owner, content};
 
 /// The maximum number of owners that one step compares.
@@ -39,7 +41,14 @@ impl CacheKeeper {
         }
     }
 
+    async fn view(&self) -> io::Result<SharedView> {
+        let reading = self.replica.read(Consistency::Local, READ_TIMEOUT).await;
+        Ok(reading.map_err(io::Error::other)?.view)
+    }
+
     async fn compare_owners(&self) -> io::Result<Progress> {
+        let generation = Generation::of(&self.view().await?).map_err(io::Error::other)?;
+        self.cache.set_generation(generation);
         for _ in 0..STEP_OWNERS {
             let Some(owner) = self.cache.next_unchecked() else {
                 return Ok(Progress::Done);
@@ -53,13 +62,13 @@ impl CacheKeeper {
     }
 
     async fn compare(&self, owner: u64) -> io::Result<()> {
-        let reading = self.replica.read(Consistency::Local, READ_TIMEOUT).await;
-        let view = reading.map_err(io::Error::other)?.view;
+        let view = self.view().await?;
+        let generation = Generation::of(&view).map_err(io::Error::other)?;
         let files = Owner::from_number(owner)
             .served_files(&view)
             .map_err(io::Error::other)?;
         self.cache.retain(owner, |cached| {
-            files.iter().any(|file| content(&file.sha256) == cached)
+            files.iter().any(|file| content(file, generation) == cached)
         });
         Ok(())
     }
@@ -98,6 +107,7 @@ impl Job for CacheKeeper {
                     Event::ProfileEdited { user } | Event::StandingChanged { user, .. } => {
                         self.cache.mark_unchecked(Owner::User(*user).number())
                     }
+                    Event::NodeKeysChanged => true,
                     _ => false,
                 });
                 if changed.count() > 0 {

@@ -10,6 +10,7 @@ use futures_util::{Stream, StreamExt as _, stream};
 use storage::blob::Error;
 use tokio::time::{self, Instant};
 
+use crate::delivery::cache::MediaCache;
 use crate::delivery::fetch::{Fetch, Fetcher, unavailable};
 use crate::delivery::slice::{MediaFile, SLICE_BYTES, locate};
 
@@ -108,6 +109,7 @@ impl Player {
 
     /// Returns the next frame. Cancel safe.
     async fn next(&mut self) -> Result<Bytes, Error> {
+        self.follow_rotation();
         let (index, wanted) = locate(&self.range);
         self.fetches.retain(|slice, _| *slice >= index);
         self.fetches.values().for_each(Fetch::keep_alive);
@@ -132,6 +134,16 @@ impl Player {
         self.range.start += bytes;
         self.sent += bytes;
         Ok(frame)
+    }
+
+    /// Continues with the slices of a later generation. A response can last as long as its viewer pauses.
+    fn follow_rotation(&mut self) {
+        let current = self.fetcher.cache(&self.file).map(MediaCache::generation);
+        if let Some(later) = current.filter(|it| *it > self.file.generation) {
+            self.file.generation = later;
+            self.fetches.clear();
+            self.read_ahead = 0;
+        }
     }
 
     async fn read(&mut self, index: u64, wanted: &Range<usize>) -> Result<Option<Bytes>, Error> {

@@ -8,10 +8,11 @@ use std::sync::Arc;
 
 use media::Segment;
 use model::id::VideoId;
-use model::video::BlobRef;
 use model::video::details::Track;
 use model::video::media::{Fragments, Media, Rendition, tag};
 use parking_lot::Mutex;
+
+use crate::delivery::slice::MediaFile;
 
 pub const CONTENT_TYPE: &str = "application/vnd.apple.mpegurl";
 const HEADER: &str = "#EXTM3U\n#EXT-X-VERSION:6\n";
@@ -59,7 +60,7 @@ pub struct SegmentCache(Mutex<Cached>);
 
 #[derive(Default)]
 struct Cached {
-    by_hash: BTreeMap<[u8; 32], Arc<[Segment]>>,
+    by_version: BTreeMap<[u8; 32], Arc<[Segment]>>,
     segments: usize,
 }
 
@@ -222,17 +223,19 @@ impl Playlists<'_> {
 }
 
 impl SegmentCache {
-    pub fn get(&self, file: &BlobRef) -> Option<Arc<[Segment]>> {
-        self.0.lock().by_hash.get(&file.sha256).cloned()
+    pub fn get(&self, file: &MediaFile) -> Option<Arc<[Segment]>> {
+        self.0.lock().by_version.get(&file.version()).cloned()
     }
 
-    pub fn insert(&self, file: &BlobRef, segments: &Arc<[Segment]>) {
+    pub fn insert(&self, file: &MediaFile, segments: &Arc<[Segment]>) {
         let mut cached = self.0.lock();
         if cached.segments > CACHED_SEGMENTS_MAX {
             *cached = Cached::default();
         }
         cached.segments += segments.len();
-        cached.by_hash.insert(file.sha256, Arc::clone(segments));
+        cached
+            .by_version
+            .insert(file.version(), Arc::clone(segments));
     }
 }
 
@@ -248,6 +251,7 @@ fn thousandths(number: u64) -> String {
 
 #[cfg(test)]
 mod tests {
+    use model::video::BlobRef;
     use model::video::media::{Properties, Status};
 
     use super::*;

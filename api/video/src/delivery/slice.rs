@@ -10,6 +10,8 @@ use model::privacy::visibility::{self, VideoState};
 use model::video::BlobRef;
 use serde::{Deserialize, Serialize};
 
+use crate::delivery::generation::Generation;
+
 /// The size of every slice of a file except the last: about two seconds of video.
 pub(super) const SLICE_BYTES: usize = MAPPED_BYTES_MAX;
 /// The size of a frame that is copied for one response. A paused player holds two of them at most.
@@ -23,6 +25,8 @@ pub struct MediaFile {
     /// A file without one is not cached.
     pub owner: Option<Owner>,
     pub blob: BlobRef,
+    /// Only slices of this generation are used. For a response, it is that of the view that named the file.
+    pub generation: Generation,
 }
 
 /// The object whose record names a file. The file is cached only while it does.
@@ -87,18 +91,29 @@ impl Owner {
 }
 
 impl SliceKey {
-    pub(super) fn new(owner: Option<Owner>, blob: &BlobRef, index: u64) -> Self {
+    pub(super) fn new(
+        owner: Option<Owner>,
+        blob: &BlobRef,
+        generation: Generation,
+        index: u64,
+    ) -> Self {
         Self {
             owner: owner.map_or(0, Owner::number),
-            content: content(&blob.sha256),
+            content: content(blob, generation),
             index,
         }
     }
 }
 
 impl MediaFile {
+    /// See [`Generation::version`].
+    #[must_use]
+    pub fn version(&self) -> [u8; 32] {
+        self.generation.version(&self.blob)
+    }
+
     pub(super) fn key(&self, index: u64) -> SliceKey {
-        SliceKey::new(self.owner, &self.blob, index)
+        SliceKey::new(self.owner, &self.blob, self.generation, index)
     }
 
     pub(crate) fn slices(&self) -> u64 {
@@ -116,9 +131,10 @@ impl MediaFile {
     }
 }
 
-/// Returns the first half of a file's hash.
-pub(super) fn content(sha256: &[u8; 32]) -> u128 {
-    u128::from_be_bytes(std::array::from_fn(|index| sha256[index]))
+/// Returns the first half of a file's version.
+pub(super) fn content(blob: &BlobRef, generation: Generation) -> u128 {
+    let version = generation.version(blob);
+    u128::from_be_bytes(std::array::from_fn(|index| version[index]))
 }
 
 /// Returns the slice in which `range` begins, and the part of that slice that it covers.

@@ -1,7 +1,7 @@
 //! Serves slices to the other nodes of the zone; see `zone`.
 //!
-//! A request names an owner and a hash, never a key in the bucket. This node's state decides what they refer to, so a
-//! peer gets only files that some viewer could get. The peer has authorised its viewer.
+//! A request names an owner and a version, never a key in the bucket. This node's state decides what they refer to, so a
+//! peer gets only files that some viewer could get, and only within one generation. The peer has authorised its viewer.
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,6 +12,7 @@ use tokio::sync::Semaphore;
 use tokio::time;
 
 use crate::delivery::fetch::Fetcher;
+use crate::delivery::generation::Generation;
 use crate::delivery::slice::{MediaFile, Owner, SliceKey, content};
 use crate::delivery::zone::{Action, REQUEST_TIMEOUT, Request, Status, Zone, ZoneNetwork};
 
@@ -64,13 +65,18 @@ impl SliceServer {
     async fn find(&self, key: SliceKey) -> Result<Option<MediaFile>, String> {
         let reading = self.replica.read(Consistency::Local, REQUEST_TIMEOUT).await;
         let view = reading.map_err(|it| it.to_string())?.view;
+        let generation = Generation::of(&view).map_err(|it| it.to_string())?;
         let owner = Owner::from_number(key.owner);
         let served = owner.served_files(&view).map_err(|it| it.to_string())?;
         let blob = served
             .into_iter()
-            .find(|it| content(&it.sha256) == key.content);
+            .find(|it| content(it, generation) == key.content);
         let owner = Some(owner);
-        Ok(blob.map(|blob| MediaFile { owner, blob }))
+        Ok(blob.map(|blob| MediaFile {
+            owner,
+            blob,
+            generation,
+        }))
     }
 }
 

@@ -26,6 +26,7 @@ use tokio::time;
 
 use super::cache::{CacheOptions, MediaCache};
 use super::fetch::{Fetcher, PAUSE};
+use super::generation::Generation;
 use super::player::{Player, TIMEOUT, Viewer};
 use super::slice::{MediaFile, Owner, SLICE_BYTES};
 
@@ -144,7 +145,11 @@ impl Node {
         };
         self.bucket.put(&blob.key, "", body.clone()).await.unwrap();
         let owner = Some(Owner::Video(VideoId(id)));
-        let file = MediaFile { owner, blob };
+        let file = MediaFile {
+            owner,
+            blob,
+            generation: Generation::default(),
+        };
         Video { file, body }
     }
 

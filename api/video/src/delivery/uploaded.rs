@@ -23,6 +23,7 @@ impl Fetcher {
         let [file, cover] = [&stored.video, &stored.cover].map(|blob| MediaFile {
             owner: Some(Owner::Video(video)),
             blob: blob.clone(),
+            generation: cache.generation(),
         });
         let kept = async {
             keep(

@@ -9,6 +9,7 @@ use model::video::{BlobRef, VideoItem};
 use tokio::sync::watch;
 use tokio::time;
 
+use crate::delivery::generation::Generation;
 use crate::delivery::slice::{MediaFile, Owner, SliceKey};
 
 /// The maximum number of queued files: about two pages of the feed.
@@ -40,10 +41,11 @@ impl Queue {
     pub(super) fn push_page<'a>(
         &mut self,
         page: impl Iterator<Item = (VideoId, &'a BlobRef)>,
+        generation: Generation,
     ) -> bool {
         for (round, (video, blob)) in (self.round + 1..).zip(page) {
             let owner = Some(Owner::Video(video));
-            let key = SliceKey::new(owner, blob, 0);
+            let key = SliceKey::new(owner, blob, generation, 0);
             if self.files.contains_key(&key) {
                 continue;
             }
@@ -54,7 +56,12 @@ impl Queue {
                 self.files.remove(&last);
             }
             let blob = blob.clone();
-            self.files.insert(key, (round, MediaFile { owner, blob }));
+            let file = MediaFile {
+                owner,
+                blob,
+                generation,
+            };
+            self.files.insert(key, (round, file));
         }
         let needs_worker = !self.has_worker && !self.files.is_empty();
         self.has_worker |= needs_worker;

@@ -21,6 +21,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{self, Instant};
 
 use crate::delivery::fetch::RunningFetch;
+use crate::delivery::generation::Generation;
 use crate::delivery::slice::SliceKey;
 
 /// The timeout of one request. A peer that is waiting for the bucket responds within a third of it.
@@ -43,6 +44,9 @@ const REQUESTS_MAX: usize = 32;
 pub trait ZoneNetwork: Send + Sync + 'static {
     /// Returns those that are alive, without this node.
     fn peers(&self) -> Vec<NodeId>;
+
+    /// Returns the latest key rotation by which this node checks the certificates of its peers; 0 for none.
+    fn rotation(&self) -> u64;
 
     /// Passes `body` to the [`SliceServer`](crate::delivery::slice_server::SliceServer) of `peer`, with a lower priority than Raft's. Returns
     /// its response, or after `timeout` at the latest, the reason why there is none.
@@ -106,6 +110,12 @@ impl Zone {
     pub(super) fn new(me: NodeId, network: Box<dyn ZoneNetwork>) -> Self {
         let peers = Mutex::default();
         Self { me, network, peers }
+    }
+
+    /// Returns whether the network already rejects the keys that were replaced before `generation`. It learns of a
+    /// rotation shortly after the state does.
+    pub(super) fn is_trusted(&self, generation: Generation) -> bool {
+        self.network.rotation() >= generation.rotation
     }
 
     /// Appends what the owner of a slice delivers, unless that is this node.

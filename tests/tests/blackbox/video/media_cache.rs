@@ -1,5 +1,5 @@
-//! The media cache of real nodes: uploads, warming, crashes, corruption and a full disk.
-use std::path::PathBuf;
+//! The media cache of real nodes: uploads, warming, crashes, corruption, theft and a full disk.
+use std::path::{Path, PathBuf};
 
 use harness::client::{clip, expect_response};
 use harness::cluster::Node;
@@ -170,4 +170,62 @@ async fn slow_a_zone_shares_a_video_and_an_avatar_without_the_bucket_until_they_
             await_files(node, files).await;
         }
     }
+}
+
+#[tokio::test]
+async fn slow_no_node_serves_what_a_revoked_node_has_altered() {
+    let mut cluster =
+        Cluster::start_configured(4, "[cluster]\nzone = \"a\"\n[media]\njobs_max = 0\n").await;
+    let (path, video, _) = publish(&cluster.nodes[3], "anna").await;
+    let slices = await_files(&cluster.nodes[3], FILES).await;
+    cluster.kill(3);
+    for slice in slices {
+        overwrite_with_zeros(&slice);
+    }
+    restart(&mut cluster, 3).await;
+    // Only a part, because a node compares a complete file with its hash.
+    let play = async |node: &Node| {
+        wait::until("the video", TIMEOUT, || async {
+            let request = node.client().raw(Method::GET, &path);
+            let response = request.header("range", "bytes=0-99999").send().await.ok()?;
+            let response = response.error_for_status().ok()?;
+            let etag = response.headers()["etag"].clone();
+            Some((response.bytes().await.ok()?, etag))
+        })
+        .await
+    };
+    cluster.s3.kill();
+    for node in &cluster.nodes[..3] {
+        assert!(play(node).await.0 == vec![0; 100_000]);
+        await_files(node, 1).await;
+    }
+    let (_, altered_etag) = play(&cluster.nodes[0]).await;
+    cluster.start_s3().await;
+
+    cluster.stop(2).await;
+    cluster.nodes[0].yin(&["revoke", "4"]).await;
+    cluster.run(2);
+    for node in &cluster.nodes[..3] {
+        let (bytes, etag) = play(node).await;
+        assert!(bytes == video[..100_000], "{} is altered", node.url());
+        assert_ne!(etag, altered_etag);
+        await_files(node, 1).await;
+    }
+
+    // The zone still shares slices.
+    check(&cluster.nodes[0], &path, &video).await;
+    await_files(&cluster.nodes[0], FILES - 1).await;
+    cluster.s3.kill();
+    check(&cluster.nodes[1], &path, &video).await;
+}
+
+/// Also corrects the checksum in the name of the slice's file.
+fn overwrite_with_zeros(slice: &Path) {
+    let mut bytes = std::fs::read(slice).expect("a slice");
+    bytes.fill(0);
+    let (stem, _) = harness::process::path(slice)
+        .rsplit_once('-')
+        .expect("a checksum");
+    std::fs::write(format!("{stem}-{:08x}", crc32c::crc32c(&bytes)), bytes).expect("written");
+    std::fs::remove_file(slice).expect("deleted");
 }

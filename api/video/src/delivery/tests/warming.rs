@@ -114,11 +114,11 @@ async fn pages_take_turns_in_a_bounded_queue() {
     let blob = Node::new().publish(1, 1).await.file.blob;
     let page = |ids: Range<u64>| ids.rev().map(|id| (VideoId(id), &blob));
     let mut queue = Queue::default();
-    assert!(queue.push_page(page(100..1_000)));
-    assert!(!queue.push_page(page(1..3)));
+    assert!(queue.push_page(page(100..1_000), Generation::default()));
+    assert!(!queue.push_page(page(1..3), Generation::default()));
     let taken = std::iter::from_fn(|| queue.pop());
     let taken: Vec<_> = taken.map(|it| it.key(0).owner).collect();
     assert_eq!(taken[..5], [2, 999, 1, 998, 997]);
     assert_eq!(taken.len(), QUEUED_MAX);
-    assert!(queue.push_page(page(1..3)));
+    assert!(queue.push_page(page(1..3), Generation::default()));
 }

@@ -48,6 +48,10 @@ impl ZoneNetwork for Link {
             .collect()
     }
 
+    fn rotation(&self) -> u64 {
+        0
+    }
+
     fn request(
         &self,
         peer: NodeId,
@@ -218,4 +222,30 @@ async fn requests_outside_a_file_are_declined() {
         let request = (file.key(index), offset, Action::Fetch);
         assert_eq!(respond(fetcher, file, request).await[..], [1]);
     }
+}
+
+/// The network still admits the lying peer, as it does for a moment after a node has caught up.
+#[tokio::test(start_paused = true)]
+async fn a_running_response_sends_no_altered_byte_after_a_rotation() {
+    let site = Site::start(&[1 << 30; 2]).await;
+    site.watch(0..1).await;
+    *site.fault.lock() = Some(Fault::Lying);
+    let site = site.connect();
+    let node = &site.nodes[1];
+    let mut frames = node.play(&site.video, 0..BYTES, None).await.unwrap();
+    let mut sent = 0;
+    // By then, further slices are being fetched.
+    while sent <= 2 * SLICE_BYTES {
+        let frame = frames.next().await.unwrap().unwrap();
+        assert!(!site.video.body[sent..].starts_with(&frame));
+        sent += frame.len();
+    }
+    node.cache.as_ref().unwrap().set_generation(Generation {
+        rotation: 1,
+        salt: [1; 32],
+    });
+    let rest: Vec<Bytes> = frames.try_collect().await.unwrap();
+    assert!(rest.concat() == site.video.body[sent..]);
+    node.requested().await;
+    assert_eq!(site.watch(1..2).await, 2 * SLICE);
 }
