@@ -13,7 +13,7 @@ use crate::new_cluster::Replayed;
 use crate::plan::{Plan, Selection};
 
 /// The advice of commands that may lose the last writes, and have no later state to compare with.
-pub const LOST_REVOCATIONS: &str = "Lost writes may include password changes, revocations and privacy settings: ask users to repeat their recent ones, and repeat any recent `yin revoke`, `yin rotate-keys` or `yin token withdraw`";
+pub const LOST_REVOCATIONS: &str = "Lost writes may include password changes, revocations and privacy settings: ask users to repeat their recent ones, and repeat any recent `yin revoke`, `yin rotate-keys`, `yin token withdraw`, `yin user service-token` or `yin webhook set`, because the replaced secrets may work again";
 /// The number of differing keys in one commit.
 const COMPARED_AT_ONCE: usize = 1_000;
 

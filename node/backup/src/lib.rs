@@ -36,6 +36,7 @@ pub mod repair;
 pub mod restore;
 pub mod retention;
 pub mod scrub;
+mod secrets;
 pub mod source;
 pub mod store;
 mod stored_file;

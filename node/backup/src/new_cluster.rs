@@ -32,7 +32,7 @@ use yin_data::random::new_cluster_id;
 use crate::archive::Segment;
 use crate::catalog::Moment;
 use crate::store::BackupStore;
-use crate::{manifest, ownership};
+use crate::{manifest, ownership, secrets};
 
 /// There while a directory is incomplete. A restore that was interrupted can begin again in it.
 const UNFINISHED: &str = "restoring";
@@ -108,6 +108,22 @@ impl Replayed {
              `yin config set federation.mode {mode}` after the start. Later followers on other servers are lost, and \
              later videos stay on those servers."
         )))
+    }
+
+    /// Returns the timeline that continues this state, with a number above `latest_number`.
+    fn next_timeline(&self, cause: Cause, latest_number: u32) -> Result<StartTimeline> {
+        let latest_number = latest_number.max(timeline::current(&self.view()?)?.id.number);
+        let superseded = if cause == Cause::Restore {
+            0
+        } else {
+            latest_number
+        };
+        Ok(StartTimeline {
+            id: ownership::timeline_after(latest_number),
+            cause,
+            shared_index: self.moment.index,
+            supersedes: (superseded, u64::MAX),
+        })
     }
 
     /// Applies journal entries to the state. Blocks.
@@ -234,6 +250,10 @@ impl NewDirectory {
         succession: Succession,
     ) -> Result<Restored> {
         let directory = &self.0;
+        let is_continued = matches!(succession, Succession::SameCluster { is_complete: true });
+        if !is_continued {
+            secrets::replace_signing_secret(&*replayed.state)?;
+        }
         let view = replayed.view()?;
         let (cluster_id, cause) = match succession {
             Succession::NewCluster => (new_cluster_id(), Cause::Restore),
@@ -245,21 +265,7 @@ impl NewDirectory {
             ),
         };
         let new = NewIdentity::make(&view, cluster_id, zone)?;
-        let latest_number = latest_number.max(timeline::current(&view)?.id.number);
-        let timeline = StartTimeline {
-            id: ownership::timeline_after(latest_number),
-            cause,
-            shared_index: replayed.moment.index,
-            supersedes: (
-                if cause == Cause::Restore {
-                    0
-                } else {
-                    latest_number
-                },
-                u64::MAX,
-            ),
-        };
-        let is_continued = matches!(succession, Succession::SameCluster { is_complete: true });
+        let timeline = replayed.next_timeline(cause, latest_number)?;
         let changes =
             rebootstrap::rebootstrap(&view, &new.cluster, new.info, timeline, is_continued)?;
         drop(view);

@@ -24,7 +24,7 @@ use crate::new_cluster::Succession;
 use crate::plan::Selection;
 use crate::store::BackupAccess;
 use crate::throttle::Throttle;
-use crate::{journal, plan, videos};
+use crate::{journal, plan, secrets, videos};
 
 const WORK: &str = "repair.tmp";
 /// The working copies need at least this much, and more if the state is rebuilt.
@@ -264,11 +264,9 @@ impl Repair {
         lines.push(format!("Loss:   {loss}"));
         if !self.is_complete() {
             lines.push(format!("Note:   {}", super::latest::LOST_REVOCATIONS));
-            lines.extend(
-                best.replayed
-                    .federation_note()?
-                    .map(|it| format!("Note:   {it}")),
-            );
+            let mut notes = secrets::describe(&best.replayed.view()?)?;
+            notes.extend(best.replayed.federation_note()?);
+            lines.extend(notes.iter().map(|it| format!("Note:   {it}")));
         }
         let missing = videos::count_missing(&self.directory, &best.replayed.view()?)?;
         if missing > 0 {

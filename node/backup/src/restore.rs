@@ -25,7 +25,7 @@ use crate::plan::{Plan, Selection};
 use crate::store::{BackupAccess, BackupStore};
 use crate::stored_file::{Checksum, StoredFile};
 use crate::throttle::Throttle;
-use crate::{drill, journal, latest, plan, store, videos};
+use crate::{drill, journal, latest, plan, secrets, store, videos};
 
 /// What is restored.
 #[derive(Clone, Debug)]
@@ -157,6 +157,7 @@ async fn from_backup(
         Videos::Copy => copy_videos(&plan, &replayed, order, &directory.0).await?,
         _ => look_for_videos(&replayed, order, manifest.blob_lists.is_some()).await?,
     });
+    summary.extend(secrets::describe(&replayed.view()?)?);
     summary.extend(replayed.federation_note()?);
     let restored = directory
         .bootstrap(replayed, &order.zone, plan.latest_number)

@@ -20,7 +20,7 @@ use yin_data::{disk_space, log_and_state};
 use super::{RestoreParams, Videos, look_for_videos};
 use crate::latest::Repeat;
 use crate::new_cluster::{LaterEntries, NewDirectory, Replayed, Restored, SOURCE};
-use crate::{create, latest, new_cluster, store, videos};
+use crate::{create, latest, new_cluster, secrets, store, videos};
 
 pub(super) async fn from_node(data: &Path, node: &Path, order: &RestoreParams) -> Result<Restored> {
     let shown = node.display();
@@ -81,6 +81,7 @@ pub(super) async fn from_node(data: &Path, node: &Path, order: &RestoreParams) -
             replayed.moment
         ));
     }
+    summary.extend(secrets::describe(&replayed.view()?)?);
     summary.extend(replayed.federation_note()?);
     let restored = directory.bootstrap(replayed, &order.zone, 0).await?;
     Ok(Restored {
