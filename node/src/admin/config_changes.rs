@@ -2,7 +2,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::SignedDuration;
-use model::cluster::setting;
+use model::cluster::{SettingRevision, setting};
 use serde::{Deserialize, Serialize};
 use yin_backup::options::BackupOptions;
 
@@ -23,6 +23,20 @@ pub(crate) struct RevisionInfo {
     pub(crate) changed_ms: u64,
     pub(crate) author: String,
     pub(crate) reason: String,
+}
+
+impl From<SettingRevision> for RevisionInfo {
+    fn from(change: SettingRevision) -> Self {
+        Self {
+            revision: change.revision,
+            name: change.name,
+            old: change.old,
+            new: Some(change.new).filter(|value| !value.is_empty()),
+            changed_ms: change.changed.0,
+            author: change.author,
+            reason: change.reason,
+        }
+    }
 }
 
 /// By name: the value before and after; `None` is the default.

@@ -3,6 +3,7 @@
 //! They are served on a Unix socket, which only the node's own user and root may use; the kernel reports the
 //! peer's user id. If the file system does not support sockets, the node runs without it. The optional admin port
 //! serves the read-only routes to clients with its token. Start reading at `server`.
+pub(crate) mod access_review;
 pub(crate) mod area;
 pub(crate) mod availability;
 pub(crate) mod backups;

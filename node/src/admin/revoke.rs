@@ -11,6 +11,7 @@ use model::engine::command::{Operation, Reply};
 use model::id::NodeId;
 use serde::{Deserialize, Serialize};
 
+use crate::admin::access_review::AccessReview;
 use crate::admin::availability::Availability;
 use crate::admin::context::{self, AdminContext, AdminState, ReadyNode, failure, unavailable};
 use crate::admin::rotation::{self, RotationResponse};
@@ -33,6 +34,8 @@ pub(crate) struct RevokeResponse {
     pub(crate) valid_tokens: Vec<String>,
     /// The id under which the holder of the revoked key has joined again, and is still admitted.
     pub(crate) successor: Option<u64>,
+    /// `None` from a node of release 0.11.
+    pub(crate) review: Option<AccessReview>,
 }
 
 /// Withdraws the join tokens, retires the node and removes it from the membership immediately. From then on
@@ -57,6 +60,7 @@ pub(crate) async fn revoke(
             format!("{reason}. Nothing was revoked: keep a stolen machine off the network");
         failure(StatusCode::CONFLICT, reason)
     })?;
+    let silence = admin.observer.silence(node);
     // First, because the machine may still have the token with which it joined.
     let withdrawn_tokens = if keep_tokens {
         Vec::new()
@@ -71,11 +75,14 @@ pub(crate) async fn revoke(
     })?;
     let tickets = model::cluster::join_tokens(&view).map_err(unavailable)?;
     let nodes = model::cluster::nodes(&view).map_err(unavailable)?;
+    let review = tokio::task::spawn_blocking(move || AccessReview::read(&view, silence));
+    let review = review.await.map_err(unavailable)?.map_err(unavailable)?;
     Ok(Json(RevokeResponse {
         rotation,
         withdrawn_tokens,
         valid_tokens: tickets.iter().map(|it| tokens::id(&it.token)).collect(),
         successor: successor(&nodes, node).map(|node| node.0),
+        review: Some(review),
     }))
 }
 

@@ -416,15 +416,7 @@ pub(crate) async fn history(
     let changes = changes
         .into_iter()
         .filter(|change| is_requested(&change.name));
-    let shapes = changes.take(request.limit).map(|change| RevisionInfo {
-        revision: change.revision,
-        name: change.name,
-        old: change.old,
-        new: Some(change.new).filter(|value| !value.is_empty()),
-        changed_ms: change.changed.0,
-        author: change.author,
-        reason: change.reason,
-    });
+    let shapes = changes.take(request.limit).map(RevisionInfo::from);
     Ok(Json(shapes.collect()))
 }
 

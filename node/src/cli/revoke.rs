@@ -2,8 +2,11 @@
 use std::process::ExitCode;
 
 use anyhow::Result;
+use api_common::calendar::calendar_time;
 use clap::Args;
 
+use crate::admin::access_review::{AccessReview, AccountInfo};
+use crate::admin::config_changes::RevisionInfo;
 use crate::admin::revoke::RevokeResponse;
 use crate::admin::rotation::RotationResponse;
 use crate::cli::client::{self, AdminArgs};
@@ -14,6 +17,12 @@ const REMAINING_EXPOSURE: &str = "\
 
 yin cannot replace the links of unlisted videos, or the keys of push subscriptions, with which the thief can send \
 notifications. Chats and other data in the copy remain exposed. SECURITY.md lists every secret";
+
+const UNLISTED_CHANGES: &str = "\
+These lists omit changed passwords, sessions, login methods and content. If an entry is not yours, or the node may have \
+run after the theft, restore a moment before it with `yin restore --time TIME --exact`: see SECURITY.md";
+/// Longer values of settings are abbreviated.
+const VALUE_CHARACTERS_MAX: usize = 200;
 
 #[derive(Debug, Args)]
 pub(crate) struct RevokeArgs {
@@ -76,8 +85,12 @@ fn describe(node: u64, done: &RevokeResponse) -> String {
         "- Check `yin members` for nodes that you do not know\n\
          - Remove its own address from DNS, from proxies, and from the redirect URIs at your OpenID provider\n\
          - Replace the secrets in its configuration: the keys of the bucket and of the backups, the admin and pprof \
-         tokens, an HTTPS key from a file, the mail password and the OpenID client secret\n{REMAINING_EXPOSURE}"
+         tokens, an HTTPS key from a file, the mail password and the OpenID client secret\n\
+         - Then run `yin verify --blobs --hashes`, because the old keys could alter videos in the bucket. Restore any \
+         that it lists. Finally run `yin rotate-keys`, which empties the caches again, and purge your CDN\n\
+         {REMAINING_EXPOSURE}"
     ));
+    lines.extend(done.review.iter().map(|it| describe_review(node, it)));
     lines.join("\n")
 }
 
@@ -91,7 +104,7 @@ fn describe_rotation(done: &RotationResponse) -> String {
     };
     let mut lines = vec![format!("{result}\n\nRemaining steps:")];
     lines.extend(done.behind.iter().map(|node| {
-        format!("- Node {node} accepts the old keys until it has caught up. Until then, allow only your own machines to reach it")
+        format!("- Node {node} accepts the old keys, and keeps its cached videos, until it has caught up. Until then, allow only your own machines to reach it")
     }));
     lines.extend(done.unrecorded.iter().map(|node| {
         format!("- Node {node} has been absent since the upgrade to 0.11. Retire it; its machine can join again with an empty data directory")
@@ -106,4 +119,76 @@ fn describe_rotation(done: &RotationResponse) -> String {
         )
     }));
     lines.join("\n")
+}
+
+fn describe_review(node: u64, review: &AccessReview) -> String {
+    let heard = match review.silent_s {
+        Some(seconds) => {
+            let silence = jiff::SignedDuration::from_secs(seconds.cast_signed());
+            format!("was last heard about {silence:#} before this command")
+        }
+        None => "has not been heard since this node started".to_owned(),
+    };
+    let webhooks = review.webhooks.iter();
+    let lines = [
+        format!(
+            "\nNode {node} {heard}. An intruder there could change any data, and those changes remain. Check:"
+        ),
+        list(
+            "Staff (`yin user role NAME user` demotes)",
+            review.staff.iter().map(describe_account),
+        ),
+        list(
+            "Valid reset codes (`yin user reset-password NAME` replaces one)",
+            review.reset_codes.iter().map(describe_account),
+        ),
+        format!("Valid invitations: {}", review.invitations),
+        list(
+            "Webhooks (`yin webhook remove NAME`)",
+            webhooks.map(|(name, url)| format!("{name}: {url}")),
+        ),
+        list(
+            "The latest change of each setting (`yin config history` has all)",
+            review.settings.iter().map(describe_change),
+        ),
+        UNLISTED_CHANGES.to_owned(),
+    ];
+    lines.join("\n")
+}
+
+fn describe_account(account: &AccountInfo) -> String {
+    let AccountInfo {
+        id,
+        name,
+        role,
+        is_service,
+    } = account;
+    let kind = if *is_service {
+        "service account"
+    } else {
+        "user"
+    };
+    format!("{kind} {id}, role {role}: {name}")
+}
+
+/// Omits the author, which an intruder can choose.
+fn describe_change(change: &RevisionInfo) -> String {
+    let [old, new] = [&change.old, &change.new].map(|value| match value {
+        Some(value) if value.chars().count() > VALUE_CHARACTERS_MAX => {
+            format!("{value:.VALUE_CHARACTERS_MAX$}…")
+        }
+        Some(value) => value.clone(),
+        None => "default".to_owned(),
+    });
+    let time = calendar_time(change.changed_ms);
+    format!("{time:.0}  {}: {old} -> {new}", change.name)
+}
+
+/// Replaces control characters, with which one entry could erase others from the terminal.
+fn list(title: &str, entries: impl Iterator<Item = String>) -> String {
+    let entries = Vec::from_iter(entries.map(|it| it.replace(char::is_control, "\u{fffd}")));
+    if entries.is_empty() {
+        return format!("{title}: none");
+    }
+    format!("{title}:\n  {}", entries.join("\n  "))
 }

@@ -41,6 +41,7 @@ pub(crate) struct Observer {
     silent_since: Since,
     alive_since: Since,
     stuck_since: Since,
+    last_heard: Arc<Mutex<BTreeMap<NodeId, Instant>>>,
     /// The gossip reports at the previous observation.
     previous: Arc<Mutex<Arc<MemberList>>>,
 }
@@ -60,6 +61,7 @@ impl Observer {
             silent_since: Since::default(),
             alive_since: Since::default(),
             stuck_since: Since::default(),
+            last_heard: Arc::default(),
             previous: Arc::default(),
         }
     }
@@ -95,6 +97,17 @@ impl Observer {
         self.lost();
         self.steady();
         self.stuck();
+        let now = Instant::now();
+        let mut heard = self.gossiping();
+        heard.extend(self.replica.survey().members.keys());
+        self.last_heard
+            .lock()
+            .extend(heard.into_iter().map(|node| (node, now)));
+    }
+
+    /// Returns the time since `node` last seemed alive; `None` if it has not since this node started.
+    pub(crate) fn silence(&self, node: NodeId) -> Option<Duration> {
+        self.last_heard.lock().get(&node).map(Instant::elapsed)
     }
 
     /// Returns the members that are alive according to gossip, but have received no log for [`STUCK_AFTER`].
