@@ -27,6 +27,7 @@ use transport::token::PlainJoinToken;
 
 use crate::cluster::credentials::{impostor, peek, renewed, stolen};
 use crate::cluster::failover::acknowledged;
+use crate::durability::backups;
 use crate::durability::verify::open_state;
 use crate::load::Load;
 
@@ -237,15 +238,10 @@ async fn slow_a_stolen_learner_voter_or_backup_gives_no_access() {
     let node = &cluster.nodes[0];
     let [backup, copy] = ["backup", "copy"].map(|name| cluster.dir.path().join(name));
     node.yin(&["backup", "--to", path(&backup)]).await;
-    let (status, _, errors) = run(&words(&[
-        "restore",
-        "--from",
-        path(&backup),
-        "--data",
-        path(&copy),
-    ]));
-    assert!(status.success(), "{errors}");
-    let thief = Thief::new(&copy, node);
+    restore(&backup, &copy, &[]).await;
+    let mut thief = Thief::new(&copy, node);
+    // A restore replaces the signing secret, but a thief can read the files themselves.
+    thief.view = unpack(&backup, node, &cluster.dir.path().join("unpacked"));
     assert_eq!(thief.attack(&anna).await, ["media URL", "report receipt"]);
     node.yin(&["rotate-keys"]).await;
     assert_eq!(thief.attack(&anna).await, [""; 0]);
@@ -342,6 +338,102 @@ async fn slow_recovery_needs_the_current_seal_key() {
             "{errors}"
         );
     }
+}
+
+#[tokio::test]
+async fn slow_a_revocation_lists_what_an_intruder_has_left() {
+    let cluster = Cluster::start(2).await;
+    let stolen = &cluster.nodes[1];
+    for name in ["anna", "mallory"] {
+        stolen.client().register(name).await;
+    }
+    for command in [
+        &["user", "role", "mallory", "admin"][..],
+        &["user", "service-token", "robot"],
+        &["user", "reset-password", "anna"],
+        &["webhook", "set", "cdn", "http://127.0.0.1:1/thief"],
+        &["config", "set", "registration", "invite"],
+        &["config", "set", "registration", "closed"],
+    ] {
+        stolen.yin(command).await;
+    }
+    let output = cluster.nodes[0].yin(&["revoke", "2"]).await;
+    for expected in [
+        "role admin: mallory",
+        "role moderator: robot",
+        "role user: anna",
+        "cdn: http://127.0.0.1:1/thief",
+        "registration: invite -> closed",
+        "--exact",
+    ] {
+        assert!(output.contains(expected), "{expected}: {output}");
+    }
+    assert!(!output.contains("-> invite"), "{output}");
+}
+
+#[tokio::test]
+async fn slow_no_restore_revives_a_replaced_signing_secret() {
+    let mut cluster = Cluster::start_without_transcoding().await;
+    let node = &cluster.nodes[0];
+    let anna = node.client().register("anna").await;
+    // The first secret is in its grace period, and the second is current.
+    let (_, first) = publish_privately(node, &anna).await;
+    node.yin(&["rotate-keys"]).await;
+    let (video, second) = publish_privately(node, &anna).await;
+    assert!(is_served(node, &first).await && is_served(node, &second).await);
+    node.yin(&["webhook", "set", "cdn", "http://127.0.0.1:1/"])
+        .await;
+    let backup = cluster.dir.path().join("backup");
+    node.yin(&["backup", "--to", path(&backup)]).await;
+    cluster.stop(0).await;
+
+    // No source can know whether a further rotation followed.
+    for (name, source, flags) in [
+        ("latest", &backup, &[][..]),
+        ("exact", &cluster.nodes[0].data, &["--exact"]),
+    ] {
+        let data = cluster.dir.path().join(name);
+        let output = restore(source, &data, flags).await;
+        let node = backups::start(&cluster, &data, &[]).await;
+        for url in [&first, &second] {
+            assert!(!is_served(&node, url).await, "{name}: {url}");
+        }
+        let route = format!("GET /videos/{video}");
+        let renewed = node.call(&anna.token, &route, Value::Null, 200).await;
+        let renewed = renewed["play_url"]
+            .as_str()
+            .unwrap()
+            .replace(&node.url(), "");
+        assert!(is_served(&node, &renewed).await);
+        for advice in ["yin rotate-keys", "yin webhook set cdn"] {
+            assert!(output.contains(advice), "{output}");
+        }
+    }
+}
+
+async fn restore(source: &Path, data: &Path, flags: &[&str]) -> String {
+    let command = ["restore", "--from", path(source), "--data", path(data)];
+    backups::run(&[&command, flags].concat()).await.unwrap()
+}
+
+/// Copies the state in the only backup, which `node` has made, to `data`, and opens it.
+fn unpack(backup: &Path, node: &Node, data: &Path) -> SharedView {
+    let files = backups::files_below(backup);
+    let manifest = files
+        .iter()
+        .find(|it| it.parent().unwrap().ends_with("backups"));
+    let text = std::fs::read_to_string(manifest.unwrap()).unwrap();
+    let manifest: Value = serde_json::from_str(text.split_once('\n').unwrap().1).unwrap();
+    for file in manifest["files"].as_array().unwrap() {
+        let stored = files
+            .iter()
+            .find(|it| it.ends_with(file["sha256"].as_str().unwrap()));
+        let target = data.join("state").join(file["path"].as_str().unwrap());
+        std::fs::create_dir_all(target.parent().unwrap()).unwrap();
+        std::fs::copy(stored.unwrap(), target).unwrap();
+    }
+    std::fs::copy(node.data.join("identity.json"), data.join("identity.json")).unwrap();
+    open_state(data).read().unwrap().view
 }
 
 /// Returns the video's id, and the path and query of its signed URL.
