@@ -8,6 +8,7 @@ pub mod client;
 mod context;
 pub mod documents;
 mod fetch;
+mod hosts;
 pub(crate) mod inbox;
 pub mod outgoing;
 pub mod refetch;
@@ -21,6 +22,7 @@ pub mod urls;
 pub(crate) struct Federation {
     fetches: fetch::Fetches,
     limits: inbox::Limits,
+    hosts: hosts::Limits,
 }
 
 /// Returns whether a path is meant for other servers. They need the HTTP status of an error, which the format of the

@@ -33,6 +33,8 @@ pub struct Actor {
     pub shared_inbox: Option<Url>,
     /// At most 8. Keys of other owners and unsupported keys are omitted.
     pub keys: Vec<ActorKey>,
+    /// Its server has suspended it, which may be temporary.
+    pub is_suspended: bool,
 }
 
 /// A key that an actor lists as its own.
@@ -71,6 +73,7 @@ impl Actor {
             inbox: json::owned_id(object, "inbox", id)?,
             shared_inbox: json::owned_id(endpoints, "sharedInbox", id).ok(),
             keys: keys.filter_map(|key| actor_key(key, id)).collect(),
+            is_suspended: json::first(&object["suspended"]).as_bool() == Some(true),
         })
     }
 }
@@ -87,6 +90,17 @@ pub fn parse_key(body: &[u8], key_id: &Url, owner: &Url) -> Result<PublicKey, Er
         .filter(|key| key.id == *key_id)
         .find_map(|key| key.key)
         .ok_or_else(|| Error::Signature("the key document has no such RSA key of the actor".into()))
+}
+
+/// Returns the actor on the same server that the document at `key_id` names as the key's owner.
+///
+/// This is only a claim: the caller must find the key with [`Actor::key`] of that actor.
+pub fn parse_key_owner(body: &[u8], key_id: &Url) -> Result<Url, Error> {
+    let document = json::parse(body)?;
+    let key = json::values(&document["publicKey"])
+        .next()
+        .unwrap_or(&document);
+    json::owned_id(key, "owner", key_id).or_else(|_| json::owned_id(key, "controller", key_id))
 }
 
 fn actor_key(value: &Value, actor: &Url) -> Option<ActorKey> {

@@ -83,7 +83,11 @@ pub enum Action {
         objects: Vec<Url>,
         comment: String,
     },
-    /// Any other type, such as `Announce` or `Move`.
+    /// A boost.
+    Announce {
+        object: Url,
+    },
+    /// Any other type, such as `Move`.
     Ignored,
 }
 
@@ -118,6 +122,10 @@ impl Activity {
         let actor = json::required_id(&activity, "actor")?;
         let action = match kind(&activity) {
             Some(kind) => action(kind, &activity, &actor)?,
+            None if json::has_type(&activity, &["Announce"]) => {
+                let object = json::ids(&activity["object"]).next();
+                object.map_or(Action::Ignored, |object| Action::Announce { object })
+            }
             None => Action::Ignored,
         };
         Ok(Activity { actor, action })

@@ -5,6 +5,7 @@
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
+use crate::address::{MAX_URL_BYTES, parse_url};
 use crate::{NAMESPACE, PUBLIC};
 
 /// A local user, or the site itself.
@@ -23,6 +24,10 @@ pub struct Actor {
     pub public_key_pem: String,
     pub followers: Option<String>,
     pub following: Option<String>,
+    /// The collection of posts that peers fetch with the profile, and pin to it.
+    pub featured: Option<String>,
+    /// Peers may show the actor and its posts in their search, directory and trends.
+    pub is_discoverable: bool,
     /// The URL of the avatar.
     pub icon: Option<String>,
     pub published_ms: Option<u64>,
@@ -37,7 +42,7 @@ pub struct Note {
     pub author: String,
     /// The author's collection of followers.
     pub followers: String,
-    /// The web page. The content links to it if the note has no video and is not a reply.
+    /// The web page. The content ends with a link to it, unless the note is a reply.
     pub url: String,
     pub text: String,
     pub published_ms: u64,
@@ -48,6 +53,11 @@ pub struct Note {
     /// Those that do not occur in the text are put before it.
     pub mentions: Vec<Tag>,
     pub video: Option<Video>,
+    /// A BCP 47 tag.
+    pub language: Option<String>,
+    pub like_count: u64,
+    /// The ids of replies, at any depth.
+    pub replies: Option<Vec<String>>,
 }
 
 /// A hashtag or a mention, which becomes a link where it occurs in the text.
@@ -74,12 +84,15 @@ impl Actor {
             "type": if self.is_site { "Application" } else { "Person" },
             "preferredUsername": self.handle,
             "name": self.name,
-            "summary": paragraph(&escape(&self.summary)),
+            "summary": paragraph(&linked(&self.summary, |_| None)),
             "url": self.url,
             "inbox": self.inbox,
             "outbox": self.outbox,
             "followers": self.followers,
             "following": self.following,
+            "featured": self.featured,
+            "discoverable": self.is_discoverable,
+            "indexable": self.is_discoverable,
             "endpoints": {"sharedInbox": self.shared_inbox},
             "icon": self.icon.as_ref().map(|url| json!({"type": "Image", "url": url})),
             "published": self.published_ms.map(date),
@@ -97,6 +110,7 @@ impl Note {
             let kind = if sign == '#' { "Hashtag" } else { "Mention" };
             json!({"type": kind, "name": format!("{sign}{}", tag.name), "href": tag.href})
         });
+        let content = self.content();
         document(json!({
             "id": self.id,
             "type": "Note",
@@ -105,7 +119,10 @@ impl Note {
             "cc": cc,
             "url": self.url,
             "inReplyTo": self.in_reply_to,
-            "content": self.content(),
+            "content": content,
+            "contentMap": self.language.as_deref().map(|language| json!({language: content})),
+            "likes": {"type": "Collection", "totalItems": self.like_count},
+            "replies": self.replies.as_ref().map(|ids| json!({"type": "Collection", "items": ids})),
             "published": date(self.published_ms),
             "updated": self.updated_ms.map(date),
             "sensitive": self.sensitive,
@@ -121,24 +138,15 @@ impl Note {
 
     fn content(&self) -> String {
         let mut absent: Vec<&Tag> = self.mentions.iter().collect();
-        let mut html = String::new();
-        let mut rest = self.text.as_str();
-        while !rest.is_empty() {
-            let tag = self.tag_at(rest);
-            let length = tag.map_or(rest.ceil_char_boundary(1), |tag| 1 + tag.name.len());
-            let (piece, tail) = rest.split_at(length);
-            if let Some(tag) = tag {
-                absent.retain(|mention| mention.href != tag.href);
-                html += &link(&tag.href, piece);
-            } else {
-                html += &escape(piece);
-            }
-            rest = tail;
-        }
+        let html = linked(&self.text, |rest| {
+            let tag = self.tag_at(rest)?;
+            absent.retain(|mention| mention.href != tag.href);
+            Some(tag)
+        });
         let mention = |tag: &Tag| link(&tag.href, &format!("@{}", tag.name)) + " ";
         let prefix: String = absent.into_iter().map(mention).collect();
         let mut content = paragraph(&(prefix + &html));
-        if self.video.is_none() && self.in_reply_to.is_none() {
+        if self.in_reply_to.is_none() {
             content += &paragraph(&link(&self.url, &self.url));
         }
         content
@@ -194,6 +202,13 @@ pub fn tombstone(id: &str) -> Value {
 /// Renders a collection. Without the URL of a `first` page, its members are not disclosed.
 pub fn collection(id: &str, total: Option<u64>, first: Option<&str>) -> Value {
     document(json!({"id": id, "type": "OrderedCollection", "totalItems": total, "first": first}))
+}
+
+/// Renders a collection that has all its members, as ids.
+pub fn short_collection(id: &str, items: &[String]) -> Value {
+    document(
+        json!({"id": id, "type": "OrderedCollection", "totalItems": items.len(), "orderedItems": items}),
+    )
 }
 
 pub fn collection_page(id: &str, part_of: &str, items: Vec<Value>, next: Option<&str>) -> Value {
@@ -258,12 +273,58 @@ fn document(object: Value) -> Value {
         "Hashtag": "as:Hashtag",
         "manuallyApprovesFollowers": "as:manuallyApprovesFollowers",
         "sensitive": "as:sensitive",
+        "toot": "http://joinmastodon.org/ns#",
+        "discoverable": "toot:discoverable",
+        "indexable": "toot:indexable",
+        "featured": {"@id": "toot:featured", "@type": "@id"},
     }]);
     object
 }
 
 fn date(time_ms: u64) -> String {
     format!("{:.3}", timestamp(time_ms))
+}
+
+/// Escapes a text, and links its web addresses and tags. `tag_at` returns the tag with which its argument begins.
+fn linked<'a>(mut text: &str, mut tag_at: impl FnMut(&str) -> Option<&'a Tag>) -> String {
+    let mut html = String::new();
+    while !text.is_empty() {
+        let (length, href) = if let Some(address) = address_at(text) {
+            (address.len(), Some(address))
+        } else if let Some(tag) = tag_at(text) {
+            (1 + tag.name.len(), Some(tag.href.as_str()))
+        } else {
+            (text.ceil_char_boundary(1), None)
+        };
+        let (piece, rest) = text.split_at(length);
+        html += &href.map_or_else(|| escape(piece), |href| link(href, piece));
+        text = rest;
+    }
+    html
+}
+
+/// Returns the HTTP or HTTPS address with which `text` begins, without the punctuation of its sentence.
+fn address_at(text: &str) -> Option<&str> {
+    let has_prefix = |prefix: &str| {
+        text.get(..prefix.len())
+            .is_some_and(|it| it.eq_ignore_ascii_case(prefix))
+    };
+    if !has_prefix("https://") && !has_prefix("http://") {
+        return None;
+    }
+    let text = &text[..text.ceil_char_boundary(MAX_URL_BYTES + 1)];
+    let mut depth = 0;
+    let mut slashes = 0;
+    let end = text.find(|c: char| {
+        depth += i32::from("([".contains(c)) - i32::from(")]".contains(c));
+        slashes += usize::from(c == '/');
+        // Chinese text follows a host name without a space, but a path may have any letters.
+        let is_allowed = c.is_ascii_graphic() || (slashes > 2 && c.is_alphanumeric());
+        !is_allowed || depth < 0 || "<>\"".contains(c)
+    });
+    let address =
+        text[..end.unwrap_or(text.len())].trim_end_matches(['.', ',', ':', ';', '!', '?', '\'']);
+    parse_url(address).map(|_| address)
 }
 
 /// The classes tell peers to open a hashtag or a profile in their own interface, without a preview.

@@ -4,6 +4,7 @@ use api_common::http::error::{ApiError, Code};
 use model::error::Fault;
 use model::federation::policy::Policy;
 use model::federation::site::{self, SigningKey};
+use raft::interface::Consistency;
 use storage::state::SharedView;
 use url::Url;
 
@@ -37,6 +38,13 @@ impl Context {
             allow_private: allows_private(&view)?,
             view,
         }))
+    }
+
+    /// Like [`Self::read`], with what this node has applied.
+    pub(super) async fn local(app: &App) -> Result<Option<Self>, ApiError> {
+        let timeout = app.options().read_timeout();
+        let reading = app.parts.replica.read(Consistency::Local, timeout).await?;
+        Ok(Self::read(app, reading.view)?)
     }
 
     /// Fails with [`Code::ActivityForbidden`] unless `url` belongs to another server with which this site federates.

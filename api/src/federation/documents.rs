@@ -1,6 +1,8 @@
 //! Renders actors, notes and activities from the current state, for fetches and for deliveries.
 //!
 //! Change records hold only ids, so text that has been edited or withdrawn is never sent late.
+use std::cell::RefCell;
+
 use activitypub::key::PrivateKey;
 use activitypub::outgoing::{self, Actor, Note, Tag, Video};
 use api_video::delivery::url;
@@ -8,6 +10,7 @@ use model::account::user;
 use model::engine::view::View;
 use model::error::Fault;
 use model::federation::change::{Change, Kind};
+use model::federation::delivery::PostCopy;
 use model::federation::post::{self, Post};
 use model::federation::site::{self, SigningKey};
 use model::federation::{follow, member, note, remote};
@@ -23,6 +26,8 @@ use crate::service::media_access::MediaUrls;
 
 /// The handle of the site's actor. No member's handle has a dot.
 pub(crate) const SITE_HANDLE: &str = "site.actor";
+/// The number of newest comments among which a fetched video lists its replies.
+const REPLIES_MAX: usize = 100;
 
 /// An activity that is ready to be signed.
 #[derive(Clone, Debug)]
@@ -38,6 +43,8 @@ pub(crate) struct Documents<'a, V> {
     pub(crate) view: &'a V,
     pub(crate) urls: Urls,
     key: SigningKey,
+    /// The posts that have been rendered.
+    pub(super) copies: RefCell<Vec<PostCopy>>,
 }
 
 /// Returns the activity for `change`; `None` if it is obsolete, or federation is off. Its id depends only on `change`.
@@ -92,6 +99,7 @@ impl<'a, V: View> Documents<'a, V> {
             view,
             urls: Urls::new(&site.origin),
             key: site.key,
+            copies: RefCell::default(),
         }))
     }
 
@@ -113,8 +121,16 @@ impl<'a, V: View> Documents<'a, V> {
         let Some((member, profile)) = federated(self.view, user)?.zip(profile) else {
             return Ok(None);
         };
-        Ok(Some(Actor {
+        let empty = Actor {
             url: url::user_page(self.urls.base(), &profile.name),
+            approves_followers: false,
+            ..self.bare_actor(Local::User(user), &member.handle)?
+        };
+        // The profile has not returned yet, so it would not be withdrawn again.
+        if member.profile == 0 {
+            return Ok(Some(empty));
+        }
+        Ok(Some(Actor {
             icon: Some(url::avatar(self.urls.base(), &profile)),
             name: match profile.display_name.is_empty() {
                 true => profile.name,
@@ -122,8 +138,9 @@ impl<'a, V: View> Documents<'a, V> {
             },
             summary: profile.bio,
             published_ms: Some(member.since.0),
-            approves_followers: false,
-            ..self.bare_actor(Local::User(user), &member.handle)?
+            featured: Some(format!("{}/featured", empty.id)),
+            is_discoverable: true,
+            ..empty
         }))
     }
 
@@ -160,9 +177,15 @@ impl<'a, V: View> Documents<'a, V> {
             Some(comment) => self.comment_content(&item, comment, publication.parent)?,
             None => Some(self.video_content(&item)?),
         };
+        self.copies.borrow_mut().push(PostCopy {
+            author: publication.author,
+            post,
+            id: publication.id,
+        });
         let author = self.urls.id(Local::User(publication.author));
         Ok(content.map(|content| Note {
             id: self.urls.id(Local::post(post, publication.id)),
+            url: self.urls.page(post),
             followers: format!("{author}/followers"),
             author,
             updated_ms: publication.updated.map(|it| it.0),
@@ -170,8 +193,29 @@ impl<'a, V: View> Documents<'a, V> {
         }))
     }
 
+    /// Like [`Self::note`], with the replies to a video that guests see and other servers can fetch.
+    pub(crate) fn note_with_replies(
+        &self,
+        post: Post,
+        id: Option<u64>,
+    ) -> Result<Option<Note>, Fault> {
+        let mut found = self.note(post, id)?;
+        if let Some(video) = found.as_mut().filter(|_| post.comment.is_none()) {
+            let comments = comment::of_video(self.view, None, post.video, None, REPLIES_MAX)?;
+            let replies = video.replies.insert(Vec::new());
+            for comment in comments.unwrap_or_default().iter().rev() {
+                replies.extend(match note::get(self.view, comment.id)? {
+                    Some(remote) => Some(remote.id),
+                    None => self.current_id(Post::comment(post.video, comment.id))?,
+                });
+            }
+        }
+        Ok(found)
+    }
+
     fn video_content(&self, item: &VideoItem) -> Result<Note, Fault> {
-        let description = details::get(self.view, item.id)?.description;
+        let details = details::get(self.view, item.id)?;
+        let description = details.description;
         let hashtag = |name: &str| {
             let encoded = utf8_percent_encode(name, NON_ALPHANUMERIC);
             Tag {
@@ -183,7 +227,8 @@ impl<'a, V: View> Documents<'a, V> {
         // Guests may see the video, so its URLs need no signature and do not expire.
         let files = MediaUrls::public(self.urls.base().clone());
         Ok(Note {
-            url: url::video_page(self.urls.base(), item),
+            language: Some(details.language).filter(|it| !it.is_empty()),
+            like_count: item.favorite_count,
             text: format!("{}\n\n{description}", item.title).trim().to_owned(),
             published_ms: item.published.0,
             sensitive: item.access.labels.is_sensitive,
@@ -207,17 +252,15 @@ impl<'a, V: View> Documents<'a, V> {
         let Some(comment) = comment::item(self.view, item.id, id)? else {
             return Ok(None);
         };
-        let parent = parent.map(|it| self.parent(item.id, it));
-        let (in_reply_to, mention) = match parent.transpose()?.flatten() {
-            Some((parent, mention)) => (Some(parent), mention),
-            None => (self.current_id(Post::video(item.id))?, None),
+        let answered = match parent {
+            Some(parent) => self.parent(item.id, parent)?,
+            None => self.current_id(Post::video(item.id))?.map(|id| (id, None)),
         };
-        Ok(Some(Note {
-            // Some servers require each note to have a URL of its own.
-            url: format!("{}?comment={id}", url::video_page(self.urls.base(), item)),
+        Ok(answered.map(|(parent, mention)| Note {
+            like_count: comment.like_count,
             text: comment.text,
             published_ms: comment.created.0,
-            in_reply_to,
+            in_reply_to: Some(parent),
             mentions: Vec::from_iter(mention),
             ..Note::default()
         }))
@@ -236,11 +279,11 @@ impl<'a, V: View> Documents<'a, V> {
         };
         let profile = user::profile(self.view, None, note.author)?;
         let author = profile.zip(remote::account(self.view, note.author)?);
-        Ok(author.map(|(profile, account)| {
-            let name = profile.name;
-            let href = account.id;
-            (note.id, Some(Tag { name, href }))
-        }))
+        let mention = author.map(|(profile, account)| Tag {
+            name: profile.name,
+            href: account.id,
+        });
+        Ok(Some((note.id, mention)))
     }
 
     /// Returns the object id of a post that may leave the site.
@@ -258,7 +301,7 @@ impl<'a, V: View> Documents<'a, V> {
                 let note = self.note(*post, Some(*id))?;
                 note.map(|it| outgoing::update(&own_id, &it))
             }
-            Kind::Delete { post, id, .. } => {
+            Kind::Delete { post, id, .. } | Kind::DeleteAt { post, id, .. } => {
                 let object = self.urls.id(Local::post(*post, *id));
                 Some(outgoing::delete(&own_id, &actor, &object))
             }
@@ -266,6 +309,12 @@ impl<'a, V: View> Documents<'a, V> {
                 let person = self.person(*user)?;
                 person.map(|it| outgoing::update_actor(&own_id, &it))
             }
+            Kind::ProfileWithdrawn { user } => match member::of(self.view, *user)? {
+                Some(it) if it.profile == 0 && !it.handle.is_empty() => Some(
+                    outgoing::update_actor(&own_id, &self.bare_actor(sender, &it.handle)?),
+                ),
+                _ => None,
+            },
             Kind::AccountDeleted { .. } => Some(outgoing::delete_actor(&own_id, &actor)),
             Kind::Accept {
                 follower,
@@ -314,6 +363,8 @@ fn sender(kind: &Kind) -> Local {
         Kind::Create { author: user, .. }
         | Kind::Update { author: user, .. }
         | Kind::Delete { author: user, .. }
+        | Kind::DeleteAt { author: user, .. }
+        | Kind::ProfileWithdrawn { user }
         | Kind::Profile { user }
         | Kind::AccountDeleted { user }
         | Kind::Accept { followee: user, .. }

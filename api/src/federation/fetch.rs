@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use activitypub::actor::{Actor, parse_key};
+use activitypub::actor::{Actor, parse_key, parse_key_owner};
 use activitypub::address::{host, registrable_domain, same_origin};
 use activitypub::key::PrivateKey;
 use activitypub::{is_media_type, signature};
@@ -37,14 +37,14 @@ const SLOTS_PER_QUEUE: usize = 8;
 const RATE: (u32, Duration) = (1_000, Duration::from_millis(100));
 /// How long a result is cached. Forged signatures cause one fetch of an actor in this time.
 const LIFETIME: Duration = Duration::from_secs(30);
-/// The same for [`Failure::Unavailable`]. It ends before a sender's first retry.
+/// The same for a transient failure. It ends before a sender's first retry.
 const UNAVAILABLE_LIFETIME: Duration = Duration::from_secs(10);
 const CACHED_MAX: usize = 1_024;
 
 /// Why there is no document.
 #[derive(Clone, Debug, thiserror::Error)]
 pub(super) enum Failure {
-    /// An HTTP status that a retry would get too.
+    /// An HTTP status that a retry would get too, or 404.
     #[error("its server responded with status {0}")]
     Status(u16),
     #[error("{0}")]
@@ -52,6 +52,16 @@ pub(super) enum Failure {
     /// The cause is only logged, because it may describe this node's network.
     #[error("its server is unavailable")]
     Unavailable,
+}
+
+/// How a URL leads to an actor.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Lookup {
+    /// It is the actor's id. Results are cached by the stored key, which is empty for an unknown actor, so that the
+    /// fetch that found a key does not delay the fetch of its successor.
+    Id { stored_key: Vec<u8> },
+    /// It is the id of a key without any fragment: the actor's document, or one that names the actor.
+    KeyOwner,
 }
 
 /// The limits of fetches, and the cache of actors.
@@ -68,11 +78,10 @@ pub(super) struct Fetches {
 
 /// A registrable domain and a port.
 pub(super) type Server = (String, Option<u16>);
-/// An actor's id and its stored key, so that the fetch that found a key does not delay the fetch of its successor.
-type CacheKey = (Url, Vec<u8>);
+type CacheKey = (Url, Lookup);
 type FetchedActor = Result<Arc<Actor>, Failure>;
 
-/// Returns the actor `id` for a request from `client`. `stored_key` is empty for an unknown actor.
+/// Returns the actor to which `id` leads, for a request from `client`.
 ///
 /// # Errors
 /// [`Code::RateLimited`] if a limit prevents the fetch.
@@ -80,11 +89,11 @@ pub(super) async fn actor(
     context: &Context,
     client: Option<IpAddr>,
     id: &Url,
-    stored_key: &[u8],
+    lookup: Lookup,
 ) -> Result<FetchedActor, ApiError> {
     let fetches = &context.app.federation.fetches;
     let clock = &context.app.parts.clock;
-    let key = (id.clone(), stored_key.to_vec());
+    let key = (id.clone(), lookup);
     let turn = fetches.queue(client, id).await?;
     let loading = fetches.loading.acquire(id.clone()).await.ok_or_else(busy)?;
     if let Some(cached) = fetches.cached(&key, clock.since_boot()) {
@@ -94,7 +103,7 @@ pub(super) async fn actor(
     let context = context.clone();
     // In a task, so that a client that disconnects neither frees its slots early nor bypasses the cache.
     let task = tokio::spawn(async move {
-        let fetched = load_actor(&context, &key.0).await;
+        let fetched = load_actor(&context, &key.0, &key.1).await;
         let app = &context.app;
         app.federation
             .fetches
@@ -129,12 +138,17 @@ pub(super) async fn document(context: &Context, url: &Url) -> Result<Vec<u8>, Fa
 }
 
 impl Failure {
+    /// A proxy may respond with 404 while the server behind it restarts.
+    fn is_transient(&self) -> bool {
+        matches!(self, Self::Unavailable | Self::Status(404))
+    }
+
     /// Returns the response to the activity that needed the document `what`. A permanent failure gets `code`.
     pub(super) fn into_error(self, what: &str, code: Code) -> ApiError {
         let message = format!("the {what} could not be fetched: {self}");
-        match self {
-            Self::Status(_) | Self::Invalid(_) => ApiError::new(code, message),
-            Self::Unavailable => ApiError {
+        match self.is_transient() {
+            false => ApiError::new(code, message),
+            true => ApiError {
                 message,
                 ..ApiError::after(Code::PeerUnavailable, UNAVAILABLE_LIFETIME)
             },
@@ -190,7 +204,7 @@ impl Fetches {
     }
 
     fn store(&self, key: CacheKey, fetched: FetchedActor, now: Duration) {
-        let is_transient = matches!(fetched, Err(Failure::Unavailable));
+        let is_transient = fetched.as_ref().is_err_and(Failure::is_transient);
         let lifetime = if is_transient {
             UNAVAILABLE_LIFETIME
         } else {
@@ -206,13 +220,20 @@ impl Fetches {
 }
 
 /// Fetches an actor, and those of its first two keys that are separate documents.
-async fn load_actor(context: &Context, id: &Url) -> FetchedActor {
-    let mut actor = Actor::parse(&document(context, id).await?, id)?;
+async fn load_actor(context: &Context, url: &Url, lookup: &Lookup) -> FetchedActor {
+    let body = document(context, url).await?;
+    let mut actor = match Actor::parse(&body, url) {
+        Err(_) if *lookup == Lookup::KeyOwner => {
+            let owner = parse_key_owner(&body, url)?;
+            Actor::parse(&document(context, &owner).await?, &owner)?
+        }
+        parsed => parsed?,
+    };
     for listed in actor.keys.iter_mut().take(2) {
         if listed.key.is_none() {
             let body = document(context, &listed.id).await?;
             // It may be of another type than RSA.
-            listed.key = parse_key(&body, &listed.id, id).ok();
+            listed.key = parse_key(&body, &listed.id, &actor.id).ok();
         }
     }
     Ok(Arc::new(actor))
@@ -286,7 +307,7 @@ mod tests {
         let fetches = Fetches::default();
         for number in 0..=CACHED_MAX as u64 {
             let id = Url::parse(&format!("https://a.example/{number}")).unwrap();
-            let key = (id, Vec::new());
+            let key = (id, Lookup::KeyOwner);
             let now = Duration::from_millis(number);
             fetches.store(key.clone(), Err(Failure::Status(404)), now);
             assert!(fetches.cached(&key, now).is_some());

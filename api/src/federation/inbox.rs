@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use activitypub::MAX_DOCUMENT_BYTES;
 use activitypub::actor::Actor;
-use activitypub::address::{authority, host, registrable_domain, same_origin};
+use activitypub::address::{host, registrable_domain, same_origin};
 use activitypub::incoming::{self, Action, Note};
 use activitypub::key::PublicKey;
 use activitypub::signature::{self, Signature};
@@ -22,20 +22,17 @@ use http::StatusCode;
 use http::request::Parts;
 use model::error::Fault;
 use model::federation::receive::{Activity, Effect, Receive};
-use model::federation::{delivery, remote};
-use storage::state::SharedView;
+use model::federation::remote;
 use url::Url;
 
 use crate::federation::context::Context;
-use crate::federation::fetch::{self, Failure};
-use crate::federation::translate;
+use crate::federation::fetch::{self, Failure, Lookup};
+use crate::federation::{hosts, translate};
 use crate::service::app::App;
 use crate::service::call::Call;
 
 /// Concurrent requests. They have slots of their own, because they may wait for other servers.
 const REQUESTS_MAX: u64 = 2_048;
-/// Known hosts below one registrable domain. A host is never forgotten, and gets every deletion.
-const HOSTS_PER_DOMAIN_MAX: usize = 256;
 
 // The rates of one node: the burst, and the interval after it. A domain is a registrable one.
 const WRITES_PER_ACTOR: (u32, Duration) = (300, Duration::from_secs(1));
@@ -137,11 +134,19 @@ async fn receive(app: &App, request: Request) -> Result<Outcome, ApiError> {
         actor,
         signature,
     };
-    received.process(action).await
+    match action {
+        Action::Announce { object } => received.note_boost(&object).await,
+        action => received.process(action).await,
+    }
 }
 
 fn is_relevant(context: &Context, actor: &Url, action: &Action) -> Result<bool, Fault> {
     let activity = match action {
+        Action::Announce { object } => {
+            return Ok(
+                hosts::is_new(&context.view, actor)? && translate::copy(context, object)?.is_some()
+            );
+        }
         // Only the object shows what it replies to.
         Action::CreateById { .. } => return Ok(true),
         Action::UpdateById { object } if object == actor => Some(Activity::UpdateActor),
@@ -155,7 +160,11 @@ fn is_relevant(context: &Context, actor: &Url, action: &Action) -> Result<bool, 
 }
 
 /// Checks the date and the digest. The signed URL must be the site's public one, whichever node or proxy was reached.
-fn parse_signature(context: &Context, head: &Parts, body: &[u8]) -> Result<Signature, ApiError> {
+pub(super) fn parse_signature(
+    context: &Context,
+    head: &Parts,
+    body: &[u8],
+) -> Result<Signature, ApiError> {
     let prefix = context.origin.path().trim_end_matches('/');
     let path = head.uri.path_and_query().map_or("", |it| it.as_str());
     let request = signature::Request {
@@ -168,21 +177,17 @@ fn parse_signature(context: &Context, head: &Parts, body: &[u8]) -> Result<Signa
     Signature::parse(&request, context.app.parts.clock.now().0).map_err(rejection)
 }
 
-/// Rejects the first account of a host whose domain has too many. It reads all known hosts in that case.
-fn check_host(view: &SharedView, actor: &Url) -> Result<(), ApiError> {
-    if delivery::host(view, authority(actor))?.is_some() {
-        return Ok(());
-    }
-    let suffix = format!(".{}", registrable_domain(host(actor)));
-    let mut count = 0;
-    for entry in delivery::hosts(view) {
-        count += usize::from(entry?.0.ends_with(&suffix));
-    }
-    if count >= HOSTS_PER_DOMAIN_MAX {
-        let reason = "this site knows too many servers below the actor's domain";
-        return Err(ApiError::new(Code::ActivityForbidden, reason));
-    }
-    Ok(())
+/// Returns the key of `actor` that has made `signature`.
+pub(super) fn verify<'a>(
+    signature: &Signature,
+    actor: &'a Actor,
+) -> Result<&'a PublicKey, ApiError> {
+    let Some(key) = actor.key(&signature.key_id).and_then(|it| it.key.as_ref()) else {
+        let reason = "the actor has no RSA key with this keyId";
+        return Err(ApiError::new(Code::SignatureInvalid, reason));
+    };
+    signature.verify(key).map_err(rejection)?;
+    Ok(key)
 }
 
 impl Received {
@@ -195,7 +200,12 @@ impl Received {
             let announced = updated.key(key_id).or(updated.keys.first());
             let announced = announced.and_then(|it| Some((&it.id, it.key.as_ref()?.der())));
             let (key_id, key) = announced.unwrap_or((key_id, key.as_slice()));
-            document = Some(translate::actor(updated, key_id, key));
+            document = Some(translate::actor(
+                &self.context,
+                updated,
+                key_id.as_str(),
+                key,
+            )?);
         }
         let Some(activity) = translate::activity(&self.context, &action)? else {
             return Ok(Outcome::Irrelevant);
@@ -209,6 +219,22 @@ impl Received {
             Some(command) => self.commit(command).await,
             None => Ok(Outcome::Rejected),
         }
+    }
+
+    /// Records the actor's server, which is unknown. The boost itself is not stored.
+    async fn note_boost(&self, object: &Url) -> Result<Outcome, ApiError> {
+        let lookup = Lookup::Id {
+            stored_key: Vec::new(),
+        };
+        let fetched =
+            fetch::actor(&self.context, self.call.origin.client, &self.actor, lookup).await?;
+        let actor = fetched.map_err(|it| it.into_error("actor", Code::SignatureInvalid))?;
+        verify(&self.signature, &actor)?;
+        let copies = Vec::from_iter(translate::copy(&self.context, object)?);
+        Ok(match hosts::add(&self.call.app, &actor, copies).await? {
+            true => Outcome::Applied,
+            false => Outcome::Unchanged,
+        })
     }
 
     /// Verifies the signature with the stored key, or else with the one in the actor's current document. Returns the
@@ -226,7 +252,10 @@ impl Received {
             return Ok((stored.key, None));
         }
         let client = self.call.origin.client;
-        let actor = match fetch::actor(&self.context, client, &self.actor, &stored.key).await? {
+        let lookup = Lookup::Id {
+            stored_key: stored.key.clone(),
+        };
+        let actor = match fetch::actor(&self.context, client, &self.actor, lookup).await? {
             Ok(actor) => actor,
             // The last key is gone with the account, but the actor's own server has confirmed the deletion.
             Err(Failure::Status(410)) if *action == Action::DeleteActor => {
@@ -234,18 +263,15 @@ impl Received {
             }
             Err(failure) => return Err(failure.into_error("actor", Code::SignatureInvalid)),
         };
-        let Some(key) = actor.key(key_id).and_then(|it| it.key.as_ref()) else {
-            let reason = "the actor has no RSA key with this keyId";
-            return Err(ApiError::new(Code::SignatureInvalid, reason));
-        };
-        self.signature.verify(key).map_err(rejection)?;
+        let key = verify(&self.signature, &actor)?;
         // Otherwise an actor that alternates between two keys would cause a write each time.
         let listed = Url::parse(&stored.key_id)
             .ok()
             .and_then(|id| actor.key(&id)?.key.as_ref());
         let is_replaced = listed.is_none_or(|it| it.der() != stored.key);
-        let document = is_replaced.then(|| translate::actor(&actor, key_id, key.der()));
-        Ok((key.der().to_vec(), document))
+        let document = is_replaced
+            .then(|| translate::actor(&self.context, &actor, key_id.as_str(), key.der()));
+        Ok((key.der().to_vec(), document.transpose()?))
     }
 
     /// Fetches the object of a `Create` or an `Update` that has only its id.
@@ -292,9 +318,13 @@ impl Received {
             Effect::Write => false,
             Effect::NewAccount => true,
         };
-        limits.count(&self.actor, &command.activity, is_new)?;
+        if matches!(command.activity, Activity::Flag { .. }) {
+            let domain = registrable_domain(host(&self.actor)).to_owned();
+            limits.reports_per_domain.count(&domain)?;
+        }
+        limits.count(&self.actor, is_new)?;
         if is_new {
-            check_host(&view, &self.actor)?;
+            hosts::check_count(&view, &self.actor)?;
         }
         match self.call.write(None, command.into()).await {
             Ok(_) => Ok(Outcome::Applied),
@@ -324,11 +354,8 @@ impl Default for Limits {
 
 impl Limits {
     /// Counts a write. The narrower limits come first, so that what they reject uses up no shared limit.
-    fn count(&self, actor: &Url, activity: &Activity, is_new: bool) -> Result<(), ApiError> {
+    pub(super) fn count(&self, actor: &Url, is_new: bool) -> Result<(), ApiError> {
         let domain = registrable_domain(host(actor)).to_owned();
-        if matches!(activity, Activity::Flag { .. }) {
-            self.reports_per_domain.count(&domain)?;
-        }
         if is_new {
             self.accounts_per_domain.count(&domain)?;
             self.accounts.count(&())?;
@@ -352,7 +379,7 @@ fn off() -> ApiError {
     ApiError::new(Code::PathUnknown, "federation is off on this site")
 }
 
-fn busy() -> ApiError {
+pub(super) fn busy() -> ApiError {
     ApiError::from(Code::RateLimited).by(FEDERATION_INBOX)
 }
 
@@ -365,7 +392,7 @@ mod tests {
         let limits = Limits::default();
         let admits = |host: &str, is_new| {
             let actor = Url::parse(&format!("https://{host}/ann")).unwrap();
-            limits.count(&actor, &Activity::UpdateActor, is_new).is_ok()
+            limits.count(&actor, is_new).is_ok()
         };
         let flood = (0..2 * ACCOUNTS.0).filter(|it| admits(&format!("s{it}.flood.co.uk"), true));
         assert!((300..400).contains(&flood.count()));

@@ -1,17 +1,18 @@
 //! Fetches remote comments again, because some servers announce neither deletions nor edits.
 use std::time::Duration;
 
+use activitypub::actor::Actor;
 use activitypub::incoming::Note;
 use api_common::http::error::ApiError;
 use futures_util::future::BoxFuture;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use jobs::{Job, Progress, Spec};
 use model::engine::command::{Operation, Reply};
-use model::federation::note::{self, CheckNotes};
+use model::federation::note::{self, CheckNotes, RemoteNote};
 use model::federation::receive::{Activity, Effect, Receive};
+use model::federation::remote::{self, RemoteAccount};
 use model::id::CommentId;
 use parking_lot::Mutex;
-use raft::interface::Consistency;
 use url::Url;
 
 use crate::federation::context::Context;
@@ -19,7 +20,7 @@ use crate::federation::fetch::{self, Failure, Server};
 use crate::federation::{outgoing, translate};
 use crate::service::app::App;
 
-/// Comments per step, and concurrent fetches. A step takes less than a minute even if every server hangs.
+/// Comments per step, and concurrent fetches. A step takes less than a minute if every server hangs.
 const BATCH: usize = 50;
 const CONCURRENCY: usize = 8;
 /// A domain's comments are skipped after this many slow fetches within the window, so that it cannot make those of
@@ -34,8 +35,16 @@ struct Refetcher {
     slow: Mutex<Vec<(Duration, Server)>>,
 }
 
+/// What a server says about the author of a comment.
+enum Author {
+    Active,
+    Deleted,
+    /// The account is suspended, or could not be fetched.
+    Unavailable,
+}
+
 /// Returns the leader's job. Each step checks up to 50 comments that are due. It deletes those that their servers
-/// report as missing or no longer public, and keeps those that cannot be fetched. It does nothing while
+/// report as deleted or no longer public, and keeps those that cannot be fetched. It does nothing while
 /// federation is off.
 #[must_use]
 pub fn job(app: &App) -> Box<dyn Job> {
@@ -64,7 +73,7 @@ impl Job for Refetcher {
 impl Refetcher {
     /// Returns whether more comments may be due.
     async fn check_due(&self) -> Result<bool, ApiError> {
-        let due = match self.context().await? {
+        let due = match Context::local(&self.app).await? {
             Some(context) => note::due(&context.view, BATCH)?,
             None => Vec::new(),
         };
@@ -72,9 +81,7 @@ impl Refetcher {
             return Ok(false);
         }
         let checks = Vec::from_iter(due.into_iter().map(|(comment, note)| async move {
-            self.is_gone(&note.id)
-                .await
-                .map(|is_gone| (comment, is_gone))
+            self.is_gone(&note).await.map(|is_gone| (comment, is_gone))
         }));
         let checks = stream::iter(checks).buffer_unordered(CONCURRENCY);
         let results: Vec<(CommentId, bool)> = checks.try_collect().await?;
@@ -91,15 +98,28 @@ impl Refetcher {
     }
 
     /// Fetches a note, and stores its text if that has changed.
-    async fn is_gone(&self, id: &str) -> Result<bool, ApiError> {
+    async fn is_gone(&self, stored: &RemoteNote) -> Result<bool, ApiError> {
         // The mode and the domain policy may change during a step.
-        let (Some(context), Ok(url)) = (self.context().await?, Url::parse(id)) else {
+        let (Some(context), Ok(url)) = (Context::local(&self.app).await?, Url::parse(&stored.id))
+        else {
             return Ok(false);
         };
         if context.check_server(&url).is_err() {
             return Ok(false);
         }
-        let body = self.fetch(&context, &url).await;
+        let mut body = self.fetch(&context, &url).await;
+        let is_withheld = matches!(body, Err(Failure::Status(403 | 404)));
+        let Some(account) = remote::account(&context.view, stored.author)? else {
+            return Ok(false);
+        };
+        // A proxy may respond with 404 while its server is down, so that counts only right after the author was served.
+        if is_withheld || (account.is_suspended && body.is_ok()) {
+            match self.check_author(&context, account).await? {
+                Author::Active => body = self.fetch(&context, &url).await,
+                Author::Deleted => return Ok(true),
+                Author::Unavailable => return Ok(false),
+            }
+        }
         let fetched = match body.and_then(|body| Ok(Note::parse(&body, &url)?)) {
             Ok(Some(note)) => note,
             Ok(None) | Err(Failure::Status(404 | 410)) => return Ok(true),
@@ -113,6 +133,46 @@ impl Refetcher {
             document: None,
             activity: Activity::Update(note),
         };
+        self.store(&context, edit).await?;
+        Ok(false)
+    }
+
+    /// Fetches an account, and stores the start or the end of a suspension whose `Update` was missed.
+    async fn check_author(
+        &self,
+        context: &Context,
+        account: RemoteAccount,
+    ) -> Result<Author, ApiError> {
+        let Ok(url) = Url::parse(&account.id) else {
+            return Ok(Author::Unavailable);
+        };
+        let body = self.fetch(context, &url).await;
+        let actor = match body.and_then(|body| Ok(Actor::parse(&body, &url)?)) {
+            Ok(actor) => actor,
+            Err(Failure::Status(410)) => return Ok(Author::Deleted),
+            Err(_) => return Ok(Author::Unavailable),
+        };
+        if actor.is_suspended != account.is_suspended {
+            let known = &account.endpoints;
+            let edit = Receive {
+                document: Some(translate::actor(
+                    context,
+                    &actor,
+                    &known.key_id,
+                    &known.key,
+                )?),
+                actor: account.id,
+                activity: Activity::UpdateActor,
+            };
+            self.store(context, edit).await?;
+        }
+        Ok(match actor.is_suspended {
+            true => Author::Unavailable,
+            false => Author::Active,
+        })
+    }
+
+    async fn store(&self, context: &Context, edit: Receive) -> Result<(), ApiError> {
         if let Some(edit) = translate::filter_words(&self.app, edit)?
             && edit.dry_run(&context.view)? == Effect::Write
             && let Err(error) = self.propose(edit.into()).await
@@ -120,10 +180,10 @@ impl Refetcher {
             // A full disk rejects edits, which must not delay the deletions. The next check repeats it.
             tracing::debug!(
                 reason = error.message,
-                "the edit of a remote comment was not stored"
+                "the edit of a remote comment or account was not stored"
             );
         }
-        Ok(false)
+        Ok(())
     }
 
     async fn fetch(&self, context: &Context, url: &Url) -> Result<Vec<u8>, Failure> {
@@ -140,13 +200,6 @@ impl Refetcher {
             self.slow.lock().push((ended, server));
         }
         body
-    }
-
-    async fn context(&self) -> Result<Option<Context>, ApiError> {
-        let replica = &self.app.parts.replica;
-        let timeout = self.app.options().read_timeout();
-        let view = replica.read(Consistency::Local, timeout).await?.view;
-        Ok(Context::read(&self.app, view)?)
     }
 
     async fn propose(&self, operation: Operation) -> Result<Reply, ApiError> {

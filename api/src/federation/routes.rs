@@ -17,13 +17,14 @@ use model::cluster::site;
 use model::error::Fault;
 use model::federation::post::Post;
 use model::federation::{change, member};
-use model::id::{CommentId, UserId};
+use model::id::UserId;
 use model::video;
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
 use storage::state::SharedView;
 
 use crate::federation::documents::{self, Documents, SITE_HANDLE};
+use crate::federation::hosts;
 use crate::federation::urls::Local;
 use crate::service;
 use crate::service::app::App;
@@ -31,6 +32,8 @@ use crate::service::call::admit;
 use crate::service::identity::Identity;
 
 const OUTBOX_PAGE_VIDEOS: usize = 20;
+/// Each server that looks a profile up downloads this many videos.
+const FEATURED_VIDEOS: usize = 3;
 
 type Site<'a> = Documents<'a, SharedView>;
 
@@ -46,6 +49,7 @@ pub(crate) fn routes() -> Vec<Row<App>> {
         row(Read, Method::GET, "/ap/users/{id}/outbox",    collection),
         row(Read, Method::GET, "/ap/users/{id}/followers", collection),
         row(Read, Method::GET, "/ap/users/{id}/following", collection),
+        row(Read, Method::GET, "/ap/users/{id}/featured",  collection),
         row(Read, Method::GET, "/ap/videos/{id}/{publication}", object),
         row(Read, Method::GET, "/ap/videos/{id}/comments/{comment_id}/{publication}", object),
     ]
@@ -97,7 +101,9 @@ async fn nodeinfo(State(app): State<App>, head: Parts) -> HandlerResult {
 async fn object(State(app): State<App>, head: Parts) -> HandlerResult {
     serve(&app, &head, |site| {
         let note = |post, id| {
-            let note = site.note(post, Some(id))?.ok_or(Code::PathUnknown)?;
+            let note = site
+                .note_with_replies(post, Some(id))?
+                .ok_or(Code::PathUnknown)?;
             Ok::<_, ApiError>(note.to_json())
         };
         let body = match Local::parse(head.uri.path()).ok_or(Code::PathUnknown)? {
@@ -119,7 +125,7 @@ async fn object(State(app): State<App>, head: Parts) -> HandlerResult {
     .await
 }
 
-/// `GET` of an actor's `outbox`, `followers` or `following`. Only the outbox has pages; the others name nobody.
+/// `GET` of an actor's `outbox`, `featured`, `followers` or `following`. Only the outbox has pages; the last two name nobody.
 async fn collection(State(app): State<App>, head: Parts) -> HandlerResult {
     serve(&app, &head, |site| {
         let id = [site.urls.origin(), head.uri.path()].concat();
@@ -137,6 +143,7 @@ async fn collection(State(app): State<App>, head: Parts) -> HandlerResult {
         let body = match (name, parameter(&head, "page")) {
             ("followers", _) => counted(profile.follower_count),
             ("following", _) => counted(profile.follow_count),
+            ("featured", _) => outgoing::short_collection(&id, &featured(site, profile.id)?),
             (_, Some(page)) => outbox_page(site, profile.id, &id, &page)?,
             (_, None) => outgoing::collection(&id, Some(profile.work_count), Some(&first)),
         };
@@ -157,10 +164,9 @@ pub(crate) async fn negotiate(app: &App, head: &Parts) -> Option<Response> {
     }
     let object = serve(app, head, |site| {
         let page = [site.urls.origin(), head.uri.path()].concat();
-        let body = if let Some(video) = site.urls.parse_page(&page) {
-            let comment = parameter(head, "comment").and_then(|it| it.parse().ok().map(CommentId));
-            site.note(Post { video, comment }, None)?
-                .map(|it| it.to_json())
+        let query = head.uri.query().unwrap_or_default();
+        let body = if let Some(post) = site.urls.parse_page(&format!("{page}?{query}")) {
+            site.note_with_replies(post, None)?.map(|it| it.to_json())
         } else {
             let user = page_owner(site, &page)?.ok_or(Code::UserNotFound)?;
             site.person(user)?.map(|it| it.to_json())
@@ -179,7 +185,9 @@ async fn serve(
     let call = admit(app, head)?;
     let view = call.read_behind_barrier().await?.view;
     let site = Documents::of(&view)?.ok_or(Code::PathUnknown)?;
-    render(&site)
+    let response = render(&site)?;
+    hosts::note_fetch(&call, &view, head, site.copies.take())?;
+    Ok(response)
 }
 
 fn resolve(site: &Site<'_>, resource: &str) -> Result<Option<Local>, Fault> {
@@ -221,6 +229,14 @@ fn former_actor(site: &Site<'_>, user: UserId) -> HandlerResult {
     };
     let actor = site.bare_actor(local, &handle)?;
     Ok(respond(MEDIA_TYPE, &actor.to_json()))
+}
+
+/// Returns the ids of the newest videos of `user`. Peers do not read the outbox, so a profile would otherwise be empty.
+fn featured(site: &Site<'_>, user: UserId) -> Result<Vec<String>, Fault> {
+    let videos = video::published_by(site.view, None, user, None, OUTBOX_PAGE_VIDEOS)?;
+    let videos = videos.unwrap_or_default().into_iter();
+    let ids = videos.filter_map(|it| site.current_id(Post::video(it.id)).transpose());
+    ids.take(FEATURED_VIDEOS).collect()
 }
 
 /// `page` is `first`, or the sort key at which the previous page ended.

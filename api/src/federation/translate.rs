@@ -3,7 +3,9 @@ use activitypub::actor::Actor;
 use activitypub::incoming::{self, Action};
 use api_common::http::error::{ApiError, Code};
 use api_common::options::{WordAction, WordOptions};
+use model::engine::level;
 use model::error::Fault;
+use model::federation::delivery::PostCopy;
 use model::federation::note::Note;
 use model::federation::post;
 use model::federation::receive::{Activity, Post, Receive, Relation};
@@ -69,7 +71,10 @@ pub(super) fn activity(context: &Context, action: &Action) -> Result<Option<Acti
         }),
         Action::UpdateActor(_) => Some(Activity::UpdateActor),
         Action::DeleteActor => Some(Activity::DeleteActor),
-        Action::CreateById { .. } | Action::UpdateById { .. } | Action::Ignored => None,
+        Action::CreateById { .. }
+        | Action::UpdateById { .. }
+        | Action::Announce { .. }
+        | Action::Ignored => None,
     })
 }
 
@@ -90,8 +95,13 @@ pub(super) fn note(urls: &Urls, note: &incoming::Note) -> Option<Note> {
 }
 
 /// Returns what is stored about an actor that signs with `key`.
-pub(super) fn actor(actor: &Actor, key_id: &Url, key: &[u8]) -> Box<remote::Actor> {
-    Box::new(remote::Actor {
+pub(super) fn actor(
+    context: &Context,
+    actor: &Actor,
+    key_id: &str,
+    key: &[u8],
+) -> Result<Box<remote::Actor>, Fault> {
+    Ok(Box::new(remote::Actor {
         name: actor.username.clone(),
         display_name: truncate(&actor.name, DISPLAY_NAME_CHARACTERS_MAX),
         bio: truncate(&actor.summary, BIO_CHARACTERS_MAX),
@@ -99,10 +109,26 @@ pub(super) fn actor(actor: &Actor, key_id: &Url, key: &[u8]) -> Box<remote::Acto
             url: actor.url.to_string(),
             inbox: actor.inbox.to_string(),
             shared_inbox: actor.shared_inbox.as_ref().map(Url::to_string),
-            key_id: key_id.to_string(),
+            key_id: key_id.to_owned(),
             key: key.to_vec(),
         },
-    })
+        is_suspended: actor.is_suspended && level::of(&context.view)? >= level::V0_12,
+    }))
+}
+
+/// Returns the post of this site that `url` names, if it is published.
+pub(super) fn copy(context: &Context, url: &Url) -> Result<Option<PostCopy>, Fault> {
+    let post = match current_post(context, url)? {
+        Some(Post::Video(video)) => post::Post::video(video),
+        Some(Post::Comment(video, comment)) => post::Post::comment(video, comment),
+        Some(Post::Remote(_)) | None => return Ok(None),
+    };
+    let current = post::current(&context.view, post)?;
+    Ok(current.map(|it| PostCopy {
+        author: it.author,
+        post,
+        id: it.id,
+    }))
 }
 
 /// Applies the word filter. Returns `None` if it rejects a comment. A rejected text of a profile is only omitted,
@@ -146,10 +172,12 @@ fn any_post(urls: &Urls, url: &Url) -> Option<Post> {
         Some(Local::Video(video, _)) => Some(Post::Video(video)),
         Some(Local::Comment(video, comment, _)) => Some(Post::Comment(video, comment)),
         Some(Local::Site | Local::User(_)) => None,
-        None => {
-            let page = urls.parse_page(url.as_str());
-            Some(page.map_or_else(|| Post::Remote(url.to_string()), Post::Video))
-        }
+        None => Some(match urls.parse_page(url.as_str()) {
+            Some(post::Post { video, comment }) => {
+                comment.map_or(Post::Video(video), |it| Post::Comment(video, it))
+            }
+            None => Post::Remote(url.to_string()),
+        }),
     }
 }
 

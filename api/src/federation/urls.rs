@@ -62,10 +62,29 @@ impl Urls {
         Local::parse(url.strip_prefix(self.origin())?)
     }
 
-    /// Returns the video whose share page is `url`.
+    /// Returns the share page of a post. Some servers require each post to have its own, and name the post by it.
     #[must_use]
-    pub fn parse_page(&self, url: &str) -> Option<VideoId> {
-        number(url.strip_prefix(self.origin())?.strip_prefix("/v/")?).map(VideoId)
+    pub fn page(&self, post: Post) -> String {
+        let page = format!("{}/v/{}", self.origin(), post.video);
+        match post.comment {
+            Some(comment) => format!("{page}?comment={comment}"),
+            None => page,
+        }
+    }
+
+    /// Returns the post that `url` shows: on its share page, embedded, or in the app.
+    #[must_use]
+    pub fn parse_page(&self, url: &str) -> Option<Post> {
+        let path = url.strip_prefix(self.origin())?;
+        let rest = ["/v/", "/embed/", "/#/video/"]
+            .into_iter()
+            .find_map(|it| path.strip_prefix(it))?;
+        let mut parts = rest.split(['?', '&', '#']);
+        let video = VideoId(number(parts.next()?)?);
+        Some(match parts.find_map(|it| it.strip_prefix("comment=")) {
+            Some(comment) => Post::comment(video, CommentId(number(comment)?)),
+            None => Post::video(video),
+        })
     }
 
     /// Returns the prefix of pages and files. It is never a CDN's, because other servers keep the URLs.

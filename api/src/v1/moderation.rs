@@ -343,12 +343,13 @@ pub(super) async fn get_stats(call: V1Call) -> HandlerResult {
     };
     let count = move || -> Result<Stats, Fault> {
         let length = |queue: Queue| {
-            let mut ids = queue.ids(&view, None).take(COUNTED_MAX);
-            ids.try_fold(0, |count, id| {
-                Ok::<_, Fault>(
-                    count + u64::from(queue.shows(&view, viewer, Filter::default(), id?)?),
-                )
-            })
+            let shown = queue
+                .ids(&view, None)
+                .map(|id| queue.shows(&view, viewer, Filter::default(), id?))
+                .filter(|it| !matches!(it, Ok(false)));
+            shown
+                .take(COUNTED_MAX)
+                .try_fold(0, |count, it| it.map(|_| count + 1))
         };
         let site_counts = latest.get(&view)?;
         Ok(Stats {

@@ -134,7 +134,7 @@ impl BulkAction {
         ("role" = Option<String>, Query, nullable = false, description = "Only those with at least this role."),
         Paging
     ),
-    responses((status = 200, description = "Newest first", body = AccountPage))
+    responses((status = 200, description = "Members, newest first; then accounts on other servers, oldest first", body = AccountPage))
 )]
 pub(super) async fn list_accounts(call: V1Call) -> HandlerResult {
     let reader = call.read_as(Role::Moderator).await?;

@@ -13,6 +13,8 @@ pub(crate) struct Internet {
     pub(crate) recovered: CancellationToken,
     responses: Mutex<BTreeMap<String, Response>>,
     requested: Mutex<Vec<String>>,
+    /// The activities that got 202, by inbox.
+    accepted: Mutex<BTreeMap<String, Vec<Value>>>,
 }
 
 impl Internet {
@@ -26,6 +28,11 @@ impl Internet {
 
     pub(crate) fn change(&self, url: &str, change: impl FnOnce(&mut Response)) {
         change(self.responses.lock().entry(url.to_owned()).or_default());
+    }
+
+    /// Returns the activities that an inbox has accepted since the last call.
+    pub(crate) fn take_accepted(&self, inbox: &str) -> Vec<Value> {
+        self.accepted.lock().remove(inbox).unwrap_or_default()
     }
 
     /// Counts the requests so far whose URL contains `part`.
@@ -49,6 +56,14 @@ impl HttpClient for Internet {
             // Lets concurrent requests overlap.
             tokio::task::yield_now().await;
             let found = self.responses.lock().get(&request.url).cloned();
+            if let (Some(Response { status: 202, .. }), Some(body)) = (&found, request.body) {
+                let activity = serde_json::from_slice(&body).unwrap();
+                self.accepted
+                    .lock()
+                    .entry(request.url)
+                    .or_default()
+                    .push(activity);
+            }
             Ok(found.unwrap_or(Response {
                 status: 404,
                 ..Response::default()

@@ -98,6 +98,11 @@ async fn slow_a_server_finds_a_creator_and_plays_a_video() {
     let newest = &first["orderedItems"][0]["object"];
     assert!(text(&newest["content"]).contains("&lt;b&gt;"));
     assert_eq!(newest["tag"][0]["name"], "#cats");
+    let featured = &follow(&actor["featured"]).await["orderedItems"];
+    assert_eq!(
+        *featured,
+        json!([0, 1, 2].map(|it| &first["orderedItems"][it]["object"]["id"]))
+    );
     let last = follow(&first["next"]).await;
     let note = &last["orderedItems"][0]["object"];
     assert!(last["next"].is_null() && note["id"] == site.note, "{last}");
@@ -139,6 +144,8 @@ async fn a_withdrawn_video_is_in_no_document_and_returns_with_a_new_id() {
         ),
         (plain("DELETE /me/federation"), again),
     ] {
+        // Each day has its own allowance of withdrawals.
+        site.skip_seconds(86_400);
         let note = site.document(&page).await.is(200);
         assert!(site.mei.send(hide.0, hide.1).await.status.is_success());
         for url in [id(&note), &page, &outbox] {
@@ -182,4 +189,44 @@ async fn a_reply_mentions_its_remote_parent_and_the_key_outlasts_an_opt_out() {
     site.document(MEI).await.is(404);
     let actor = site.document(&site.actor).await.text;
     assert!(actor.contains("PUBLIC KEY") && !actor.contains("Potter"));
+}
+
+#[tokio::test]
+async fn every_address_takes_replies_and_a_video_lists_those_that_peers_can_fetch() {
+    let site = Site::start(1).await;
+    let ann = site.remote("a.example", "ann");
+    let bob = site.guest.register("bob").await;
+    let post = format!("POST {}/comments", site.video);
+    let local = bob.send(&post, json!({"text": "Where?"})).await.is(201);
+    site.mei
+        .send(&post, json!({"text": "Here", "reply_to": local["id"]}))
+        .await
+        .is(201);
+    let shared = site.mei.send(&post, json!({"text": "Hello"})).await.is(201);
+    let page = |folder| format!("{ORIGIN}{}", site.video.replace("/videos/", folder));
+    let address = |comment| format!("{}?comment={}", page("/v/"), id(comment));
+    ann.gets(202, "Create", ann.reply(9, &address(&local), "hi"))
+        .await;
+    let mut expected = vec![site.document(&address(&shared)).await.is(200)["id"].clone()];
+    for (number, target) in (0..).zip([
+        address(&shared),
+        page("/v/") + "?t=3",
+        page("/embed/"),
+        page("/#/video/"),
+    ]) {
+        let reply = ann.reply(number, &target, "hi");
+        expected.push(reply["id"].clone());
+        ann.gets(202, "Create", reply).await;
+    }
+    let replies = format!("{}/comments/{}/replies", site.video, id(&shared));
+    assert_eq!(site.mei.list(&replies, "/text").await, ["hi"]);
+    ann.gets(202, "Like", page("/v/")).await;
+    site.mei
+        .send(&format!("PATCH {}", site.video), json!({"language": "de"}))
+        .await
+        .is(200);
+    let note = site.document(&site.note).await.is(200);
+    assert_eq!(note["replies"]["items"], json!(expected));
+    assert_eq!(note["likes"]["totalItems"], 1);
+    assert_eq!(note["contentMap"]["de"], note["content"]);
 }

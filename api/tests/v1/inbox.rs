@@ -14,7 +14,7 @@ use crate::support::node::{TIMEOUT, options};
 
 impl Remote {
     /// Sends an activity, and asserts the status.
-    async fn gets(&self, status: u16, kind: &str, object: impl Into<Value>) {
+    pub(super) async fn gets(&self, status: u16, kind: &str, object: impl Into<Value>) {
         let object: Value = object.into();
         let response = self.send(kind, object.clone()).await;
         assert_eq!(
@@ -24,7 +24,13 @@ impl Remote {
         );
     }
 
-    fn with_key(&self, index: usize) -> Self {
+    fn suspended(&self, is_suspended: bool) -> Value {
+        let mut document = self.document();
+        document["suspended"] = is_suspended.into();
+        document
+    }
+
+    pub(super) fn with_key(&self, index: usize) -> Self {
         Self {
             key: PrivateKey::for_tests(index),
             ..self.clone()
@@ -118,7 +124,7 @@ async fn slow_irrelevant_and_repeated_activities_cost_few_entries() {
         (&ann, "Update", ann.document()),
         (&ann, "Flag", json!(note)),
         (&bob, "Like", json!(format!("{note}0"))),
-        (&bob, "Announce", json!(note)),
+        (&bob, "Announce", json!(format!("{note}0"))),
         (&bob, "Delete", json!(bob.id)),
         (&bob, "Create", bob.reply(1, "https://c.example/1", "hello")),
     ] {
@@ -235,10 +241,12 @@ async fn a_changed_key_is_fetched_but_not_for_every_request() {
     let internet = &site.cluster.internet;
     let note = &*site.note;
     let first = site.remote("a.example", "ann");
-    internet.change(&first.id, |it| it.status = 502);
-    join_all((0..5).map(|_| first.gets(429, "Like", note))).await;
+    for status in [404, 502] {
+        internet.change(&first.id, |it| it.status = status);
+        join_all((0..5).map(|_| first.gets(429, "Like", note))).await;
+        site.skip_seconds(10);
+    }
     internet.serve(&first.document());
-    site.skip_seconds(10);
     first
         .gets(202, "Create", first.reply(1, note, "hello"))
         .await;
@@ -250,7 +258,7 @@ async fn a_changed_key_is_fetched_but_not_for_every_request() {
     let third = first.with_key(3);
     second.gets(202, "Update", third.document()).await;
     third.gets(202, "Like", note).await;
-    assert_eq!(internet.requests(""), 4);
+    assert_eq!(internet.requests(""), 5);
 
     // The account is deleted after another change of its key.
     internet.change(&first.id, |it| it.status = 410);
@@ -390,7 +398,7 @@ async fn unannounced_deletions_and_edits_are_found_unless_federation_is_off() {
     set(&site.cluster, "erasure.deadline_s", "10").await;
     site.skip_seconds(3);
     let mut refetcher = api::federation::refetch::job(&site.cluster.first().app);
-    for (mode, requests) in [("off", 0), ("allowlist", 0), ("open", 5)] {
+    for (mode, requests) in [("off", 0), ("allowlist", 0), ("open", 6)] {
         set(&site.cluster, "federation.mode", mode).await;
         assert_eq!(refetcher.work().await.unwrap(), Progress::Done);
         assert_eq!(internet.requests("/notes/"), requests);
@@ -400,12 +408,46 @@ async fn unannounced_deletions_and_edits_are_found_unless_federation_is_off() {
 }
 
 #[tokio::test]
+async fn checks_outlast_an_outage_and_find_unannounced_suspensions() {
+    let site = Site::start(1).await;
+    let ann = site.remote("a.example", "ann");
+    let internet = &site.cluster.internet;
+    let reply = ann.reply(1, &site.note, "hello");
+    internet.serve(&reply);
+    ann.gets(202, "Create", reply.clone()).await;
+    let mut refetcher = api::federation::refetch::job(&site.cluster.first().app);
+    let steps = [
+        (404, 404, false, 1),
+        (404, 404, false, 1),
+        (403, 200, true, 0),
+        (404, 200, true, 0),
+        (200, 200, false, 1),
+        (404, 410, false, 0),
+    ];
+    for (step, (note, author, is_suspended, shown)) in steps.into_iter().enumerate() {
+        internet.serve(&ann.suspended(is_suspended));
+        internet.change(&ann.id, |it| it.status = author);
+        internet.change(reply["id"].as_str().unwrap(), |it| it.status = note);
+        site.skip_seconds(5);
+        set(
+            &site.cluster,
+            "erasure.deadline_s",
+            &(10 + step).to_string(),
+        )
+        .await;
+        refetcher.work().await.unwrap();
+        assert_eq!(site.comments("/text").await.len(), shown, "{step}");
+    }
+}
+
+#[tokio::test]
 async fn a_slow_server_gets_a_limited_number_of_checks() {
     let site = Site::start(1).await;
     let ann = site.remote("a.example", "ann");
     let internet = &site.cluster.internet;
     for number in 0..30 {
         let reply = ann.reply(number, &site.note, &number.to_string());
+        internet.change(reply["id"].as_str().unwrap(), |it| it.status = 410);
         ann.gets(202, "Create", reply).await;
     }
     site.skip_seconds(3);
@@ -489,7 +531,7 @@ async fn remote_accounts_are_marked_and_work_in_douyin() {
 
 /// The run of hidden comments is long enough to be cached as a gap, and its first comment stays hidden.
 #[tokio::test]
-async fn unblocking_a_domain_shows_all_its_comments() {
+async fn lifting_a_block_or_a_suspension_shows_all_comments() {
     let site = Site::start(1).await;
     for (host, count) in [("a.example", 44), ("b.example", 1)] {
         let ann = site.remote(host, "ann");
@@ -498,8 +540,17 @@ async fn unblocking_a_domain_shows_all_its_comments() {
                 .await;
         }
     }
-    for (domains, limit, count) in [("example", 1, 0), ("b.example", 50, 44)] {
-        set(&site.cluster, "federation.blocked_domains", domains).await;
+    let ann = site.remote("a.example", "ann");
+    for (domains, is_suspended, limit, count) in [
+        (Some("example"), false, 1, 0),
+        (Some("b.example"), false, 50, 44),
+        (None, true, 1, 0),
+        (None, false, 50, 44),
+    ] {
+        match domains {
+            Some(domains) => set(&site.cluster, "federation.blocked_domains", domains).await,
+            None => ann.gets(202, "Update", ann.suspended(is_suspended)).await,
+        }
         for _ in 0..2 {
             let page = site
                 .mei

@@ -7,6 +7,7 @@ mod conventions;
 mod cursors;
 mod dates;
 mod deletion;
+mod deliveries;
 mod discovery;
 mod export;
 mod federation;

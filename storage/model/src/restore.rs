@@ -76,7 +76,7 @@ fn rules<V: View>() -> Vec<Rule<V>> {
         DetailsOf => content::details, "descriptions and captions";
         CommentOn => content::comment, "edited comments";
         NoteByUrl => content::deleted_note, "deleted remote comments";
-        RemoteOf => copy_for_user, "keys and inboxes of remote accounts";
+        RemoteOf => copy_for_user, "keys, inboxes and suspensions of remote accounts";
         PinnedComment => content::pin, "unpinned comments";
         SavedOf => content::repost, "withdrawn reposts";
         BarOf => restored::bar, "bars of files";
@@ -225,7 +225,7 @@ mod tests {
          Inbox UnreadFrom NotificationSummary UnreadNotification ReadNotification CaseById OpenCase CopiedText
          ReportById ReportIn ReportBy ActionById ActionOn Notice AppealOf OpenCaseOf EvidenceOf EvidenceAge IconTag
          IconFile ServiceAccount InvitedWith AdmissionOf Approved LanguageOf RemoteByUrl RemoteFollower ReceiptOf
-         EdgeById FlagBy NoteOf NoteAge",
+         EdgeById FlagBy NoteOf NoteAge FormerlyShared",
         // Bookkeeping, which gives nobody access.
         "Watermarks Request OwnBackup BlobHolds Transcoding UsedKey RetiredBlob QueuedJob FeedTraffic Imported Moderated
          NameForm NamesIndexed VideosCounted UsedToday Outbox ViewProgress ViewBatch PushQueue QueuedPush Warned

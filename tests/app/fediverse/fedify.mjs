@@ -10,8 +10,21 @@ globalThis.crypto ??= webcrypto;
 globalThis.CryptoKey ??= webcrypto.CryptoKey;
 const load = (name) => import(`${process.env.YIN_APP_TOOLS}/node_modules/@fedify/${name}/dist/mod.js`);
 const { createFederation, MemoryKvStore } = await load("fedify");
-const { Accept, Create, Delete, Endpoints, Follow, Like, Mention, Note, Person, PUBLIC_COLLECTION, Undo, Update } =
-  await load("vocab");
+const {
+  Accept,
+  Announce,
+  Create,
+  Delete,
+  Endpoints,
+  Follow,
+  Like,
+  Mention,
+  Note,
+  Person,
+  PUBLIC_COLLECTION,
+  Undo,
+  Update,
+} = await load("vocab");
 
 const RSA = { name: "RSASSA-PKCS1-v1_5", modulusLength: 2048, publicExponent: Uint8Array.of(1, 0, 1), hash: "SHA-256" };
 
@@ -21,7 +34,7 @@ export async function start(origin) {
   const replies = new Map();
   await addAccount(federation);
   federation.setObjectDispatcher(Note, "/notes/{id}", (context) => replies.get(context.url.href) ?? null);
-  const { accepted, notes } = addInbox(federation);
+  const { accepted, notes, keep } = addInbox(federation);
   await listen(federation, origin);
 
   const context = federation.createContext(origin);
@@ -43,6 +56,19 @@ export async function start(origin) {
       creator = await context.lookupObject(url);
       assert.ok(creator instanceof Person, `${url} is no actor`);
       follow = await send(Follow, creator.id);
+    },
+    /** Gets a post with a signed request, as after a boost on a third server. */
+    async fetch(url) {
+      const documentLoader = await context.getDocumentLoader({ identifier: "fan" });
+      await keep(context, await context.lookupObject(url, { documentLoader }));
+    },
+    /** Boosts the first post on a profile. Only the `Announce` is signed. */
+    async boostFeatured(url) {
+      creator = await context.lookupObject(url);
+      assert.ok(creator.discoverable && creator.indexable);
+      const [id] = (await creator.getFeatured(context)).itemIds;
+      await keep(context, await context.lookupObject(id));
+      await send(Announce, id);
     },
     isFollowing: () => accepted.has(follow.id.href),
     unfollow: () => send(Undo, follow),
@@ -78,8 +104,8 @@ async function addAccount(federation) {
 /** Returns the ids of accepted follows, and the posts by id. Fedify passes on only what has a valid signature. */
 function addInbox(federation) {
   const [accepted, notes] = [new Set(), new Map()];
-  const store = async (context, activity) => {
-    const note = await activity.getObject(context);
+  const store = async (context, activity) => keep(context, await activity.getObject(context));
+  const keep = async (context, note) => {
     if (!(note instanceof Note)) return;
     const files = [];
     for await (const file of note.getAttachments(context)) files.push(file);
@@ -93,7 +119,7 @@ function addInbox(federation) {
     .on(Update, store)
     .on(Delete, (_, deletion) => notes.delete(deletion.objectId.href))
     .onError((_, error) => console.error(error));
-  return { accepted, notes };
+  return { accepted, notes, keep };
 }
 
 function listen(federation, origin) {

@@ -13,6 +13,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { openBrowser } from "../people.mjs";
 import { register, until } from "../sample.mjs";
+import { start as startFedify } from "./fedify.mjs";
 import { Site } from "./site.mjs";
 
 const CLIP = new URL("../../fixtures/clip1.mp4", import.meta.url);
@@ -87,9 +88,19 @@ if (setup.browser) {
   await restore();
 }
 
+console.log("one more server only fetches the video, and another only announces it");
+// The peer's port is reserved for this test, and free at the other loopback addresses.
+const startAt = (address) => startFedify(new URL(setup.peerUrl.replace("127.0.0.2", address)));
+const reader = await startAt("127.0.0.3");
+const booster = await startAt("127.0.0.4");
+await reader.fetch((await fan.posts())[0].uri);
+await booster.boostFeatured(actor);
+for (const peer of [reader, booster]) assert.equal(peer.posts().length, 1);
+
 console.log("the creator deletes the video, and the fan unfollows");
 await mei.call("DELETE", video);
 await fanSees();
+for (const peer of [reader, booster]) await until(peer.posts, (posts) => posts.length === 0);
 await fan.unfollow();
 await meiSees(`users/${mei.id}`, (user) => user.follower_count === 0);
 await site.verify();

@@ -415,7 +415,10 @@ impl Boot {
                 hashing: Arc::new(InPlace),
                 logins: Arc::new(Tally::default()),
                 cover_worker: CoverWorker::new("/nonexistent", None::<&str>),
-                federation: Arc::new(api::federation::client::PublicClient::default()),
+                federation: match environment.peers.clone() {
+                    Some(peers) => peers,
+                    None => Arc::new(api::federation::client::PublicClient::default()),
+                },
                 spool: environment.spool.clone(),
                 space: Arc::new(|| UploadSpace::UNLIMITED),
                 on_bad_blob: Arc::new(|_| {}),

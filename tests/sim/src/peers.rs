@@ -2,7 +2,7 @@
 //!
 //! Like snac and GoToSocial, they apply activities in the order of arrival, even a `Create` after its `Delete`.
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use api::federation::client::{HttpClient, Request, Response, SendError};
@@ -10,7 +10,7 @@ use api::federation::outgoing::Timing;
 use futures_util::future::BoxFuture;
 use harness::rng::Rng;
 use parking_lot::Mutex;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::clock;
@@ -29,18 +29,25 @@ pub(crate) const TIMING: Timing = Timing {
 /// The start of every title that creators choose.
 pub(crate) const TITLE_PREFIX: &str = "clip";
 
-/// The inboxes that work in the end: one always, one unreliably, and one only after an outage.
-pub(crate) const RETURNING: [&str; 3] = ["https://one.test/healthy", FLAKY, DOWN];
+/// The inboxes that work in the end: one always, one unreliably, and two only after an outage.
+pub(crate) const RETURNING: [&str; 4] = ["https://one.test/healthy", FLAKY, DOWN, PROXIED];
 /// The inboxes that never work. The first shares its host with one that does.
 pub(crate) const LOST: [&str; 2] = [BROKEN, HANGING];
 const FLAKY: &str = "https://two.test/flaky";
 const DOWN: &str = "https://three.test/down";
 const BROKEN: &str = "https://one.test/broken";
 const HANGING: &str = "https://four.test/hanging";
+/// Its proxy responds with 404 during an outage.
+pub(crate) const PROXIED: &str = "https://five.test/proxied";
+/// Two comments by the owner of that inbox. The second is deleted without an announcement.
+pub(crate) const KEPT_NOTE: &str = "https://five.test/kept";
+pub(crate) const DELETED_NOTE: &str = "https://five.test/deleted";
 
 pub(crate) struct Peers {
     pub(crate) permitted: Mutex<Permitted>,
     pub(crate) have_returned: AtomicBool,
+    /// How many more fetches get 404 from the proxy.
+    failing_fetches: AtomicU64,
     /// Titles, by inbox and object id.
     held: Mutex<BTreeMap<(String, String), String>>,
     rng: Mutex<Rng>,
@@ -53,6 +60,7 @@ impl Peers {
         Self {
             permitted: Mutex::default(),
             have_returned: AtomicBool::new(false),
+            failing_fetches: AtomicU64::new(Rng::for_purpose(seed, "fetches").between(2, 9)),
             held: Mutex::default(),
             rng: Mutex::new(Rng::for_purpose(seed, "peers")),
             watch,
@@ -69,6 +77,32 @@ impl Peers {
             let checked = self.permitted.lock().check_held(&titles);
             checked.map_err(|reason| format!("{inbox} {reason}"))
         })
+    }
+
+    fn fetch(&self, url: &str) -> Response {
+        let count = |left: u64| left.checked_sub(1);
+        let is_down = self
+            .failing_fetches
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, count)
+            .is_ok();
+        note!(self.trace, "{url} is fetched; down: {is_down}");
+        let actor = format!("{PROXIED}/actor");
+        let document = match url == actor {
+            true => json!({"id": url, "type": "Person", "inbox": PROXIED}),
+            false => {
+                json!({"id": url, "type": "Note", "attributedTo": actor, "to": "as:Public", "content": url})
+            }
+        };
+        Response {
+            status: if is_down || url == DELETED_NOTE {
+                404
+            } else {
+                200
+            },
+            content_type: activitypub::MEDIA_TYPE.to_owned(),
+            body: document.to_string().into_bytes(),
+            ..Response::default()
+        }
     }
 
     fn apply(&self, inbox: &str, activity: &Value) {
@@ -98,7 +132,9 @@ impl HttpClient for Peers {
     fn send(&self, request: Request) -> BoxFuture<'_, Result<Response, SendError>> {
         Box::pin(async move {
             let inbox = request.url.as_str();
-            let body = request.body.unwrap_or_default();
+            let Some(body) = request.body else {
+                return Ok(self.fetch(inbox));
+            };
             let activity: Value = serde_json::from_slice(&body).expect("an activity is JSON");
             if let Some(title) = title(&activity) {
                 let known_ms = clock::now_ms().saturating_sub(REQUEST_MS / 2 + 1);
@@ -123,6 +159,8 @@ impl HttpClient for Peers {
                 (FLAKY, true, 3) => sleep(TIMING.request * 3 / 4).await,
                 // It first gets some videos, which it must delete later.
                 (DOWN, true, _) if self.watch.coverage().withdrawals > 5 => return reset,
+                (PROXIED, true, _) if self.watch.coverage().withdrawals > 5 => return respond(404),
+                (FLAKY, true, 5) => return respond(404),
                 _ => {}
             }
             self.apply(inbox, &activity);

@@ -130,8 +130,8 @@ impl Steps {
         };
         if oracle.level() == level::UNSET {
             // Some histories start at the oldest level, and upgrade with existing data.
-            let levels = [level::OLDEST, level::V0_10, level::LATEST, level::LATEST];
-            operation = level::raise(levels[rng.index(4)]);
+            let levels = Vec::from_iter((level::OLDEST..=level::LATEST).chain([level::LATEST]));
+            operation = level::raise(levels[rng.index(levels.len())]);
         } else if rng.in_thousand(2) {
             operation = level::raise(level::LATEST);
         } else if rng.in_thousand(70) {

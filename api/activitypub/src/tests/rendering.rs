@@ -16,6 +16,9 @@ fn a_video_is_a_note_with_one_document_and_escaped_content() {
     };
     let note = Note {
         followers: "F".into(),
+        url: "P".into(),
+        language: Some("zh".into()),
+        like_count: 3,
         text: "<猫> #Cat\n#cats".into(),
         updated_ms: Some(1500),
         hashtags: tag("cat", "\"T"),
@@ -30,12 +33,13 @@ fn a_video_is_a_note_with_one_document_and_escaped_content() {
     };
     let content = concat!(
         r#"<p><a href="A" class="u-url mention">@ann@a.example</a> &lt;猫&gt; "#,
-        r#"<a href="&quot;T" class="mention hashtag" rel="tag">#Cat</a><br>#cats</p>"#,
+        r#"<a href="&quot;T" class="mention hashtag" rel="tag">#Cat</a><br>#cats</p><p><a href="P">P</a></p>"#,
     );
     let expected = json!({
-        "id": "", "type": "Note", "attributedTo": "", "url": "", "to": [PUBLIC], "cc": ["F", "A"],
+        "id": "", "type": "Note", "attributedTo": "", "url": "P", "to": [PUBLIC], "cc": ["F", "A"],
         "published": "1970-01-01T00:00:00.000Z", "updated": "1970-01-01T00:00:01.500Z",
-        "content": content, "sensitive": false,
+        "content": content, "sensitive": false, "contentMap": {"zh": content},
+        "likes": {"type": "Collection", "totalItems": 3},
         "tag": [
             {"type": "Hashtag", "name": "#cat", "href": "\"T"},
             {"type": "Mention", "name": "@ann@a.example", "href": "A"},
@@ -60,5 +64,32 @@ fn webfinger_resources_are_split() {
     }
     for resource in ["https://h/@mei", "acct:mei", "mei@", "a@b@c"] {
         assert_eq!(parse_account(resource), None);
+    }
+}
+
+#[test]
+fn an_address_becomes_a_link_without_the_text_around_it() {
+    for (text, href) in [
+        ("See https://a.test/x.", Some("https://a.test/x")),
+        (
+            "(https://a.test/Li_(river))",
+            Some("https://a.test/Li_(river)"),
+        ),
+        ("看https://a.test很好", Some("https://a.test")),
+        ("https://a.test/漓江，很好", Some("https://a.test/漓江")),
+        ("Http://a.test/?a&b#cat", Some("Http://a.test/?a&amp;b#cat")),
+        ("https://a.test/\"onclick=", Some("https://a.test/")),
+        ("https://a.test@b.test https:// javascript:a", None),
+    ] {
+        let actor = outgoing::Actor {
+            summary: text.into(),
+            ..Default::default()
+        }
+        .to_json();
+        assert_eq!(
+            actor["summary"].as_str().unwrap().split('"').nth(1),
+            href,
+            "{text}"
+        );
     }
 }

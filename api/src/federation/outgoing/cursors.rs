@@ -82,6 +82,8 @@ pub(super) enum Outcome {
     /// A retry would fail too.
     Rejected(String),
     Unauthorized,
+    /// With this status, either the inbox is gone, or a proxy responds while its server is down.
+    NoInbox(u16),
     Failed(String),
     /// The host has asked for a pause of at least this length.
     Throttled(Duration),
@@ -118,7 +120,7 @@ struct Cursor {
     /// Consecutive failures, and the last one.
     failures: u32,
     error: String,
-    /// Responses with 401 since the last success.
+    /// Retries that count against [`UNAUTHORIZED_RETRIES`], since the last success.
     unauthorized: u32,
 }
 
@@ -230,7 +232,17 @@ impl Cursors {
                 cursor.unauthorized += 1;
                 ("status 401".to_owned(), None)
             }
-            Outcome::Unauthorized | Outcome::Rejected(_) => return cursor.complete(),
+            Outcome::NoInbox(status) if may_split || id.inbox.is_some() => {
+                (format!("status {status}"), None)
+            }
+            // The inboxes of deleted accounts must not block their whole host.
+            Outcome::NoInbox(status) if cursor.unauthorized < UNAUTHORIZED_RETRIES => {
+                cursor.unauthorized += 1;
+                (format!("status {status}"), None)
+            }
+            Outcome::Unauthorized | Outcome::NoInbox(_) | Outcome::Rejected(_) => {
+                return cursor.complete();
+            }
             Outcome::Delivered => {
                 cursor.unauthorized = 0;
                 return cursor.complete();

@@ -15,7 +15,7 @@ use tokio::task::{JoinError, JoinSet};
 use tokio::time::Instant;
 
 use super::cursors::{CursorId, Cursors, Outcome};
-use super::queue::StoredQueue;
+use super::queue::{StoredQueue, Updates};
 use super::request::Sender;
 use super::{Federation, TIMEOUT};
 use crate::federation::client;
@@ -29,6 +29,7 @@ pub(super) struct Deliver {
 struct Term {
     number: Option<u64>,
     cursors: Cursors,
+    updates: Updates,
     requests: JoinSet<(CursorId, Outcome)>,
     /// The request whose end has woken the job.
     ended: Option<Result<(CursorId, Outcome), JoinError>>,
@@ -85,6 +86,7 @@ impl Term {
         Ok(Self {
             number,
             cursors: Cursors::resume(stored, end, node.timing, Instant::now()),
+            updates: Updates::default(),
             requests: JoinSet::new(),
             ended: None,
             settled_at: Instant::now(),
@@ -133,9 +135,11 @@ impl Term {
             allow_private: client::allows_private(&view)?,
             read_at,
         });
+        self.updates.refresh(&view)?;
         let queue = StoredQueue {
             view: &view,
             policy: Policy::read(&view)?,
+            updates: &self.updates,
         };
         self.cursors.plan(&queue, Instant::now(), |id, message| {
             let outcome = sender.clone().deliver(message);

@@ -1,5 +1,5 @@
 //! Reads the queue of changes: who gets a change, and what is sent.
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use model::engine::view::View;
 use model::error::Fault;
@@ -18,10 +18,72 @@ use crate::federation::documents;
 const TARGETS_MAX: usize = 100;
 /// After this time, only deletions and new keys are still delivered.
 const POST_LIFETIME_MS: u64 = 2 * 24 * 3_600 * 1_000;
+/// The number of changes that one call of [`Updates::refresh`] reads.
+const REFRESHED_MAX: usize = 10_000;
 
 pub(super) struct StoredQueue<'a, V> {
     pub(super) view: &'a V,
     pub(super) policy: Policy,
+    pub(super) updates: &'a Updates,
+}
+
+/// The last queued update of each object. The earlier ones would have the same content and recipients.
+#[derive(Default)]
+pub(super) struct Updates {
+    /// Numbers of changes; at most [`change::QUEUED_MAX`].
+    last: BTreeMap<Updated, u64>,
+    /// The first change that has not been read.
+    next: u64,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Updated {
+    Publication(u64),
+    Profile(UserId),
+    WithdrawnProfile(UserId),
+}
+
+impl Updates {
+    /// Reads the changes that were queued since the last call.
+    pub(super) fn refresh(&mut self, view: &impl View) -> Result<(), Fault> {
+        let bounds = change::bounds(view)?;
+        if self.next == bounds.next {
+            return Ok(());
+        }
+        let first = bounds
+            .first
+            .max(bounds.next.saturating_sub(change::QUEUED_MAX));
+        self.last.retain(|_, number| *number >= first);
+        for entry in change::list(view, self.next.max(first)).take(REFRESHED_MAX) {
+            let (number, change) = entry?;
+            self.last
+                .extend(Updated::by(&change).map(|it| (it, number)));
+            self.next = number + 1;
+        }
+        Ok(())
+    }
+
+    fn supersede(&self, number: u64, change: &Change) -> bool {
+        let last = Updated::by(change).and_then(|it| self.last.get(&it));
+        last.is_some_and(|last| *last > number)
+    }
+}
+
+impl Updated {
+    fn by(change: &Change) -> Option<Self> {
+        match change.kind {
+            Kind::Update { id, .. } => Some(Self::Publication(id)),
+            Kind::Profile { user } => Some(Self::Profile(user)),
+            Kind::ProfileWithdrawn { user } => Some(Self::WithdrawnProfile(user)),
+            Kind::Create { .. }
+            | Kind::Delete { .. }
+            | Kind::DeleteAt { .. }
+            | Kind::AccountDeleted { .. }
+            | Kind::Accept { .. }
+            | Kind::Reject { .. }
+            | Kind::KeyReplaced => None,
+        }
+    }
 }
 
 impl<V: View> Queue for StoredQueue<'_, V> {
@@ -92,10 +154,11 @@ impl<V: View> Queue for StoredQueue<'_, V> {
 }
 
 impl<V: View> StoredQueue<'_, V> {
-    /// Returns a change, if it is still queued and the domain policy lets it go to `host`.
+    /// Returns a change, if it is still queued, is not superseded, and the domain policy lets it go to `host`.
     fn change(&self, number: u64, host: &str) -> Result<Option<Change>, Fault> {
         let next = change::list(self.view, number).next().transpose()?;
         let change = next.filter(|it| it.0 == number).map(|it| it.1);
+        let change = change.filter(|it| !self.updates.supersede(number, it));
         Ok(change.filter(|it| it.is_deletion() || self.policy.permits(host)))
     }
 
@@ -106,10 +169,14 @@ impl<V: View> StoredQueue<'_, V> {
         host: &str,
     ) -> Result<BTreeSet<String>, Fault> {
         let users = match change.kind {
+            Kind::DeleteAt { host: ref only, .. } if only != host => return Ok(BTreeSet::new()),
             Kind::Create { author, post, .. }
             | Kind::Update { author, post, .. }
+            | Kind::DeleteAt { author, post, .. }
             | Kind::Delete { author, post, .. } => self.participants(author, post)?,
-            Kind::Profile { user } | Kind::AccountDeleted { user } => vec![user],
+            Kind::Profile { user }
+            | Kind::ProfileWithdrawn { user }
+            | Kind::AccountDeleted { user } => vec![user],
             Kind::Accept { follower, .. } | Kind::Reject { follower, .. } => vec![follower],
             Kind::KeyReplaced => Vec::from_iter(member),
         };

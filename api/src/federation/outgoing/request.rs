@@ -32,7 +32,10 @@ impl Sender {
             Outcome::Stale => return outcome,
             Outcome::Delivered => "ok",
             Outcome::Rejected(_) => "rejected",
-            Outcome::Unauthorized | Outcome::Failed(_) | Outcome::Throttled(_) => "failed",
+            Outcome::Unauthorized
+            | Outcome::NoInbox(_)
+            | Outcome::Failed(_)
+            | Outcome::Throttled(_) => "failed",
         };
         metrics::counter!("yin_federation_deliveries_total", "result" => result).increment(1);
         tracing::debug!(
@@ -112,6 +115,7 @@ fn classify(result: Result<Option<Response>, SendError>) -> Outcome {
     match (status, retry_after) {
         (200..300, _) => Outcome::Delivered,
         (401, _) => Outcome::Unauthorized,
+        (404 | 405, _) => Outcome::NoInbox(status),
         (429, _) | (503, Some(_)) => Outcome::Throttled(retry_after.unwrap_or_default()),
         // A temporary redirect usually leads to a maintenance page.
         (302 | 307 | 408 | 425 | 500 | 502.., _) => Outcome::Failed(format!("status {status}")),
@@ -135,7 +139,7 @@ mod tests {
             })))
         };
         let pause = Duration::from_secs(7);
-        for status in [301, 400, 403, 404, 410, 422, 501] {
+        for status in [301, 400, 403, 410, 422, 501] {
             assert!(
                 matches!(of(status, Some(pause)), Outcome::Rejected(_)),
                 "{status}"
@@ -144,6 +148,7 @@ mod tests {
         for status in [307, 408, 500, 502, 503, 522] {
             assert!(matches!(of(status, None), Outcome::Failed(_)), "{status}");
         }
+        assert_eq!(of(404, None), Outcome::NoInbox(404));
         assert_eq!(of(429, None), Outcome::Throttled(Duration::ZERO));
         assert_eq!(of(503, Some(pause)), Outcome::Throttled(pause));
     }

@@ -208,6 +208,7 @@ fn remote_accounts_are_not_found_and_do_not_rank() {
         let receive = Receive {
             actor: "https://a.example/cat".to_owned(),
             document: Some(Box::new(remote::Actor {
+                is_suspended: false,
                 name: "cat".to_owned(),
                 display_name,
                 bio,

@@ -292,6 +292,7 @@ commands! {
     156 SettleDeliveries in federation::delivery [since V0_11],
     160 Receive in federation::receive [since V0_11],
     161 CheckNotes in federation::note [since V0_11],
+    162 AddHost in federation::delivery [since V0_12],
 
     forms:
     82 SendVideo of SendMessage,
@@ -307,6 +308,7 @@ commands! {
     142 RecordImpressions of RecordViews [since V0_11],
     144 PublishDated of Publish [since V0_11],
     145 EditSchedule of EditVideo [since V0_11],
+    163 ReceiveSuspended of Receive [since V0_12],
     167 ExtendUpload of AppendUpload [since V0_12],
 }
 
@@ -369,7 +371,7 @@ impl Operation {
             // Without these, webhooks and push messages would be sent again and again.
             | O::AckEvents(_) | O::SettlePushes(_) | O::AckMail(_)
             // Withdrawals from other servers, and the replacement of a stolen key.
-            | O::ReviewPosts(_) | O::SettleDeliveries(_) | O::SetFederationKey(_) | O::CheckNotes(_)
+            | O::ReviewPosts(_) | O::SettleDeliveries(_) | O::SetFederationKey(_) | O::CheckNotes(_) | O::AddHost(_)
             // Settings, certificates, clocks, membership and backups.
             | O::ChangeSettings(_) | O::UpdateAcme(_) | O::RenewNode(_) | O::AdvanceClock(_) | O::PublishDue(_)
             | O::RequestRotation(_) | O::RotateKeys(_) | O::MarkExposedTotp(_) | O::RecordNodeKey(_)
@@ -379,7 +381,7 @@ impl Operation {
             O::Administer(it) => !matches!(it, Administer::Icon(Some(_)) | Administer::RetryJobs(_)),
             O::SetAvatar(it) => it.image.is_none(),
             O::Federate(it) => it.handle.is_none(),
-            O::Receive(it) => it.activity.is_withdrawal(),
+            O::Receive(it) => it.activity.is_withdrawal() || it.is_suspension(),
             O::SetSaved(it) => !it.is_on,
             O::LikeComment(it) => !it.is_on,
             O::PinComment(it) => !it.is_on,

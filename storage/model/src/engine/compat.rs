@@ -13,6 +13,7 @@ use crate::engine::key;
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
+use crate::federation::receive::Receive;
 use crate::id::VideoId;
 use crate::moderation::Decide;
 use crate::moderation::action::Measure;
@@ -77,6 +78,25 @@ impl Form for ExtendUpload {
             added: Some(added),
             ..base
         }
+    }
+}
+
+#[derive(Deserialize)]
+pub(super) struct ReceiveSuspended(Receive);
+
+impl Form for ReceiveSuspended {
+    type Command = Receive;
+
+    fn encode(it: &Receive) -> Option<impl Serialize> {
+        it.is_suspension().then_some(it)
+    }
+
+    fn decode(self) -> Receive {
+        let Self(mut base) = self;
+        if let Some(actor) = &mut base.document {
+            actor.is_suspended = true;
+        }
+        base
     }
 }
 

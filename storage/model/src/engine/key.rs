@@ -477,9 +477,11 @@ keys! {
     0xfe7b KnownHost { host: String } => delivery::Host [Global, Impersonal];
     /// The id of the activity with which a remote account follows.
     0xfe7c FollowActivity { follower: UserId, followee: UserId } => String [Custom, Derived];
+    /// A video that was withdrawn and has not returned, from level 13 on.
+    0xfe7d FormerlyShared { video: VideoId } => () [Custom, Derived];
 
     /// The actor id, inboxes and key of a remote account.
-    0xfe80 RemoteOf { user: UserId } => remote::RemoteAccount [User, Remote];
+    0xfe80 RemoteOf { user: UserId } => remote::RemoteAccount [User, Remote, Hides];
     /// A remote account, also after its deletion, by the SHA-256 of its actor id.
     0xfe81 RemoteByUrl { hash: FileHash } => UserId [Global, Remote];
     /// A user's remote followers, by a hash of their host.

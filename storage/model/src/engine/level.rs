@@ -89,6 +89,7 @@ impl RaiseLevel {
         }
         let is_upgrade = !tx.has_v0_10() && self.to >= V0_10;
         let reaches_v0_11 = !tx.has_v0_11() && self.to >= V0_11;
+        let reaches_v0_12 = !tx.has_v0_12() && self.to >= V0_12;
         if is_upgrade {
             tx.totals.level = V0_10;
             crate::moderation::upgrade(tx)?;
@@ -97,6 +98,10 @@ impl RaiseLevel {
         if reaches_v0_11 {
             crate::moderation::bar::upgrade(tx)?;
             crate::cluster::setting::limit_imports(tx)?;
+        }
+        if reaches_v0_12 {
+            // Withdraws the answers to comments that never left the site.
+            crate::federation::review::enqueue_site(tx)?;
         }
         Ok(Reply::Done)
     }

@@ -27,9 +27,7 @@ use crate::engine::command::Reply;
 use crate::engine::compat;
 use crate::engine::idempotency::KeyedReply;
 use crate::error::Fault;
-use crate::federation::{
-    change, delivery, member, note, post, receive::edge, remote, review, site,
-};
+use crate::federation::{change, delivery, member, note, post, receive::edge, review, site};
 use crate::id::{CommentId, MessageId, UserId, VideoId};
 use crate::moderation::Progress;
 use crate::moderation::action::{Action, Appeal};
@@ -88,7 +86,7 @@ pub trait Record: Serialize + DeserializeOwned {
     }
 }
 
-fn encode_as(version: u8, record: &impl Serialize) -> Vec<u8> {
+pub(crate) fn encode_as(version: u8, record: &impl Serialize) -> Vec<u8> {
     // Small records, such as counters, then need only one allocation.
     let mut bytes = Vec::with_capacity(64);
     bytes.push(version);
@@ -96,7 +94,7 @@ fn encode_as(version: u8, record: &impl Serialize) -> Vec<u8> {
         .expect("our records are plain data, which postcard always encodes")
 }
 
-fn unknown_version(found: u8, known: u8) -> Fault {
+pub(crate) fn unknown_version(found: u8, known: u8) -> Fault {
     Fault(format!(
         "a record has version {found}, but this build supports at most {known}: was it downgraded?"
     ))
@@ -131,7 +129,7 @@ records! {
 
     // Federation.
     change::Bounds, change::Change, delivery::Host, delivery::Progress, member::Member, post::Publication,
-    review::Review, site::Site, edge::Edge, edge::Receipt, note::RemoteNote, remote::RemoteAccount,
+    review::Review, site::Site, edge::Edge, edge::Receipt, note::RemoteNote,
 
     // Automatic HTTPS.
     crate::cluster::acme::AcmeState,

@@ -62,6 +62,17 @@ pub enum Kind {
     },
     /// All actors have a new key.
     KeyReplaced,
+    /// Replaces the profile with an empty one. Unlike the deletion of the actor, that can be reversed.
+    ProfileWithdrawn {
+        user: UserId,
+    },
+    /// Repeats a deletion for one server, which became known too late for it.
+    DeleteAt {
+        host: String,
+        author: UserId,
+        post: Post,
+        id: u64,
+    },
 }
 
 /// The queued changes have numbers in `first..next`, possibly with gaps.
@@ -76,7 +87,13 @@ pub struct Bounds {
 impl Change {
     #[must_use]
     pub fn is_deletion(&self) -> bool {
-        matches!(self.kind, Kind::Delete { .. } | Kind::AccountDeleted { .. })
+        matches!(
+            self.kind,
+            Kind::Delete { .. }
+                | Kind::DeleteAt { .. }
+                | Kind::AccountDeleted { .. }
+                | Kind::ProfileWithdrawn { .. }
+        )
     }
 
     /// Returns whether it stays queued despite an overflow.

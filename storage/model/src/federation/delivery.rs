@@ -3,15 +3,19 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::change;
+use super::change::{self, Kind};
+use super::post::Post;
+use super::remote;
 use crate::engine::command::Reply;
 use crate::engine::key;
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::Fault;
+use crate::id::UserId;
 
-/// A server that has had an account here. It is kept after their purges, so that deletions still reach it.
+/// A server that has had an account here, or has fetched or announced a post. It is never removed, so that deletions
+/// still reach it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Host {
     pub inbox: String,
@@ -40,6 +44,22 @@ pub struct Lag {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SettleDeliveries {
     pub progress: Progress,
+}
+
+/// Makes the server of `inbox` known, without an account. The entry node has verified its signature.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AddHost {
+    pub inbox: String,
+    /// What it got with one request. It is sent the deletions of those that were withdrawn since.
+    pub copies: Vec<PostCopy>,
+}
+
+/// A post that another server has, with the id of its publication.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PostCopy {
+    pub author: UserId,
+    pub post: Post,
+    pub id: u64,
 }
 
 /// Returns a known server. `host` is in lower case, and includes any port.
@@ -80,6 +100,47 @@ impl Progress {
     pub fn lowest(&self) -> u64 {
         let cursors = self.lagging.values().map(|it| it.cursor);
         cursors.fold(self.cursor, u64::min)
+    }
+}
+
+impl AddHost {
+    /// Returns whether the command would change anything.
+    pub fn is_needed(&self, view: &impl View) -> Result<bool, Fault> {
+        Ok(host(view, &remote::host_of(&self.inbox))?.is_none()
+            || !self.withdrawn(view)?.is_empty())
+    }
+
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let name = remote::host_of(&self.inbox);
+        if host(&tx.db, &name)?.is_none() {
+            note_host(tx, &name, &self.inbox)?;
+        }
+        for PostCopy { author, post, id } in self.withdrawn(&tx.db)? {
+            let host = name.clone();
+            change::push(
+                tx,
+                Kind::DeleteAt {
+                    host,
+                    author,
+                    post,
+                    id,
+                },
+            )?;
+        }
+        Ok(Reply::Done)
+    }
+
+    fn withdrawn(&self, view: &impl View) -> Result<Vec<PostCopy>, Fault> {
+        let mut withdrawn = Vec::new();
+        for copy in &self.copies {
+            if view
+                .read(&copy.post.key())?
+                .is_none_or(|it| it.id != copy.id)
+            {
+                withdrawn.push(*copy);
+            }
+        }
+        Ok(withdrawn)
     }
 }
 

@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::change::{self, Kind};
-use super::{Input, policy, post};
+use super::{Input, policy, post, review};
 use crate::account::registration::{self, NameForms};
 use crate::account::user;
 use crate::engine::command::Reply;
@@ -17,6 +17,7 @@ use crate::id::UserId;
 use crate::privacy::visibility::{self, UserState};
 use crate::privacy::{deletion, journal, reach};
 use crate::time::Timestamp;
+use crate::video::statistics::DAY_MS;
 
 /// A user who has ever opted in. After the account's deletion it is a stub with numbers only.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,9 +30,9 @@ pub struct Member {
     pub presence: Presence,
     /// The sequence number at which the member was last hidden, or 0. Earlier publications have ended.
     pub hidden_at: u64,
-    /// A hash of the profile that peers know; 0 while hidden.
+    /// A hash of the profile that peers know; 0 while it is withdrawn.
     pub profile: u64,
-    /// A UTC day, and the number of the member's videos that were withdrawn on it.
+    /// A UTC day, and how much of [`review::WITHDRAWALS_PER_DAY`] the member has used on it.
     pub withdrawals: (u64, u64),
 }
 
@@ -129,13 +130,21 @@ pub(super) fn reconcile(tx: &mut Transaction<'_, impl View>, user: UserId) -> Re
     };
     let mut new = old.clone();
     if is_federated(&tx.db, user)? {
-        (new.presence, new.profile) = (Presence::Visible, profile_hash(&tx.db, user)?);
+        new.presence = Presence::Visible;
+        let waits = tx.has_v0_12() && old.profile == 0 && old.exceeds_allowance(tx.now);
+        if !waits {
+            new.profile = profile_hash(&tx.db, user)?;
+        }
         if new.profile != old.profile {
             change::push(tx, Kind::Profile { user })?;
         }
     } else if old.presence == Presence::Visible {
         (new.presence, new.profile) = (Presence::Hidden, 0);
         new.hidden_at = tx.next_sequence();
+        if tx.has_v0_12() && old.profile != 0 {
+            new.count_withdrawals(tx.now, review::HIDING_COST);
+            change::push(tx, Kind::ProfileWithdrawn { user })?;
+        }
     }
     if new != old {
         tx.db.put(&key::MemberOf { user }, &new);
@@ -157,6 +166,20 @@ pub(super) fn announce_deletion(
         change::push(tx, Kind::AccountDeleted { user })?;
     }
     Ok(())
+}
+
+impl Member {
+    /// Returns whether what the member has withdrawn must wait for the next day before it returns.
+    pub(super) fn exceeds_allowance(&self, now: Timestamp) -> bool {
+        let (day, count) = self.withdrawals;
+        count > review::WITHDRAWALS_PER_DAY && day >= now.0 / DAY_MS
+    }
+
+    pub(super) fn count_withdrawals(&mut self, now: Timestamp, added: u64) {
+        let today = now.0 / DAY_MS;
+        let (day, count) = self.withdrawals;
+        self.withdrawals = (today, if day == today { count + added } else { added });
+    }
 }
 
 impl Federate {

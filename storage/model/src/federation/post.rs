@@ -10,7 +10,7 @@ use super::review::{self, Scope};
 use crate::engine::read::Read;
 use crate::engine::transaction::Transaction;
 use crate::engine::view::View;
-use crate::engine::{key, slot};
+use crate::engine::{key, level, slot};
 use crate::error::Fault;
 use crate::id::{CommentId, UserId, VideoId};
 use crate::privacy::journal;
@@ -212,6 +212,10 @@ fn evaluate_comment(
         && member::is_federated(view, record.author)?
         && let Some(parent) = current(view, Post::video(video))?
     {
+        let stored = view.read(&Post::comment(video, comment).key())?;
+        if !may_answer(view, video, stored.and_then(|it| it.parent))? {
+            return Ok(None);
+        }
         let text = hash(&record.text);
         return Ok(Some(Eligible {
             author: record.author,
@@ -221,6 +225,16 @@ fn evaluate_comment(
         }));
     }
     Ok(None)
+}
+
+/// Returns whether other servers know the comment `parent`, so that an answer to it may leave.
+fn may_answer(view: &impl View, video: VideoId, parent: Option<CommentId>) -> Result<bool, Fault> {
+    let Some(comment) = parent else {
+        return Ok(true);
+    };
+    Ok(view.has(&key::NoteOf { comment })?
+        || view.has(&Post::comment(video, comment).key())?
+        || level::of(view)? < level::V0_12)
 }
 
 /// Starts, updates or ends the publication of `post`, as the predicate requires.
@@ -238,19 +252,39 @@ pub(super) fn reconcile(
     if let Some(stored) = tx.db.read(&post.key())? {
         match eligible.filter(|it| it.continues(&stored)) {
             Some(eligible) => return update(tx, post, stored, eligible),
-            None => withdraw(tx, post, stored)?,
+            None => withdraw(tx, post, stored, cause)?,
         }
+    } else if let Some(comment) = post.comment
+        && !tx.db.has(&comment_key(post.video, comment))?
+    {
+        // It may have been a remote one.
+        review_answers(tx, post)?;
     }
     let may_start = cause == Cause::Shared || (is_video && cause != Cause::Checked);
     let Some(eligible) = eligible.filter(|_| may_start) else {
         return Ok(());
     };
     let author = eligible.author;
+    let parent = post.comment.and(tx.answered);
+    if !may_answer(&tx.db, post.video, parent)? {
+        return Ok(());
+    }
+    let former = key::FormerlyShared { video: post.video };
+    if is_video && tx.db.has(&former)? {
+        // A review lists videos only after it has waited for the allowance.
+        if cause != Cause::Listed
+            && member::of(&tx.db, author)?.is_some_and(|it| it.exceeds_allowance(tx.now))
+        {
+            review::enqueue(tx, Scope::User(author));
+            return Ok(());
+        }
+        tx.db.delete(&former);
+    }
     let id = tx.next_sequence();
     let publication = Publication {
         author,
         id,
-        parent: post.comment.and(tx.answered),
+        parent,
         updated: None,
         version: eligible.version,
         is_announced: !is_video || is_news(tx, post.video, cause)?,
@@ -312,28 +346,49 @@ fn withdraw(
     tx: &mut Transaction<'_, impl View>,
     post: Post,
     stored: Publication,
+    cause: Cause,
 ) -> Result<(), Fault> {
     let Publication { author, id, .. } = stored;
     let video = post.video;
     tx.db.delete(&post.key());
     tx.db.delete(&post.index_key(author));
     change::push(tx, Kind::Delete { author, post, id })?;
+    review_answers(tx, post)?;
     if post.comment.is_some() {
         return Ok(());
     }
-    let comment = tx.db.list::<key::PublicationOf>(video, None).next();
-    if comment.transpose()?.is_some() {
-        review::enqueue(tx, Scope::Comments(video));
-    }
-    review::count_withdrawal(tx, author)?;
-    // The other causes have journal entries of their own.
     let state = video::named(&tx.db, video)?.access.state;
+    let may_return = tx.has_v0_12() && state != VideoState::Deleted;
+    if may_return {
+        tx.db.put(&key::FormerlyShared { video }, &());
+    }
+    if let Some(mut member) = member::of(&tx.db, author)? {
+        let cost = match may_return && cause == Cause::Written {
+            true => review::HIDING_COST,
+            false => 1,
+        };
+        member.count_withdrawals(tx.now, cost);
+        tx.db.put(&key::MemberOf { user: author }, &member);
+    }
+    // The other causes have journal entries of their own.
     if matches!(state, VideoState::Live | VideoState::Held)
         && visibility::standing(&tx.db, author)?.state == UserState::Active
         && member::of(&tx.db, author)?.is_some_and(|it| it.is_on)
     {
         let sequence = tx.totals.sequence;
         journal::append(tx, vec![journal::Change::Withdrawn { video, sequence }])?;
+    }
+    Ok(())
+}
+
+/// Queues a review if a published comment may answer `post`, which other servers no longer have. An answer has a higher
+/// id than its parent, so one pass withdraws a whole chain.
+fn review_answers(tx: &mut Transaction<'_, impl View>, post: Post) -> Result<(), Fault> {
+    if post.comment.is_none() || tx.has_v0_12() {
+        let later = tx.db.list(post.video, Some(&post.key())).next();
+        if later.transpose()?.is_some() {
+            review::enqueue(tx, Scope::Comments(post.video));
+        }
     }
     Ok(())
 }

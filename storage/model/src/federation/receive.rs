@@ -21,7 +21,7 @@ use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::{CommentId, UserId, VideoId};
-use crate::moderation::report::Category;
+use crate::moderation::report::{Category, add_text};
 use crate::moderation::{FileReport, Subject};
 use crate::privacy::deletion;
 use crate::social::comment::{self, DeleteComment};
@@ -111,6 +111,10 @@ impl Receive {
             Err(Error::Rejected(reason)) => Ok(Effect::Rejected(reason)),
             Err(Error::Fault(fault)) => Err(fault),
         }
+    }
+
+    pub(crate) fn is_suspension(&self) -> bool {
+        self.document.as_ref().is_some_and(|it| it.is_suspended)
     }
 
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
@@ -272,7 +276,8 @@ fn flagged(view: &impl View, users: &[UserId], posts: &[Post]) -> Result<Vec<Sub
     Ok(subjects)
 }
 
-/// Files a report, which is never urgent. Returns false if the actor has one in the open case, or sent this one before.
+/// Files a report, which is never urgent. Returns false if it was sent before, or adds nothing to the actor's report
+/// in the open case.
 fn report(
     tx: &mut Transaction<'_, impl View>,
     id: &str,
@@ -283,8 +288,13 @@ fn report(
     let open = subject.open_case();
     let hash = remote::short_hash(&format!("{} {} {id} {text}", open.kind, open.object));
     let case = tx.db.read(&open)?.map(key::Newest);
-    if tx.db.has(&key::FlagBy { user, hash })?
-        || case.map_or(Ok(false), |case| tx.db.has(&key::ReportBy { user, case }))?
+    if tx.db.has(&key::FlagBy { user, hash })? {
+        return Ok(false);
+    }
+    // Servers send the reports of all their users as one actor.
+    if let Some(case) = case
+        && let Some(earlier) = tx.db.read(&key::ReportBy { user, case })?
+        && !(tx.has_v0_12() && add_text(tx, earlier, text)?)
     {
         return Ok(false);
     }

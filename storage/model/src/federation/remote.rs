@@ -12,6 +12,7 @@ use super::policy::Policy;
 use crate::engine::event::Event;
 use crate::engine::key::{self, Key};
 use crate::engine::read::Read;
+use crate::engine::record::Record;
 use crate::engine::transaction::Transaction;
 use crate::engine::view::View;
 use crate::engine::{record, slot};
@@ -28,6 +29,9 @@ pub struct Actor {
     pub display_name: String,
     pub bio: String,
     pub endpoints: Endpoints,
+    /// Its own server has suspended it. Needs level 13.
+    #[serde(skip)]
+    pub is_suspended: bool,
 }
 
 /// How to reach an actor, and to verify its requests.
@@ -51,6 +55,8 @@ pub struct RemoteAccount {
     /// Hashes of the display name and the bio as last received. A text that a moderator has reset stays empty until
     /// its writer changes it.
     pub text_hashes: [u64; 2],
+    /// Its own server has suspended it. This is independent of the decisions of this site's moderators.
+    pub is_suspended: bool,
 }
 
 /// Applies the domain policy to accounts. It reads the policy once, and only when it meets a remote account.
@@ -71,9 +77,33 @@ impl RemoteAccount {
     }
 }
 
+impl Record for RemoteAccount {
+    const VERSION: u8 = 2;
+
+    fn encode(&self) -> Vec<u8> {
+        match self.is_suspended {
+            true => record::encode_as(Self::VERSION, self),
+            false => record::encode_as(1, &(&self.id, &self.endpoints, self.text_hashes)),
+        }
+    }
+
+    fn migrate(version: u8, body: &[u8]) -> Result<Self, Fault> {
+        if version != 1 {
+            return Err(record::unknown_version(version, Self::VERSION));
+        }
+        let (id, endpoints, text_hashes) = record::read_body(body)?;
+        Ok(Self {
+            id,
+            endpoints,
+            text_hashes,
+            is_suspended: false,
+        })
+    }
+}
+
 impl Exclusions {
-    /// Returns the standing that the visibility rule uses, in which an account of an excluded domain is suspended.
-    /// It must not be stored.
+    /// Returns the standing that the visibility rule uses, in which an account is also suspended if its domain is
+    /// excluded or its own server has suspended it. It must not be stored.
     pub(crate) fn standing(
         &mut self,
         view: &impl View,
@@ -84,7 +114,9 @@ impl Exclusions {
         if user.is_remote() && standing.state == UserState::Active {
             let policy = self.0.take().map_or_else(|| Policy::read(view), Ok)?;
             let host = record.name.rsplit('@').next().unwrap_or_default();
-            if self.0.insert(policy).excludes(host) {
+            if self.0.insert(policy).excludes(host)
+                || account(view, user)?.is_some_and(|it| it.is_suspended)
+            {
                 standing.state = UserState::Suspended;
             }
         }
@@ -140,6 +172,11 @@ pub fn entries<K: Key>(view: &impl View) -> impl Iterator<Item = Result<(K, K::V
     view.list_from::<K>((), K::prefix(UserId::FIRST_REMOTE))
 }
 
+/// Returns whether `user` is a remote account that is suspended here or on its server, or whose domain is excluded.
+pub(crate) fn is_hidden(view: &impl View, user: UserId) -> Result<bool, Fault> {
+    Ok(user.is_remote() && visibility::shown_standing(view, user)?.state == UserState::Suspended)
+}
+
 pub(crate) fn actor_key(actor: &str) -> key::RemoteByUrl {
     key::RemoteByUrl { hash: hash(actor) }
 }
@@ -191,10 +228,11 @@ pub(super) fn update(
     let mut record = visibility::referenced(&tx.db, user)?;
     let mut new = RemoteAccount {
         endpoints: actor.endpoints,
+        is_suspended: actor.is_suspended,
         ..old.clone()
     };
     // A suspended account may only replace its endpoints, which it needs to delete its comments.
-    if record.standing.state == UserState::Active {
+    if record.standing.state == UserState::Active && !actor.is_suspended {
         let texts = [
             (&mut record.display_name, actor.display_name),
             (&mut record.bio, actor.bio),

@@ -13,13 +13,14 @@ use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::{UserId, VideoId};
 use crate::time;
-use crate::video::statistics::DAY_MS;
 
 /// The maximum number of keys that one step visits.
 pub const REVIEW_MAX: u32 = 500;
 /// After this many withdrawals, a member's videos return only on the next UTC day. Each costs a request to every known
 /// server, and one command can cause thousands.
 pub const WITHDRAWALS_PER_DAY: u64 = 1_000;
+/// From level 13 on, hiding one video or the whole account counts as this many, so it can be reversed twice a day.
+pub(super) const HIDING_COST: u64 = WITHDRAWALS_PER_DAY / 3 + 1;
 /// The number of keys that the command which queues a review visits itself.
 pub(super) const FIRST_STEP: usize = 50;
 
@@ -61,19 +62,6 @@ pub(crate) fn enqueue_site(tx: &mut Transaction<'_, impl View>) -> Result<(), Fa
     let first = member::list(&tx.db, UserId(0)).next().transpose()?;
     if first.is_some() {
         enqueue(tx, Scope::Site);
-    }
-    Ok(())
-}
-
-pub(super) fn count_withdrawal(
-    tx: &mut Transaction<'_, impl View>,
-    user: UserId,
-) -> Result<(), Fault> {
-    if let Some(mut member) = member::of(&tx.db, user)? {
-        let today = tx.now.0 / DAY_MS;
-        let (day, count) = member.withdrawals;
-        member.withdrawals = (today, if day == today { count + 1 } else { 1 });
-        tx.db.put(&key::MemberOf { user }, &member);
     }
     Ok(())
 }
@@ -138,6 +126,10 @@ impl Review {
                 }
             }
             Scope::User(user) if self.is_publishing => {
+                if tx.has_v0_12() {
+                    // The profile may have waited too.
+                    member::reconcile(tx, user)?;
+                }
                 let keys = self.advance::<key::PublishedBy>(&tx.db, user, budget)?;
                 for key in keys.iter().rev() {
                     post::reconcile(tx, Post::video(key.video.0), Cause::Listed)?;
@@ -173,11 +165,11 @@ impl Review {
 fn next(view: &impl View) -> Result<Option<(Scope, Review)>, Fault> {
     for entry in view.list::<key::QueuedReview>((), None) {
         let (key, review) = entry?;
-        if review.is_publishing {
-            let (day, count) = member::of(view, key.user)?.unwrap_or_default().withdrawals;
-            if count > WITHDRAWALS_PER_DAY && day >= time::log_time(view)?.0 / DAY_MS {
-                continue;
-            }
+        if review.is_publishing
+            && let Some(member) = member::of(view, key.user)?
+            && member.exceeds_allowance(time::log_time(view)?)
+        {
+            continue;
         }
         let scope = match (key.user, key.video) {
             (UserId(0), VideoId(0)) => Scope::Site,

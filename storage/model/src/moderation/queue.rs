@@ -10,6 +10,7 @@ use crate::engine::key;
 use crate::engine::read::Read;
 use crate::engine::view::View;
 use crate::error::Fault;
+use crate::federation::remote;
 use crate::id::{UserId, VideoId};
 use crate::page::Page;
 use crate::privacy::visibility::{self, Context, UserState, VideoState};
@@ -60,7 +61,7 @@ pub struct QueueItem {
     /// See [`case::version`].
     pub version: u64,
     pub report_count: u64,
-    /// The earliest ones, and the earliest of each category.
+    /// The earliest ones, and the earliest of each category, except those of hidden remote accounts.
     pub reports: Vec<Report>,
     pub appealed: Option<ActionItem>,
 }
@@ -121,7 +122,7 @@ impl Queue {
     }
 
     /// Returns whether the entry `id` passes `filter`, is not about `viewer`, and is not a held video that its author
-    /// keeps private.
+    /// keeps private. A case that only hidden remote accounts have reported needs a filter for its user.
     pub fn shows(
         self,
         view: &impl View,
@@ -129,6 +130,12 @@ impl Queue {
         filter: Filter,
         id: u64,
     ) -> Result<bool, Fault> {
+        if self == Self::Reports
+            && filter.user.is_none()
+            && earliest_reports(view, id, 1)?.is_empty()
+        {
+            return Ok(false);
+        }
         let Target { user, subject } = match self {
             Self::Reports => named(view, &key::CaseById { case: id })?.target,
             Self::Appeals => action::get(view, id)?.action.target,
@@ -241,13 +248,10 @@ impl QueueItem {
             .map(|entry| Ok(entry?.1));
         self.evidence = first(evidence, EVIDENCE_SHOWN_MAX)?;
         self.evidence.sort_by_key(|it| it.since);
-        let earliest = view
-            .list::<key::ReportIn>(case, None)
-            .map(|entry| Ok(entry?.0.report));
-        let mut ids = BTreeSet::from_iter(first(earliest, REPORTS_SHOWN_MAX)?);
+        let mut ids = earliest_reports(view, case, REPORTS_SHOWN_MAX)?;
         ids.extend(&self.summary.samples);
         for report in ids {
-            self.reports.push(named(view, &key::ReportById { report })?);
+            self.reports.extend(shown_report(view, report)?);
         }
         Ok(())
     }
@@ -269,4 +273,26 @@ pub fn site_counts(view: &impl View) -> Result<SiteCounts, Fault> {
         }
     }
     Ok(site_counts)
+}
+
+/// Returns the ids of the first `limit` reports of a case that are shown.
+fn earliest_reports(view: &impl View, case: u64, limit: usize) -> Result<BTreeSet<u64>, Fault> {
+    let mut ids = BTreeSet::new();
+    let mut listed = view.list::<key::ReportIn>(case, None);
+    while ids.len() < limit
+        && let Some(entry) = listed.next()
+    {
+        let id = entry?.0.report;
+        ids.extend(shown_report(view, id)?.map(|_| id));
+    }
+    Ok(ids)
+}
+
+/// Returns a report, unless it comes from a hidden remote account.
+fn shown_report(view: &impl View, report: u64) -> Result<Option<Report>, Fault> {
+    let record = named(view, &key::ReportById { report })?;
+    match record.reporter {
+        Some(user) if remote::is_hidden(view, user)? => Ok(None),
+        _ => Ok(Some(record)),
+    }
 }

@@ -19,6 +19,11 @@ use crate::social::message::{self, UserPair};
 use crate::time::Timestamp;
 use crate::video::details;
 
+/// The number of texts that the report of a remote account collects.
+const TEXTS_MAX: usize = 10;
+/// No received text contains two empty lines in a row.
+const TEXT_SEPARATOR: &str = "\n\n\n";
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Category {
     Spam,
@@ -136,6 +141,25 @@ pub fn by_user(
         let (_, report) = entry?;
         item(view, report, named(view, &key::ReportById { report })?)
     })
+}
+
+/// Appends a text to a report. Returns false if it is empty or a repeat, or the report has [`TEXTS_MAX`] already.
+pub(crate) fn add_text(
+    tx: &mut Transaction<'_, impl View>,
+    report: u64,
+    text: &str,
+) -> Result<bool, Fault> {
+    let mut record = named(&tx.db, &key::ReportById { report })?;
+    let mut texts = Vec::from_iter(record.text.split_terminator(TEXT_SEPARATOR));
+    if text.is_empty() || texts.contains(&text) || texts.len() >= TEXTS_MAX {
+        return Ok(false);
+    }
+    texts.push(text);
+    record.text = texts.join(TEXT_SEPARATOR);
+    tx.db.put(&key::ReportById { report }, &record);
+    let target = named(&tx.db, &key::CaseById { case: record.case })?.target;
+    tx.emit(Event::ReportFiled { report, target });
+    Ok(true)
 }
 
 fn item(view: &impl View, id: u64, report: Report) -> Result<ReportItem, Fault> {

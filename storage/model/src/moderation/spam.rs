@@ -76,9 +76,14 @@ pub fn account(
     let Some(profile) = user::profile(view, viewer, user)? else {
         return Ok(None);
     };
+    let record = named(view, &key::UserById { user })?;
     Ok(Some(AccountItem {
-        profile,
-        registered: named(view, &key::UserById { user })?.registered,
+        // An account that only its domain or its own server hides still awaits a decision.
+        profile: Profile {
+            standing: record.standing,
+            ..profile
+        },
+        registered: record.registered,
         invitation: view.read(&key::InvitedWith { user })?,
         comment_count: count::<key::CommentBy>(view, user)?,
         stored_bytes: quota::stored_bytes(view, user)?,
@@ -86,7 +91,8 @@ pub fn account(
     }))
 }
 
-/// Returns the accounts that pass `filter`, newest first. The sort key is the number of the account.
+/// Returns the accounts that pass `filter`: the members, newest first, and then the remote ones, oldest first.
+/// The sort key is the number of the account.
 pub fn accounts(
     view: &impl View,
     viewer: Option<UserId>,
@@ -94,10 +100,20 @@ pub fn accounts(
     after: Option<u64>,
     limit: usize,
 ) -> Result<Page<AccountItem>, Fault> {
-    let mut end = after
-        .unwrap_or(u64::MAX)
-        .min(view.read(&key::Watermarks {})?.unwrap_or_default().users + 1);
-    let ids = std::iter::from_fn(|| {
+    let members_end = view.read(&key::Watermarks {})?.unwrap_or_default().users + 1;
+    let last = after.map(|number| UserId(number.saturating_mul(1 << SLOT_BITS)));
+    let (mut end, first_remote) = match last.filter(|it| it.is_remote()) {
+        Some(last) => (0, last.0.saturating_add(1 << SLOT_BITS)),
+        None => (
+            after.unwrap_or(u64::MAX).min(members_end),
+            UserId::FIRST_REMOTE.0,
+        ),
+    };
+    let remote = view
+        .list_from::<key::UserById>((), key::UserById::prefix(first_remote))
+        .take_while(|_| filter.invitation.is_none() && filter.role == Role::User)
+        .map(|entry| entry.map(|(key, _)| (key.user.0 >> SLOT_BITS, key.user)));
+    let members = std::iter::from_fn(|| {
         let found = last_before(view, end).transpose()?;
         Some(found.map(|user| {
             end = user.0 >> SLOT_BITS;
@@ -106,7 +122,7 @@ pub fn accounts(
     });
     let invitation = filter.invitation;
     let text = user::fold_name(filter.text);
-    Page::collect(ids, limit, |users| {
+    Page::collect(members.chain(remote), limit, |users| {
         let mut items = Vec::new();
         for user in users {
             let record = named(view, &key::UserById { user })?;

@@ -331,6 +331,7 @@ impl<V: View> Recorder<'_, V> {
         };
         let standing = self.2.standing(self.0, user, &record)?;
         if standing != record.standing {
+            self.1.push(key::RemoteOf { user }.bytes());
             for setting in [
                 policy::MODE,
                 policy::ALLOWED_DOMAINS,

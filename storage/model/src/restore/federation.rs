@@ -28,7 +28,13 @@ pub(super) fn member<V: View>(
     key: key::MemberOf,
 ) -> Result<(), Error> {
     if let (Some(mut new), true) = (latest.read(&key)?, has_user(tx, latest, key.user)?) {
-        new.is_on &= tx.db.read(&key)?.is_some_and(|it| it.is_on);
+        let old = tx.db.read(&key)?.unwrap_or_default();
+        new.is_on &= old.is_on;
+        if tx.has_v0_12() && new.presence == member::Presence::Hidden {
+            // The review then withdraws the profile again, because that change may not have been delivered.
+            new.presence = old.presence;
+            new.profile = old.profile;
+        }
         tx.totals.sequence = tx.totals.sequence.max(new.hidden_at);
         member::store(tx, key.user, &new);
     }

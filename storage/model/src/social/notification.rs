@@ -172,7 +172,13 @@ pub(crate) fn liked(
         Some(counted) => query::like_count(&tx.db, topic)? > counted,
         None => false,
     };
-    if is_counted || tx.db.has(&key::FavoriteEnded { video, user })? {
+    let needs_name = match &group {
+        Some(it) if tx.has_v0_12() && are_remote(&it.actors) => {
+            !user.is_remote() || query::is_from_hidden_remotes(&tx.db, it)?
+        }
+        _ => false,
+    };
+    if (is_counted && !needs_name) || tx.db.has(&key::FavoriteEnded { video, user })? {
         return Ok(());
     }
     // A deleted user's video cannot be liked.
@@ -306,10 +312,21 @@ fn join(
         group.actors.retain(|it| it.user != user);
         group.actors.insert(0, Actor { user, comment });
         group.others += u64::from(group.actors.len() > ACTORS_MAX);
+        // One member stays named, so that blocking a domain does not hide the group.
+        if tx.has_v0_12()
+            && group
+                .actors
+                .get(ACTORS_MAX)
+                .is_some_and(|it| !it.user.is_remote())
+            && are_remote(&group.actors[..ACTORS_MAX])
+        {
+            group.actors.remove(ACTORS_MAX - 1);
+        }
         group.actors.truncate(ACTORS_MAX);
     }
     if topic.kind == Kind::Like && group.actors.len() >= LIKERS_MAX {
-        group.counted_likes = Some(query::like_count(&tx.db, topic)?);
+        let likes = query::like_count(&tx.db, topic)?;
+        group.counted_likes = Some(group.counted_likes.map_or(likes, |it| likes.min(it + 1)));
     }
     tx.db.put(&key, &group);
     let id = group.id;
@@ -333,6 +350,10 @@ pub(crate) fn forget_user(tx: &mut Transaction<'_, impl View>, user: UserId) -> 
         tx.db.delete(&key);
     }
     Ok(())
+}
+
+fn are_remote(actors: &[Actor]) -> bool {
+    !actors.is_empty() && actors.iter().all(|it| it.user.is_remote())
 }
 
 /// Returns whether a stored notification of `user` names `actor` for `topic`.

@@ -20,6 +20,10 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         let follow = key::Follows { follower, followee };
         audit.expect_that(&key, &follow, "a follow", |_| true)?;
     }
+    for entry in audit.view.list((), None) {
+        let (key @ key::FormerlyShared { video }, ()) = entry?;
+        audit.expect_that(&key, &key::VideoById { video }, "a video", |_| true)?;
+    }
     let bounds = change::bounds(audit.view)?;
     let mut deletions = 0;
     for entry in change::list(audit.view, 0) {

@@ -301,6 +301,7 @@ const OPTIONAL: &[&str] = &[
     "FolderOf",
     "DeliveryProgress",
     "FollowActivity",
+    "FormerlyShared",
     "EdgeById",
     "MutedWordsOf",
     "PinnedComment",

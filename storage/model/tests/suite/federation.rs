@@ -4,6 +4,7 @@ use model::cluster::rebootstrap::rebootstrap;
 use model::cluster::timeline::Cause;
 use model::engine::command::Operation;
 use model::engine::key::{self, Key};
+use model::engine::read::Read as _;
 use model::engine::record::Record as _;
 use model::federation::change::{self, Change, Kind};
 use model::federation::delivery::{Host, Lag, Progress, SettleDeliveries};
@@ -82,7 +83,7 @@ pub(crate) fn records(out: &mut String) {
         Kind::Profile { user }, Kind::AccountDeleted { user },
         Kind::Accept { follower: author, followee: user, follow: "f".into() },
         Kind::Reject { follower: author, followee: user, follow: "f".into() },
-        Kind::KeyReplaced,
+        Kind::KeyReplaced, Kind::ProfileWithdrawn { user }, Kind::DeleteAt { host: "h".into(), author, post, id },
     ] {
         line(out, "change::Change", &Change { time: Timestamp(9), sequence: 8, kind });
     }
@@ -99,6 +100,20 @@ pub(crate) fn add_data(world: &mut World) {
     for value in ["false", "true"] {
         world.run("", world.setting("site.reach", value));
     }
+    let shared = world
+        .memory
+        .list::<key::VideoById>((), None)
+        .next()
+        .unwrap()
+        .unwrap()
+        .0;
+    put(
+        world,
+        &key::FormerlyShared {
+            video: shared.video,
+        },
+        &(),
+    );
     let user = UserId(0);
     let video = VideoId(1);
     put(
@@ -107,6 +122,17 @@ pub(crate) fn add_data(world: &mut World) {
         &Review::default(),
     );
     put(world, &key::WithdrawnVideo { video }, &1);
+}
+
+/// Returns the changes for one of [`CAUSES`].
+fn withdrawals(cause: &str) -> &'static str {
+    if cause.contains("v1") {
+        "-v1 -c1"
+    } else if cause.contains("site.reach") {
+        "!alice !bob -v1 -c1"
+    } else {
+        "!alice -v1 -c1"
+    }
 }
 
 fn put<K: Key>(world: &mut World, key: &K, value: &K::Value) {
@@ -119,14 +145,18 @@ struct Site(Player);
 
 impl Site {
     fn new() -> Self {
-        let mut site = Self(Player::at_latest_level());
+        Self::with(Player::at_latest_level())
+    }
+
+    fn with(player: Player) -> Self {
+        let mut site = Self(player);
         site.run("bootstrap; register alice; register bob; register carol");
         site.run("configure federation.mode open; alice: federate alice; bob: federate b");
         site.expect("alice: publish a; bob: add_comment v1 hi", "+v1 +c1");
         site
     }
 
-    /// Runs commands, and returns the changes that they queue: `+` creates, `~` updates and `-` deletes.
+    /// Runs commands, and returns the changes that they queue: `+` creates, `~` updates, `-` deletes, and `!` empties.
     fn run(&mut self, commands: &str) -> String {
         let from = change::bounds(&self.0.world.memory).unwrap().next;
         for command in commands.split("; ") {
@@ -144,6 +174,7 @@ impl Site {
             Kind::Delete { post, .. } => format!("-{}", name(post)),
             Kind::Profile { user } => format!("~{user:?}"),
             Kind::AccountDeleted { user } => format!("-{user:?}"),
+            Kind::ProfileWithdrawn { user } => format!("!{user:?}"),
             other => format!("{other:?}"),
         });
         self.0.named(Vec::from_iter(changes).join(" "))
@@ -172,7 +203,7 @@ fn every_cause_deletes_the_video_and_its_reversal_creates_a_new_id() {
     for (cause, reversal) in CAUSES {
         let mut site = Site::new();
         let old = site.publication().unwrap();
-        site.expect(cause, "-v1 -c1");
+        site.expect(cause, withdrawals(cause));
         assert_eq!(site.publication(), None, "{cause}");
         assert!(site.run(reversal).ends_with("+v1"), "{reversal}");
         assert!(site.publication().unwrap().id > old.id, "{reversal}");
@@ -184,7 +215,7 @@ fn what_happens_while_off_is_queued_when_the_mode_returns() {
     for (cause, _) in CAUSES {
         let mut site = Site::new();
         site.expect(&format!("configure federation.mode off; {cause}"), "");
-        site.expect("configure federation.mode allowlist", "-v1 -c1");
+        site.expect("configure federation.mode allowlist", withdrawals(cause));
     }
     let mut site = Site::new();
     site.expect("configure federation.mode off; alice: publish b", "");
@@ -203,11 +234,14 @@ fn each_command_queues_its_changes() {
         ("carol: publish b; bob: add_comment v2 hi; carol: add_comment v1 hi; carol: edit_profile bio=b", ""),
         ("alice: publish b audience=followers; alice: add_comment v2 hi; alice: edit_video v2 audience=public", "+v2"),
         ("bob: edit_comment v1 comment=c1; alice: add_reply v1 c1 re; bob: delete_comment v1 c1", "~c1 +c2 -c1 -c2"),
-        ("decide operator suspend user=bob", "-c1"),
+        ("decide operator suspend user=bob", "!bob -c1"),
+        ("carol: add_comment v1 q; alice: add_reply v1 c2 a; bob: add_reply v1 c3 b; carol: add_reply v1 c1 c; bob: add_reply v1 c5 d", ""),
+        ("alice: add_reply v1 c1 a; alice: add_reply v1 c2 b; bob: federate", "+c2 +c3 !bob -c1 -c2 -c3"),
+        ("alice: add_reply v1 c1 a; bob: add_reply v1 c2 b; alice: delete_comment v1 c2", "+c2 +c3 -c2 -c3"),
         ("decide operator take_down video=v1 comment=c1", "-c1"),
         ("alice: delete_video v1; purge v1 part=video", "-v1 -c1"),
         ("alice: delete_account; purge alice part=account", "-v1 -alice -c1"),
-        ("bob: federate; bob: delete_account", "-c1 -bob"),
+        ("bob: federate; bob: delete_account", "!bob -c1 -bob"),
         ("alice: publish b need=playable; claim_job v2 task=backfill; finish_job v2 task=backfill", ""),
         ("announce_transcoder yes; alice: publish b need=playable; claim_job v2; finish_job v2 file=r", "+v2"),
         ("alice: publish_dated b created=1; alice: delete_video v2", "-v2"),
@@ -220,17 +254,57 @@ fn each_command_queues_its_changes() {
 #[test]
 fn a_reply_names_the_comment_that_it_answers() {
     let mut site = Site::new();
-    site.run("carol: add_reply v1 c1 a; alice: add_reply v1 c2 b");
+    site.run("bob: add_reply v1 c1 a; alice: add_reply v1 c2 b");
     let reply = Post::comment(site.0.video("v1"), site.0.comment("c3"));
     let found = post::current(&site.0.world.memory, reply).unwrap();
     assert_eq!(found.unwrap().parent, Some(site.0.comment("c2")));
 }
 
 #[test]
+fn level_12_keeps_its_rules_and_the_upgrade_withdraws_answers_to_local_comments() {
+    let mut player = Player::default();
+    player.play(Line::parse("> raise_level 12").unwrap());
+    let mut site = Site::with(player);
+    site.expect("carol: add_comment v1 q; alice: add_reply v1 c2 a", "+c3");
+    site.run("bob: delete_comment v1 c1; bob: publish b");
+    for _ in 0..4 {
+        site.expect("bob: federate; bob: federate b", "-v2 ~bob +v2");
+    }
+    site.expect("raise_level latest; review_posts", "-c3");
+}
+
+#[test]
+fn after_three_withdrawals_a_video_returns_the_next_day_and_new_ones_leave_at_once() {
+    for ((cause, reversal), today, tomorrow) in [
+        (CAUSES[2], "-v1 -c1 +v1 -v1 +v1 -v1", "+v1"),
+        (
+            CAUSES[5],
+            "!alice -v1 -c1 ~alice +v1 !alice -v1 ~alice +v1 !alice -v1",
+            "~alice +v1",
+        ),
+    ] {
+        let mut site = Site::new();
+        site.expect(&[cause, reversal].repeat(15).join("; "), today);
+        site.expect("alice: edit_video v1 title=t; review_posts", "");
+        assert_eq!(site.publication(), None);
+        site.expect(
+            "alice: publish b audience=private; alice: edit_video v2 audience=public",
+            "+v2",
+        );
+        site.expect("alice: edit_video v2 audience=private", "-v2");
+        site.0.world.now += DAY_MS;
+        site.expect("sweep; review_posts", tomorrow);
+    }
+}
+
+#[test]
 fn an_old_video_is_announced_only_by_itself() {
     let mut site = Site::new();
     site.0.world.now += 8 * DAY_MS;
-    site.expect("alice: federate; alice: federate alice", "-v1 -c1 ~alice");
+    site.expect(
+        "alice: federate; alice: federate alice",
+        "!alice -v1 -c1 ~alice",
+    );
     site.expect(CAUSES[2].0, "-v1");
     site.expect(CAUSES[2].1, "+v1");
 }
@@ -241,14 +315,14 @@ fn slow_a_large_account_is_hidden_at_once_and_returns_at_most_daily() {
     let titles = (0..review::WITHDRAWALS_PER_DAY).map(|it| it.to_string());
     let videos = Vec::from_iter(titles.map(|it| site.0.world.publish("alice", &it)));
     let first = site.run("alice: limit_reach on; alice: limit_reach off");
-    assert!(first.split(' ').count() <= 101);
+    assert!(first.split(' ').count() <= 102);
     // No step has reached it, but a peer may have seen that it was gone.
     let last = Post::video(*videos.last().unwrap());
     assert_eq!(post::current(&site.0.world.memory, last), Ok(None));
     let all = first + &site.finish_reviews();
     assert_eq!(["-", "+"].map(|it| all.matches(it).count()), [1_002, 0]);
     site.0.world.now += DAY_MS;
-    site.run("sweep; settle_deliveries n=2005");
+    site.run("sweep; settle_deliveries n=2006");
     assert_eq!(change::bounds(&site.0.world.memory).unwrap().first, 1_000);
     assert_eq!(site.finish_reviews().matches('+').count(), 1_001);
 }
@@ -277,10 +351,10 @@ fn a_restore_repeats_withdrawals_from_the_latest_state_or_the_journal_alone() {
         backup.commit(journal::repeat(&backup, &entries).unwrap());
 
         site.0.world.restore();
-        assert_eq!(site.finish_reviews(), "-v1 -c1", "{cause}");
+        assert_eq!(site.finish_reviews(), withdrawals(cause), "{cause}");
         assert!(site.run(reversal).ends_with("+v1"), "{reversal}");
         site.0.world.memory = backup;
-        assert_eq!(site.finish_reviews(), "-v1 -c1", "{cause}");
+        assert!(site.finish_reviews().ends_with("-v1 -c1"), "{cause}");
     }
 }
 
@@ -309,7 +383,7 @@ fn a_restore_adopts_what_peers_know_and_turns_the_mode_off() {
     assert_eq!(site::stored(memory).unwrap().unwrap().key.0, b"1");
     let carol = member::by_handle(memory, "C").unwrap().unwrap();
     assert_eq!(member::is_federated(memory, carol), Ok(false));
-    site.expect("configure federation.mode open", "-c1");
+    site.expect("configure federation.mode open", "!carol -c1");
     assert_eq!(site.publication(), known);
 }
 

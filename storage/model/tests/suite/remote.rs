@@ -5,6 +5,7 @@ mod rules;
 use model::engine::command::{Operation, Reply};
 use model::engine::read::Read as _;
 use model::engine::{key, level};
+use model::federation::delivery::{AddHost, PostCopy};
 use model::federation::member::Federate;
 use model::federation::note::{CheckNotes, Note};
 use model::federation::receive::{Activity, Effect, Post, Receive, Relation};
@@ -31,12 +32,14 @@ struct Site {
     video: VideoId,
 }
 
-pub(crate) fn operations() -> [Operation; 2] {
+pub(crate) fn operations() -> [Operation; 4] {
     let kept = vec![CommentId(3)];
     let gone = vec![CommentId(300)];
     [
         from(ANN, reply(Post::Video(VideoId(2)), ANN, "1")).into(),
         CheckNotes { kept, gone }.into(),
+        add_host(UserId(1), VideoId(2), 300),
+        suspension(ANN).into(),
     ]
 }
 
@@ -47,6 +50,12 @@ pub(crate) fn operation(
     video: Option<VideoId>,
     user: Option<UserId>,
 ) -> Option<Operation> {
+    if word == "add_host" {
+        return Some(add_host(user?, video?, args.number("id")?));
+    }
+    if word == "receive_suspended" {
+        return Some(suspension(args.word(0)).into());
+    }
     if word == "check_notes" {
         let [kept, gone] =
             ["kept", "gone"].map(|it| Vec::from_iter(args.number(it).map(CommentId)));
@@ -93,6 +102,12 @@ pub(crate) fn records(out: &mut String) {
     line(out, "edge::Receipt", &first::<key::ReceiptOf>(&world));
     line(out, "edge::Edge", &first::<key::EdgeById>(&world));
     line(out, "note::RemoteNote", &first::<key::NoteOf>(&world));
+    world.run("", suspension(ANN).into());
+    line(
+        out,
+        "remote::RemoteAccount",
+        &first::<key::RemoteOf>(&world),
+    );
 }
 
 fn url(address: &str) -> String {
@@ -106,6 +121,7 @@ fn from(address: &str, activity: Activity) -> Receive {
         name: address.split('@').next().unwrap().to_owned(),
         display_name: "d".to_owned(),
         bio: "b".to_owned(),
+        is_suspended: false,
         endpoints: Endpoints {
             url: format!("{actor}.html"),
             inbox: format!("{actor}/inbox"),
@@ -119,6 +135,19 @@ fn from(address: &str, activity: Activity) -> Receive {
         document,
         activity,
     }
+}
+
+fn suspension(address: &str) -> Receive {
+    let mut update = from(address, Activity::UpdateActor);
+    update.document.as_mut().unwrap().is_suspended = true;
+    update
+}
+
+fn add_host(author: UserId, video: VideoId, id: u64) -> Operation {
+    let post = model::federation::post::Post::video(video);
+    let inbox = "https://h.test/inbox".to_owned();
+    let copies = vec![PostCopy { author, post, id }];
+    AddHost { inbox, copies }.into()
 }
 
 fn add(id: &str, relation: Relation) -> Activity {

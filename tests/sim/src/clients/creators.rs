@@ -11,14 +11,16 @@ use model::account::token::TokenHash;
 use model::cluster::setting::ChangeSettings;
 use model::engine::command::{Operation, Reply};
 use model::federation::member::Federate;
+use model::federation::note::Note;
 use model::federation::policy::MODE;
-use model::federation::receive::{Activity, Receive, Relation};
+use model::federation::receive::{Activity, Post, Receive, Relation};
 use model::federation::remote::{Actor, Endpoints};
 use model::id::{UserId, VideoId};
 use model::privacy::deletion::{DeleteVideo, ForceDelete};
 use model::privacy::reach::LimitReach;
 use model::privacy::visibility::{Audience, Labels};
 use model::privacy::{SetPrivacy, Sharing};
+use model::social::comment::{self, AddReply};
 use model::time::{self, Timestamp};
 use model::video::EditVideo;
 use model::video::media::Need;
@@ -28,9 +30,12 @@ use tokio::time::{sleep, timeout};
 use super::ClientContext;
 use super::stage::{proposal, token_hash};
 use crate::clock;
-use crate::peers::{LOST, Peers, RETURNING, TITLE_PREFIX};
+use crate::peers::{DELETED_NOTE, KEPT_NOTE, LOST, PROXIED, Peers, RETURNING, TITLE_PREFIX};
 
 const VIDEOS_MAX: usize = 4;
+/// The texts of the answers to the two remote comments. Peers hold them like titles.
+const KEPT_ANSWER: &str = "clipkept";
+const DELETED_ANSWER: &str = "clipdeleted";
 
 pub(crate) struct Creator {
     context: ClientContext,
@@ -55,7 +60,7 @@ enum Restriction {
 }
 
 impl Creator {
-    /// Turns federation on, and returns two creators whom all peers follow.
+    /// Turns federation on, and returns three creators whom all peers follow. The last has answered remote comments.
     pub(crate) async fn prepare(
         context: ClientContext,
         peers: Arc<Peers>,
@@ -72,7 +77,7 @@ impl Creator {
             time::request_time(&reading.await.ok()?.view).ok()
         });
         let issued = reading.await.flatten().ok_or("node 1 cannot be read")?;
-        for name in ["mei", "lin"] {
+        for name in ["mei", "lin", "kai"] {
             let user = context.register(name).await?;
             let mut creator = Self {
                 context: context.clone(),
@@ -88,6 +93,9 @@ impl Creator {
             creator.restrict(Restriction::OptOut, false).await?;
             for inbox in LOST.into_iter().chain(RETURNING) {
                 creator.commit(follow(inbox, creator.id).into()).await?;
+            }
+            if name == "kai" {
+                creator.answer_comments().await?;
             }
             creators.push(creator);
         }
@@ -115,6 +123,61 @@ impl Creator {
         if self.rng.below(4) == 0 {
             self.videos.clear();
             self.commit(ForceDelete::Account(self.id).into()).await?;
+        }
+        Ok(())
+    }
+
+    /// Makes the leader check the remote comments. Of their answers, only that of the deleted one may then disappear.
+    pub(crate) async fn start_checks(mut self) -> Result<(), String> {
+        self.peers
+            .permitted
+            .lock()
+            .restrict(DELETED_ANSWER, clock::now_ms());
+        let change = ChangeSettings::one("erasure.deadline_s", "10", 0);
+        self.commit(change.into()).await.map(drop)
+    }
+
+    async fn answer_comments(&mut self) -> Result<(), String> {
+        let video = loop {
+            self.change_video().await?;
+            if let Some(public) = self.videos.iter().find(|it| it.2 == Audience::Public) {
+                break public.0;
+            }
+        };
+        for (id, answer) in [(KEPT_NOTE, KEPT_ANSWER), (DELETED_NOTE, DELETED_ANSWER)] {
+            let note = Note {
+                id: id.to_owned(),
+                url: id.to_owned(),
+                text: id.to_owned(),
+                mentions: Vec::new(),
+                updated: None,
+            };
+            let parent = Post::Video(video);
+            let receive = Receive {
+                activity: Activity::Create { parent, note },
+                ..follow(PROXIED, self.id)
+            };
+            self.commit(receive.into()).await?;
+            let newest = self.context.endpoints.on(1, move |replica| async move {
+                let reading = replica.read(Consistency::Linearizable, Duration::from_secs(10));
+                let page = comment::of_video(&reading.await.ok()?.view, None, video, None, 1);
+                Some(page.ok()??.first()?.id)
+            });
+            let reply_to = newest
+                .await
+                .flatten()
+                .ok_or("the remote comment cannot be read")?;
+            self.peers.permitted.lock().permit(answer);
+            let text = answer.to_owned();
+            self.commit(
+                AddReply {
+                    video,
+                    reply_to,
+                    text,
+                }
+                .into(),
+            )
+            .await?;
         }
         Ok(())
     }
@@ -185,7 +248,10 @@ impl Creator {
         for title in &permitted {
             self.peers.permitted.lock().permit(title);
         }
-        let has_actor = !matches!(operation, Operation::Receive(_) | Operation::ForceDelete(_));
+        let has_actor = !matches!(
+            operation,
+            Operation::Receive(_) | Operation::ForceDelete(_) | Operation::ChangeSettings(_)
+        );
         let proposal = Proposal {
             issued: Some(self.issued),
             actor: has_actor.then_some(self.token),
@@ -221,6 +287,7 @@ fn follow(inbox: &str, user: UserId) -> Receive {
         name: inbox.rsplit('/').take(1).collect(),
         display_name: String::new(),
         bio: String::new(),
+        is_suspended: false,
         endpoints: Endpoints {
             url: actor.clone(),
             inbox: inbox.to_owned(),

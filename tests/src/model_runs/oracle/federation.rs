@@ -22,6 +22,7 @@ impl Oracle {
                 None => Ok(Reply::Done),
             }),
             Operation::SetFederationKey(_)
+            | Operation::AddHost(_)
             | Operation::ReviewPosts(_)
             | Operation::SettleDeliveries(_) => Ok(Reply::Done),
             _ => return None,

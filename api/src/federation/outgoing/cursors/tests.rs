@@ -164,6 +164,24 @@ fn rejections_are_skipped_and_401_only_after_some_retries() {
 }
 
 #[test]
+fn a_missing_inbox_is_retried_unless_its_whole_host_would_wait() {
+    for (dead, expected) in [(0, 2), (INBOX_CURSORS_MAX, 0)] {
+        let mut leader = Leader::new(["h"], 1);
+        for number in 0..dead {
+            let id = CursorId {
+                inbox: Some(number.to_string()),
+                ..CursorId::of("h")
+            };
+            leader.cursors.all.insert(id, Cursor::new(0, leader.now));
+        }
+        for _ in 0..2 * UNAUTHORIZED_RETRIES {
+            leader.run(6 * 3_600, |_| Some(Outcome::NoInbox(404)));
+        }
+        assert_eq!(leader.run(6 * 3_600, accept).len(), expected);
+    }
+}
+
+#[test]
 fn hanging_hosts_leave_room_for_others() {
     let only_z = |name: &str| name.starts_with('z').then_some(Outcome::Delivered);
     let hosts = |suffix: &'static str| {

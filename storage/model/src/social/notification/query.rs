@@ -9,7 +9,7 @@ use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::view::View;
 use crate::error::Fault;
-use crate::federation::note;
+use crate::federation::{note, remote};
 use crate::id::{UserId, VideoId};
 use crate::moderation::action::Measure;
 use crate::moderation::role;
@@ -161,9 +161,25 @@ pub(super) fn visible_actors(
         // Requests are accepted or declined, so the unnamed ones have probably gone too.
         Kind::FollowRequest => !actors.is_empty(),
         // A few hidden actors must not hide the many that are only counted.
-        _ => !actors.is_empty() || others(view, group)? > 0,
+        _ => {
+            !actors.is_empty()
+                || (others(view, group)? > 0 && !is_from_hidden_remotes(view, group)?)
+        }
     };
     Ok(is_shown.then_some(actors))
+}
+
+/// Returns whether a group names only hidden remote accounts. It then has no member, because one is always named.
+pub(super) fn is_from_hidden_remotes(
+    view: &impl View,
+    group: &Notification,
+) -> Result<bool, Fault> {
+    for actor in &group.actors {
+        if !remote::is_hidden(view, actor.user)? {
+            return Ok(false);
+        }
+    }
+    Ok(!group.actors.is_empty() && level::of(view)? >= level::V0_12)
 }
 
 /// Returns whether an action still stands, and `user` may be told about its actor.

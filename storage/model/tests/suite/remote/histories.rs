@@ -14,6 +14,7 @@ struct Account {
     blocks: bool,
     is_blocked: bool,
     is_suspended: bool,
+    is_suspended_there: bool,
     is_deleted: bool,
     notes: BTreeSet<String>,
     used_ids: BTreeSet<String>,
@@ -36,7 +37,7 @@ impl Account {
                 undo[form].clone()
             }
         };
-        let activity = match (rng.below(13), site.user(address)) {
+        let activity = match (rng.below(14), site.user(address)) {
             (0 | 1, _) => {
                 self.follows = !is_on && (self.follows || may_act);
                 set("f", Relation::Follow(site.mei), !is_on)
@@ -65,6 +66,10 @@ impl Account {
                 };
                 Activity::DeleteActor
             }
+            (13, Some(_)) => {
+                self.is_suspended_there = is_on;
+                Activity::UpdateActor
+            }
             (8 | 9, _) => {
                 self.notes.remove(&label);
                 Activity::Delete(note(address, &label).id)
@@ -76,13 +81,15 @@ impl Account {
                 reply(Post::Video(site.video), address, &label)
             }
         };
-        site.send(address, activity);
+        let mut receive = from(address, activity);
+        receive.document.as_mut().unwrap().is_suspended = self.is_suspended_there;
+        site.receive(receive);
         site.purge();
     }
 
     fn compare(&self, site: &Site, address: &str) {
         let view = &site.world.memory;
-        let is_shown = !self.is_suspended;
+        let is_shown = !self.is_suspended && !self.is_suspended_there;
         let followers = relation::followers(view, None, site.mei, None, 9)
             .unwrap()
             .unwrap();
@@ -94,7 +101,7 @@ impl Account {
             remote::follower_inboxes(view, site.mei, &remote::host_of(&url(address))).unwrap();
         assert_eq!(
             inboxes.contains(&(url(address) + "/inbox")),
-            self.follows && is_shown
+            self.follows && !self.is_suspended
         );
         let video = site.video;
         let user = site.user(address).unwrap_or(UserId(0));

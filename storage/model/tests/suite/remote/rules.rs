@@ -5,7 +5,7 @@ use model::error::Rejection;
 use model::federation::change::{self, Kind};
 use model::federation::note::due;
 use model::federation::receive::Effect::{NewAccount, Nothing, Rejected, Write};
-use model::moderation::{queue, report};
+use model::moderation::{queue, report, spam};
 use model::privacy::visibility::Role;
 use model::social::message::SendMessage;
 use model::social::{notification, relation};
@@ -21,6 +21,37 @@ impl Site {
     fn notifications(&self, user: UserId) -> String {
         let page = notification::list(&self.world.memory, user, None, 9).unwrap();
         Vec::from_iter(page.iter().map(|it| it.kind.name())).join(" ")
+    }
+
+    fn flag(&mut self, address: &str, id: usize, text: &str) -> Effect {
+        let flag = Activity::Flag {
+            id: id.to_string(),
+            users: Vec::new(),
+            posts: vec![Post::Video(self.video)],
+            text: text.to_owned(),
+        };
+        self.send(address, flag)
+    }
+
+    fn cases(&self) -> Vec<queue::QueueItem> {
+        let page =
+            queue::Queue::Reports.page(&self.world.memory, None, queue::Filter::default(), None, 9);
+        page.unwrap().items
+    }
+
+    /// More accounts than a notification names follow, like, reply and report.
+    fn wave(&mut self) {
+        for number in 0..=notification::ACTORS_MAX {
+            let address = format!("u{number}@a.example");
+            for activity in [
+                add("f", Relation::Follow(self.mei)),
+                add("l", Relation::Like(Post::Video(self.video))),
+                reply(Post::Video(self.video), &address, "1"),
+                flag(self.mei, Some(self.video)),
+            ] {
+                self.run("", from(&address, activity));
+            }
+        }
     }
 
     fn profile(&self, address: &str) -> Option<user::Profile> {
@@ -321,4 +352,94 @@ fn notes_are_due_again_within_the_erasure_deadline() {
     assert_eq!((site.texts().as_str(), ids(&site)), ("1", vec![]));
     site.wait(10_000);
     assert_eq!(ids(&site), kept);
+}
+
+#[test]
+fn the_reports_of_one_server_count_once_and_keep_ten_texts() {
+    let mut site = Site::new();
+    for (id, text) in ["", "a", "a", "", "b"].into_iter().enumerate() {
+        site.flag(ANN, id, text);
+    }
+    assert_eq!(site.cases()[0].reports[0].text, "a\n\n\nb");
+    let added = (10..20).filter(|id| site.flag(ANN, *id, &id.to_string()) == Write);
+    assert_eq!(added.count(), 8);
+    assert_eq!(site.cases()[0].report_count, 1);
+}
+
+#[test]
+fn a_suspension_by_its_server_survives_a_restore() {
+    let mut site = Site::new();
+    site.reply(ANN, "1");
+    site.world.back_up();
+    site.receive(suspension(ANN));
+    site.world.restore();
+    assert_eq!([site.texts(), site.notifications(site.mei)], ["", ""]);
+    site.send(ANN, Activity::UpdateActor);
+    assert_eq!(site.texts(), "1");
+}
+
+#[test]
+fn a_blocked_wave_asks_for_no_attention_and_can_be_removed() {
+    let mut site = Site::new();
+    let ada = site.world.register("ada");
+    site.run(
+        "",
+        decision(Subject::User(ada), Measure::SetRole(Role::Moderator)),
+    );
+    site.wave();
+    assert_eq!(site.cases().len(), 1);
+    site.set("federation.blocked_domains", "a.example");
+    assert_eq!(site.notifications(site.mei), "");
+    assert_eq!(site.cases(), []);
+
+    let filter = spam::AccountFilter {
+        text: "A.example",
+        ..Default::default()
+    };
+    let page = |after| spam::accounts(&site.world.memory, Some(ada), filter, after, 2).unwrap();
+    let pages = std::iter::successors(Some(page(None)), |it| Some(page(Some(it.next?))));
+    let users = Vec::from_iter(pages.flatten().map(|it| it.profile.id));
+    assert_eq!(users.len(), 9);
+    let reason = "spam".to_owned();
+    site.run("ada", spam::RemoveSpam { users, reason });
+    site.purge();
+    site.set("federation.blocked_domains", "c.example");
+    let video = model::video::item(&site.world.memory, None, site.video)
+        .unwrap()
+        .unwrap();
+    assert_eq!(
+        [
+            video.favorite_count,
+            video.comment_count,
+            video.author.follower_count
+        ],
+        [0; 3]
+    );
+    assert_eq!(site.notifications(site.mei), "");
+    assert_eq!(site.cases(), []);
+}
+
+#[test]
+fn a_blocked_wave_hides_no_action_of_a_member() {
+    let mut site = Site::new();
+    let video = site.video;
+    site.world.register("bob");
+    site.run("bob", relation::Follow { user: site.mei });
+    site.wave();
+    site.run("bob", model::social::favorite::Like { video });
+    let all = notification::list(&site.world.memory, site.mei, None, 9).unwrap();
+    assert_eq!(
+        Vec::from_iter(all.iter().map(|it| it.actor_count)),
+        [9, 10, 10]
+    );
+    site.flag(BEN, 1, "honest");
+    site.set("federation.blocked_domains", "a.example");
+    assert_eq!(site.notifications(site.mei), "like follow");
+    assert!(
+        site.cases()[0]
+            .reports
+            .iter()
+            .map(|it| &it.text)
+            .eq(["honest"])
+    );
 }
