@@ -66,6 +66,18 @@ export async function federationStory({ browser, home, out, sample: { lin, maya 
     await creator.button("Stop sharing").click();
     await creator.press("Stop sharing");
     await creator.button("Turn on sharing").waitFor();
+  });
+
+  await step("the accounts of a blocked server are removed", async () => {
+    await configure({ "federation.blocked_domains": "127.0.0.2" });
+    await creator.open("/moderation/accounts");
+    await creator.page.getByRole("searchbox", { name: "Domain of another server" }).fill("127.0.0.2");
+    await creator.button("Select all").click();
+    await creator.button("Remove 1 account…").waitFor();
+    await glanceAt(creator, "domain", out);
+    await creator.button("Remove 1 account…").click();
+    await creator.press("Suspend and remove");
+    await creator.reads("1 account suspended");
     creator.hasNoErrors();
   });
 }

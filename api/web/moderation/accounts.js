@@ -5,7 +5,8 @@ import { suggestReason } from "./decision.js";
 import { call } from "../lib/account.js";
 import { announce } from "../lib/changes.js";
 import { newKey } from "../lib/keys.js";
-import { cacheUser } from "../lib/records.js";
+import { cacheUser, hostOf } from "../lib/records.js";
+import { useFeature } from "../lib/site.js";
 import { short, t } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
 import { TEXT_MAX } from "../pages/report.js";
@@ -13,20 +14,23 @@ import { Dialog } from "../ui/dialog.js";
 import { Field, Form, Select, Switch } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
-import { ListEnd, joined, usePages } from "../ui/lists.js";
+import { Empty, ListEnd, joined, usePages } from "../ui/lists.js";
 import { closeModal, modal } from "../ui/modal.js";
 import { showNotice } from "../ui/notice.js";
 import { PersonRow } from "../ui/person.js";
+import { SearchField } from "../ui/search_field.js";
 
 /** The API's limit for one bulk action. */
 const SELECTED_MAX = 500;
 
 const nameOfInvite = ({ id, note }) => note || `${t("invitation")} ${id.slice(-4)}`;
-const isRemovable = ({ role, user }) => role === "user" && !user.suspended;
+const isAt = (user, domain) => user.remote_url && `.${hostOf(user).split(":")[0]}`.endsWith(`.${domain.split(":")[0]}`);
 
 export function Accounts() {
   const [invites, setInvites] = useState([]);
   const [invite, setInvite] = useState("");
+  const [domain, setDomain] = useState("");
+  const federates = useFeature("federation");
   const keep = (item) => {
     if (item.invite) setInvites((known) => joined(known, [item.invite]));
     return { ...item, user: cacheUser(item.user) };
@@ -35,18 +39,22 @@ export function Accounts() {
     <div class="stack">
       ${
         invites.length > 0 &&
+        !domain &&
         html`
         <${Select} label=${t("invitation")} value=${invite} onChange=${setInvite}
           options=${[["", t("allAccounts")], ...invites.map((it) => [it.id, nameOfInvite(it)])]} />
       `
       }
-      <${List} key=${invite} invite=${invite} keep=${keep} />
+      ${federates && !invite && html`<${SearchField} label=${t("fediverse.domain")} value=${domain} onSearch=${setDomain} />`}
+      <${List} key="${invite} ${domain}" invite=${invite} domain=${domain.toLowerCase()} keep=${keep} />
     </div>
   `;
 }
 
-function List({ invite, keep }) {
-  const query = { limit: 100, ...(invite && { invite_id: invite }) };
+function List({ invite, domain, keep }) {
+  const query = { limit: 100, ...(invite && { invite_id: invite }), ...(domain && { q: domain }) };
+  // The search also finds similar domains, and members whose names contain this one.
+  const isRemovable = ({ role, user }) => role === "user" && !user.suspended && (!domain || isAt(user, domain));
   const accounts = usePages("moderation/users", { keep, staleAfter: ["users_suspended *"] }, query);
   const [selected, setSelected] = useState([]);
   const select = (items) =>
@@ -73,7 +81,8 @@ function List({ invite, keep }) {
   const places = selected.map((id) => accounts.items.findIndex((item) => item.id === id));
   const range = accounts.items.slice(Math.min(...places), Math.max(...places) + 1);
   return html`
-    ${invite && html`<${Form} action=${t("selectAll")} onSubmit=${selectAll} isSecondary />`}
+    ${accounts.isEmpty && html`<${Empty} icon="people" title=${t("noUsersFound")} />`}
+    ${(invite || domain) && !accounts.isEmpty && html`<${Form} action=${t("selectAll")} onSubmit=${selectAll} isSecondary />`}
     <ul class="rows flush selectable">
       ${accounts.items.map(
         (item) => html`

@@ -18,7 +18,7 @@ import { copy } from "../ui/share.js";
 
 const HANDLE_MAX = 30;
 /** The icon of each consequence of the opt-in. */
-const FACTS = { shared: "film", returned: "heart", kept: "lock" };
+const FACTS = { shared: "film", found: "search", returned: "heart", kept: "lock" };
 
 /** @param {Props} props */
 export function Fediverse({ me }) {
