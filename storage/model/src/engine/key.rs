@@ -479,7 +479,6 @@ keys! {
     0xfe7c FollowActivity { follower: UserId, followee: UserId } => String [Custom, Derived];
     /// A video that was withdrawn and has not returned, from level 13 on.
     0xfe7d FormerlyShared { video: VideoId } => () [Custom, Derived];
-
     /// The actor id, inboxes and key of a remote account.
     0xfe80 RemoteOf { user: UserId } => remote::RemoteAccount [User, Remote, Hides];
     /// A remote account, also after its deletion, by the SHA-256 of its actor id.
