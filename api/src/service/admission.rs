@@ -59,6 +59,24 @@ impl Call {
         self.limit(scope, LimitKey::User(caller.user), Cost::Request)
     }
 
+    /// Counts `operation`, which ends a session or token, against the write limit. If it would succeed, it may exceed
+    /// that limit, because somebody with the token may have used it up.
+    ///
+    /// # Errors
+    /// [`Code::RateLimited`] when the limit is reached and the operation would fail.
+    pub(crate) async fn limit_revocation(
+        &self,
+        caller: Caller,
+        operation: &Operation,
+    ) -> Result<(), ApiError> {
+        let Err(limited) = self.limit_user(LimitScope::WritePerUser, caller) else {
+            return Ok(());
+        };
+        let tried = self.dry_run(Some(caller.token), operation).await;
+        tried.map_err(|_| limited)?;
+        self.charge(caller.user, Cost::WrittenBytes(UNIT_BYTES))
+    }
+
     /// Counts `cost` against the write limit of `user`, in addition to the request itself.
     ///
     /// # Errors

@@ -154,11 +154,11 @@ pub(super) async fn list_sessions(call: V1Call) -> HandlerResult {
     responses((status = 204, description = "The session has ended, on all nodes"))
 )]
 pub(super) async fn delete_session(call: V1Call) -> HandlerResult {
-    let caller = call.authenticate_writer().await?;
+    let caller = call.authenticate().await?;
     if call.path("id")? == "current" {
-        return call
-            .write_and_respond(caller, Logout { everywhere: false })
-            .await;
+        let logout = Logout { everywhere: false }.into();
+        call.limit_revocation(caller, &logout).await?;
+        return call.write_and_respond(caller, logout).await;
     }
     end(&call, caller).await
 }
@@ -167,5 +167,7 @@ pub(super) async fn delete_session(call: V1Call) -> HandlerResult {
 pub(super) async fn end(call: &V1Call, caller: Caller) -> HandlerResult {
     let session = u64::from_str_radix(call.path("id")?, 16).map(SessionId);
     let session = session.map_err(|_| ApiError::from(Code::SessionNotFound))?;
-    call.write_and_respond(caller, EndSession { session }).await
+    let operation = EndSession { session }.into();
+    call.limit_revocation(caller, &operation).await?;
+    call.write_and_respond(caller, operation).await
 }

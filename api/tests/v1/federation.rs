@@ -51,7 +51,11 @@ async fn a_handle_is_unique_and_permanent() {
     assert!(site.guest.get(&profile).await["fediverse_address"].is_null());
     assert_eq!(lin.get("/me").await["federation_handle"], "lin");
     assert_eq!(admin.get("/admin/federation").await["member_count"], 1);
-    site.document(text(&actor["id"])).await.is(404);
+    // Peers fetch the actor to verify the update that blanks it.
+    let blank = site.document(text(&actor["id"])).await.is(200);
+    assert!(!blank.to_string().contains("小林"), "{blank}");
+    assert_eq!(blank["discoverable"], false);
+    site.document(text(&actor["outbox"])).await.is(404);
     opt_in(&lin, "other")
         .await
         .problem(409, "handle_permanent", "handle");

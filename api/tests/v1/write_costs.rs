@@ -354,6 +354,12 @@ async fn rejected_captions_are_not_logged_and_concurrent_ones_exceed_the_limit_o
     // If a thief has done that, the owner can still end it.
     let login = json!({"name": "anna", "password": "secret-anna"});
     guest.send("POST /sessions", login).await.is(201);
+    let sessions = anna.api.get("/me/sessions").await;
+    let mut sessions = sessions["items"].as_array().unwrap().iter();
+    let other = sessions.find(|it| it["current"] == false).unwrap();
+    let end = format!("DELETE /me/sessions/{}", other["id"].as_str().unwrap());
+    anna.api.call(&end).await.is(204);
+    anna.api.call(&end).await.is(429);
     let reset = json!({"old_password": "secret-anna", "new_password": "another password"});
     anna.api
         .send("POST /me/security-reset", reset)
