@@ -6,6 +6,8 @@ use anyhow::{Context, Result};
 
 /// The limits of cgroup v2 and v1. Above `memory.high`, the kernel throttles the process.
 const LIMIT_FILES: [&str; 3] = ["memory.max", "memory.high", "memory.limit_in_bytes"];
+/// Partly used huge pages count in full. With them, a node with a budget of 256 MB peaked at 264 MB.
+const HUGE_PAGES_BUDGET_BYTES_MIN: usize = 1 << 30;
 
 /// Returns the limit in bytes.
 ///
@@ -14,6 +16,21 @@ const LIMIT_FILES: [&str; 3] = ["memory.max", "memory.high", "memory.limit_in_by
 pub(crate) fn find() -> Result<usize> {
     let limits = limits_below(Path::new("/"))?;
     Ok(limits.into_iter().fold(physical_bytes()?, usize::min))
+}
+
+/// Disables transparent huge pages for this process and its children, if `budget_bytes` is small.
+#[allow(unsafe_code, reason = "the standard library has no `prctl`")]
+pub(crate) fn restrict_huge_pages(budget_bytes: usize) {
+    if budget_bytes >= HUGE_PAGES_BUDGET_BYTES_MIN {
+        return;
+    }
+    let disabled: libc::c_ulong = 1;
+    let unused: libc::c_ulong = 0;
+    // SAFETY: this operation takes four integers, and no pointers.
+    if unsafe { libc::prctl(libc::PR_SET_THP_DISABLE, disabled, unused, unused, unused) } != 0 {
+        let error = std::io::Error::last_os_error();
+        tracing::warn!(%error, "cannot disable transparent huge pages, so this node may exceed `memory_bytes`");
+    }
 }
 
 /// Returns the number after `name` in a file such as `/proc/meminfo`.

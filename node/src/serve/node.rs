@@ -38,6 +38,7 @@ use crate::admin::context::{AdminState, Departure};
 use crate::admin::page::report;
 use crate::admin::{availability, drain};
 use crate::config::host_port::with_remedy;
+use crate::config::memory_limit;
 use crate::config::operators;
 use crate::config::settings::Config;
 use crate::membership::admission::ClusterAdmission;
@@ -199,6 +200,7 @@ impl RunningNode {
         tasks: NodeTasks,
         files: OpenFiles,
     ) -> Result<Self> {
+        memory_limit::restrict_huge_pages(config.budget.bytes);
         let cover_worker = http_api::cover_worker(config).await?;
         let clock: Arc<dyn Clock> = Arc::new(SystemClock);
         let reserved_bytes = config.storage.disk_reserve_bytes;

@@ -44,6 +44,9 @@ async fn a_small_node_serves_and_says_that_it_does_not_transcode() {
     assert!(status["ffmpeg_problem"].is_string(), "{status}");
     let notes = status["suggestions"].to_string();
     assert!(notes.contains("allows 0 of 1 media jobs"), "{notes}");
+    let pid = node.process.as_ref().expect("it runs").pid();
+    let process = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("a process");
+    assert!(!process.contains("THP_enabled:\t1"), "{process}");
 }
 
 /// The node may open fewer files than clients hold connections. Snapshots must still be taken.
