@@ -219,9 +219,12 @@ async fn open_and_replay(version: &str) {
     std::fs::remove_dir_all(repaired.join("state")).expect("removed");
     execute("repair --yes", &repaired);
     for (old, new) in [(&restored, &replayed), (&data, &repaired)] {
+        let is_restore = old == &restored;
         let old = pairs(old);
         let new = pairs(new);
-        let different: Vec<_> = old.symmetric_difference(&new).map(|it| &it.0).collect();
+        let mut different: Vec<_> = old.symmetric_difference(&new).map(|it| &it.0).collect();
+        // Each restore generates its own signing secret.
+        different.retain(|key| !(is_restore && key.starts_with("RotatedKeys")));
         assert!(old.len() > 300 && different.is_empty(), "{different:#?}");
     }
 
