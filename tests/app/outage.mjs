@@ -8,6 +8,9 @@ import { lookAt } from "./screens.mjs";
 const NOTICE = "may be out of date";
 const LATER_MAX_MS = 3_000;
 
+/** A stale response must suffice for the notice, even if no later probe is answered. */
+const dropProbe = (route) => (route.request().method() === "HEAD" ? route.abort() : route.fallback());
+
 export async function outageStory({ browser, home, second, third, out, sample, step }) {
   const [video] = await until(listAt(home, sample.emil, "feeds/latest"), (videos) => videos.length === 4);
   const signalOthers = (signal) => {
@@ -16,6 +19,7 @@ export async function outageStory({ browser, home, second, third, out, sample, s
   const arrive = async (client) => {
     const person = await Person.arrive(browser, home.url, PHONE, async (context) => {
       if (client) await loggedIn(client)(context);
+      else await context.route("**/v1/site", dropProbe);
       await context.addInitScript(() =>
         addEventListener(
           "playing",

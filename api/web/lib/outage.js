@@ -17,7 +17,7 @@ export const isCutOff = new Store(false);
 /** The nodes that were cut off when they were last checked. */
 export const cutOffNodes = new Set();
 let detection = new AbortController();
-/** A response was stale, and no probe has been answered since. A guest may cause no further response. */
+/** A response was stale, and no node has proved to be current since. A guest may cause no further response. */
 let isInDoubt = false;
 let isChecking = false;
 let checkedAt = -Infinity;
@@ -35,9 +35,8 @@ async function check() {
   clearTimeout(timer);
   const node = currentNode.value;
   const state = await probe(node);
-  if (state !== "unreachable") isInDoubt = false;
   if (state === "current") recover();
-  else if (node === currentNode.value && (state === "lagging" || isCutOff.value)) await leave(node);
+  else if (node === currentNode.value && (state === "lagging" || isInDoubt || isCutOff.value)) await leave(node);
   [isChecking, checkedAt] = [false, performance.now()];
   if (isCutOff.value || isInDoubt) timer = setTimeout(check, RECHECK_MS);
 }
@@ -65,6 +64,7 @@ function interrupt() {
 }
 
 function recover() {
+  isInDoubt = false;
   if (!isCutOff.value) return;
   isCutOff.value = false;
   announce({ kind: "reset" });
@@ -78,8 +78,14 @@ async function probe(node) {
   return isLagging(response) ? "lagging" : "current";
 }
 
-laggingResponses.subscribe(() => {
+function onLaggingResponse() {
   if (isCutOff.value) return;
   isInDoubt = true;
+  // The check below is skipped if another one has just ended.
+  clearTimeout(timer);
+  timer = setTimeout(check, RECHECK_MS);
   check();
-});
+}
+
+laggingResponses.subscribe(onLaggingResponse);
+if (laggingResponses.value > 0) onLaggingResponse();
