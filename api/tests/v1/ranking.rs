@@ -1,4 +1,4 @@
-//! The for-you feed of viewers who only watch and swipe. Each request goes to the next of three nodes.
+//! The for-you feed of viewers who watch, swipe and like. Each request goes to the next of three nodes.
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -44,7 +44,9 @@ impl Nodes {
             videos,
         };
         for (number, duration_ms) in durations_ms.iter().enumerate() {
-            nodes.publish(1_000 + number, number, *duration_ms).await;
+            nodes
+                .publish(1_000 + number, Some(number), *duration_ms)
+                .await;
         }
         nodes
     }
@@ -91,12 +93,13 @@ impl Nodes {
 
 impl Site for Nodes {
     /// Proposes the command itself, because no fixture is long enough.
-    async fn publish(&mut self, author: usize, tag: usize, duration_ms: u64) {
+    async fn publish(&mut self, author: usize, tag: Option<usize>, duration_ms: u64) {
         let token = self.visit(author).await.user.unwrap().token;
         let number = self.videos.len();
         let secret = URL_SAFE_NO_PAD.decode(token.rsplit('.').next().unwrap());
+        let tag = tag.map(|it| format!(" #tag{it}")).unwrap_or_default();
         let mut publish = Publish {
-            title: format!("{number} #tag{tag}"),
+            title: format!("{number}{tag}"),
             ..Publish::default()
         };
         (publish.video.key, publish.cover.key) = (format!("v{number}"), format!("c{number}"));
@@ -131,6 +134,12 @@ impl Site for Nodes {
         api::views::flush(&self.cluster.nodes[self.current].app)
             .await
             .unwrap();
+    }
+
+    async fn like(&mut self, user: usize, video: usize) {
+        let api = self.visit(user).await;
+        let request = format!("PUT /videos/{}/like", self.videos[video]);
+        api.call(&request).await.is(204);
     }
 
     async fn page(&mut self, user: usize) -> Vec<usize> {
@@ -192,7 +201,7 @@ async fn each_user_counts_once_with_the_best_outcome() {
 async fn taste_follows_watching_until_the_history_is_cleared() {
     let mut site = Nodes::start(&[]).await;
     for (video, tag) in [0, 1, 2, 0, 2].into_iter().enumerate() {
-        site.publish(100 + video, tag, END).await;
+        site.publish(100 + video, Some(tag), END).await;
     }
     site.watch(0, &[(3, END), (4, 4_000)]).await;
     assert_eq!(site.page(0).await, [0, 1, 2, 3, 4]);
@@ -207,7 +216,8 @@ async fn taste_follows_watching_until_the_history_is_cleared() {
 async fn slow_the_ranking_continues_behind_many_hidden_videos() {
     let mut site = Nodes::start(&[END; 2]).await;
     for video in 0..60 {
-        site.publish(100 + video % 2, 2 + video % 2, END).await;
+        site.publish(100 + video % 2, Some(2 + video % 2), END)
+            .await;
     }
     // Enough to end both trials.
     site.all_watch(10..25, &[(1, SKIP)]).await;
@@ -235,6 +245,14 @@ async fn views_are_stored_during_an_upgrade() {
 }
 
 /// The trials of a node are random, so the median of three runs counts.
+#[tokio::test]
+async fn slow_a_newcomer_gets_what_similar_viewers_watch() {
+    let site = Nodes::start(&[]).await;
+    for (name, value, right) in Scenario::Groups(9).run(site, 1).await {
+        assert!(right.contains(&value), "{name}: {value}");
+    }
+}
+
 #[tokio::test]
 #[ignore = "long: 2,000 pages"]
 async fn simulated_viewers_get_the_right_videos() {

@@ -10,6 +10,7 @@ mod catalog;
 mod entry;
 mod quality;
 mod rank;
+mod similar;
 mod taste;
 mod trend;
 mod tuning;

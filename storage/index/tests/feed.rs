@@ -215,3 +215,30 @@ fn a_cleared_view_is_not_linked_with_later_ones() {
         assert_eq!(personal > general, is_linked, "{personal:?}, {general:?}");
     }
 }
+
+#[test]
+fn a_few_accounts_cannot_attach_a_video_to_a_popular_one() {
+    // Of the 100 viewers of video 1, this many also watch video 2.
+    for (common, is_similar) in [(10, false), (60, true)] {
+        let mut index = site(3, |video| (video, video));
+        for user in 0..300 {
+            let first = VideoId(if user < 100 { 1 } else { 3 });
+            let mut signals = vec![(first, Signal::Watched)];
+            if user < common {
+                signals.push((VideoId(2), Signal::Watched));
+            }
+            index.add(Timestamp(1), &[Group::new(UserId(100 + user), 0, signals)]);
+        }
+        index.refresh(Timestamp(0));
+        let viewer = Viewer {
+            user: UserId(99),
+            preferences: viewing::Preferences::default(),
+            recent: vec![(VideoId(1), Signal::Watched)],
+            liked: vec![VideoId(1)],
+            followed: Vec::new(),
+        };
+        let score = |viewer| index.scores(viewer, &[VideoId(2)])[0];
+        let gain = score(Some(&viewer)) - score(None);
+        assert_eq!(gain > 0.11, is_similar, "{common}: {gain}");
+    }
+}

@@ -1,4 +1,4 @@
-//! Simulated viewers who only watch and swipe. The same scenarios run against the feed index and through `/v1`.
+//! Simulated viewers who watch, swipe and like. The same scenarios run against the feed index and through `/v1`.
 use std::collections::BTreeSet;
 use std::ops::{Range, RangeInclusive};
 
@@ -12,9 +12,10 @@ const SKIP_MS: u64 = 1_000;
 /// A site that is empty at first. A user exists once a number names it. Videos are numbered from 0, in order.
 #[expect(async_fn_in_trait, reason = "the futures stay on one thread")]
 pub trait Site {
-    async fn publish(&mut self, author: usize, tag: usize, duration_ms: u64);
+    async fn publish(&mut self, author: usize, tag: Option<usize>, duration_ms: u64);
     /// Reports videos with their watch times in milliseconds.
     async fn watch(&mut self, user: usize, plays: &[(usize, u64)]);
+    async fn like(&mut self, user: usize, video: usize);
     /// Returns the first page of the for-you feed.
     async fn page(&mut self, user: usize) -> Vec<usize>;
 }
@@ -32,6 +33,8 @@ pub enum Scenario {
     Attack,
     /// Forty viewers each prefer two of eight hashtags.
     Tastes,
+    /// Three groups of 15 videos without hashtags have six fans each. Each of this many authors posts in all groups.
+    Groups(usize),
 }
 
 struct World<S> {
@@ -43,12 +46,14 @@ struct World<S> {
 }
 
 impl Scenario {
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 7] = [
         Self::Topics,
         Self::NewVideos(0),
         Self::NewVideos(50),
         Self::Attack,
         Self::Tastes,
+        Self::Groups(5),
+        Self::Groups(15),
     ];
 
     pub async fn run(self, site: impl Site, seed: u64) -> Vec<Measure> {
@@ -65,6 +70,7 @@ impl Scenario {
             Self::NewVideos(flood) => world.new_videos(flood).await,
             Self::Attack => world.attack().await,
             Self::Tastes => world.tastes().await,
+            Self::Groups(authors) => world.groups(authors).await,
         }
     }
 }
@@ -163,6 +169,45 @@ impl<S: Site> World<S> {
         ]
     }
 
+    async fn groups(&mut self, authors: usize) -> Vec<Measure> {
+        self.users(authors);
+        for video in 0..45 {
+            self.site
+                .publish(video / 3 % authors, None, DURATION_MS)
+                .await;
+        }
+        for fan in self.users(18) {
+            let mut videos = Vec::from_iter(0..45);
+            self.rng.shuffle(&mut videos);
+            let watched_ms = |video: usize| {
+                if video % 3 == fan % 3 {
+                    DURATION_MS
+                } else {
+                    SKIP_MS
+                }
+            };
+            let plays = Vec::from_iter(videos[..36].iter().map(|it| (*it, watched_ms(*it))));
+            self.site.watch(fan, &plays).await;
+        }
+        let mut hits = 0;
+        for newcomer in self.users(3) {
+            let is_in_group = |video: &usize| video % 3 == newcomer % 3;
+            let mut videos = Vec::from_iter((0..45).filter(is_in_group));
+            self.rng.shuffle(&mut videos);
+            for &video in &videos[..4] {
+                self.site.watch(newcomer, &[(video, DURATION_MS)]).await;
+                self.site.like(newcomer, video).await;
+            }
+            let page = self.site.page(newcomer).await;
+            hits += page.into_iter().filter(is_in_group).count();
+        }
+        vec![(
+            "videos of a page, after liking four",
+            hits as f64 / 3.0,
+            6.0..=10.0,
+        )]
+    }
+
     /// Publishes 120 equally good videos with four hashtags, and gives each ten impressions.
     async fn establish(&mut self) {
         let authors = self.users(15).len();
@@ -240,7 +285,7 @@ impl<S: Site> World<S> {
 
     async fn publish(&mut self, author: usize, tags: usize, duration_ms: u64, chance: u64) {
         let tag = self.videos.len() % tags;
-        self.site.publish(author, tag, duration_ms).await;
+        self.site.publish(author, Some(tag), duration_ms).await;
         self.videos.push((duration_ms, chance));
     }
 

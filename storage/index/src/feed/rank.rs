@@ -152,7 +152,7 @@ impl<'a> Page<'a> {
                 .taste
                 .links
                 .iter()
-                .map(|(slot, it)| (it.0, catalog[*slot].id));
+                .map(|(slot, it)| (it.gain, catalog[*slot].id));
             let mut linked = Vec::from_iter(linked.filter(|it| !self.request.skip.contains(&it.1)));
             keep_best(&mut linked, LINKED_MAX, |it| it.0);
             found.extend(linked.iter().filter_map(|it| self.candidate(it.1)));

@@ -5,6 +5,7 @@ use model::video::viewing::{Preferences, Signal};
 
 use super::catalog::{Catalog, List, Video};
 use super::entry::{LIKE, LONG_VIEW, roles};
+use super::similar::Similar;
 use super::{FeedIndex, Reason, VideoSet};
 
 /// The number of the latest likes in a taste, and of the latest dismissed videos.
@@ -21,8 +22,6 @@ const TOPIC_PRIOR: f64 = 10.0;
 const LEVEL_PRIOR: f64 = 20.0;
 /// The most that likes, a follow and dismissals add to a topic or subtract from it. A single one has half the effect.
 const LASTING_WEIGHT: f64 = 0.4;
-/// What the best match through links adds.
-const LINK_WEIGHT: f64 = 0.1;
 
 /// The user for whom videos are ranked.
 #[derive(Clone, Debug)]
@@ -39,8 +38,8 @@ pub struct Viewer {
 #[derive(Default)]
 pub(super) struct Taste {
     pub(super) topics: HashMap<List, Interest>,
-    /// By slot: what links add to a video, and the first video that is linked with it.
-    pub(super) links: HashMap<u32, (f64, VideoId)>,
+    /// By slot.
+    pub(super) links: HashMap<u32, Similar>,
 }
 
 #[derive(Default)]
@@ -90,7 +89,8 @@ impl FeedIndex {
         }
         taste.set_affinities(catalog, &impressions);
         let sources = [&liked, &watched, &dismissed].into_iter();
-        taste.set_links(sources.flat_map(|it| it.iter().take(LINK_SOURCES_MAX).copied()));
+        taste.links =
+            self.similar(sources.flat_map(|it| it.iter().take(LINK_SOURCES_MAX).copied()));
         taste
     }
 
@@ -148,11 +148,11 @@ impl Taste {
         for tag in video.tags.iter().filter_map(|it| self.topics.get(it)) {
             add(tag.affinity / (video.tags.len() as f64).sqrt(), tag.reason);
         }
-        if let Some(&(part, source)) = self.links.get(&slot) {
+        if let Some(similar) = self.links.get(&slot) {
             // Short videos get more long views, and so more links.
             add(
-                part / catalog.length_advantage(video),
-                Some(Reason::Similar(source)),
+                similar.gain / catalog.length_advantage(video),
+                Some(Reason::Similar(similar.source)),
             );
         }
         (sum, largest.1)
@@ -190,23 +190,6 @@ impl Taste {
                 it.affinity += LASTING_WEIGHT * votes * catalog.rarity(*topic);
             }
         }
-    }
-
-    /// The sources with negative weights come last, so that they are never the reason for a positive sum.
-    fn set_links<'a>(&mut self, sources: impl Iterator<Item = (&'a Video, f64)> + Clone) {
-        let count = sources.clone().map(|it| it.0.links.len()).sum();
-        self.links.reserve(count);
-        for (source, weight) in sources {
-            let squares = source.links.iter().map(|it| f64::from(it.1).powi(2));
-            let factor = weight / squares.sum::<f64>().sqrt();
-            for &(other, strength) in source.links.iter().filter(|it| it.1 > 0.0) {
-                self.links.entry(other).or_insert((0.0, source.id)).0 +=
-                    factor * f64::from(strength);
-            }
-        }
-        let sums = self.links.values().map(|it| it.0.abs());
-        let factor = LINK_WEIGHT / sums.fold(f64::EPSILON, f64::max);
-        self.links.values_mut().for_each(|it| it.0 *= factor);
     }
 }
 

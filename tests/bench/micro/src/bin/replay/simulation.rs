@@ -1,4 +1,5 @@
 //! Runs the scenarios of [`harness::viewers`] against the index.
+use std::collections::BTreeMap;
 use std::task::{Context, Poll, Waker};
 
 use anyhow::{Result, bail};
@@ -19,6 +20,8 @@ struct Simulated {
     rng: Rng,
     view_ms: u64,
     durations_ms: Vec<u64>,
+    /// By user, latest first.
+    liked: BTreeMap<usize, Vec<VideoId>>,
     now: Timestamp,
 }
 
@@ -51,6 +54,7 @@ fn run(state: &Memory, scenario: Scenario, is_random: bool, seed: u64) -> Result
         rng: Rng::named(seed, "site"),
         view_ms: Tuning::read(state)?.watched_ms_min,
         durations_ms: Vec::new(),
+        liked: BTreeMap::new(),
         now: Timestamp(0),
     };
     match std::pin::pin!(scenario.run(site, seed)).poll(&mut Context::from_waker(Waker::noop())) {
@@ -60,15 +64,15 @@ fn run(state: &Memory, scenario: Scenario, is_random: bool, seed: u64) -> Result
 }
 
 impl Site for Simulated {
-    async fn publish(&mut self, author: usize, tag: usize, duration_ms: u64) {
+    async fn publish(&mut self, author: usize, tag: Option<usize>, duration_ms: u64) {
         self.now.0 += 1_000;
         let video = VideoId(self.durations_ms.len() as u64);
-        let tag = tag.to_string();
+        let tag = tag.map(|it| it.to_string());
         let description = Description {
             author: UserId(author as u64 + 1),
             published: self.now,
             duration_ms,
-            tags: vec![&tag],
+            tags: Vec::from_iter(tag.as_deref()),
             is_listed: true,
         };
         self.index.publish(video, &description);
@@ -85,8 +89,19 @@ impl Site for Simulated {
         self.index.add(self.now, &[group]);
     }
 
+    async fn like(&mut self, user: usize, video: usize) {
+        let liked = self.liked.entry(user).or_default();
+        let user = UserId(user as u64 + 1);
+        let video = VideoId(video as u64);
+        liked.insert(0, video);
+        self.index.set_likes(user, liked);
+        let group = Group::new(user, 0, vec![(video, Signal::Liked)]);
+        self.index.add(self.now, &[group]);
+    }
+
     async fn page(&mut self, user: usize) -> Vec<usize> {
-        let viewer = crate::viewer(UserId(user as u64 + 1), Vec::new());
+        let liked = self.liked.get(&user).cloned().unwrap_or_default();
+        let viewer = crate::viewer(UserId(user as u64 + 1), liked);
         let mut skip = VideoSet::new();
         self.index.seen(&viewer, &mut skip);
         if self.is_random {
