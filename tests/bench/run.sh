@@ -53,7 +53,7 @@ pass_yin() {
     flags+=(--yin "${BINARY:-$CARGO_TARGET_DIR/$1/yin}")
 }
 
-# pass_before [COMMIT]: adds an older build to the flags.
+# pass_before COMMIT: adds an older build to the flags.
 pass_before() {
     local before
     before=$(tests/scripts/old-yin.sh "$@")
@@ -117,7 +117,7 @@ transcode)
     ;;
 playback)
     pass_yin debug test-deps build
-    pass_before
+    pass_before a1bf339d
     pass ONLY VISITS SEED
     pass_words "${TRACES:-}"
     browser=$(tests/scripts/chromium.sh)
@@ -125,7 +125,7 @@ playback)
     ;;
 availability)
     pass_yin release release
-    pass_before
+    pass_before a1bf339d
     pass ROUNDS
     pass_words "${ONLY:+--only $ONLY}"
     exec unshare --net tests/bench/availability.py "${flags[@]}"
