@@ -398,6 +398,8 @@ impl<F: UploadForm> Upload<F> {
         if !is_upgraded && details != Changes::default() {
             return Err(Code::UpgradeInProgress.into());
         }
+        let audience = sharing.audience.unwrap_or_default();
+        call.require_level(audience.level()).await?;
         dates.check(call, caller, None, sharing).await?;
         let source = dates.import.as_ref();
         let video = match (self.video.take(), self.resumable) {

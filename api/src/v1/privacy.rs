@@ -17,6 +17,7 @@ pub(super) const AUDIENCES: Names<Audience> = Names(&[
     ("public", Audience::Public),
     ("unlisted", Audience::Unlisted),
     ("followers", Audience::Followers),
+    ("friends", Audience::Friends),
     ("private", Audience::Private),
 ]);
 const SENDERS: Names<MessagesFrom> = Names(&[
@@ -52,7 +53,10 @@ struct PrivacyUpdate {
     hide_likes: Option<bool>,
     #[schema(nullable = false, pattern = "^(everyone|following|nobody)$")]
     messages_from: Option<String>,
-    #[schema(nullable = false, pattern = "^(public|unlisted|followers|private)$")]
+    #[schema(
+        nullable = false,
+        pattern = "^(public|unlisted|followers|friends|private)$"
+    )]
     default_audience: Option<String>,
     #[schema(nullable = false)]
     hide_sensitive: Option<bool>,

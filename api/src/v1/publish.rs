@@ -52,7 +52,10 @@ struct NewVideo {
     #[schema(nullable = false)]
     automatic_captions: Option<bool>,
     /// Default: your `default_audience`. This and the following fields require the feature `privacy`.
-    #[schema(nullable = false, pattern = "^(public|unlisted|followers|private)$")]
+    #[schema(
+        nullable = false,
+        pattern = "^(public|unlisted|followers|friends|private)$"
+    )]
     audience: Option<String>,
     #[schema(nullable = false)]
     comments_enabled: Option<bool>,

@@ -87,7 +87,8 @@ pub(super) struct Video {
     /// Known values: `processing`, `ready`, `failed`, `held` (for review), `taken_down`. Lists show a video to other
     /// users only if it is `ready`.
     status: &'static str,
-    /// Known values: `public`, `unlisted` (users with its `share_url`), `followers`, `private`.
+    /// Known values: `public`, `unlisted` (users with its `share_url`), `followers`, `friends` (followers whom the author
+    /// follows; requires the feature `friends`), `private`.
     audience: &'static str,
     comments_enabled: bool,
     /// Known values: `sensitive`, `ai_generated`.

@@ -42,7 +42,10 @@ struct VideoUpdate {
     #[schema(nullable = false)]
     automatic_captions: Option<bool>,
     /// A video gets a new `key` each time it becomes unlisted. This and the next members require the feature `privacy`.
-    #[schema(nullable = false, pattern = "^(public|unlisted|followers|private)$")]
+    #[schema(
+        nullable = false,
+        pattern = "^(public|unlisted|followers|friends|private)$"
+    )]
     audience: Option<String>,
     #[schema(nullable = false)]
     comments_enabled: Option<bool>,

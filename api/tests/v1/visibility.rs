@@ -1,10 +1,12 @@
 //! Every read route of the node, for every state and audience of a video, and every kind of viewer.
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use api_common::options::Options;
 use model::engine::level;
 use model::privacy::visibility::Role;
+use raft::clock::SystemClock;
 use reqwest::Method;
 use reqwest::multipart::{Form, Part};
 use serde_json::{Value, json};
@@ -35,6 +37,9 @@ impl Case {
     fn viewers(&self, place: &str) -> &'static str {
         match (self.author, self.state, self.audience, place) {
             ("deleted", ..) | (_, "deleted", ..) => "",
+            // Only the private author follows the follower.
+            ("private", _, "friends", "following") => "F",
+            ("private", _, "friends", "list" | "direct" | "media") => "AF",
             ("active" | "private", "live", "public" | "followers", "following") => "F",
             (.., "following") => "",
             ("active", "live", "public", _) => "AFSGM",
@@ -117,10 +122,16 @@ async fn scene(kind: &'static str, [follower, blocked, moderator]: [&Api; 3]) ->
             .await
             .is(204);
     }
+    if kind == "private" {
+        author
+            .run(format!("PUT /users/{}/follow", follower.id()))
+            .await;
+    }
     let mut cases = Vec::new();
     for (state, audience) in STATES
         .into_iter()
         .flat_map(|it| AUDIENCES.map(|to| (it, to)))
+        .chain([("live", "friends")])
     {
         let name = format!("{kind}-{state}-{audience}.");
         let video = upload_unique(&author, &format!("title-{name} #t")).await;
@@ -435,7 +446,7 @@ async fn links_and_signed_urls_work_on_every_node_until_access_ends() {
     let anna = guest.register("anna").await;
     let bert = guest.register("bert").await;
     let elsewhere = Api::new(cluster.nodes[1].client());
-    upload(&anna, "friends")
+    upload(&anna, "family")
         .await
         .problem(400, "value_unknown", "audience");
 
@@ -499,6 +510,84 @@ async fn links_and_signed_urls_work_on_every_node_until_access_ends() {
             .gets_files(&serde_json::from_str(&forged).unwrap())
             .await
     );
+}
+
+/// Returns whether `node`, once it is up to date, shows `video` to `viewer`. All routes must agree.
+async fn is_shown_at(node: &Api, viewer: &Api, video: &Value) -> bool {
+    let author = id(&video["author"]);
+    let cover = format!("/media/cover/{}-", id(video));
+    let mut results = Vec::new();
+    for path in [
+        format!("/v1/videos/{}", id(video)),
+        format!("/v1/users/{author}/videos"),
+        format!("/v1/conversations/{author}/messages"),
+        format!("/douyin/publish/list/?user_id={author}"),
+        "/v1/feeds/following".to_owned(),
+        "/v1/me/bookmarks".to_owned(),
+    ] {
+        let request = node
+            .client
+            .request(Method::GET, &path)
+            .bearer_auth(&viewer.user.as_ref().unwrap().token)
+            .header("X-Yin-Consistency", "linearizable");
+        results.push((path, node.client.send(request).await.text.contains(&cover)));
+    }
+    let is_played = node.gets_files(video).await;
+    assert!(results.iter().all(|it| it.1 == is_played), "{results:?}");
+    is_played
+}
+
+#[tokio::test]
+async fn an_unfollow_by_either_friend_ends_access_on_every_node() {
+    let (cluster, guest) = start(3).await;
+    let anna = guest.register("anna").await;
+    let bert = guest.register("bert").await;
+    let follow = |user: &Api| format!("/users/{}/follow", user.id());
+    anna.run(format!("PUT {}", follow(&bert))).await;
+    bert.run(format!("PUT {}", follow(&anna))).await;
+    let video = upload(&anna, "friends").await.is(201);
+    let path = format!("/videos/{}", id(&video));
+    let signed = bert.get(&path).await;
+    assert_eq!(signed["audience"], "friends");
+    bert.run(format!("PUT {path}/bookmark")).await;
+    assert!(
+        bert.call(&format!("PUT {path}/repost"))
+            .await
+            .status
+            .is_client_error()
+    );
+    let chat = format!("POST /conversations/{}/messages", bert.id());
+    anna.send(&chat, json!({"video_id": id(&video)}))
+        .await
+        .is(201);
+    super::discovery::settle(&cluster).await;
+
+    let nodes = Vec::from_iter(cluster.nodes.iter().map(|it| Api::new(it.client())));
+    for (user, other) in [(&anna, &bert), (&bert, &anna)] {
+        for (method, is_shown) in [("DELETE", false), ("PUT", true)] {
+            user.run(format!("{method} {}", follow(other))).await;
+            for node in &nodes {
+                assert_eq!(is_shown_at(node, &bert, &signed).await, is_shown);
+            }
+            let like = bert.call(&format!("PUT {path}/like")).await;
+            like.is(if is_shown { 204 } else { 404 });
+        }
+    }
+}
+
+#[tokio::test]
+async fn friends_is_rejected_until_the_upgrade_is_complete() {
+    let cluster = Cluster::start(1, options(), level::V0_11, Arc::new(SystemClock), None).await;
+    cluster.propose(level::raise(level::V0_11)).await;
+    let anna = Api::new(cluster.client()).register("anna").await;
+    let default = json!({"default_audience": "friends"});
+    for got in [
+        upload(&anna, "friends").await,
+        anna.send("PATCH /me/privacy", default).await,
+    ] {
+        assert!(got.text.contains("upgrade_in_progress"), "{}", got.text);
+    }
+    assert!(cluster.blobs.keys().is_empty());
 }
 
 #[tokio::test]

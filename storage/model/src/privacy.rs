@@ -1,5 +1,6 @@
 //! The commands by which users choose who sees their videos and accounts. The rule is in
 //! [`crate::privacy::visibility`].
+mod audience;
 pub mod block;
 pub mod deletion;
 pub mod erasure;

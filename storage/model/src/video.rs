@@ -121,6 +121,8 @@ pub struct VideoItem {
     pub view_count: u64,
     pub guest_play_count: u64,
     pub is_favorite: bool,
+    /// See [`Viewpoint::is_followed`].
+    pub is_viewer_followed: bool,
     /// `None` until the file has been cleaned.
     pub media: Option<Media>,
     pub access: Access,
@@ -144,6 +146,7 @@ impl VideoItem {
     ) -> bool {
         let from = Viewpoint {
             has_link,
+            is_followed: self.is_viewer_followed,
             ..self.author.viewpoint(viewer)
         };
         let is_unavailable = self.media.as_ref().is_some_and(Media::is_unavailable);
@@ -284,28 +287,30 @@ pub(crate) fn named_items(
     let profiles = user::named_profiles(view, viewer, &authors)?;
     let profiles: BTreeMap<_, _> = authors.into_iter().zip(profiles).collect();
     let rows = ids.iter().zip(records).zip(counts).zip(likes);
-    Ok(rows
-        .map(|(((&id, record), counts), is_favorite)| {
-            let counts = counts.unwrap_or_default();
-            VideoItem {
-                id,
-                author: profiles[&record.author].clone(),
-                title: record.title,
-                video: record.video,
-                cover: record.cover,
-                published: record.published,
-                favorite_count: counts.favorite_count,
-                comment_count: counts.comment_count,
-                view_count: counts.view_count,
-                guest_play_count: counts.guest_play_count,
-                is_favorite,
-                media: record.media,
-                access: record.access,
-                origin: record.origin,
-                schedule: record.schedule,
-            }
-        })
-        .collect())
+    let mut items = Vec::with_capacity(ids.len());
+    for (((&id, record), counts), is_favorite) in rows {
+        let counts = counts.unwrap_or_default();
+        let is_viewer_followed = visibility::is_followed(view, viewer, &record)?;
+        items.push(VideoItem {
+            id,
+            author: profiles[&record.author].clone(),
+            title: record.title,
+            video: record.video,
+            cover: record.cover,
+            published: record.published,
+            favorite_count: counts.favorite_count,
+            comment_count: counts.comment_count,
+            view_count: counts.view_count,
+            guest_play_count: counts.guest_play_count,
+            is_favorite,
+            is_viewer_followed,
+            media: record.media,
+            access: record.access,
+            origin: record.origin,
+            schedule: record.schedule,
+        });
+    }
+    Ok(items)
 }
 
 /// Returns the record of a video of the actor.

@@ -5,6 +5,7 @@
 //! batches, crashes and snapshots ([`replicas`]), and must give the same replies and end with the
 //! same bytes. An independent oracle must expect each reply ([`oracle`]), and queries must agree
 //! with it ([`queries`]). A restore of an earlier state must revive nothing ([`restores`]).
+mod friends;
 mod notifications;
 mod oracle;
 mod purges;
@@ -79,6 +80,10 @@ pub struct Stats {
     pub replayed: u64,
     pub snapshots: u64,
     pub queries: u64,
+    /// How often a video for friends was shown to a friend.
+    pub friends: u64,
+    /// How often one was hidden although one of the two users followed the other.
+    pub one_way_follows: u64,
     /// The names of the operations that succeeded.
     succeeded: BTreeSet<&'static str>,
 }
@@ -96,6 +101,8 @@ impl AddAssign for Stats {
         self.replayed += other.replayed;
         self.snapshots += other.snapshots;
         self.queries += other.queries;
+        self.friends += other.friends;
+        self.one_way_follows += other.one_way_follows;
         self.succeeded.extend(other.succeeded);
     }
 }
@@ -122,6 +129,8 @@ impl Stats {
             ("replayed", self.replayed),
             ("snapshots", self.snapshots),
             ("queries", self.queries),
+            ("friends", self.friends),
+            ("one-way follows", self.one_way_follows),
         ];
         let never = all.into_iter().filter(|(_, count)| *count == 0);
         never.map(|(name, _)| name).collect()
@@ -133,7 +142,8 @@ impl fmt::Display for Stats {
         write!(
             f,
             "{} commands: {} done, {} rejected, {} repeats, {} expired, {} swept; \
-             {} kills, {} power cuts, {} commands replayed, {} snapshots installed; {} queries",
+             {} kills, {} power cuts, {} commands replayed, {} snapshots installed; {} queries; \
+             videos for friends: {} shown, {} hidden despite a one-way follow",
             self.commands,
             self.done,
             self.rejected,
@@ -144,7 +154,9 @@ impl fmt::Display for Stats {
             self.power_cuts,
             self.replayed,
             self.snapshots,
-            self.queries
+            self.queries,
+            self.friends,
+            self.one_way_follows
         )
     }
 }
@@ -304,6 +316,7 @@ impl History {
             return Err(("recount", format!("{difference:?}")));
         }
         same("recount", &report, &self.oracle.report())?;
+        friends::check(&self.oracle, state, &mut self.stats)?;
         let count = if is_last { 60 } else { 9 };
         for _ in 0..count {
             queries::check(&mut self.rng, &self.oracle, state)?;

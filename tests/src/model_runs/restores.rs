@@ -12,7 +12,7 @@ use model::federation::member;
 use model::federation::post::{self, Post};
 use model::id::UserId;
 use model::moderation::action;
-use model::privacy::visibility::{self, Context, Role, UserState, VideoRef};
+use model::privacy::visibility::{self, Audience, Context, Role, UserState, VideoRef};
 use model::privacy::{journal, reach};
 use model::restore::Comparison;
 use model::time::Timestamp;
@@ -92,6 +92,9 @@ fn grants(state: &Memory, earlier: &Memory, users: &[UserId]) -> Result<BTreeSet
         let privacy = it.standing.privacy;
         Role::ALL.iter().for_each(|role| grant(standing.role >= *role, format!("{user} is {role:?}")));
         (0..3).for_each(|from| grant(privacy.messages_from as u8 <= from, format!("{user} gets messages {from}")));
+        let audiences = [Audience::Public, Audience::Unlisted, Audience::Followers, Audience::Friends];
+        let reached = audiences.into_iter().skip_while(|it| *it != privacy.default_audience);
+        reached.for_each(|it| grant(true, format!("{user} posts for {it:?}")));
         let is_personalized = !viewing::preferences(state, user)?.is_unpersonalized;
         let switches = [standing.state == UserState::Active, !privacy.is_private, !privacy.hides_likes, reach::of_user(state, user)?, is_personalized];
         switches.into_iter().zip(0..).for_each(|(is_on, at)| grant(is_on, format!("{user} has switch {at}")));
@@ -119,7 +122,7 @@ fn grants(state: &Memory, earlier: &Memory, users: &[UserId]) -> Result<BTreeSet
         let details = details::get(state, id)?;
         grant(true, format!("{id} has cover {}", it.cover.key));
         // A schedule may stay for a video that was published since.
-        let is_shared = it.schedule.is_some() || it.access.audience != visibility::Audience::Private;
+        let is_shared = it.schedule.is_some() || it.access.audience != Audience::Private;
         grant(is_shared, format!("somebody sees {id} now or later"));
         grant(!it.access.comments_off, format!("{id} takes comments"));
         details.tracks.iter().for_each(|it| grant(true, format!("{id} has captions {} {}", it.language, it.tag)));

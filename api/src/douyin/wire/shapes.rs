@@ -170,6 +170,7 @@ fn any_video() -> impl Strategy<Value = VideoItem> {
             view_count: 0,
             guest_play_count: 0,
             is_favorite: counts.2,
+            is_viewer_followed: false,
             media: None,
             access: Default::default(),
             origin: Default::default(),

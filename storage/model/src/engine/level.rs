@@ -76,7 +76,13 @@ impl Operation {
             operation = inner;
             level = level.max(operation.own_level());
         }
-        level
+        let audience = match operation {
+            Self::Publish(it) => it.sharing.audience,
+            Self::EditVideo(it) => it.sharing.audience,
+            Self::SetPrivacy(it) => it.default_audience,
+            _ => None,
+        };
+        level.max(audience.unwrap_or_default().level())
     }
 }
 

@@ -76,13 +76,7 @@ pub(crate) fn check_audience(
     let is_wider = match (old, record.access.audience) {
         _ if record.access.state == VideoState::TakenDown => false,
         (old, new) if !tx.has_v0_11() => tx.has_v0_10() && ![old, Audience::Private].contains(&new),
-        // The link reaches beyond the followers of a private account.
-        (Audience::Public, Audience::Unlisted) => {
-            visibility::standing(&tx.db, record.author)?
-                .privacy
-                .is_private
-        }
-        (old, new) => (new as u8) < old as u8,
+        (old, new) => new.widens(old, &visibility::standing(&tx.db, record.author)?),
     };
     if !is_wider {
         return Ok(());

@@ -12,7 +12,7 @@ use crate::federation::policy;
 use crate::federation::remote::Exclusions;
 use crate::id::{UserId, VideoId};
 use crate::privacy::block::Barrier;
-use crate::privacy::visibility::{Access, Context, Standing, ViewerStanding, Viewpoint};
+use crate::privacy::visibility::{Access, Audience, Context, Standing, ViewerStanding, Viewpoint};
 use crate::social::conversation::Folder;
 
 /// A shorter run costs less than the seek behind it.
@@ -38,7 +38,7 @@ pub(crate) enum Rule {
         is_host: bool,
         with_replies: bool,
     },
-    /// `may_follow`: the viewer may be a follower of an author.
+    /// `may_follow`: the viewer may be a follower or a friend of an author.
     Videos {
         context: Context,
         may_follow: bool,
@@ -204,7 +204,12 @@ impl Filter {
                     ..
                 }
             );
-            if !shows(Viewpoint { follows, ..from }) {
+            let closest = Viewpoint {
+                follows,
+                is_followed: follows,
+                ..from
+            };
+            if !shows(closest) {
                 return Ok(Some(self.scope(true)));
             }
             if let Some(user) = self.viewer {
@@ -213,6 +218,13 @@ impl Filter {
                     followee: owner,
                 };
                 from.follows = !shows(from) && state.read(&edge)?.is_some();
+                if from.follows && access.audience == Audience::Friends {
+                    let back = key::Follows {
+                        follower: owner,
+                        followee: user,
+                    };
+                    from.is_followed = state.read(&back)?.is_some();
+                }
                 from.barrier = state
                     .read(&key::BarrierOf { user, other: owner })?
                     .unwrap_or_default();

@@ -28,6 +28,8 @@ pub enum Audience {
     Unlisted,
     Followers,
     Private,
+    /// Followers whom the author follows.
+    Friends,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -114,7 +116,7 @@ pub struct Standing {
 pub enum Context {
     /// Feeds and other discovery. The viewer's feed omits videos with any of these labels.
     Feed(Labels),
-    /// The feed of followed users: like [`Context::Feed`], but with the videos that only followers may see.
+    /// The feed of followed users: like [`Context::Feed`], but with the videos that only followers or friends may see.
     Following(Labels),
     /// The author's list, and lists of liked videos.
     List,
@@ -142,6 +144,8 @@ pub enum ViewerStanding {
 pub struct Viewpoint {
     pub is_self: bool,
     pub follows: bool,
+    /// The user follows the viewer. Read only for a video with [`Audience::Friends`].
+    pub is_followed: bool,
     pub barrier: Barrier,
     /// The viewer has the video's link.
     pub has_link: bool,
@@ -182,7 +186,7 @@ impl Access {
     fn is_for_followers(&self, author: &Standing) -> bool {
         match self.audience {
             Audience::Public => author.privacy.is_private,
-            Audience::Followers => true,
+            Audience::Followers | Audience::Friends => true,
             Audience::Unlisted | Audience::Private => false,
         }
     }
@@ -253,6 +257,7 @@ impl Viewpoint {
         let is_for_all = video.audience == Audience::Public && !author.privacy.is_private;
         let is_in_audience = match video.audience {
             Audience::Public | Audience::Followers => is_for_all || self.is_follower(),
+            Audience::Friends => self.is_follower() && self.is_followed,
             Audience::Unlisted => self.has_link,
             Audience::Private => false,
         };
@@ -284,13 +289,28 @@ impl Viewpoint {
         self.barrier.blocks || (self.barrier.is_blocked && self.viewer != ViewerStanding::Staff)
     }
 
-    /// Reads how `viewer` is related to `user`, without `has_link` and `reviews`.
+    /// Reads how `viewer` is related to `user`, without `is_followed`, `has_link` and `reviews`.
     pub(crate) fn read(
         view: &impl View,
         viewer: Option<UserId>,
         user: UserId,
     ) -> Result<Self, Fault> {
         Self::read_relations(view, viewer, user, true)
+    }
+
+    /// Reads how `viewer`, who came by `link`, is related to a video, without `reviews`.
+    fn of_video(
+        view: &impl View,
+        viewer: Option<UserId>,
+        link: Option<u64>,
+        video: &record::Video,
+        author: &Standing,
+    ) -> Result<Self, Fault> {
+        let needs_follow = video.access.is_for_followers(author);
+        let mut from = Self::read_relations(view, viewer, video.author, needs_follow)?;
+        from.is_followed = from.follows && is_followed(view, viewer, video)?;
+        from.has_link = video.access.link != 0 && link == Some(video.access.link);
+        Ok(from)
     }
 
     /// Like [`Self::read`], but leaves `follows` false unless `needs_follow` is set.
@@ -376,9 +396,7 @@ pub fn video(
     };
     let access = &record.access;
     let author = standing(view, record.author)?;
-    let needs_follow = access.is_for_followers(&author);
-    let mut from = Viewpoint::read_relations(view, viewer, record.author, needs_follow)?;
-    from.has_link = access.link != 0 && link == Some(access.link);
+    let mut from = Viewpoint::of_video(view, viewer, link, &record, &author)?;
     // Most requests need no further reads.
     if let Some(user) = viewer.filter(|_| !from.sees_video(access, &author, context)) {
         if level::of(view)? >= level::V0_10 {
@@ -412,9 +430,8 @@ pub fn needs_role(view: &impl View, viewer: UserId, video: VideoRef) -> Result<b
     let Some(record) = view.read(&key::VideoById { video: video.id })? else {
         return Ok(false);
     };
-    let mut from = Viewpoint::read(view, Some(viewer), record.author)?;
-    from.has_link = record.access.link != 0 && video.link == Some(record.access.link);
     let author = standing(view, record.author)?;
+    let from = Viewpoint::of_video(view, Some(viewer), video.link, &record, &author)?;
     Ok(!from.sees_video(&record.access, &author, Context::Direct))
 }
 
@@ -440,6 +457,19 @@ pub(crate) fn is_reviewable(
     )
 }
 
+/// Reads [`Viewpoint::is_followed`] for a video.
+pub(crate) fn is_followed(
+    view: &impl View,
+    viewer: Option<UserId>,
+    video: &record::Video,
+) -> Result<bool, Fault> {
+    let Some(followee) = viewer.filter(|_| video.access.audience == Audience::Friends) else {
+        return Ok(false);
+    };
+    let follower = video.author;
+    view.has(&key::Follows { follower, followee })
+}
+
 fn is_moderator(view: &impl View, viewer: Option<UserId>) -> Result<bool, Fault> {
     let record = viewer.map(|user| view.read(&key::UserById { user }));
     Ok(record.transpose()?.flatten().is_some_and(|record| {
@@ -461,7 +491,10 @@ mod tests {
             Context::Media,
             Context::Interaction,
         ];
-        let stranger = Viewpoint::default();
+        let stranger = Viewpoint {
+            is_followed: true,
+            ..Viewpoint::default()
+        };
         let follower = Viewpoint {
             follows: true,
             ..stranger
@@ -470,6 +503,7 @@ mod tests {
             Audience::Public,
             Audience::Unlisted,
             Audience::Followers,
+            Audience::Friends,
             Audience::Private,
         ] {
             for is_private in [false, true] {

@@ -237,7 +237,9 @@ fn both_videos<V: View>(
 fn narrower(old: Access, new: Access, is_private: bool) -> Access {
     let chosen = match (old.audience, new.audience) {
         (Audience::Unlisted, Audience::Public) if is_private => new,
-        (Audience::Private, _) | (_, Audience::Public) => old,
+        (Audience::Private, _)
+        | (_, Audience::Public)
+        | (Audience::Friends, Audience::Followers) => old,
         _ => new,
     };
     let is_held = (old.state, new.state) == (VideoState::Live, VideoState::Held);
@@ -251,13 +253,13 @@ fn narrower(old: Access, new: Access, is_private: bool) -> Access {
 }
 
 fn stricter(old: Privacy, new: Privacy) -> Privacy {
-    // The variants of both enums go from the widest to the narrowest.
-    use std::cmp::max_by_key;
+    use std::cmp::{max_by_key, min_by_key};
     Privacy {
         is_private: old.is_private || new.is_private,
         hides_likes: old.hides_likes || new.hides_likes,
+        // The variants go from the widest to the narrowest.
         messages_from: max_by_key(old.messages_from, new.messages_from, |it| *it as u8),
-        default_audience: max_by_key(old.default_audience, new.default_audience, |it| *it as u8),
+        default_audience: min_by_key(old.default_audience, new.default_audience, |it| it.width()),
         hidden_labels: union(old.hidden_labels, new.hidden_labels),
     }
 }

@@ -178,8 +178,8 @@ impl History {
             M::TakeDown, M::TakeDownPost, M::LiftBar, M::Warn,
         ];
         let mut edit = EditVideo { labels, ..EditVideo::title(video, Some(text.clone())) };
-        let audiences = [Audience::Public, Audience::Unlisted, Audience::Followers, Audience::Private];
-        (edit.sharing.audience, edit.sharing.link) = (audiences.get(rng.index(6)).copied(), 7);
+        let audiences = [Audience::Public, Audience::Unlisted, Audience::Followers, Audience::Friends, Audience::Private];
+        (edit.sharing.audience, edit.sharing.link) = (audiences.get(rng.index(7)).copied(), 7);
         let category = Category::NAMED[rng.index(11)].1;
         let link = is_on.then_some(7);
         let purge = purge::next(&self.world.memory, Part::ALL[rng.index(6)], user).unwrap();
@@ -247,13 +247,15 @@ impl History {
                 let plays = after.plays.contains(&pair);
                 let is_staff = role > Some(Role::User);
                 self.require("nobody hides", plays || !(is_staff && is_open));
-                let follows = role.is_some()
-                    && matches!(access.audience, Audience::Public | Audience::Followers)
-                    && self
-                        .world
-                        .memory
-                        .has(&key::Follows { follower, followee })
-                        .unwrap();
+                let view = &self.world.memory;
+                let has_follow =
+                    |follower, followee| view.has(&key::Follows { follower, followee }).unwrap();
+                let follow_suffices = match access.audience {
+                    Audience::Public | Audience::Followers => true,
+                    Audience::Friends => has_follow(followee, follower),
+                    Audience::Unlisted | Audience::Private => false,
+                };
+                let follows = role.is_some() && follow_suffices && has_follow(follower, followee);
                 let is_offered = after.is_public(video) || pending.contains(&Subject::Video(video));
                 let is_held =
                     access.state == VideoState::Held && access.audience != Audience::Private;

@@ -18,6 +18,7 @@ mod details;
 mod erasure;
 mod federation;
 mod formats;
+mod friends;
 mod keys;
 mod ladder;
 mod laws;

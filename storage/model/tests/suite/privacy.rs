@@ -163,6 +163,7 @@ pub(crate) fn operation(
     let audience = args.option("audience").map(|name| match name {
         "unlisted" => Audience::Unlisted,
         "followers" => Audience::Followers,
+        "friends" => Audience::Friends,
         "private" => Audience::Private,
         _ => Audience::Public,
     });

@@ -40,6 +40,12 @@ const LISTS: [&str; 11] = [
     "conversations",
     "blocks",
 ];
+const AUDIENCES: [Audience; 4] = [
+    Audience::Public,
+    Audience::Followers,
+    Audience::Friends,
+    Audience::Private,
+];
 const PAGE: usize = 30;
 /// User 0 owns the lists, and user 1 reads them. The users before this number stay visible.
 const FIRST_BOT: usize = PAGE + 2;
@@ -258,6 +264,36 @@ fn first_pages_stay_full_behind_hidden_and_deleted_entries() {
     .unwrap();
 }
 
+#[test]
+fn a_follow_by_either_user_drops_the_gaps_of_videos_for_friends() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut filler = Filler::new(Store::create(dir.path()).unwrap(), 0).unwrap();
+    filler.world(2, 0).unwrap();
+    let world = add_entries(&mut filler, std::iter::repeat_n(1, 60)).unwrap();
+    for (number, video) in world.videos.iter().step_by(2).enumerate() {
+        // A scan uses a gap only at a hidden entry, so some must stay hidden.
+        let audience = [Audience::Friends, Audience::Private][number % 2];
+        filler
+            .push(Some(token(0)), share(*video, audience))
+            .unwrap();
+    }
+    for actor in [0, 1] {
+        let user = world.users[1 - actor];
+        for (operation, count) in [
+            (Operation::from(Unfollow { user }), 0),
+            (Follow { user }.into(), 30),
+        ] {
+            filler.push(Some(token(actor)), operation).unwrap();
+            filler.flush().unwrap();
+            let view = filler.store.view().unwrap();
+            for list in ["following feed", "videos"] {
+                let ids = page(&view, &world, list, world.users[1], PAGE).unwrap();
+                assert_eq!(ids.len(), count, "{list}, after a change by user {actor}");
+            }
+        }
+    }
+}
+
 /// An overlay has no gaps, and a page longer than its list is not filtered.
 #[test]
 fn gaps_hide_nothing_from_any_viewer_in_current_or_old_views() {
@@ -272,7 +308,7 @@ fn gaps_hide_nothing_from_any_viewer_in_current_or_old_views() {
         let actor = rng.index(4);
         let user = world.users[rng.index(4)];
         let is_on = rng.in_thousand(400);
-        let audience = [Audience::Public, Audience::Followers, Audience::Private][rng.index(3)];
+        let audience = AUDIENCES[rng.index(AUDIENCES.len())];
         let operations = match rng.below(9) {
             0 | 1 => vec![decide(
                 user,

@@ -116,11 +116,12 @@ impl Oracle {
     }
 
     pub(super) fn is_wider(&self, video: &Video, new: Option<Audience>) -> bool {
-        use Audience::{Followers, Private, Public, Unlisted};
+        use Audience::{Followers, Friends, Private, Public, Unlisted};
         video.access.state != VideoState::TakenDown
             && match (video.access.audience, new) {
                 (Public, Some(Unlisted)) => self.standing(video.author).privacy.is_private,
                 (Private, Some(new)) => new != Private,
+                (Friends, Some(new)) => new != Friends && new != Private,
                 (Followers, Some(Public | Unlisted)) | (Unlisted, Some(Public)) => true,
                 _ => false,
             }

@@ -193,6 +193,9 @@ impl Oracle {
         let is_invited = match audience {
             Audience::Public => self.is_inside(viewer, video.author),
             Audience::Followers => viewer.is_some_and(|me| self.is_follower(me, video.author)),
+            Audience::Friends => viewer.is_some_and(|me| {
+                self.is_follower(me, video.author) && self.follows.contains(&(video.author, me))
+            }),
             Audience::Unlisted => {
                 (link != 0 && self.link == Some(link))
                     || viewer

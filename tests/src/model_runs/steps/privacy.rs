@@ -7,7 +7,7 @@ use model::privacy::visibility::{Audience, Labels, MessagesFrom};
 use model::privacy::{SetPrivacy, Sharing, WithLink};
 use model::social::comment::AddComment;
 use model::social::favorite::Like;
-use model::social::relation::{AcceptFollower, RemoveFollower};
+use model::social::relation::{AcceptFollower, Follow, RemoveFollower, Unfollow};
 use model::video::EditVideo;
 use model::video::Publish;
 
@@ -28,9 +28,10 @@ impl Steps {
             Audience::Public,
             Audience::Unlisted,
             Audience::Followers,
+            Audience::Friends,
             Audience::Private,
         ];
-        let audience = audiences.get(rng.index(6)).copied();
+        let audience = audiences.get(rng.index(7)).copied();
         let sharing = Sharing {
             audience,
             comments_off: flag(rng),
@@ -41,7 +42,7 @@ impl Steps {
             is_sensitive: rng.in_thousand(200),
             is_ai_generated: rng.in_thousand(200),
         };
-        match rng.below(12) {
+        match rng.below(16) {
             0..2 => Publish {
                 sharing,
                 labels,
@@ -77,8 +78,25 @@ impl Steps {
             7 => SetBlock { user, is_on }.into(),
             8 => SetMute { user, is_on }.into(),
             9..11 => AcceptFollower { user }.into(),
-            _ => RemoveFollower { user }.into(),
+            11 => RemoveFollower { user }.into(),
+            _ => change_friendship(rng, oracle, me, user),
         }
+    }
+}
+
+/// Follows or unfollows a follower of `me` or an author of a video for friends, because random follows are rarely mutual.
+fn change_friendship(rng: &mut Rng, oracle: &Oracle, me: UserId, fallback: UserId) -> Operation {
+    let follows = oracle.follows().iter().filter(|it| it.1 == me);
+    let videos = oracle
+        .videos()
+        .iter()
+        .filter(|it| it.access.audience == Audience::Friends && it.author != me);
+    let users = Vec::from_iter(follows.map(|it| it.0).chain(videos.map(|it| it.author)));
+    let user = rng.choose(&users).copied().unwrap_or(fallback);
+    if rng.in_thousand(800) {
+        Follow { user }.into()
+    } else {
+        Unfollow { user }.into()
     }
 }
 

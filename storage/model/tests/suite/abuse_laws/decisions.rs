@@ -74,8 +74,13 @@ impl History {
                     .any(|it| it.can_appeal && (it.action.target.subject, it.action.measure) == (subject, M::Hold));
                 self.require("a hold has a notice", has_notice);
             }
+            let is_narrowed = |new| match old.audience {
+                Audience::Private => false,
+                Audience::Friends => new == Some(Audience::Private),
+                _ => matches!(new, Some(Audience::Followers | Audience::Friends)),
+            };
             if let Operation::EditVideo(it) = operation && it.video == video
-                && (before.is_public(video) || (old.audience != Audience::Private && it.sharing.audience == Some(Audience::Followers)))
+                && (before.is_public(video) || is_narrowed(it.sharing.audience))
             {
                 self.require("narrowing works", *reply != Reply::Rejected(Rejection::FileBarred) && old.state == new.state);
             }
