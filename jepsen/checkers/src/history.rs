@@ -162,6 +162,10 @@ pub enum Restriction {
     Takedown,
     /// A moderator has suspended the author.
     Suspension,
+    /// The video is for friends, and the viewer has unfollowed the author.
+    ViewerUnfollow,
+    /// The video is for friends, and the author has unfollowed the viewer.
+    AuthorUnfollow,
 }
 
 /// Stands for the digest of bytes that certainly do not exist.

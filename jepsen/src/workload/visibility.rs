@@ -136,6 +136,7 @@ impl SubjectFactory {
         let video = video.with_context(|| format!("publishing {name}: {published:?}"))?;
         let account = |User { id, token }| Account { id, token };
         let subject = Subject {
+            is_for_friends: false,
             video: id(&video["id"]),
             author: account(author),
             password: &PASSWORD,

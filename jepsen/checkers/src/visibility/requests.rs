@@ -8,17 +8,19 @@ pub struct Account {
     pub token: String,
 }
 
-/// A public video, which is the only video of its author.
+/// The only video of its author.
 #[derive(Clone, Debug)]
 pub struct Subject {
     pub video: String,
     pub author: Account,
     /// The author's password, which needs no escaping in JSON.
     pub password: &'static str,
-    /// The user who reads, likes and comments. It does not follow the author.
+    /// The user who reads, likes and comments.
     pub viewer: Account,
-    /// The video's `play_url` and `cover_url` while it was public.
+    /// The video's `play_url` and `cover_url` as the viewer first got them.
     pub media: [String; 2],
+    /// The video is for friends, and the two users begin as such. Otherwise it begins as public, and neither follows.
+    pub is_for_friends: bool,
 }
 
 /// A request, to be sent with `X-Yin-Consistency: linearizable`.
@@ -73,6 +75,9 @@ impl Subject {
             Self::LIKE => ("PUT", video + "/like", none, None),
             1 => ("DELETE", video + "/like", none, None),
             2 | 3 => ("POST", video + "/comments", json("text", &self.video), None),
+            4..=11 if self.is_for_friends => {
+                return self.follow(number.is_multiple_of(2), number > 5);
+            }
             4 => (
                 "PATCH",
                 video,
@@ -117,6 +122,38 @@ impl Subject {
             is_on,
         });
         (request, action)
+    }
+
+    /// Returns the requests that turn a public subject into one for friends. The last reads the video as the viewer.
+    pub fn share_with_friends(&self) -> [Request; 4] {
+        let edit = Request {
+            method: "PATCH",
+            path: format!("/v1/videos/{}", self.video),
+            token: Some(self.author.token.clone()),
+            body: r#"{"audience":"friends"}"#.into(),
+        };
+        [
+            edit,
+            self.follow(true, true).0,
+            self.follow(false, true).0,
+            self.probe(0).request,
+        ]
+    }
+
+    fn follow(&self, is_by_author: bool, follows: bool) -> (Request, Option<Action>) {
+        let (sender, other, by) = match is_by_author {
+            true => (&self.author, &self.viewer, Restriction::AuthorUnfollow),
+            false => (&self.viewer, &self.author, Restriction::ViewerUnfollow),
+        };
+        let request = Request {
+            method: if follows { "PUT" } else { "DELETE" },
+            path: format!("/v1/users/{}/follow", other.id),
+            token: Some(sender.token.clone()),
+            body: String::new(),
+        };
+        let video = self.video.clone();
+        let is_on = !follows;
+        (request, Some(Action::Restrict { video, by, is_on }))
     }
 
     /// Like [`Subject::change`], for a report or an action of the moderator with this `token`. A report has no action.
@@ -203,10 +240,12 @@ impl Subject {
             barrier: (!is_api).then(|| get(guest, format!("/v1/videos/{video}"))),
             video: video.clone(),
             evidence: evidence.to_owned(),
-            // Only the first page of a feed is read, and the viewer does not always like the video.
-            is_partial: ["feed", "likes", "favorite"]
-                .iter()
-                .any(|it| path.contains(it)),
+            // Only the first page of a feed is read, and the viewer does not always like the video. A video for friends
+            // is hidden from guests, and its URLs expire.
+            is_partial: (self.is_for_friends && token.is_none())
+                || ["feed", "likes", "favorite"]
+                    .iter()
+                    .any(|it| path.contains(it)),
             request: get(token, path),
         }
     }

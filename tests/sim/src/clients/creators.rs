@@ -200,9 +200,14 @@ impl Creator {
 
     async fn change_video(&mut self) -> Result<(), String> {
         let title = format!("{TITLE_PREFIX}{}t{}", self.id, self.rng.next_u64());
-        let restricted = [Audience::Private, Audience::Followers, Audience::Unlisted];
+        let restricted = [
+            Audience::Private,
+            Audience::Friends,
+            Audience::Followers,
+            Audience::Unlisted,
+        ];
         let audience = restricted
-            .get(self.rng.index(8))
+            .get(self.rng.index(10))
             .copied()
             .unwrap_or(Audience::Public);
         let sharing = Sharing {

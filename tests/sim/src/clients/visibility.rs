@@ -1,4 +1,4 @@
-//! Deletes videos and accounts, blocks viewers and changes audiences, while other clients read those videos.
+//! Deletes videos and accounts, blocks and unfollows users, and changes audiences, while other clients read those videos.
 use std::time::Duration;
 
 use checkers::history::{Action, Restriction};
@@ -132,9 +132,34 @@ impl Client {
             password: PASSWORD,
             viewer,
             media: [video["play_url"].as_str()?, video["cover_url"].as_str()?].map(str::to_owned),
+            is_for_friends: false,
         };
         self.send(node, &subject.change(Subject::LIKE).0).await;
+        if self.rng.below(4) == 0 {
+            return self.share_with_friends(node, subject).await;
+        }
         Some(subject)
+    }
+
+    /// Returns `None` if a step fails, as the first does during an upgrade.
+    async fn share_with_friends(&self, node: u64, subject: Subject) -> Option<Subject> {
+        let mut last = None;
+        for request in subject.share_with_friends() {
+            match self.send(node, &request).await {
+                CallResult::HttpResponse(response) if response.status.is_success() => {
+                    last = Some(response);
+                }
+                _ => return None,
+            }
+        }
+        let video: serde_json::Value =
+            serde_json::from_slice(&last?.body).expect("a video is JSON");
+        let url = |name: &str| video[name].as_str().map(str::to_owned);
+        Some(Subject {
+            media: [url("play_url")?, url("cover_url")?],
+            is_for_friends: true,
+            ..subject
+        })
     }
 
     async fn account(&mut self, node: u64) -> Option<Account> {
