@@ -13,10 +13,11 @@ const USAGE = `Usage: YIN_API_TOKEN=TOKEN node import-videos.mjs [OPTIONS] URL F
 Imports the videos in unpacked exports and other folders. The token needs the scopes read and upload.
 
   --dry-run            Lists what would be imported, and sends nothing
-  --unknown AUDIENCE   For videos whose audience is unknown: private (default), followers, unlisted or public
+  --unknown AUDIENCE   For videos whose audience is unknown: private (default), friends, followers, unlisted or public
   --keep-followers     Shows videos that were for followers to the followers at this site
 
 Exits with 1 if something could not be imported, and 2 after wrong arguments. Run it again to continue.`;
+const AUDIENCES = ["private", "friends", "followers", "unlisted", "public"];
 const CHUNK_BYTES = 8 << 20;
 /** A site may be unavailable for about two minutes, as during a restart. */
 const [ATTEMPTS, PAUSE_MS] = [40, 3_000];
@@ -40,7 +41,7 @@ function readArguments() {
     const [[url, ...folders], { unknown = "private" }] = [positionals, values];
     if (!/^https?:\/\//.test(url) || folders.length === 0) throw new Error("specify the site's URL and a folder");
     if (!token) throw new Error("set YIN_API_TOKEN");
-    if (!["private", "followers", "unlisted", "public"].includes(unknown)) throw new Error(`no audience ${unknown}`);
+    if (!AUDIENCES.includes(unknown)) throw new Error(`no audience ${unknown}`);
     const choices = { unknown, followers: values["keep-followers"] && "followers" };
     return { api: new URL(url.replace(/\/*$/, "/v1/")), folders, choices, isDryRun: values["dry-run"] };
   } catch (error) {

@@ -119,7 +119,7 @@ declare global {
     description: string;
     /** RFC 3339. */
     time?: string;
-    audience: "public" | "unlisted" | "private" | "unknown";
+    audience: "public" | "unlisted" | "friends" | "private" | "unknown";
     /** Paths, by language. */
     captions: Record<string, string>;
     sensitive: boolean;

@@ -17,11 +17,25 @@ const LATEST = "latest";
 const isSame = (video, id) => video.id === id;
 const isBy = (video, user) => video.author.id === user;
 const isFrom = (video, user, entry) => isBy(video, user) || entry?.reposted_by?.id === user;
+const isForFriendsOf = (video, user) => isBy(video, user) && video.audience === "friends";
 
 const EVERYWHERE = {
   keep: cacheVideo,
-  removes: { "DELETE videos/*": isSame, "PUT users/*/block": isFrom },
-  staleAfter: ["POST videos", "PATCH videos/*", "* users/*/block", "* users/*/follow", "POST moderation/*", "video"],
+  removes: {
+    "DELETE videos/*": isSame,
+    "PUT users/*/block": isFrom,
+    "DELETE users/*/follow": isForFriendsOf,
+    "DELETE me/followers/*": isForFriendsOf,
+  },
+  staleAfter: [
+    "POST videos",
+    "PATCH videos/*",
+    "* users/*/block",
+    "* users/*/follow",
+    "PUT me/follow-requests/*",
+    "POST moderation/*",
+    "video",
+  ],
 };
 const IN_FEEDS = {
   ...EVERYWHERE,

@@ -10,6 +10,7 @@ import { useStore } from "../lib/store.js";
 import { explain, sizeOf, t } from "../lib/texts.js";
 import { day } from "../lib/times.js";
 import { AUDIENCES } from "../lib/video.js";
+import { useAudiences } from "../pages/access.js";
 import { Suspension } from "../pages/suspension.js";
 import { Select } from "../ui/form.js";
 import { html } from "../ui/html.js";
@@ -116,6 +117,7 @@ function Reviewing({ items, links, known, skipped, usage, choices }) {
 }
 
 function Audiences({ videos, choices }) {
+  const offered = useAudiences(choices.unknown);
   const choice = (name, count, audiences) =>
     count > 0 &&
     html`
@@ -124,7 +126,7 @@ function Audiences({ videos, choices }) {
   `;
   return html`
     ${videos.some((it) => it.may_be_uncut) && html`<${Warning} text=${t("import.uncut")} />`}
-    ${choice("unknown", videos.filter((it) => it.audience === "unknown").length, Object.keys(AUDIENCES))}
+    ${choice("unknown", videos.filter((it) => it.audience === "unknown").length, offered)}
     ${choice("followers", videos.filter((it) => it.was_for_followers).length, ["followers", "private"])}
   `;
 }

@@ -41,6 +41,7 @@ export function keyOf(platform, ...ids) {
 
 /** Limits a row's audience by that of its account. `isPrivate` is undefined if the export does not tell. */
 export function withinAccount(audience, isPrivate) {
+  if (audience === "friends") return audience;
   if (isPrivate || audience === "private") return "private";
   return isPrivate === false ? audience : "unknown";
 }

@@ -3,7 +3,7 @@ import { account, read } from "./account.js";
 import { cacheVideo } from "./records.js";
 
 /** The audiences, from the widest to the narrowest, and their icons. */
-export const AUDIENCES = { public: "globe", unlisted: "link", followers: "people", private: "lock" };
+export const AUDIENCES = { public: "globe", unlisted: "link", followers: "people", friends: "friend", private: "lock" };
 /** The icon and text of each status in which other users cannot see a video. */
 export const STATUSES = {
   processing: ["clock", "processing"],

@@ -42,9 +42,15 @@ export function AccessFields({ access, savedLabels = [], canSchedule, onChange, 
   `;
 }
 
+/** Returns the audiences that the site offers. They include `chosen`, even before the site is loaded. */
+export function useAudiences(chosen) {
+  const hasFriends = useFeature("friends") || chosen === "friends";
+  return Object.keys(AUDIENCES).filter((audience) => audience !== "friends" || hasFriends);
+}
+
 export function AudienceSelect(select) {
   const isLimited = useStore(me)?.privacy?.private && select.value === "public";
-  const options = Object.keys(AUDIENCES).map((audience) => [audience, t(`audience.${audience}`)]);
+  const options = useAudiences(select.value).map((audience) => [audience, t(`audience.${audience}`)]);
   const hint = t(isLimited ? "publicButPrivate" : `audienceHint.${select.value}`);
   return html`<${Select} options=${options} hint=${hint} ...${select} />`;
 }

@@ -200,6 +200,26 @@ test("a trim is sent, or else the video is not", async () => {
   assert.deepEqual(await audiences(files), ["private", "private"]);
 });
 
+test("a video for friends stays so, unless it is hidden otherwise or the site lacks that audience", async () => {
+  for (const [sidecar, audience] of [
+    [{ category: "tiktok", id: "1", forFriend: true, privateItem: false }, "friends"],
+    [{ category: "tiktok", id: "1", forFriend: true, takeDown: 1 }, "private"],
+    [{ aweme_id: "1", status: { private_status: 2 }, author: { secret: 1 } }, "friends"],
+    [{ aweme_id: "1", status: { private_status: 2, part_see: 1 } }, "private"],
+  ]) {
+    const path = sidecar.aweme_id ? "a_data.json" : "a.mp4.json";
+    assert.deepEqual(await audiences({ "a.mp4": null, [path]: sidecar }), [audience]);
+  }
+  const { files } = fixture("yin-0.10");
+  Object.assign(files["videos/2/video.json"], { audience: "friends", trim_start_ms: null, trim_end_ms: null });
+  const sent = async (features) => {
+    const { items } = await plan(filesOf(files), { ...SITE, features }, []);
+    return items.map(({ video }) => fieldsOf(video, { unknown: "public" }).audience);
+  };
+  assert.deepEqual(await sent(["friends"]), ["public", "friends"]);
+  assert.deepEqual(await sent([]), ["public", "private"]);
+});
+
 test("the choice for unknown audiences never lists a video that was unlisted", async () => {
   const { files } = fixture("yin-0.10");
   files["videos/2/video.json"].audience = "unlisted";

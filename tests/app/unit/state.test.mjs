@@ -76,6 +76,18 @@ scene("an unfollowed user leaves the playing feed, and the viewer keeps their vi
   assert.deepEqual([ids(app.following), app.following.place], ["5", 0]);
 });
 
+for (const path of ["users/1/follow", "me/followers/1"]) {
+  scene(`DELETE ${path} removes that user's videos for friends`, async (site, video) => {
+    const items = [{ ...site.video(video.id), audience: "friends" }, site.video("5")];
+    serve(() => reply(200, { items }));
+    const list = app.videosAt("me/bookmarks");
+    await within(0, list.more());
+    serve((it) => (it.method === "GET" ? site.handle(it) : reply(200, {})));
+    await within(0, app.call("DELETE", path));
+    assert.equal(ids(list), "5");
+  });
+}
+
 scene("a page that was on its way does not restore a deleted video", async (site) => {
   serve((it) => delay(it.method === "GET" ? 500 : 100, site.handle(it)));
   app.forYou.more();

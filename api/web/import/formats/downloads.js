@@ -76,8 +76,9 @@ function ytDlp({ id, title, description, availability, ...row }) {
 
 function galleryDl(row) {
   if (/^(stor(y|ies)|highlights)$/.test(row.subcategory)) return null;
-  const isHidden = row.privateItem || row.secret || row.forFriend || row.takeDown;
-  const stated = isHidden ? "private" : row.privateItem === false ? "public" : "unknown";
+  const isHidden = row.privateItem || row.secret || row.takeDown;
+  const open = row.privateItem === false ? "public" : "unknown";
+  const stated = isHidden ? "private" : row.forFriend ? "friends" : open;
   return {
     key: keyOf(
       (row.category ?? "web").replace(/\W/g, "").slice(0, 20),
@@ -92,8 +93,9 @@ function galleryDl(row) {
 
 function douyin({ aweme_id, desc, create_time, status, author }) {
   if (status?.is_delete) return null;
-  const isHidden = status?.private_status || status?.is_private || status?.is_prohibited || status?.part_see;
-  const stated = isHidden ? "private" : status?.private_status === 0 ? "public" : "unknown";
+  const isHidden = status?.is_private || status?.is_prohibited || status?.part_see;
+  const chosen = { 0: "public", 2: "friends" }[status?.private_status];
+  const stated = isHidden ? "private" : (chosen ?? (status?.private_status ? "private" : "unknown"));
   const audience = withinAccount(stated, { 0: false, 1: true }[author?.secret]);
   return { key: keyOf("douyin", aweme_id), ...splitText(desc), time: timeOf(create_time), audience };
 }

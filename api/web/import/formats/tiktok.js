@@ -2,6 +2,10 @@
 import { PHOTO, folderOf, keyOf, nameOf, splitText, timeOf, withinAccount } from "../values.js";
 
 const IS_PRIVATE = { Enabled: true, Disabled: false };
+const AUDIENCES = new Map([
+  ["Everyone", "public"],
+  ["Friends", "friends"],
+]);
 
 /** @param {import("../scan.js").Scan} scan */
 export async function readTikTok(scan) {
@@ -52,7 +56,7 @@ function addPost(scan, row, isPrivate) {
     key: keyOf("tiktok", searchParams.get("video_id") ?? nameOf(pathname.replace(/\/$/, ""))),
     ...texts,
     time: timeOf(row.Date),
-    audience: withinAccount(row.WhoCanView === "Everyone" ? "public" : stated, isPrivate),
+    audience: withinAccount(AUDIENCES.get(row.WhoCanView) ?? stated, isPrivate),
     comments_enabled: row.AllowComments !== "No",
     ai_generated: row.AIGeneratedContent === "Yes",
   });

@@ -33,12 +33,13 @@ function addVideo(scan, row, paths, isPrivate) {
   const stated = row.status === "live" && !row.publish_at ? row.audience : "private";
   const isForFollowers = stated === "followers" || (stated === "public" && isPrivate === true);
   const open = may_be_uncut ? "unknown" : stated;
+  const restricted = stated === "friends" && !may_be_uncut ? "friends" : "private";
   const tracks = paths.map((path) => [nameOf(path).match(/^captions\.([\w-]+)\.vtt$/)?.[1], path]);
   scan.add({
     file,
     key: keyOfOwn(row),
     time: timeOf(row.created_at),
-    audience: withinAccount(["public", "unlisted"].includes(stated) ? open : "private", isPrivate),
+    audience: withinAccount(["public", "unlisted"].includes(stated) ? open : restricted, isPrivate),
     was_for_followers: isForFollowers && !may_be_uncut,
     was_unlisted: stated === "unlisted",
     captions: Object.fromEntries(tracks.filter(([tag]) => tag)),
