@@ -7,6 +7,7 @@ use api_common::limits::rejections::OVERLOAD;
 use model::account::token::TokenHash;
 use model::engine::command::Operation;
 use model::id::UserId;
+use model::privacy::revocation::is_revocation;
 
 use crate::service::call::Call;
 use crate::service::session::Caller;
@@ -59,12 +60,12 @@ impl Call {
         self.limit(scope, LimitKey::User(caller.user), Cost::Request)
     }
 
-    /// Counts `operation`, which ends a session or token, against the write limit. If it would succeed, it may exceed
-    /// that limit, because somebody with the token may have used it up.
+    /// Counts `operation` against the write limit. A [revocation](is_revocation) that would succeed may exceed that
+    /// limit, because a large write or somebody with a stolen token may have used it up.
     ///
     /// # Errors
-    /// [`Code::RateLimited`] when the limit is reached and the operation would fail.
-    pub(crate) async fn limit_revocation(
+    /// [`Code::RateLimited`] when the limit is reached and the operation revokes nothing.
+    pub(crate) async fn limit_write(
         &self,
         caller: Caller,
         operation: &Operation,
@@ -72,6 +73,10 @@ impl Call {
         let Err(limited) = self.limit_user(LimitScope::WritePerUser, caller) else {
             return Ok(());
         };
+        let view = self.read_locally().await?.view;
+        if !is_revocation(&view, caller.user, operation)? {
+            return Err(limited);
+        }
         let tried = self.dry_run(Some(caller.token), operation).await;
         tried.map_err(|_| limited)?;
         self.charge(caller.user, Cost::WrittenBytes(UNIT_BYTES))

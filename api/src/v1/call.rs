@@ -163,8 +163,9 @@ impl V1Call {
         &self,
         operation: fn(UserId) -> O,
     ) -> HandlerResult {
-        let caller = self.authenticate_writer().await?;
+        let caller = self.authenticate().await?;
         let operation = operation(self.id("id", UserId)?).into();
+        self.limit_write(caller, &operation).await?;
         self.write_and_respond(caller, operation).await
     }
 }

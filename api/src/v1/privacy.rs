@@ -85,7 +85,7 @@ impl From<visibility::Privacy> for Privacy {
     responses((status = 200, description = "Your settings", body = Privacy))
 )]
 pub(super) async fn update_privacy(call: V1Call) -> HandlerResult {
-    let caller = call.authenticate_writer().await?;
+    let caller = call.authenticate().await?;
     let update: PrivacyUpdate = call.json()?;
     let change = SetPrivacy {
         is_private: update.private,
@@ -96,7 +96,9 @@ pub(super) async fn update_privacy(call: V1Call) -> HandlerResult {
         hides_sensitive: update.hide_sensitive,
         hides_ai_generated: update.hide_ai_generated,
     };
-    let written = call.write(Some(caller.token), change.into()).await?;
+    let operation = change.into();
+    call.limit_write(caller, &operation).await?;
+    let written = call.write(Some(caller.token), operation).await?;
     let view = call.read_on(caller, &written).await?.view;
     let standing = visibility::standing(&view, caller.user)?;
     Ok(ok(&Privacy::from(standing.privacy)))

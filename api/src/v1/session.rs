@@ -157,7 +157,7 @@ pub(super) async fn delete_session(call: V1Call) -> HandlerResult {
     let caller = call.authenticate().await?;
     if call.path("id")? == "current" {
         let logout = Logout { everywhere: false }.into();
-        call.limit_revocation(caller, &logout).await?;
+        call.limit_write(caller, &logout).await?;
         return call.write_and_respond(caller, logout).await;
     }
     end(&call, caller).await
@@ -168,6 +168,6 @@ pub(super) async fn end(call: &V1Call, caller: Caller) -> HandlerResult {
     let session = u64::from_str_radix(call.path("id")?, 16).map(SessionId);
     let session = session.map_err(|_| ApiError::from(Code::SessionNotFound))?;
     let operation = EndSession { session }.into();
-    call.limit_revocation(caller, &operation).await?;
+    call.limit_write(caller, &operation).await?;
     call.write_and_respond(caller, operation).await
 }

@@ -368,6 +368,56 @@ async fn rejected_captions_are_not_logged_and_concurrent_ones_exceed_the_limit_o
 }
 
 #[tokio::test]
+async fn beyond_the_limit_a_user_can_end_each_access_once() {
+    let (cluster, guest) = start(20).await;
+    let member = Member::new(&cluster, &guest, "anna").await;
+    let anna = &member.api;
+    let bert = guest.register("bert").await;
+    let carl = guest.register("carl").await;
+    for (user, other) in [(anna, &bert), (&bert, anna), (&carl, anna)] {
+        user.run(format!("PUT /users/{}/follow", other.id())).await;
+    }
+    let path = format!("/videos/{}", member.video);
+    member
+        .put(&format!("{path}/captions/en"), captions(60))
+        .await
+        .is(204);
+
+    let edit = format!("PATCH {path}");
+    let privacy = "PATCH /me/privacy";
+    for (route, body, status) in [
+        (
+            &edit[..],
+            json!({"audience": "private", "title": "new"}),
+            429,
+        ),
+        (privacy, json!({"private": true, "hide_likes": false}), 429),
+        (privacy, json!({"private": true}), 200),
+        (privacy, json!({"private": false}), 429),
+        // In a private account, this is wider.
+        (&edit, json!({"audience": "unlisted"}), 429),
+        (&edit, json!({"audience": "friends"}), 200),
+        (&edit, json!({"audience": "followers"}), 429),
+        (&edit, json!({"audience": "private"}), 200),
+        (&edit, json!({"audience": "friends"}), 429),
+    ] {
+        anna.send(route, body.clone()).await.is(status);
+        anna.send(route, body).await.is(429);
+    }
+    for (route, status) in [
+        (format!("DELETE /users/{}/follow", bert.id()), 204),
+        (format!("DELETE /me/followers/{}", bert.id()), 204),
+        (format!("PUT /users/{}/follow", bert.id()), 429),
+        (format!("PUT /users/{}/block", carl.id()), 204),
+        (format!("DELETE /users/{}/block", carl.id()), 429),
+        (format!("PUT /users/{}/block", member.peer), 429),
+    ] {
+        anna.call(&route).await.is(status);
+        anna.call(&route).await.is(429);
+    }
+}
+
+#[tokio::test]
 async fn files_without_a_quota_count_by_their_size() {
     let (cluster, guest) = start(BURST).await;
     let anna = Member::new(&cluster, &guest, "anna").await;

@@ -7,6 +7,7 @@ pub mod erasure;
 pub mod journal;
 pub mod purge;
 pub mod reach;
+pub mod revocation;
 pub mod visibility;
 
 use serde::{Deserialize, Serialize};
