@@ -123,11 +123,12 @@ fn describe_rotation(done: &RotationResponse) -> String {
 
 fn describe_review(node: u64, review: &AccessReview) -> String {
     let heard = match review.silent_s {
+        Some(0) => "was still in contact when this command began".to_owned(),
         Some(seconds) => {
             let silence = jiff::SignedDuration::from_secs(seconds.cast_signed());
-            format!("was last heard about {silence:#} before this command")
+            format!("was last in contact {silence:#} before this command")
         }
-        None => "has not been heard since this node started".to_owned(),
+        None => "has not been in contact since this node started".to_owned(),
     };
     let webhooks = review.webhooks.iter();
     let lines = [

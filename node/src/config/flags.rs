@@ -1,5 +1,6 @@
 //! The flags and environment variables of `yin serve`. They override the configuration file.
 use std::path::PathBuf;
+use std::str::FromStr;
 
 use clap::Args;
 
@@ -86,11 +87,11 @@ pub(crate) struct ServeArgs {
     #[arg(long, env = "YIN_S3_PATH_STYLE", num_args = 0..=1, default_missing_value = "true")]
     pub(crate) s3_path_style: Option<bool>,
     /// Rejects writes when the data disk has fewer free bytes than this.
-    #[arg(long, env = "YIN_DISK_RESERVE_BYTES")]
+    #[arg(long, env = "YIN_DISK_RESERVE_BYTES", value_parser = parse_bytes::<u64>)]
     pub(crate) disk_reserve_bytes: Option<u64>,
     /// The memory budget of this node and its child processes. Default: three quarters of the memory of the machine
     /// or container.
-    #[arg(long, env = "YIN_MEMORY_BYTES")]
+    #[arg(long, env = "YIN_MEMORY_BYTES", value_parser = parse_bytes::<usize>)]
     pub(crate) memory_bytes: Option<usize>,
     /// Limits each cache of the state, for tests that detect leaks or whose reads must reach the files.
     #[arg(long, env = "YIN_TEST_CACHE_BYTES", hide = true)]
@@ -118,4 +119,9 @@ pub(crate) struct ServeArgs {
     /// File that contains the pprof token. Default: `pprof.token` in the data directory, created automatically.
     #[arg(long, env = "YIN_PPROF_TOKEN_FILE")]
     pub(crate) pprof_token_file: Option<PathBuf>,
+}
+
+fn parse_bytes<T: FromStr>(text: &str) -> Result<T, &'static str> {
+    text.parse()
+        .map_err(|_| "write a number of bytes without a unit, such as 256000000 for 256 MB")
 }

@@ -5,6 +5,7 @@
 //! error's source chain. If a retry cannot succeed, the request fails immediately. Only the response for a
 //! missing blob is passed through unchanged.
 
+use std::fmt;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -31,15 +32,36 @@ pub(super) const COMPLETE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An error response of the store.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{} ({status}): {message}", code.as_deref().unwrap_or("no reason given"))]
 pub(super) struct StoreRejection {
     pub(super) status: u16,
     /// S3's error code, such as `AccessDenied`. It is missing in responses to HEAD requests and from
     /// servers that are not S3.
     pub(super) code: Option<String>,
-    pub(super) message: String,
+    pub(super) message: Option<String>,
     /// The region of the bucket, if the store names it.
     pub(super) region: Option<String>,
+}
+
+impl fmt::Display for StoreRejection {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.code {
+            Some(code) => write!(f, "{code} ({})", self.status)?,
+            None => write!(f, "status {}", self.status)?,
+        }
+        if let Some(message) = &self.message {
+            return write!(f, ": {message}");
+        }
+        let cause = match self.status {
+            300..=399 => "the region or the endpoint is wrong",
+            401 | 403 => "the keys are wrong or lack a permission",
+            408 | 409 | 425 | 429 => "the store is busy",
+            413 => "the request exceeds a size limit of the store, or of a proxy in front of it",
+            507 => "the store is full",
+            500.. => "the store has an internal error",
+            _ => "the endpoint is wrong",
+        };
+        write!(f, " without a message, which usually means that {cause}")
+    }
 }
 
 impl StoreRejection {
@@ -256,22 +278,10 @@ pub(super) async fn beginning(body: HttpResponseBody) -> Result<Vec<u8>, HttpErr
 
 pub(super) fn rejection(status: u16, body: &[u8]) -> StoreRejection {
     let body = String::from_utf8_lossy(body);
-    let message = element(&body, "Message").unwrap_or_else(|| {
-        let advice = match status {
-            300..=399 => "the bucket is in a different location: check the region and endpoint",
-            401 | 403 => "check the keys and their permissions",
-            408 | 409 | 425 | 429 => "the store is busy",
-            413 => "the request exceeds a size limit of the store, or of a proxy in front of it",
-            507 => "the store is full",
-            500.. => "the store has an internal error",
-            _ => "check the endpoint",
-        };
-        advice.to_owned()
-    });
     StoreRejection {
         status,
         code: element(&body, "Code"),
-        message,
+        message: element(&body, "Message"),
         region: element(&body, "Region"),
     }
 }
@@ -322,7 +332,10 @@ mod tests {
             "A (400): the region \"a&lt;b\" is wrong"
         );
         let silent = rejection(404, b"<Code>NoSuchBucket</Code><Message></Message>").to_string();
-        assert_eq!(silent, "NoSuchBucket (404): check the endpoint");
+        assert_eq!(
+            silent,
+            "NoSuchBucket (404) without a message, which usually means that the endpoint is wrong"
+        );
     }
 
     #[test]

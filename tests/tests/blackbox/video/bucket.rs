@@ -228,7 +228,7 @@ async fn a_rejection_by_the_store_is_reported_in_plain_words() {
     let (status, _, errors) = run(&words(&["init", "--data", path(&data)]));
     assert!(status.success(), "{errors}");
     for (endpoint, output) in [
-        (format!("http://{silent}"), "(404): check the endpoint"),
+        (format!("http://{silent}"), "(404) without a message"),
         (format!("http://{escaped}"), "(400): not \"this\""),
         (tls, "CA:FALSE"),
     ] {
