@@ -62,7 +62,7 @@ pub(super) struct Notification {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     alert: Option<&'static str>,
-    /// The time of the first action.
+    /// The time of `comment`, or else of the latest action. Likes after the third do not change it.
     #[schema(value_type = String, format = DateTime)]
     created_at: Time,
     read: bool,
@@ -164,7 +164,7 @@ impl From<notification::Summary> for NotificationPreferences {
 /// About 100 are kept.
 #[utoipa::path(
     get, path = "/v1/notifications", tag = "notifications", params(Paging),
-    responses((status = 200, description = "Latest first", body = NotificationPage))
+    responses((status = 200, description = "Highest id first", body = NotificationPage))
 )]
 pub(super) async fn list_notifications(call: V1Call) -> HandlerResult {
     let (reader, caller) = call.read_as_caller().await?;

@@ -77,6 +77,7 @@ pub struct Notification {
     pub id: u64,
     /// That of its latest stored action.
     pub sequence: u64,
+    /// The time of its latest stored action. For an alert, and below level 13, that of its first.
     pub created: Timestamp,
     pub topic: Topic,
     /// Distinct users, latest first.
@@ -308,21 +309,11 @@ fn join(
         counted_likes: None,
     });
     group.sequence = sequence;
+    if tx.has_v0_12() && topic.kind != Kind::Alert {
+        group.created = tx.stamp;
+    }
     if let Some((user, comment)) = actor {
-        group.actors.retain(|it| it.user != user);
-        group.actors.insert(0, Actor { user, comment });
-        group.others += u64::from(group.actors.len() > ACTORS_MAX);
-        // One member stays named, so that blocking a domain does not hide the group.
-        if tx.has_v0_12()
-            && group
-                .actors
-                .get(ACTORS_MAX)
-                .is_some_and(|it| !it.user.is_remote())
-            && are_remote(&group.actors[..ACTORS_MAX])
-        {
-            group.actors.remove(ACTORS_MAX - 1);
-        }
-        group.actors.truncate(ACTORS_MAX);
+        add_actor(&mut group, Actor { user, comment }, tx.has_v0_12());
     }
     if topic.kind == Kind::Like && group.actors.len() >= LIKERS_MAX {
         let likes = query::like_count(&tx.db, topic)?;
@@ -340,6 +331,24 @@ fn join(
     }
     tx.emit(Event::Notified { user, id, is_new });
     Ok(())
+}
+
+/// Makes `actor` the latest one of `group`.
+fn add_actor(group: &mut Notification, actor: Actor, keeps_member: bool) {
+    group.actors.retain(|it| it.user != actor.user);
+    group.actors.insert(0, actor);
+    group.others += u64::from(group.actors.len() > ACTORS_MAX);
+    // One member stays named, so that blocking a domain does not hide the group.
+    if keeps_member
+        && group
+            .actors
+            .get(ACTORS_MAX)
+            .is_some_and(|it| !it.user.is_remote())
+        && are_remote(&group.actors[..ACTORS_MAX])
+    {
+        group.actors.remove(ACTORS_MAX - 1);
+    }
+    group.actors.truncate(ACTORS_MAX);
 }
 
 /// Removes the notifications and the settings of a deleted user.

@@ -13,6 +13,7 @@ use model::social::notification::{
     self, Actor, KEPT, Kind, LIKERS_MAX, Notification, ReadNotifications, STORED_MAX,
     SetNotifications, Summary, Topic,
 };
+use model::social::relation::Follow;
 use model::time::Timestamp;
 
 use crate::formats::line;
@@ -133,10 +134,7 @@ fn go_viral(likes: u64, read_every: u64) -> (usize, usize) {
     let (mut world, ann, video) = start();
     let mut writers = 0;
     world.register("friend");
-    world.run(
-        "friend",
-        model::social::relation::Follow { user: ann }.into(),
-    );
+    world.run("friend", Follow { user: ann }.into());
     for number in 1..=likes {
         let name = format!("fan{number}");
         world.register(&name);
@@ -162,6 +160,28 @@ fn a_viral_video_leaves_a_bounded_number_of_records() {
     // The author reads after every fifth like. One key is the summary.
     let records = go_viral(likes, 5).0 as u64 - 1;
     assert!((KEPT as u64..=STORED_MAX).contains(&records), "{records}");
+}
+
+#[test]
+fn a_group_has_the_time_of_its_latest_action() {
+    // Below level 13, only a comment has a time of its own.
+    for (level, expected) in [(level::V0_11, [45, 1, 1]), (level::V0_12, [45, 45, 45])] {
+        let mut world = World::at(1000);
+        world.run("", level::raise(level));
+        let ann = world.register("ann");
+        let video = world.publish("ann", "viral");
+        for (name, minute) in [("bob", 1), ("cai", 45)] {
+            world.now = minute * 60_000;
+            world.register(name);
+            world.run(name, Follow { user: ann }.into());
+            world.run(name, Like { video }.into());
+            let text = name.to_owned();
+            world.run(name, AddComment { video, text }.into());
+        }
+        let groups = notification::list(&world.memory, ann, None, 9).unwrap();
+        let minutes = Vec::from_iter(groups.iter().map(|it| it.created.0 / 60_000));
+        assert_eq!(minutes, expected);
+    }
 }
 
 #[test]

@@ -38,6 +38,7 @@ pub struct NotificationItem {
     /// What that action did.
     pub measure: Option<Measure>,
     pub alert: Option<Alert>,
+    /// The time of `comment`, or else [`Notification::created`].
     pub created: Timestamp,
     pub is_read: bool,
 }
@@ -255,6 +256,7 @@ fn item(
         let record = crate::social::comment::referenced(view, video, id)?;
         comment = Some(CommentItem::new(id, author.clone(), record));
     }
+    let created = comment.as_ref().map_or(group.created, |it| it.created);
     let action = (kind == Kind::Moderation).then_some(detail);
     let decision = action.map(|id| view.read(&key::ActionById { action: Newest(id) }));
     Ok(Some(NotificationItem {
@@ -268,7 +270,7 @@ fn item(
         action,
         measure: decision.transpose()?.flatten().map(|it| it.measure),
         alert: Alert::of(group.topic),
-        created: group.created,
+        created,
         is_read: *is_read,
     }))
 }
