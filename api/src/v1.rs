@@ -168,6 +168,7 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Read,   Optional,  READ,     || handler!(search::list_tag_videos)),
     endpoint(Read,   Optional,  READ,     || handler!(comment::list_comments)),
     endpoint(Write,  Required,  WRITE,    || handler!(comment::create_comment)),
+    endpoint(Read,   Optional,  READ,     || handler!(comment::get_comment)),
     endpoint(Read,   Optional,  READ,     || handler!(comment::list_replies)),
     endpoint(Write,  Required,  WRITE,    || handler!(comment::delete_comment)),
     endpoint(Write,  Required,  WRITE,    || handler!(comment::update_comment)),

@@ -17,7 +17,7 @@ import tempfile
 import threading
 import time
 
-from cluster import Cluster, register, until, v1
+from cluster import ROOT, Cluster, publish, register, until, v1
 
 Request = collections.namedtuple("Request", "time headers body")
 received = collections.defaultdict(list)
@@ -44,7 +44,7 @@ class PushService(http.server.BaseHTTPRequestHandler):
 
 
 def story(cluster, origin, device_key):
-    """Returns the id of the user whose message and follow were pushed to /ok."""
+    """Returns the routes of the conversation and of the comment that were pushed to /ok, besides a follow."""
     url = cluster.urls[0]
     ann, reader, away = (register(url, name) for name in ["ann", "reader", "away"])
     # Standard base64 with padding is accepted, too.
@@ -74,13 +74,15 @@ def story(cluster, origin, device_key):
     assert all(received["/ok"][0].time < it.time for it in received["/slow"][1:]), "/slow delayed /ok"
 
     until("a follow", lambda: v1(cluster.urls[new], ann, "PUT", f"/users/{away['user_id']}/follow") is None)
-    until("its push", lambda: len(received["/ok"]) == len(received["/moved"]) == 2)
+    video = publish(cluster.urls[new], ann, "a video", (ROOT / "tests/fixtures/clip1.mp4").read_bytes())
+    comment = v1(cluster.urls[new], ann, "POST", f"/videos/{video['id']}/comments", {"text": "@away"})
+    until("their pushes", lambda: len(received["/ok"]) == len(received["/moved"]) == 3)
     assert len(received["/gone"]) == 1, "the dead subscription was kept"
     # The queue keeps an entry until /slow has been retried.
     until("an empty queue", lambda: "no such record" in cluster.admin("show key", new, "QueuedPush"))
     assert json.loads(cluster.admin("verify", new, "--output", "json"))["difference_count"] == 0
     print(f"push: the next leader pushed after {received['/ok'][0].time - began:.1f} s; requests by path: {counts}")
-    return ann["user_id"]
+    return f"/#/messages/{ann['user_id']}", f"/#/video/{video['id']}?comment={comment['id']}"
 
 
 def with_libraries(cluster, origin, site_key):
@@ -91,7 +93,7 @@ def with_libraries(cluster, origin, site_key):
 
     device = ec.generate_private_key(ec.SECP256R1())
     point = device.public_key().public_bytes(Encoding.X962, PublicFormat.UncompressedPoint)
-    ann = story(cluster, origin, base64.urlsafe_b64encode(point).decode())
+    conversation, comment = story(cluster, origin, base64.urlsafe_b64encode(point).decode())
     signer = ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), base64.urlsafe_b64decode(site_key + "="))
     payloads = []
     for _, headers, body in received["/ok"]:
@@ -100,12 +102,13 @@ def with_libraries(cluster, origin, site_key):
         claims = jwt.decode(token, signer, ["ES256"], audience=origin)
         assert key == site_key and claims["sub"].startswith("https://") and claims["exp"] < time.time() + 86_400, claims
         payloads.append(json.loads(http_ece.decrypt(body, private_key=device, auth_secret=AUTH, version="aes128gcm")))
-    assert payloads[0].pop("tag") != payloads[1].pop("tag")
-    assert payloads == [
-        {"kind": "message", "actor_name": "ann", "text": "你好 " + "😀" * 197, "url": f"/#/messages/{ann}"},
+    assert len({it.pop("tag") for it in payloads}) == 3
+    assert sorted(payloads, key=lambda it: it["kind"], reverse=True) == [
+        {"kind": "message", "actor_name": "ann", "text": "你好 " + "😀" * 197, "url": conversation},
+        {"kind": "mention", "actor_name": "ann", "actor_count": 1, "text": "@away", "url": comment},
         {"kind": "follow", "actor_name": "ann", "actor_count": 1, "url": "/#/inbox"},
     ], payloads
-    print("push: http_ece decrypted a message and a notification, and PyJWT verified their tokens")
+    print("push: http_ece decrypted a message and two notifications, and PyJWT verified their tokens")
 
 
 def main():

@@ -43,7 +43,7 @@ pub(super) struct Comment {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     liked: Option<bool>,
-    /// Whether the video's author has pinned it. Only a video's own list of comments tells this.
+    /// Whether the video's author has pinned it. Only the routes of a video's comments tell this.
     pinned: bool,
     /// The time of the last edit.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -152,6 +152,26 @@ pub(super) async fn list_comments(call: V1Call) -> HandlerResult {
         .next
         .map(|after| paging.encode(after, reader.position.index, &payload));
     respond(&call, &reader, page.items, next_cursor)
+}
+
+/// Get a comment or a reply
+#[utoipa::path(
+    get, path = "/v1/videos/{id}/comments/{comment_id}", tag = "comments", params(Link),
+    responses((status = 200, description = "The comment", body = Comment))
+)]
+pub(super) async fn get_comment(call: V1Call) -> HandlerResult {
+    let video = call.video()?;
+    let id = call.id("comment_id", CommentId)?;
+    let found = call.find(Code::CommentNotFound, |view, viewer| {
+        comment::get(view, viewer, video, id)
+    });
+    let (reader, item) = found.await?;
+    let authors = [item.author.id];
+    let follows_you = follows_viewer(&reader, &authors, |it| *it)?
+        .next()
+        .flatten();
+    let comment = Comment::new(&call, (&reader.view, reader.viewer()), item, follows_you)?;
+    Ok(ok(&comment))
 }
 
 /// List the replies to a comment

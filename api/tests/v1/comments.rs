@@ -1,4 +1,4 @@
-//! Liking, pinning and editing comments.
+//! Getting, liking, pinning and editing comments.
 use model::privacy::visibility::Role;
 use serde_json::json;
 
@@ -105,4 +105,32 @@ async fn a_pin_that_changes_between_pages_neither_repeats_nor_skips_a_comment() 
         }
         assert_eq!(seen, expected);
     }
+}
+
+#[tokio::test]
+async fn a_comment_is_found_by_its_id_unless_it_is_hidden_or_deleted() {
+    let (_cluster, guest) = start(1).await;
+    let anna = guest.register("anna").await;
+    let bert = guest.register("bert").await;
+    let carl = guest.register("carl").await;
+    let comments = anna.publish("t").await + "/comments";
+    let post = format!("POST {comments}");
+    let parent = anna.send(&post, json!({"text": "a"})).await.is(201);
+    let reply = json!({"text": "b", "reply_to": id(&parent)});
+    let reply = bert.send(&post, reply).await.is(201);
+    let path = format!("{comments}/{}", id(&reply));
+    carl.run(format!("PUT /users/{}/follow", bert.id())).await;
+    let listed = carl
+        .get(&format!("{comments}/{}/replies", id(&parent)))
+        .await;
+    assert_eq!(carl.get(&path).await, listed["items"][0]);
+
+    for user in [&anna, &carl] {
+        bert.run(format!("PUT /users/{}/block", user.id())).await;
+    }
+    let get = format!("GET {path}");
+    carl.call(&get).await.problem(404, "comment_not_found", "");
+    anna.call(&get).await.is(200);
+    anna.run(format!("DELETE {comments}/{}", id(&parent))).await;
+    anna.call(&get).await.problem(404, "comment_not_found", "");
 }

@@ -195,6 +195,12 @@ fn payload(view: &SharedView, PushEntry { user, subject }: PushEntry) -> Result<
         Subject::Notification { id } => {
             let unread = notification::get(view, user, id)?.filter(|it| !it.is_read);
             unread.map(|it| {
+                let url = match (&it.video, &it.comment) {
+                    (Some(video), Some(comment)) => {
+                        format!("/#/video/{}?comment={}", video.id, comment.id)
+                    }
+                    _ => "/#/inbox".to_owned(),
+                };
                 let comment = it.comment.map(|it| it.text);
                 let title = it.video.map(|it| it.title);
                 Payload {
@@ -204,7 +210,7 @@ fn payload(view: &SharedView, PushEntry { user, subject }: PushEntry) -> Result<
                     action_kind: it.measure.map(Measure::name),
                     role: it.measure.and_then(Measure::role).map(Role::name),
                     text: cut(&comment.or(title).unwrap_or_default()),
-                    url: "/#/inbox".to_owned(),
+                    url,
                     tag: format!("notification-{id}"),
                 }
             })

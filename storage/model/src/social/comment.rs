@@ -74,7 +74,7 @@ pub struct CommentItem {
     pub reply_count: u64,
     pub like_count: u64,
     pub edited: Option<Timestamp>,
-    /// Only [`top_level`] and [`item`] set it.
+    /// Only [`top_level`], [`get`] and [`item`] set it.
     pub is_pinned: bool,
 }
 
@@ -116,6 +116,25 @@ pub fn item(view: &impl View, video: VideoId, id: CommentId) -> Result<Option<Co
     };
     let is_pinned = pinned(view, video)? == Some(id);
     let item = items(view, Some(record.author), false, vec![(id, record)])?.pop();
+    Ok(item.map(|it| CommentItem { is_pinned, ..it }))
+}
+
+/// Returns a comment or a reply as `viewer` sees it; `None` if it or its video is missing or hidden.
+pub fn get(
+    view: &impl View,
+    viewer: Option<UserId>,
+    video: VideoRef,
+    id: CommentId,
+) -> Result<Option<CommentItem>, Fault> {
+    let Some(record) = visibility::video(view, viewer, video, Context::Direct)? else {
+        return Ok(None);
+    };
+    let Some(comment) = view.read(&comment_key(video.id, id))? else {
+        return Ok(None);
+    };
+    let is_host = viewer == Some(record.author);
+    let is_pinned = pinned(view, video.id)? == Some(id);
+    let item = items(view, viewer, is_host, vec![(id, comment)])?.pop();
     Ok(item.map(|it| CommentItem { is_pinned, ..it }))
 }
 
