@@ -201,7 +201,7 @@ fn player(call: &Call, reader: &Reader, item: &VideoItem) -> Result<String, ApiE
         " crossorigin"
     };
     Ok(format!(
-        r#"<a href="{page}" target="_blank" rel="noopener"><h1>{title}</h1><small>{author} · {site}</small></a>
+        r#"<a href="{page}" target="_blank" rel="noopener"><h1 dir="auto">{title}</h1><small>{author} · <bdi>{site}</bdi></small></a>
 <video src="{source}" poster="{cover}" preload="none" controls playsinline{cors}>{tracks}</video>"#
     ))
 }

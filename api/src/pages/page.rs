@@ -151,7 +151,10 @@ impl Content {
         let [small, large] = ICON_SIDES.map(|side| site.icon_path(side));
         let shown = serde_json::json!({"name": site.name, "color": site.color, "icon_url": small});
         self.meta("yin-site", &shown.to_string());
-        let title = title.map_or_else(|| site.name.clone(), |it| format!("{it} · {}", site.name));
+        let title = title.map_or_else(
+            || site.name.clone(),
+            |it| format!("{} · {}", isolated(&it), site.name),
+        );
         format!(
             "<title>{}</title>\n<link rel=\"icon\" href=\"{}\">\n<link rel=\"apple-touch-icon\" href=\"{}\">\n{}",
             escape_html(&title),
@@ -304,6 +307,20 @@ fn content_type(name: &str) -> &'static str {
         Some("png") => "image/png",
         Some("webmanifest") => "application/manifest+json",
         _ => "text/plain; charset=utf-8",
+    }
+}
+
+/// Returns a user's text in a form whose direction cannot affect the plain text around it, like `lib/direction.js`.
+pub(super) fn isolated(text: &str) -> String {
+    let is_control = |it: char| matches!(it, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    let is_right_to_left = |it: char| {
+        matches!(it, '\u{590}'..='\u{8ff}' | '\u{200f}' | '\u{fb1d}'..='\u{fdff}' | '\u{fe70}'..='\u{fefc}'
+            | '\u{10800}'..='\u{10fff}' | '\u{1e800}'..='\u{1efff}')
+    };
+    let text = text.replace(is_control, "");
+    match text.contains(is_right_to_left) {
+        true => format!("\u{2068}{text}\u{2069}"),
+        false => text,
     }
 }
 

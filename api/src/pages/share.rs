@@ -255,9 +255,10 @@ pub(super) fn author_name(profile: &Profile) -> &str {
 }
 
 pub(super) fn label(profile: &Profile) -> String {
+    let name = page::isolated(&profile.name);
     match profile.display_name.as_str() {
-        "" => format!("@{}", profile.name),
-        display_name => format!("{display_name} (@{})", profile.name),
+        "" => format!("@{name}"),
+        display_name => format!("{} (@{name})", page::isolated(display_name)),
     }
 }
 

@@ -34,7 +34,8 @@ pub(crate) async fn text(State(app): State<App>, head: Parts) -> HandlerResult {
         };
         let mut body = format!("<article><h1>{title}</h1>");
         for text in [text, site::lines(&view, &site::CONTACT)?].iter().flatten() {
-            write!(body, "<p>{}</p>", escape_html(text)).expect("a string accepts any text");
+            write!(body, r#"<p dir="auto">{}</p>"#, escape_html(text))
+                .expect("a string accepts any text");
         }
         body += r#"<p><a href="about">About</a> · <a href="terms">Rules</a> · <a href="privacy">Privacy policy</a></p></article>"#;
         let mut content = Content {

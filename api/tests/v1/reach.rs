@@ -164,3 +164,28 @@ async fn oembed_follows_its_specification() {
         assert_eq!(get(query.clone()).await.status, status, "{query}");
     }
 }
+
+#[tokio::test]
+async fn right_to_left_text_does_not_reorder_a_page() {
+    let (_cluster, guest) = start(1).await;
+    let anna = guest.register("anna").await;
+    let name = json!({"display_name": "\u{2069}ليلى 2"});
+    anna.send("PATCH /me", name).await.is(200);
+    let video = anna.publish("مرحبا yin").await;
+    let embed = guest
+        .client
+        .get(&video.replace("/videos/", "/embed/"))
+        .await
+        .text;
+    assert!(embed.contains(r#"<h1 dir="auto">مرحبا yin<"#), "{embed}");
+    assert!(embed.contains(">\u{2068}ليلى 2\u{2069} (@anna)"), "{embed}");
+    let page = guest
+        .client
+        .get(&video.replace("/videos/", "/v/"))
+        .await
+        .text;
+    assert!(
+        page.contains("<title>\u{2068}مرحبا yin\u{2069} · "),
+        "{page}"
+    );
+}
