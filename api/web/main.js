@@ -1,6 +1,6 @@
 // Starts the app: the navigation, and the page that the route selects.
 import { render } from "preact";
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 
 import { Feed } from "./feed/feed.js";
 import { pauseAll } from "./feed/players.js";
@@ -8,12 +8,14 @@ import { Tabs } from "./feed/tabs.js";
 import { FEEDS, startingWith } from "./feed/videos.js";
 import { account, confirmationRequest, departures, loginRequest } from "./lib/account.js";
 import { importModule } from "./lib/code.js";
+import { isolated } from "./lib/direction.js";
 import { isCutOff } from "./lib/outage.js";
 import { knownUser, knownVideo, nameOf, useRecords } from "./lib/records.js";
-import { decoded, query, route } from "./lib/route.js";
+import { decoded, openPanel, query, route } from "./lib/route.js";
 import { siteName } from "./lib/site.js";
 import { useStore } from "./lib/store.js";
 import { language, locale, t, textsLoaded } from "./lib/texts.js";
+import { useKept } from "./lib/visits.js";
 import { untilBuffered } from "./playback/scheduler.js";
 import { html } from "./ui/html.js";
 import { Icon } from "./ui/icon.js";
@@ -21,6 +23,7 @@ import { Boundary, Later } from "./ui/later.js";
 import { closeModal, modal } from "./ui/modal.js";
 import { Navigation, unread } from "./ui/navigation.js";
 import { Notice } from "./ui/notice.js";
+import "./ui/scroll.js";
 import "./ui/theme.js";
 
 /** Other code is loaded in advance after this time, once the first videos have filled their buffers. */
@@ -109,7 +112,7 @@ function Title({ parts: [page, id] }) {
   const name = user ? nameOf(user) : video ? video.title : page === "tag" && id ? `#${decoded(id)}` : text && t(text);
   const { total } = useStore(unread);
   const site = useStore(siteName);
-  const title = (total ? `(${total}) ` : "") + (name ? `${name} · ${site}` : site);
+  const title = (total ? `(${total}) ` : "") + (name ? `${isolated(name)} · ${site}` : site);
   useEffect(() => {
     document.title = title;
   }, [title]);
@@ -119,10 +122,8 @@ function Title({ parts: [page, id] }) {
 /** @param {Props} props */
 function Page({ parts: [page, id, kind, video] }) {
   const parameters = useStore(query);
-  if (page === "video" && id) {
-    const key = new URLSearchParams(parameters).get("key");
-    return html`<${Feed} list=${startingWith(id, key)} key="${id} ${key}" />`;
-  }
+  if (page === "video" && id)
+    return html`<${LinkedVideo} id=${id} parameters=${parameters} key="${id} ${parameters}" />`;
   if (page === "user" && video) {
     return html`<${Later} page="pages/profile#VideosOf" user=${id} kind=${kind} start=${video} key=${`${id} ${kind}`} />`;
   }
@@ -133,6 +134,20 @@ function Page({ parts: [page, id, kind, video] }) {
   // These pages must outlive their query.
   const key = ["search", "oidc"].includes(page) ? page : `${page} ${id} ${parameters}`;
   return html`<${Later} page=${PAGES.get(page)[0]} id=${id} tab=${kind} key=${key} />`;
+}
+
+/** A link leads to its video and comment, but Back leads to where the viewer has gone from there. */
+function LinkedVideo({ id, parameters }) {
+  const { key = null, comment } = Object.fromEntries(new URLSearchParams(parameters));
+  const list = startingWith(id, key);
+  const linked = /^\d+$/.test(comment) ? { video: id, comment } : null;
+  const link = useKept("link", () => ({ isNew: true }));
+  if (link.isNew) list.place = 0;
+  useLayoutEffect(() => {
+    if (link.isNew && linked) openPanel("comments");
+    link.isNew = false;
+  }, []);
+  return html`<${Feed} list=${list} linked=${linked} />`;
 }
 
 function skipToMain(event) {

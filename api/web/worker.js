@@ -12,8 +12,13 @@ function t(name, values = {}) {
   return text.replace(/\{(\w+)\}/g, (_, value) => values[value] ?? HOME.host);
 }
 
+/** Keeps the direction of a name from affecting its sentence. */
+function isolated(name) {
+  return /^[ -~]*$/.test(name) ? name : `\u2068${name.replace(/[\u202a-\u202e\u2066-\u2069]/g, "")}\u2069`;
+}
+
 function show({ kind, role, action_kind, actor_name, actor_count = 1, text, url, tag }) {
-  const actor = actor_name ?? t("someone");
+  const actor = isolated(actor_name ?? t("someone"));
   const precise = [`role.${role}`, `decision.${action_kind}`].find((name) => `pushed.${name}` in TEXTS);
   const title = t(precise ?? kind, {
     name: actor_count > 1 ? t("group", { name: actor, count: actor_count - 1 }) : actor,

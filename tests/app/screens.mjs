@@ -116,6 +116,24 @@ async function faultsOf(page) {
   return [...(width > page.viewportSize().width ? [`the page is ${width} px wide`] : []), ...(await audit(page))];
 }
 
+/** Runs in the page. Returns what is too wide, the names without room, and the feed's controls that overlap. */
+export function layoutFaults() {
+  const all = (selector) =>
+    [...document.querySelectorAll(selector)].filter((it) => it.clientHeight && !it.closest("[inert]"));
+  const isCut = (it) => it.scrollWidth > it.clientWidth + 1;
+  const overlap = (...pair) => {
+    const [one, other] = pair.map((it) => it.getBoundingClientRect());
+    return one.left < other.right && other.left < one.right && one.top < other.bottom && other.top < one.bottom;
+  };
+  const controls = all(".theatre :is(.sound, .toggle, .portrait, .action, .caption, .feeds a)");
+  const faults = {
+    "too wide": all("nav, dialog, .page, .scroll, .inbox, .sheet, .card, .button, .caption, .tiles li").filter(isCut),
+    "no room": all(".author, .rows b, .menu b").filter((it) => isCut(it) && it.clientWidth < 100),
+    covered: controls.filter((one) => controls.some((other) => one !== other && overlap(one, other))),
+  };
+  return Object.entries(faults).flatMap(([name, found]) => found.map((it) => `${name}: ${it.outerHTML.slice(0, 80)}`));
+}
+
 /** Runs in the page. A notice can appear during an audit, and lacks contrast while it fades in. */
 function showNoticesAtOnce() {
   const sheet = new CSSStyleSheet();

@@ -130,7 +130,7 @@ export async function failingCodeStory({ browser, home, out, step }) {
       const {
         items: [first],
       } = await (await fetch(route.request().url())).json();
-      await route.fulfill({ json: { items: [{ ...first, mentions: 7 }] } });
+      await route.fulfill({ json: { items: [{ ...first, text: 7 }] } });
     });
     await guest.open("#/latest");
     await guest.button("Comments").click();

@@ -23,6 +23,7 @@ import { outageStory } from "./outage.mjs";
 import { openBrowser, traceFailures } from "./people.mjs";
 import { playbackStory } from "./playback.mjs";
 import { processingStory } from "./processing.mjs";
+import { readingStory } from "./reading.mjs";
 import { addSample } from "./sample.mjs";
 import { composeReadmeImages, screensStory } from "./screens.mjs";
 import { failingCodeStory, leavingStory } from "./state.mjs";
@@ -33,7 +34,7 @@ const STORIES = {
   accounts: [accountStory],
   captions: [captionsStory],
   community: [communityStory],
-  conversations: [conversationsStory],
+  conversations: [conversationsStory, readingStory],
   creators: [creatorsStory],
   discovery: [discoveryStory],
   federation: [federationStory],

@@ -28,8 +28,11 @@ const DRAWN = 1;
 /** The account that was told during this visit that no unseen videos are left. */
 let caughtUp = null;
 
-/** `onWatch` gets each video that comes on the screen. `children` are placed above the videos. */
-export function Feed({ list, onWatch, children }) {
+/**
+ * `onWatch` gets each video that comes on the screen. `linked` has the ids of a `video` and of the `comment` to show
+ * first. `children` are placed above the videos.
+ */
+export function Feed({ list, onWatch, linked, children }) {
   useStore(list.changes);
   useRecords();
   const { place } = list;
@@ -128,7 +131,7 @@ export function Feed({ list, onWatch, children }) {
         `
         }
       </div>
-      ${isTalking && video && html`<${Later} page="pages/comments#Comments" onClose=${closePanel} video=${video} key=${video.id} />`}
+      ${isTalking && video && html`<${Later} page="pages/comments#Comments" onClose=${closePanel} video=${video} linked=${linked} key=${video.id} />`}
     </div>
   `;
 }

@@ -20,8 +20,8 @@ import { Cover } from "../ui/cover.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { showDialog } from "../ui/later.js";
-import { Linked } from "../ui/linked.js";
 import { share } from "../ui/share.js";
+import { UserLine, UserText } from "../ui/text.js";
 
 /** Two taps within this time like the video; a single one pauses it. */
 const DOUBLE_TAP_MS = 260;
@@ -233,13 +233,12 @@ function Caption({ video, reason, reposter, children }) {
       }
       <${Badges} video=${video} />
       <div class="byline">
-        <a class="author" href="#/user/${video.author.id}">${video.author.display_name || `@${video.author.name}`}</a>
+        <${UserLine} as="a" class="author" href="#/user/${video.author.id}" text=${video.author.display_name || `@${video.author.name}`} />
         <time datetime=${video.created_at}>${ago(video.created_at)}</time>
         ${views > 0 && html`<span class="views">${t("views", { count: views, short: short(views) })}</span>`}
       </div>
-      <p ref=${text} class=${isOpen ? "is-open" : "is-short"} tabindex=${isOpen ? 0 : undefined}>
-        <${Linked} ...${video} text=${`${video.title}\n${video.description}`.trim()} />
-      </p>
+      <${UserText} ref=${text} class=${isOpen ? "is-open" : "is-short"} tabindex=${isOpen ? 0 : undefined}
+        tags=${video.tags} mentions=${video.mentions} text=${`${video.title}\n${video.description}`.trim()} />
       ${
         isLong &&
         html`

@@ -18,6 +18,7 @@ import { Icon, Spinner } from "../ui/icon.js";
 import { Invitation } from "../ui/invitation.js";
 import { Empty, ListEnd } from "../ui/lists.js";
 import { Subpage } from "../ui/subpage.js";
+import { UserLine } from "../ui/text.js";
 
 const SOURCES = ["Instagram", "YouTube", "TikTok", "PeerTube", "Loops", "Mastodon", "yin"];
 /** Long lists are drawn in steps of so many rows. */
@@ -237,7 +238,7 @@ function Item({ item, isSelectable }) {
       <${isSelectable ? "label" : "div"}>
         ${mark}
         <span>
-          <b>${textsOf(video).title}</b>
+          <${UserLine} as="b" text=${textsOf(video).title} />
           <small>
             <${Icon} name=${AUDIENCES[audience]} />
             ${[t(`audience.${audience}`), video.time && day(video.time), sizeOf(file.size)].filter(Boolean).join(" · ")}

@@ -1,5 +1,5 @@
 // The lists of a video's comments and of their replies.
-import { readPage } from "./account.js";
+import { read, readPage } from "./account.js";
 import { List } from "./list.js";
 import { cacheComment, change } from "./records.js";
 
@@ -23,6 +23,23 @@ export function commentsOf(video) {
   });
 }
 
+/**
+ * Returns the comment with the id `comment`, preceded by its parent if it is a reply. The list omits what is deleted or
+ * hidden, and loads nothing without that id.
+ */
+export function threadOf(video, comment) {
+  const find = (id) =>
+    read(`videos/${video}/comments/${id}`).catch((failure) => (failure.isNotFound ? null : Promise.reject(failure)));
+  const fetchPage = async () => {
+    const found = await find(comment);
+    const parent = found?.reply_to && (await find(found.reply_to));
+    return { items: [parent, found].filter(Boolean) };
+  };
+  const rules = rulesOf(video);
+  const staleAfter = [...rules.staleAfter, `* videos/${video}/comments/*/pin`];
+  return new List(fetchPage, { ...rules, staleAfter, isLazy: !comment });
+}
+
 /** Returns the replies to a comment, oldest first. Both arguments are ids. */
 export function repliesTo(video, comment) {
   const fetchPage = (cursor) => readPage(`videos/${video}/comments/${comment}/replies`, cursor);
@@ -41,7 +58,7 @@ function rulesOf(video) {
   return {
     keep: cacheComment,
     removes: {
-      [`DELETE videos/${video}/comments/*`]: (comment, id) => comment.id === id,
+      [`DELETE videos/${video}/comments/*`]: (comment, id) => comment.id === id || comment.reply_to === id,
       "PUT users/*/block": (comment, user) => comment.author.id === user,
     },
     staleAfter: [

@@ -5,6 +5,7 @@
 //   #/tag/cats             the videos with a hashtag; /7 watches them from this one on
 //   #/inbox                the notifications
 //   #/video/7              one video, followed by the newest; /v/7 leads here; an unlisted one adds ?key=…
+//   #/video/7?comment=9    the same, with this comment or reply shown first
 //   #/captions/7           the editor for its captions
 //   #/statistics/7         its statistics
 //   #/user/5               a profile; also /liked, /followers, /following, and one's own /bookmarks and /reposts
@@ -24,7 +25,9 @@
 //   #/videos               one's own videos, to change many at once
 //   #/me
 import { onChanges } from "./changes.js";
+import { newKey } from "./keys.js";
 import { Store, readStored } from "./store.js";
+import { enterVisit, forgetVisit } from "./visits.js";
 
 /** The end of such a route tells what a user has searched for, saved or watched, or with whom they talk. */
 const PRIVATE =
@@ -49,6 +52,7 @@ let isGoingBack = false;
 let address = location.hash;
 
 export function go(path, { isReplacing = false } = {}) {
+  if (isReplacing) forgetVisit(history.state?.visit);
   if (isReplacing) history.replaceState({ depth, owner: ownerId() }, "", `#${path}`);
   else history.pushState(null, "", `#${path}`);
   update();
@@ -115,6 +119,11 @@ function hideForeignRoute() {
     history.replaceState({ depth }, "", location.hash.replace(PRIVATE, "$1") || undefined);
 }
 
+function enterEntry() {
+  if (!history.state.visit) history.replaceState({ ...history.state, visit: newKey() }, "");
+  enterVisit(history.state.visit);
+}
+
 function update() {
   isGoingBack = false;
   // Back from a panel, the same page continues. It may have got another address meanwhile.
@@ -127,6 +136,7 @@ function update() {
   }
   hideForeignRoute();
   depth = history.state.depth;
+  enterEntry();
   const parts = readRoute();
   if (parts.join("/") !== route.value.join("/")) route.value = parts;
   query.value = readQuery();
@@ -136,7 +146,8 @@ function update() {
 }
 
 // After a reload, panels are closed.
-history.replaceState({ depth: history.state?.depth ?? 0, owner: history.state?.owner }, "");
+history.replaceState({ ...history.state, depth: history.state?.depth ?? 0, panel: undefined }, "");
+enterEntry();
 depth = history.state.depth;
 addEventListener("popstate", update);
 addEventListener("hashchange", update);

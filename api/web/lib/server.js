@@ -69,10 +69,10 @@ export class Failure extends Error {
     return this.isRejection && (this.status === 404 || this.status === 400);
   }
 
-  /** Every node would reject the request. An unknown path does not count: a newer node may know it. */
+  /** Every node would reject the request. An unknown route does not count: a newer node may know it. */
   get isRejection() {
     if (this.isUpgrading || [MAIL_FAILED, PROVIDER_UNAVAILABLE].includes(this.code)) return true;
-    return this.status >= 400 && this.status < 500 && this.code !== PATH_UNKNOWN;
+    return this.status >= 400 && this.status < 500 && this.status !== 405 && this.code !== PATH_UNKNOWN;
   }
 }
 

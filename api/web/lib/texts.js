@@ -1,4 +1,5 @@
 // Translated texts. Each language is one file in `locales/`; the server fills its gaps with English.
+import { isolated } from "./direction.js";
 import { withFailover, home } from "./server.js";
 import { Store, persistentStore } from "./store.js";
 
@@ -40,7 +41,7 @@ export function languageName(tag) {
 export function t(name, values = {}) {
   let text = locale.value.texts[name];
   if (typeof text !== "string") text = text[new Intl.PluralRules(language()).select(values.count)] ?? text.other;
-  return text.replace(/\{(\w+)\}/g, (_, value) => values[value]);
+  return text.replace(/\{(\w+)\}/g, (_, value) => isolated(String(values[value])));
 }
 
 /** Shortens a count: 12,345 is 12K or 1.2万. */
@@ -73,7 +74,7 @@ export function explain(failure, quota) {
 function causeOf(failure) {
   if (failure.text) return t(failure.text);
   if (failure.field === "scopes") return t("chooseScope");
-  if (failure.isUpgrading) return t("upgrading");
+  if (failure.isUpgrading || failure.status === 405) return t("upgrading");
   if (failure.field === "publish_at" && failure.status === 400) return t("schedule.passed");
   if (failure.field === "email") return t("wrongEmail");
   if (failure.field === "muted_words") return t("mutedWords.wrong");

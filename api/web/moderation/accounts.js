@@ -9,6 +9,7 @@ import { cacheUser, hostOf } from "../lib/records.js";
 import { useFeature } from "../lib/site.js";
 import { short, t } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
+import { useKeptState } from "../lib/visits.js";
 import { TEXT_MAX } from "../pages/report.js";
 import { Dialog } from "../ui/dialog.js";
 import { Field, Form, Select, Switch } from "../ui/form.js";
@@ -28,8 +29,8 @@ const isAt = (user, domain) => user.remote_url && `.${hostOf(user).split(":")[0]
 
 export function Accounts() {
   const [invites, setInvites] = useState([]);
-  const [invite, setInvite] = useState("");
-  const [domain, setDomain] = useState("");
+  const [invite, setInvite] = useKeptState("invite", "");
+  const [domain, setDomain] = useKeptState("domain", "");
   const federates = useFeature("federation");
   const keep = (item) => {
     if (item.invite) setInvites((known) => joined(known, [item.invite]));

@@ -31,7 +31,7 @@ const TOOLS = new Map([
 export function Console({ id: page, tab: user, me }) {
   if (page === "user" && user) {
     return html`
-      <${Subpage} title=${t("target.user")} parent="/moderation"><${UserPage} id=${user} me=${me} key=${user} /><//>
+      <${Subpage} title=${t("target.user")} parent="/moderation" key=${user}><${UserPage} id=${user} me=${me} /><//>
     `;
   }
   if (!TOOLS.has(page)) return html`<${Tabs} page=${page} isAdmin=${me.role === "admin"} />`;

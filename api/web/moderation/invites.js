@@ -15,6 +15,7 @@ import { Icon } from "../ui/icon.js";
 import { Empty, ListEnd, usePages } from "../ui/lists.js";
 import { confirmFirst } from "../ui/menu.js";
 import { modal } from "../ui/modal.js";
+import { UserLine } from "../ui/text.js";
 
 const NOTE_MAX = 100;
 const USES = [1, 5, 25, 100];
@@ -51,7 +52,7 @@ export function Invites() {
           <li key=${invite.id}>
             <${Icon} name="mail" />
             <span>
-              <b>${invite.note || t("invitation")}</b>
+              <${UserLine} as="b" text=${invite.note || t("invitation")} />
               <small>${t("usesLeft", { count: invite.uses_left })}</small>
               <small>${t("expiresAt", { time: day(invite.expires_at) })}</small>
             </span>

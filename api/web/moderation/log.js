@@ -9,19 +9,21 @@ import { knownVideo, useRecords } from "../lib/records.js";
 import { useFeature } from "../lib/site.js";
 import { t, term } from "../lib/texts.js";
 import { day } from "../lib/times.js";
+import { useKeptState } from "../lib/visits.js";
 import { ActionCard, UserLink } from "../pages/action.js";
 import { Field } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Empty, ListEnd, usePages } from "../ui/lists.js";
 import { confirmFirst } from "../ui/menu.js";
 import { showNotice } from "../ui/notice.js";
+import { UserText } from "../ui/text.js";
 
 /**
  * `user` limits it to the decisions about the user with this id.
  * @param {Props} props
  */
 export function Log({ user }) {
-  const [typed, setTyped] = useState("");
+  const [typed, setTyped] = useKeptState("typed", "");
   const video = typed.match(/[1-9]\d*/)?.[0];
   return html`
     ${
@@ -120,7 +122,7 @@ export function History({ user }) {
           (action) => html`
           <li key=${action.id}>
             <b>${titleOf(action)}</b> <small>${day(action.created_at)}</small>
-            <p>${action.reason}</p>
+            <${UserText} text=${action.reason} />
           </li>
         `,
         )}

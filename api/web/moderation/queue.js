@@ -14,6 +14,7 @@ import { hasFeature } from "../lib/site.js";
 import { explain, t, term } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
 import { reloadVideo } from "../lib/video.js";
+import { useKeptState } from "../lib/visits.js";
 import { VideoLink } from "../pages/action.js";
 import { Transcript } from "../pages/details.js";
 import { CATEGORIES, TEXT_MAX } from "../pages/report.js";
@@ -24,13 +25,14 @@ import { Icon } from "../ui/icon.js";
 import { Empty, ListEnd, usePages, useResource } from "../ui/lists.js";
 import { showNotice } from "../ui/notice.js";
 import { PersonRow } from "../ui/person.js";
+import { UserLine, UserText } from "../ui/text.js";
 
 const SUBJECT_CHANGED = 3048;
 const SUSPENSION = { kind: "suspend", duration_ms: 7 * DAY_MS, text: "suspendForWeek" };
 
 /** `queue` is reports, review or appeals. `user` limits it to one user. */
 export function Queue({ queue, user }) {
-  const [category, setCategory] = useState("");
+  const [category, setCategory] = useKeptState("category", "");
   const hasFilter = queue === "reports" && !user;
   const query = { queue, ...(user && { user_id: user }), ...(hasFilter && category && { category }) };
   const options = [["", t("allCategories")], ...CATEGORIES.map((name) => [name, t(`category.${name}`)])];
@@ -91,15 +93,15 @@ function Case({ item, ...choices }) {
       </header>
       ${video && html`<${Player} video=${video} />`}
       <div class="stack">
-        ${video && html`<div><p class="quoted"><b>${video.title}</b></p><${Badges} video=${video} /></div>`}
-        ${video?.description && html`<blockquote class="evidence">${video.description}</blockquote>`}
+        ${video && html`<div><p class="quoted"><${UserLine} as="b" text=${video.title} /></p><${Badges} video=${video} /></div>`}
+        ${video?.description && html`<${UserText} as="blockquote" class="evidence" text=${video.description} />`}
         ${video?.captions.map((track) => html`<${Transcript} key=${track.url} track=${track} />`)}
         ${texts.map(
           (text) => html`
-          <blockquote class="evidence">${isEdited && html`<small>${t("asReported")}</small>`}${text}</blockquote>
+          <blockquote class="evidence">${isEdited && html`<small>${t("asReported")}</small>`}<${UserText} as="span" text=${text} /></blockquote>
         `,
         )}
-        ${isEdited && html`<blockquote class="evidence"><small>${t("asEdited")}</small>${current_text}</blockquote>`}
+        ${isEdited && html`<blockquote class="evidence"><small>${t("asEdited")}</small><${UserText} as="span" text=${current_text} /></blockquote>`}
         ${evidence.map(({ avatar }) => avatar && !appeal && html`<${ReportedAvatar} user=${user.id} avatar=${avatar} />`)}
         ${target.kind === "video" && !video && html`<p class="hint">${t("videoDeleted")}</p>`}
         ${target.kind === "comment" && html`<${VideoLink} id=${target.video_id} isComment />`}
@@ -162,7 +164,7 @@ function Reports({ reports, categories = [] }) {
         ([category, group]) => html`
         <li>
           <b><${Icon} name="flag" />${term("category", category)}${group.length > 1 && ` × ${count(category, group)}`}</b>
-          ${group.map(({ text }) => text && html`<p>${text}</p>`)}
+          ${group.map(({ text }) => text && html`<${UserText} text=${text} />`)}
         </li>
       `,
       )}
@@ -180,8 +182,8 @@ function byCategory(reports) {
 
 function Appeal({ appeal: { action, text } }) {
   return html`
-    <p class="quoted"><small>${term("done", action.kind)} · ${ago(action.created_at)}</small>${action.reason}</p>
-    <blockquote class="evidence"><small>${t("appealOf")}</small>${text}</blockquote>
+    <p class="quoted"><small>${term("done", action.kind)} · ${ago(action.created_at)}</small><${UserText} as="span" text=${action.reason} /></p>
+    <blockquote class="evidence"><small>${t("appealOf")}</small><${UserText} as="span" text=${text} /></blockquote>
   `;
 }
 

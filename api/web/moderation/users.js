@@ -1,6 +1,4 @@
 // Finding a user, and a user's page with their role, the measures against them, and their history.
-import { useState } from "preact/hooks";
-
 import { accountKinds, showDecision } from "./decision.js";
 import { Log } from "./log.js";
 import { Queue } from "./queue.js";
@@ -11,6 +9,7 @@ import { cacheUser } from "../lib/records.js";
 import { site } from "../lib/site.js";
 import { sizeOf, t, term } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
+import { useKeptState } from "../lib/visits.js";
 import { VideoLink } from "../pages/action.js";
 import { CopyDialog } from "../ui/copy_dialog.js";
 import { Switch } from "../ui/form.js";
@@ -21,13 +20,14 @@ import { modal } from "../ui/modal.js";
 import { showNotice } from "../ui/notice.js";
 import { PersonRow } from "../ui/person.js";
 import { SearchField } from "../ui/search_field.js";
+import { NO_NAMES, UserText } from "../ui/text.js";
 
 const ROLES = { user: "person", moderator: "shield", admin: "key" };
 const DECISIONS = { staleAfter: ["POST moderation/*", "PUT users/*/role"] };
 
 export function FindUser() {
-  const [q, setQ] = useState("");
-  const [isStaff, setStaff] = useState(false);
+  const [q, setQ] = useKeptState("q", "");
+  const [isStaff, setStaff] = useKeptState("isStaff", false);
   return html`
     <div class="stack">
       <${SearchField} label=${t(site.value?.oidc_provider && own.value?.role === "admin" ? "findUsersOrIdentity" : "findUsers")} value=${q} onSearch=${setQ} />
@@ -83,7 +83,7 @@ function Comments({ user }) {
       ${comments.items.map(
         ({ id, text, video_id, created_at }) => html`
         <li class="card" key=${id}>
-          <p class="quoted"><small>${ago(created_at)}</small>${text}</p>
+          <p class="quoted"><small>${ago(created_at)}</small><${UserText} as="span" text=${text} /></p>
           <${VideoLink} id=${video_id} isComment />
         </li>
       `,
@@ -118,7 +118,7 @@ function Account({ id, isAdmin }) {
         ${suspended && html`<span class="status is-upheld">${t("suspendedTag")}</span>`}
       <//>
     </ul>
-    ${user.bio && html`<p class="quoted">${user.bio}</p>`}
+    ${user.bio && html`<${UserText} class="quoted" text=${user.bio} ...${user.remote_url && NO_NAMES} />`}
     ${identity && html`<p class="quoted"><small>${t("identityAt", identity)}</small>${identity.subject}</p>`}
     <div class="buttons choices">
       ${

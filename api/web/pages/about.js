@@ -8,10 +8,9 @@ import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { ListEnd } from "../ui/lists.js";
 import { Subpage } from "../ui/subpage.js";
+import { NO_NAMES, UserLine, UserText } from "../ui/text.js";
 
 const SECTIONS = ["rules", "privacy", "contact"];
-/** A web or email address, without the punctuation that ends a sentence. */
-const ADDRESS = /(https?:\/\/[!-~]*[\w/]|[\w.+-]+@[\w-]+(?:\.[\w-]+)+)/;
 
 /** `id` limits it to one text: `terms` or `privacy`. */
 export function About({ id }) {
@@ -29,8 +28,8 @@ export function About({ id }) {
         html`
         <div class="stack site">
           <span class="sign"><${Icon} name="logo" /></span>
-          <h2>${loaded.name}</h2>
-          ${loaded.description && html`<p>${loaded.description}</p>`}
+          <${UserLine} as="h2" text=${loaded.name} />
+          ${loaded.description && html`<${UserText} text=${loaded.description} ...${NO_NAMES} />`}
           ${(only ? !loaded[only] : sections.length === 0) && html`<p class="hint">${t("noSiteTexts")}</p>`}
         </div>
       `
@@ -66,8 +65,5 @@ export function SiteTexts() {
 }
 
 function Prose({ text }) {
-  const link = (address) => html`
-    <a href=${/^https?:/.test(address) ? address : `mailto:${address}`} target="_blank" rel="noopener">${address}</a>
-  `;
-  return html`<p class="prose">${text.split(ADDRESS).map((part, at) => (at % 2 ? link(part) : part))}</p>`;
+  return html`<${UserText} class="prose" text=${text} hasEmail ...${NO_NAMES} />`;
 }

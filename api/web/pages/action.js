@@ -8,6 +8,7 @@ import { t, term } from "../lib/texts.js";
 import { moment } from "../lib/times.js";
 import { Cover } from "../ui/cover.js";
 import { html } from "../ui/html.js";
+import { UserLine, UserText } from "../ui/text.js";
 
 /** The paths that are being loaded or were not found, so that a long log requests each only once. */
 const requested = new Set();
@@ -27,14 +28,14 @@ export function ActionCard({ action, title, byline, children }) {
       <header><h2>${title}</h2><small><time datetime=${created_at}>${moment(created_at)}</time></small></header>
       ${byline}
       ${target.video_id && html`<${VideoLink} id=${target.video_id} isComment=${target.kind === "comment"} />`}
-      ${reason && html`<p class="quoted"><small>${t("reason")}</small>${reason}</p>`}
+      ${reason && html`<p class="quoted"><small>${t("reason")}</small><${UserText} as="span" text=${reason} /></p>`}
       ${facts.length > 0 && html`<ul class="chips">${facts.map((fact) => html`<li>${fact}</li>`)}</ul>`}
       ${
         appeal &&
         html`
         <div class="appeal">
           <span class="status is-${appeal.status}">${term("appealStatus", appeal.status)}</span>
-          ${appeal.text && html`<blockquote>${appeal.text}</blockquote>`}
+          ${appeal.text && html`<${UserText} as="blockquote" text=${appeal.text} />`}
         </div>
       `
       }
@@ -49,7 +50,7 @@ export function VideoLink({ id, isComment }) {
   return html`
     <a class="video-link" href="#/video/${id}">
       <${Cover} video=${video} loading="lazy" />
-      <span>${isComment ? t("commentOn", video) : video.title}</span>
+      <span dir="auto">${isComment ? t("commentOn", video) : video.title}</span>
     </a>
   `;
 }
@@ -57,7 +58,7 @@ export function VideoLink({ id, isComment }) {
 /** A link to a user's page in the console. Decisions name users only by id. */
 export function UserLink({ id }) {
   const user = useLoaded(`users/${id}`, () => knownUser(id), cacheUser);
-  return html`<a href="#/moderation/user/${id}">${user ? `@${user.name}` : t("userNumber", { id })}</a>`;
+  return html`<${UserLine} as="a" href="#/moderation/user/${id}" text=${user ? `@${user.name}` : t("userNumber", { id })} />`;
 }
 
 /** Returns `find()`, and loads the record if that is missing. It stays missing if it is deleted or hidden. */

@@ -7,6 +7,7 @@ import { change } from "../lib/records.js";
 import { hasFeature } from "../lib/site.js";
 import { t } from "../lib/texts.js";
 import { isOwn } from "../lib/video.js";
+import { CompletingArea } from "../ui/completion.js";
 import { CHARACTERS_MAX } from "../ui/composer.js";
 import { Dialog } from "../ui/dialog.js";
 import { Field, Form } from "../ui/form.js";
@@ -74,7 +75,7 @@ function EditComment({ comment, video }) {
   return html`
     <${Dialog} title=${t("editComment")} isSticky>
       <${Form} action=${t("save")} onSubmit=${save}>
-        <${Field} label=${t("target.comment")} name="text" rows="4" maxlength=${CHARACTERS_MAX} required autofocus
+        <${Field} label=${t("target.comment")} name="text" as=${CompletingArea} rows="4" maxlength=${CHARACTERS_MAX} required autofocus
           defaultValue=${comment.text} hint=${comment.pinned && !isOwn(video) ? t("editUnpins") : undefined} />
       <//>
     <//>

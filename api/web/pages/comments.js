@@ -1,9 +1,10 @@
 // The comments of a video, beside it or, on a phone, over its lower part. Each comment has one level of replies.
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 
 import { account, asUser, call } from "../lib/account.js";
+import { markCommentRead } from "../lib/activity.js";
 import { onChanges } from "../lib/changes.js";
-import { commentsOf, ownRepliesTo, repliesTo } from "../lib/comments.js";
+import { commentsOf, ownRepliesTo, repliesTo, threadOf } from "../lib/comments.js";
 import { likeComment } from "../lib/reactions.js";
 import { hostOf, nameOf, useRecords } from "../lib/records.js";
 import { closePanel } from "../lib/route.js";
@@ -12,19 +13,28 @@ import { useFeature } from "../lib/site.js";
 import { explain, short, t } from "../lib/texts.js";
 import { ago, moment } from "../lib/times.js";
 import { reloadVideo } from "../lib/video.js";
+import { CompletingArea } from "../ui/completion.js";
 import { Composer } from "../ui/composer.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { showDialog } from "../ui/later.js";
-import { Linked } from "../ui/linked.js";
-import { Empty, ListEnd, joined, useList, useResource } from "../ui/lists.js";
+import { Empty, ListEnd, joined, useKeptList, useResource } from "../ui/lists.js";
 import { RemoteTag } from "../ui/person.js";
+import { NO_NAMES, UserLine, UserText } from "../ui/text.js";
 
-/** @param {Props} props */
-export function Comments({ video }) {
+/** A longer thread shows only the reply that a link names, until the others are requested. It is one page. */
+const UNFOLDED_MAX = 20;
+
+/**
+ * `linked` has the ids of a `video` and of a `comment`, whose thread is shown first.
+ * @param {Props} props
+ */
+export function Comments({ video, linked }) {
   const panel = useRef(null);
   useRecords();
-  const comments = useList(() => commentsOf(video.id));
+  const comments = useKeptList(`comments ${video.id}`, () => commentsOf(video.id));
+  const thread = useLinkedThread(video.id, linked?.video === video.id ? linked.comment : null);
+  const sorted = comments.items.toSorted((one, other) => +other.pinned - +one.pinned);
   // The comment that is being replied to.
   const [target, setTarget] = useState(null);
   useEffect(() => onChanges(["DELETE videos/*/comments/*"], () => setTarget(null)), []);
@@ -35,7 +45,7 @@ export function Comments({ video }) {
   useEffect(() => {
     reloadVideo(video);
     const before = /** @type {HTMLElement} */ (document.activeElement);
-    panel.current.focus();
+    panel.current.focus({ preventScroll: true });
     return () => before?.focus?.({ preventScroll: true });
   }, []);
 
@@ -54,20 +64,22 @@ export function Comments({ video }) {
         <button class="plain" aria-label=${t("close")} onClick=${closePanel}><${Icon} name="close" /></button>
       </header>
       <div class="scroll" tabindex="0" role="region" aria-label=${t("comments")}>
+        ${thread.isEmpty && html`<p class="note" role="status"><${Icon} name="info" />${t("commentGone")}</p>`}
+        ${thread.failure && !comments.failure && html`<${ListEnd} ...${thread} />`}
         ${
           comments.isEmpty &&
+          thread.items.length === 0 &&
           html`
           <${Empty} title=${t("noComments")} hint=${video.comments_enabled && t("noCommentsHint")} />
         `
         }
         <ul class="comments">
-          ${comments.items
-            .toSorted((one, other) => +other.pinned - +one.pinned)
-            .map(
-              (comment) => html`
-            <${Thread} key=${comment.id} comment=${comment} video=${video} onReply=${setTarget} />
+          ${joined(thread.items.slice(0, 1), sorted).map(
+            (comment) => html`
+            <${Thread} key=${comment.id} comment=${comment} video=${video} onReply=${setTarget}
+              linked=${comment === thread.items[0] ? thread.items.at(-1) : null} />
           `,
-            )}
+          )}
         </ul>
         <${ListEnd} ...${comments} />
       </div>
@@ -76,13 +88,21 @@ export function Comments({ video }) {
   `;
 }
 
+function useLinkedThread(video, comment) {
+  useEffect(() => {
+    // A push message leads here directly. After a failure, its notification stays unread.
+    if (comment && account.value) markCommentRead(comment).catch(console.warn);
+  }, [comment]);
+  return useKeptList(`thread ${comment}`, () => threadOf(video, comment));
+}
+
 /** @param {Props} props */
 function Writing({ video, target, send, onCancel }) {
   if (!video.comments_enabled) return html`<p class="footnote">${t("commentsOff")}</p>`;
   const draft = `comment.${video.id}${target ? `.${target.id}` : ""}`;
   return html`
     <${Composer} key=${draft} name=${draft} label=${t(target ? "writeReply" : "writeComment")} send=${send}
-      quota="comments" isFocused=${target}>
+      as=${CompletingArea} quota="comments" isFocused=${target}>
       ${target?.remote_url && account.value && html`<${ReplyHint} comment=${target} video=${video} />`}
       ${
         target &&
@@ -117,25 +137,34 @@ function ReplyHint({ comment, video }) {
   `;
 }
 
-/** @param {Props} props */
-function Thread({ comment, video, onReply }) {
-  const replies = useList(() => repliesTo(video.id, comment.id));
-  const written = useList(() => ownRepliesTo(video.id, comment.id));
+/**
+ * `linked` is the comment itself or the reply to highlight, if any.
+ * @param {Props} props
+ */
+function Thread({ comment, video, linked, onReply }) {
+  const replies = useKeptList(`replies ${comment.id}`, () => repliesTo(video.id, comment.id));
+  const written = useKeptList(`written ${comment.id}`, () => ownRepliesTo(video.id, comment.id));
   const [isLoading, setLoading] = useState(false);
-  const shown = joined(replies.items, written.items);
+  const shown = joined(replies.items, joined(linked && linked !== comment ? [linked] : [], written.items));
   const hidden = replies.isComplete ? 0 : comment.reply_count - shown.length;
   const more = async () => {
     setLoading(true);
     await replies.more();
     setLoading(false);
   };
+  const element = useRef(null);
+  const isUnfolding = linked && !replies.firstPage && hidden > 0 && comment.reply_count <= UNFOLDED_MAX;
+  useLayoutEffect(() => {
+    if (isUnfolding) more();
+    if (linked) reveal(element.current.querySelector("[aria-current]"));
+  }, [linked, isUnfolding]);
   return html`
-    <li>
-      <${Comment} comment=${comment} video=${video} onReply=${onReply} />
+    <li ref=${element}>
+      <${Comment} comment=${comment} isLinked=${comment === linked} video=${video} onReply=${onReply} />
       <div class="replies">
         ${shown.map(
           (reply) => html`
-          <${Comment} key=${reply.id} comment=${reply} video=${video} onReply=${onReply} />
+          <${Comment} key=${reply.id} comment=${reply} isLinked=${reply === linked} video=${video} onReply=${onReply} />
         `,
         )}
         ${replies.failure && html`<p class="problem" role="alert">${explain(replies.failure)}</p>`}
@@ -152,22 +181,29 @@ function Thread({ comment, video, onReply }) {
   `;
 }
 
+/** Centres a comment in the panel. `scrollIntoView` would also move the page while the panel slides in. */
+function reveal(comment) {
+  const list = comment.closest(".scroll");
+  const { top, height } = comment.getBoundingClientRect();
+  list.scrollTop += top - list.getBoundingClientRect().top - Math.max(0, list.clientHeight - height) / 2;
+}
+
 /** @param {Props} props */
-function Comment({ comment, video, onReply }) {
+function Comment({ comment, video, isLinked, onReply }) {
   const { author, created_at, edited_at, liked, like_count } = comment;
   return html`
-    <div class="comment">
+    <div class="comment" aria-current=${isLinked ? "true" : undefined}>
       <a href="#/user/${author.id}" tabindex="-1" aria-hidden="true">
         <img class="avatar" src=${reachable(author.avatar_url)} alt="" />
       </a>
       <div>
         <div class="byline">
-          <a class="author" href="#/user/${author.id}">${nameOf(author)}</a>
+          <${UserLine} as="a" class="author" href="#/user/${author.id}" text=${nameOf(author)} />
           <${RemoteTag} user=${author} />
           ${author.id === video.author.id && html`<span class="tag">${t("creator")}</span>`}
           ${comment.pinned && html`<span class="tag pinned"><${Icon} name="pin" />${t("pinned")}</span>`}
         </div>
-        <p>${comment.remote_url ? comment.text : html`<${Linked} ...${comment} />`}</p>
+        <${UserText} text=${comment.text} mentions=${comment.mentions} ...${comment.remote_url && NO_NAMES} />
         <small>
           <time datetime=${created_at} title=${moment(created_at)}>${ago(created_at)}</time>
           ${edited_at && html`<span class="edited" title=${moment(edited_at)}>${t("edited")}</span>`}

@@ -17,8 +17,9 @@ import { Composer } from "../ui/composer.js";
 import { Cover } from "../ui/cover.js";
 import { html } from "../ui/html.js";
 import { Icon, Spinner } from "../ui/icon.js";
-import { ListEnd, useList } from "../ui/lists.js";
+import { ListEnd, useKeptList } from "../ui/lists.js";
 import { attempt, confirmFirst, showMenu } from "../ui/menu.js";
+import { UserLine, UserText } from "../ui/text.js";
 
 const RETRY_MS = 2_000;
 /** After a longer gap, the time is shown. */
@@ -28,7 +29,7 @@ const NEAR_END_PX = 160;
 
 export function Conversation({ peer, own }) {
   const path = /** @type {const} */ (`conversations/${peer}/messages`);
-  const list = useList(() => messagesWith(peer));
+  const list = useKeptList(path, () => messagesWith(peer));
   const { firstPage: loaded, failure } = list;
   const [folder, readUpTo] = [loaded?.folder, Number(loaded?.peer_read_up_to ?? 0)];
   const messages = list.items.toReversed();
@@ -180,7 +181,7 @@ function Head({ user, items }) {
         html`
         <a href="#/user/${user.id}">
           <img class="avatar" src=${reachable(user.avatar_url)} alt="" />
-          <span><b>${nameOf(user)}</b><small>@${user.name}</small></span>
+          <span><${UserLine} as="b" text=${nameOf(user)} /><small>@${user.name}</small></span>
         </a>
         <button class="plain last" aria-label=${t("moreActions")} onClick=${openMenu}><${Icon} name="dots" /></button>
       `
@@ -209,7 +210,7 @@ function Message({ text, video, video_id, created_at, isOwn, previous, receipt, 
       }
       <div class="parts ${isOwn ? "is-own" : ""}" title=${moment(created_at)}>
         ${video_id && html`<${SharedVideo} loaded=${video} />`}
-        ${text && html`<p class="bubble ${isOwn ? "is-own" : ""}">${text}</p>`}
+        ${text && html`<${UserText} class="bubble ${isOwn ? "is-own" : ""}" text=${text} />`}
         ${isGone && html`<p class="bubble is-gone">${t("messageRemoved")}</p>`}
       </div>
       ${
@@ -231,7 +232,7 @@ function SharedVideo({ loaded }) {
     <a class="shared ${isVeiled(video) ? "is-veiled" : ""}" href="#/video/${video.id}">
       <${Cover} video=${video} loading="lazy" />
       <${Icon} name="play" />
-      <span><b>${video.title}</b>${nameOf(video.author)}</span>
+      <span><${UserLine} as="b" text=${video.title} /><${UserLine} text=${nameOf(video.author)} /></span>
     </a>
   `;
 }

@@ -5,9 +5,11 @@ import { captionLanguage, loadCues, showCaptions, trackOf } from "../feed/captio
 import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { explain, language, t } from "../lib/texts.js";
+import { CompletingArea } from "../ui/completion.js";
 import { Dialog } from "../ui/dialog.js";
 import { Field, Select, Switch } from "../ui/form.js";
 import { html } from "../ui/html.js";
+import { UserText } from "../ui/text.js";
 
 export const TITLE_MAX = 100;
 const DESCRIPTION_MAX = 2_200;
@@ -44,7 +46,7 @@ export function DetailFields({
   return (
     features.includes("captions") &&
     html`
-    <${Field} label=${t("description")} name="description" rows="3" maxlength=${DESCRIPTION_MAX} value=${description}
+    <${Field} label=${t("description")} name="description" as=${CompletingArea} rows="3" maxlength=${DESCRIPTION_MAX} value=${description}
       placeholder=${t("descriptionHint")} readonly=${disabled} onInput=${({ target }) => onChange({ description: target.value })} />
     <${Select} label=${t("spokenLanguage")} value=${language} disabled=${disabled}
       options=${[["", t("languageUnset")], ...languageOptions(language)]} onChange=${(language) => onChange({ language })} />
@@ -89,7 +91,7 @@ export function Transcript({ track }) {
   return html`
     <details onToggle=${load}>
       <summary>${t("captions")}: ${nameOfTrack(track)}</summary>
-      <blockquote class="evidence">${text ?? t("loading")}</blockquote>
+      <${UserText} as="blockquote" class="evidence" text=${text ?? t("loading")} />
     </details>
   `;
 }

@@ -7,6 +7,7 @@ import { cacheMe } from "../lib/me.js";
 import { goBack } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
 import { t } from "../lib/texts.js";
+import { CompletingArea } from "../ui/completion.js";
 import { Field, Form } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { showNotice } from "../ui/notice.js";
@@ -38,7 +39,7 @@ export function EditProfile({ me }) {
       }} />
       <${Field} label=${t("displayName")} name="display_name" maxlength=${DISPLAY_NAME_MAX} autocomplete="nickname"
         defaultValue=${me.display_name} placeholder=${me.name} hint=${t("displayNameHint", { name: me.name })} />
-      <${Field} label=${t("bio")} name="bio" rows="4" maxlength=${BIO_MAX} defaultValue=${me.bio}
+      <${Field} label=${t("bio")} name="bio" as=${CompletingArea} rows="4" maxlength=${BIO_MAX} defaultValue=${me.bio}
         hint=${t("bioHint", { count: BIO_MAX })} />
     <//>
   `;

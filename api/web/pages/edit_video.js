@@ -9,6 +9,7 @@ import { announce } from "../lib/changes.js";
 import { newKey } from "../lib/keys.js";
 import { cacheVideo, change } from "../lib/records.js";
 import { t } from "../lib/texts.js";
+import { CompletingArea } from "../ui/completion.js";
 import { Dialog } from "../ui/dialog.js";
 import { Field, Form } from "../ui/form.js";
 import { html } from "../ui/html.js";
@@ -44,7 +45,7 @@ export function EditVideo({ video }) {
   return html`
     <${Dialog} title=${t("editVideo")} isSheet>
       <${Form} action=${t("save")} onSubmit=${save}>
-        <${Field} label=${t("title")} name="title" rows="2" maxlength=${TITLE_MAX} required
+        <${Field} label=${t("title")} name="title" as=${CompletingArea} rows="2" maxlength=${TITLE_MAX} required
           defaultValue=${video.title} />
         <${DetailFields} values=${{ ...video, ...changes }} onChange=${(field) => setChanges({ ...changes, ...field })} />
         <${AccessFields} access=${access} savedLabels=${video.labels} canSchedule=${video.audience === "private"}

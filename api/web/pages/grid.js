@@ -14,6 +14,7 @@ import { Cover } from "../ui/cover.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Empty, ListEnd, useSharedList } from "../ui/lists.js";
+import { UserLine } from "../ui/text.js";
 
 /** `to(id)` is the route that plays a video. `hasTitles` adds titles and authors. `children` replace an empty grid. */
 export function Grid({ list, to, hasTitles, children }) {
@@ -45,9 +46,9 @@ function Tile({ video, to, hasTitle }) {
       ${
         hasTitle &&
         html`
-        <p aria-hidden="true">${video.title}</p>
-        ${video.spoken && html`<q lang=${video.spoken.language}><b>${clock(video.spoken.start_ms)}</b> ${video.spoken.text}</q>`}
-        <small><img class="avatar" src=${reachable(video.author.avatar_url)} alt="" /><b>${nameOf(video.author)}</b></small>
+        <${UserLine} as="p" aria-hidden="true" text=${video.title} />
+        ${video.spoken && html`<q lang=${video.spoken.language}><b>${clock(video.spoken.start_ms)}</b> <${UserLine} text=${video.spoken.text} /></q>`}
+        <small><img class="avatar" src=${reachable(video.author.avatar_url)} alt="" /><${UserLine} as="b" text=${nameOf(video.author)} /></small>
       `
       }
     </li>

@@ -19,6 +19,7 @@ import { Invitation } from "../ui/invitation.js";
 import { Empty, ListEnd, useSharedList } from "../ui/lists.js";
 import { LinkRow } from "../ui/menu.js";
 import { unread } from "../ui/navigation.js";
+import { UserLine } from "../ui/text.js";
 
 export function Messages({ id }) {
   const own = useStore(account);
@@ -117,11 +118,15 @@ function Conversations({ folder, current, children }) {
 function Row({ user, last_message: message, unread_count: count, isCurrent }) {
   const { sender_id, created_at, deleted } = message;
   const text = message.text || t(message.video_id && !deleted ? "sharedVideo" : "messageRemoved");
+  const preview =
+    sender_id === user.id || deleted
+      ? html`<${UserLine} as="small" text=${text} />`
+      : html`<small>${t("you", { text })}</small>`;
   return html`
     <li>
       <a href="#/messages/${user.id}" class=${count ? "is-unread" : ""} aria-current=${isCurrent ? "page" : undefined}>
         <img class="avatar" src=${reachable(user.avatar_url)} alt="" />
-        <span><b>${nameOf(user)}</b><small>${sender_id === user.id || deleted ? text : t("you", { text })}</small></span>
+        <span><${UserLine} as="b" text=${nameOf(user)} />${preview}</span>
         <div class="when">
           <time datetime=${created_at}>${ago(created_at)}</time>
           ${count > 0 && html`<em aria-label=${t("unread", { count })}>${count > 99 ? "99+" : count}</em>`}

@@ -1,25 +1,28 @@
 // The notifications, and their settings.
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 
-import { account, call } from "../lib/account.js";
+import { call } from "../lib/account.js";
+import { activity, routeOf, timeOf } from "../lib/activity.js";
 import { pushEndpoint, pushObstacle, setPush } from "../lib/push.js";
-import { cacheUser, cacheVideo, nameOf, useRecords } from "../lib/records.js";
-import { go, goBack, openPanel } from "../lib/route.js";
+import { nameOf, useRecords } from "../lib/records.js";
+import { goBack } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
 import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { explain, locale, short, t, term } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
 import { isVeiled } from "../lib/video.js";
+import { useKept } from "../lib/visits.js";
 import { Cover } from "../ui/cover.js";
 import { FollowButton } from "../ui/follow_button.js";
 import { Switch } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
-import { Empty, ListEnd, usePages } from "../ui/lists.js";
+import { Empty, ListEnd, useKeptList } from "../ui/lists.js";
 import { showNotice } from "../ui/notice.js";
 import { RemoteTag } from "../ui/person.js";
 import { Preferences } from "../ui/preferences.js";
+import { UserLine } from "../ui/text.js";
 
 /** The icon of each kind. Kinds that only a newer release knows are not shown. */
 const KINDS = {
@@ -53,19 +56,9 @@ export function Activity() {
 }
 
 function List() {
-  const list = usePages("notifications", {
-    keep: kept,
-    growsAfter: ["notification", "PUT notifications/read"],
-    staleAfter: [
-      "fewer_notifications",
-      "* users/*/block",
-      "* users/*/mute",
-      "DELETE videos/*",
-      "* me/follow-requests/*",
-    ],
-  });
+  const list = useKeptList("activity", activity);
   // Those that were unread during this visit stay highlighted.
-  const fresh = useRef(new Set()).current;
+  const fresh = useKept("fresh", () => new Set());
   for (const item of list.items) if (!item.read) fresh.add(item.id);
   useRecords();
   const hasUnread = !document.hidden && list.items.some((item) => !item.read);
@@ -90,21 +83,12 @@ function List() {
   `;
 }
 
-function kept(item) {
-  return { ...item, actor: item.actor && cacheUser(item.actor), video: item.video && cacheVideo(item.video) };
-}
-
 function Row({ item, isFresh }) {
-  const { kind, actor, video, comment, created_at } = item;
-  const route = routeOf(item);
-  const openComments = (event) => {
-    event.preventDefault();
-    go(route);
-    openPanel("comments");
-  };
+  const { kind, actor, video, comment } = item;
+  const time = timeOf(item);
   return html`
     <li class=${isFresh ? "is-fresh" : ""}>
-      <a href="#${route}" onClick=${comment && video ? openComments : undefined}>
+      <a href="#${routeOf(item)}">
         <div class="actor">
           ${
             actor
@@ -115,8 +99,8 @@ function Row({ item, isFresh }) {
         </div>
         <span>
           <p>${isFresh && html`<span class="off-screen">${t("newActivity")}</span>`}<${Sentence} ...${item} /></p>
-          ${comment?.text && html`<q>${comment.text}</q>`}
-          <small><time datetime=${created_at}>${ago(created_at)}</time><${RemoteTag} user=${actor} /></small>
+          ${comment?.text && html`<${UserLine} as="q" text=${comment.text} />`}
+          <small><time datetime=${time}>${ago(time)}</time><${RemoteTag} user=${actor} /></small>
         </span>
         ${
           video &&
@@ -148,16 +132,7 @@ function Sentence({ kind, action_kind, role, alert, actor, actor_count, video })
   }
   const count = actor_count - 1;
   const others = count > 0 ? t("andOthers", { count, short: short(count) }) : " ";
-  return html`<b>${actor ? nameOf(actor) : t("someone")}</b>${others}${t(`notified.${kind}`)}`;
-}
-
-function routeOf({ kind, role, alert, actor, actor_count, video }) {
-  const pages = { urgent_report: "/moderation", site_warning: "/admin", totp_exposed: "/settings/login" };
-  if (alert) return pages[alert] ?? "/settings/secure";
-  if (kind === "moderation") return { admin: "/admin", moderator: "/moderation" }[role] ?? "/settings/status";
-  if (kind === "follow_request") return "/settings/follow-requests";
-  if (video) return `/video/${video.id}`;
-  return actor && actor_count === 1 ? `/user/${actor.id}` : `/user/${account.value?.id}/followers`;
+  return html`<${UserLine} as="b" text=${actor ? nameOf(actor) : t("someone")} />${others}${t(`notified.${kind}`)}`;
 }
 
 export function NotificationSettings() {

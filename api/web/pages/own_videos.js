@@ -11,6 +11,7 @@ import { useStore } from "../lib/store.js";
 import { explain, t } from "../lib/texts.js";
 import { day, moment } from "../lib/times.js";
 import { AUDIENCES, STATUSES } from "../lib/video.js";
+import { useKeptState } from "../lib/visits.js";
 import { Cover } from "../ui/cover.js";
 import { Dialog } from "../ui/dialog.js";
 import { Form } from "../ui/form.js";
@@ -23,6 +24,7 @@ import { attempt } from "../ui/menu.js";
 import { closeModal, modal } from "../ui/modal.js";
 import { showNotice } from "../ui/notice.js";
 import { Subpage } from "../ui/subpage.js";
+import { UserLine } from "../ui/text.js";
 
 const REQUESTS_AT_ONCE = 3;
 const RULES = {
@@ -47,7 +49,7 @@ export function OwnVideos() {
 /** @param {{ id: string }} props */
 function Videos({ id }) {
   const list = usePages(`users/${id}/videos`, RULES, { limit: 100 });
-  const [filter, setFilter] = useState("all");
+  const [filter, setFilter] = useKeptState("filter", "all");
   const [ids, setIds] = useState(new Set());
   const canImport = useFeature("import");
   useRecords();
@@ -104,7 +106,7 @@ function Row({ video, isSelected, onToggle }) {
         <input type="checkbox" aria-label=${video.title} checked=${isSelected} onChange=${onToggle} />
         <a href="#/user/${video.author.id}/video/${video.id}"><${Cover} video=${video} alt=${video.title} loading="lazy" /></a>
         <span>
-          <b>${video.title}</b>
+          <${UserLine} as="b" text=${video.title} />
           <small><${Icon} name=${video.publish_at ? "clock" : AUDIENCES[audience]} />${t(`audience.${audience}`)} · ${time}</small>
           ${STATUSES[video.status] && html`<small class="is-grave">${t(STATUSES[video.status][1])}</small>`}
         </span>

@@ -1,6 +1,7 @@
 // The people that a user follows, or that follow them.
 import { confirmRemoveFollower } from "./relations.js";
 import { account } from "../lib/account.js";
+import { isolated } from "../lib/direction.js";
 import { cacheUser, nameOf } from "../lib/records.js";
 import { short, t } from "../lib/texts.js";
 import { FollowButton } from "../ui/follow_button.js";
@@ -19,7 +20,7 @@ export function People({ user, kind }) {
     keep: cacheUser,
     staleAfter: ["* users/*/follow", "* users/*/block", "DELETE me/followers/*", "PUT me/follow-requests/*"],
   });
-  const title = `${t(kind === "following" ? "followedTitle" : "followersTitle")} · ${nameOf(user)}`;
+  const title = `${t(kind === "following" ? "followedTitle" : "followersTitle")} · ${isolated(nameOf(user))}`;
   const own = account.value?.id;
   return html`
     <${Subpage} title=${title} parent="/user/${user.id}">

@@ -22,6 +22,7 @@ import { showDialog } from "../ui/later.js";
 import { Empty, useResource } from "../ui/lists.js";
 import { LinkRow, attempt, showMenu } from "../ui/menu.js";
 import { share } from "../ui/share.js";
+import { NO_NAMES, UserLine, UserText } from "../ui/text.js";
 
 const BIO_LINES_MAX = 6;
 /** The tabs that only the profile's owner has, and their icons. */
@@ -144,12 +145,12 @@ function Head({ user, isOwn }) {
     <header class="head">
       <img class="avatar" src=${reachable(user.avatar_url)} alt="" />
       <div class="about">
-        <h1>${nameOf(user)}</h1>
-        <p class="handle">@${user.name}${tags.map((tag) => html` <span class="tag">${t(tag)}</span>`)}</p>
+        <${UserLine} as="h1" text=${nameOf(user)} />
+        <p class="handle"><${UserLine} text="@${user.name}" />${tags.map((tag) => html` <span class="tag">${t(tag)}</span>`)}</p>
         ${user.fediverse_address && html`<${Address} address=${user.fediverse_address} />`}
       </div>
       ${!user.remote_url && html`<${Counters} user=${user} />`}
-      ${user.bio && html`<p class="bio">${compact(user.bio)}</p>`}
+      ${user.bio && html`<${UserText} class="bio" text=${compact(user.bio)} ...${user.remote_url && NO_NAMES} />`}
       <div class="buttons">
         ${
           isOwn

@@ -13,6 +13,7 @@ import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Empty, ListEnd, useList, usePages } from "../ui/lists.js";
 import { closeModal, modal } from "../ui/modal.js";
+import { UserText } from "../ui/text.js";
 
 export const CATEGORIES = [
   "spam",
@@ -131,7 +132,7 @@ function ReportList({ reports }) {
             <span class="status is-${status}">${term("reportStatus", status)}</span>
           </header>
           <small>${term("target", target.kind)} · <time datetime=${created_at}>${ago(created_at)}</time></small>
-          ${text && html`<blockquote>${text}</blockquote>`}
+          ${text && html`<${UserText} as="blockquote" text=${text} />`}
           <p>${term("reportOutcome", status)}</p>
         </li>
       `,

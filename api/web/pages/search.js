@@ -15,6 +15,7 @@ import { Empty, ListEnd, usePages } from "../ui/lists.js";
 import { attempt } from "../ui/menu.js";
 import { PersonRow } from "../ui/person.js";
 import { SearchField } from "../ui/search_field.js";
+import { UserLine } from "../ui/text.js";
 
 const KINDS = { videos: Videos, users: Users, tags: Tags };
 
@@ -89,7 +90,7 @@ function Tags({ q }) {
       <li key=${name}>
         <a href="#/tag/${encodeURIComponent(name)}">
           <i class="avatar symbol"><${Icon} name="hash" /></i>
-          <span><b>${name}</b><small>${t("videoCount", { count, short: short(count) })}</small></span>
+          <span><${UserLine} as="b" text=${name} /><small>${t("videoCount", { count, short: short(count) })}</small></span>
         </a>
       </li>
     `} />
@@ -116,7 +117,7 @@ export function Tag({ id = "", tab: start }) {
     <div class="page hashtag">
       <header class="bar">
         <button class="plain" aria-label=${t("back")} onClick=${() => goBack("/search")}><${Icon} name="back" /></button>
-        <h1>#${name}</h1>
+        <${UserLine} as="h1" text="#${name}" />
         ${
           feed &&
           html`

@@ -18,6 +18,7 @@ import { Later } from "../ui/later.js";
 import { ListEnd } from "../ui/lists.js";
 import { LinkRow } from "../ui/menu.js";
 import { Subpage } from "../ui/subpage.js";
+import { UserLine } from "../ui/text.js";
 import { theme } from "../ui/theme.js";
 
 /** The component and the title of each page below `#/settings`. */
@@ -126,7 +127,7 @@ function Account({ name }) {
       <li>
         <a href="#/settings/profile">
           ${me ? html`<img class="avatar" src=${reachable(me.avatar_url)} alt="" />` : html`<i class="avatar"></i>`}
-          <span><b>${me ? nameOf(me) : name}</b><small>${t("editProfile")}</small></span>
+          <span><${UserLine} as="b" text=${me ? nameOf(me) : name} /><small>${t("editProfile")}</small></span>
           <${Icon} name="forward" />
         </a>
       </li>

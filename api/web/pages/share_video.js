@@ -18,6 +18,7 @@ import { Options } from "../ui/menu.js";
 import { showNotice } from "../ui/notice.js";
 import { SearchField } from "../ui/search_field.js";
 import { hasShareSheet, share } from "../ui/share.js";
+import { UserLine } from "../ui/text.js";
 
 const PEOPLE = { limit: 20 };
 
@@ -97,7 +98,7 @@ function Recipient({ user, video }) {
     <li>
       <img class="avatar" src=${reachable(user.avatar_url)} alt="" />
       <span>
-        <b>${nameOf(user)}</b>
+        <${UserLine} as="b" text=${nameOf(user)} />
         ${failure ? html`<small role="alert">${explain(failure, "conversations")}</small>` : html`<small>@${user.name}</small>`}
       </span>
       <button class="button small ${step === "send" ? "main" : ""}" aria-label="${label} @${user.name}"

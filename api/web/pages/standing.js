@@ -17,6 +17,7 @@ import { html } from "../ui/html.js";
 import { Empty, ListEnd, usePages } from "../ui/lists.js";
 import { closeModal, modal } from "../ui/modal.js";
 import { showNotice } from "../ui/notice.js";
+import { UserText } from "../ui/text.js";
 
 export function Standing() {
   const actions = usePages("me/actions", { growsAfter: ["notification"], staleAfter: ["POST appeals"] });
@@ -74,7 +75,7 @@ function Appeal({ action }) {
   return html`
     <${Dialog} title=${t("appealTitle")} isSheet isSticky>
       <${Form} action=${t("sendAppeal")} onSubmit=${send}>
-        <blockquote>${action.reason}</blockquote>
+        <${UserText} as="blockquote" text=${action.reason} />
         <${Field} label=${t("appealText")} name="text" rows="4" maxlength=${TEXT_MAX} required autofocus
           hint=${t("appealHint")} value=${text} onInput=${(event) => setText(event.target.value)} />
       <//>

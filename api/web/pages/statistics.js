@@ -10,6 +10,7 @@ import { html } from "../ui/html.js";
 import { Invitation } from "../ui/invitation.js";
 import { Empty, ListEnd, useResource } from "../ui/lists.js";
 import { Subpage } from "../ui/subpage.js";
+import { UserLine } from "../ui/text.js";
 
 const DAY_MS = 86_400_000;
 /** The chart of a new video begins before it was posted, so that its bars are not too wide. */
@@ -38,7 +39,7 @@ function Content({ id }) {
   ];
   return html`
     <div class="statistics">
-      <a class="video-link" href="#/video/${id}"><${Cover} video=${video} /><span>${video.title}</span></a>
+      <a class="video-link" href="#/video/${id}"><${Cover} video=${video} /><${UserLine} as="span" text=${video.title} /></a>
       <ul class="tiles">${tiles.map(([name, value]) => html`<li><b>${value}</b> ${name}</li>`)}</ul>
       <section class="card"><h2>${t("stats.byDay")}</h2><${Days} days=${stats.days} /></section>
       <section class="card">

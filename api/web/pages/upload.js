@@ -16,6 +16,7 @@ import { persistentStore, useStore } from "../lib/store.js";
 import { explain, sizeOf, t } from "../lib/texts.js";
 import { moment } from "../lib/times.js";
 import { NOT_A_VIDEO, cancel, choose, discard, edit, publish, resetUpload, upload } from "../lib/uploads.js";
+import { CompletingArea } from "../ui/completion.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Invitation } from "../ui/invitation.js";
@@ -213,9 +214,9 @@ function Form({ file, title, access, step, failure }) {
     <form onSubmit=${submit}>
       ${problem && html`<p class="problem" role="alert">${problem}</p>`}
       <label>${t("title")} <small>${Array.from(title).length} / ${TITLE_MAX}</small>
-        <textarea rows="2" maxlength=${TITLE_MAX} required placeholder=${t("titleHint")}
+        <${CompletingArea} aria-label=${t("title")} rows="2" maxlength=${TITLE_MAX} required placeholder=${t("titleHint")}
           value=${title} readonly=${!isEditing}
-          onInput=${(event) => edit({ title: event.target.value.replace(/\n/g, " ") })}></textarea>
+          onInput=${(event) => edit({ title: event.target.value.replace(/\n/g, " ") })} />
       </label>
       <${DetailFields} values=${{ ...habits.value, ...access }} disabled=${!isEditing}
         onChange=${(field) => edit({ access: { ...access, ...field } })} />

@@ -2,6 +2,7 @@
 // has acknowledged it. All attempts to send one text have the same idempotency key.
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 
+import { isComposing } from "./completion.js";
 import { html } from "./html.js";
 import { Icon } from "./icon.js";
 import { account } from "../lib/account.js";
@@ -16,9 +17,9 @@ const sentKey = new Store(null);
 
 /**
  * `send(text, key)` returns whether the text was sent. `name` identifies the draft, and `quota` is passed to
- * `explain`. `children` precede the field.
+ * `explain`. `as` replaces the text area, and `children` precede it.
  */
-export function Composer({ name, label, send, quota, isFocused, children }) {
+export function Composer({ name, label, send, quota, isFocused, as = "textarea", children }) {
   const draft = useRef(null);
   draft.current ??= keptDraft(name) ?? { text: "" };
   const [text, setText] = useState(draft.current.text);
@@ -61,18 +62,16 @@ export function Composer({ name, label, send, quota, isFocused, children }) {
     field.current?.focus();
   };
   const onKeyDown = (event) => {
-    // Enter may also choose a Chinese word; Safari marks that with 229.
-    const isChoosing = event.isComposing || event.keyCode === 229;
-    if (event.key === "Enter" && !event.shiftKey && !isChoosing) submit(event);
+    if (event.key === "Enter" && !event.shiftKey && !isComposing(event)) submit(event);
   };
   return html`
     <form class="composer" onSubmit=${submit} aria-busy=${isSending}>
       ${failure && html`<p class="problem" role="alert">${failure}</p>`}
       ${children}
       <div class="field">
-        <textarea rows="1" maxlength=${CHARACTERS_MAX} enterkeyhint="send" placeholder=${label} aria-label=${label}
+        <${as} dir="auto" rows="1" maxlength=${CHARACTERS_MAX} enterkeyhint="send" placeholder=${label} aria-label=${label}
           value=${text} readonly=${isSending} ref=${field}
-          onInput=${(event) => change(event.target.value)} onKeyDown=${onKeyDown}></textarea>
+          onInput=${(event) => change(event.target.value)} onKeyDown=${onKeyDown} />
         <button class="send" aria-label=${t("send")} disabled=${!text.trim() || isSending}>
           <${Icon} name="send" />
         </button>

@@ -37,7 +37,7 @@ export function Dialog({ title, icon, onClose = closeModal, isSticky, isSheet, c
       <div class="stack">
         <button class="plain close" aria-label=${t("close")} onClick=${onClose}><${Icon} name="close" /></button>
         ${icon && html`<span class="sign"><${Icon} name=${icon} /></span>`}
-        <h1>${title}</h1>
+        <h1 dir="auto">${title}</h1>
         ${children}
       </div>
     </dialog>

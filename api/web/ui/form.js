@@ -42,14 +42,14 @@ export function Form({ action, onSubmit, isSecondary, children }) {
   `;
 }
 
-/** An input with a label. `rows` makes it a text area. `children` are placed inside its right edge. */
-export function Field({ label, hint, children, ...input }) {
+/** An input with a label. `rows` makes it a text area, and `as` a component. `children` are inside its right edge. */
+export function Field({ label, hint, as, children, ...input }) {
   const id = useId();
   return html`
     <div class="input">
       <label for=${id}>${label}</label>
       <div>
-        <${input.rows ? "textarea" : "input"} id=${id} aria-describedby=${hint && `${id}-hint`} ...${input} />
+        <${as ?? (input.rows ? "textarea" : "input")} dir="auto" id=${id} aria-describedby=${hint && `${id}-hint`} ...${input} />
         ${children}
       </div>
       ${hint && html`<small id="${id}-hint">${hint}</small>`}

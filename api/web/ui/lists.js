@@ -8,6 +8,7 @@ import { onAnyChange } from "../lib/changes.js";
 import { List } from "../lib/list.js";
 import { useStore } from "../lib/store.js";
 import { explain, t } from "../lib/texts.js";
+import { useKept } from "../lib/visits.js";
 
 /**
  * Shows a list that outlives the component, and keeps it current. Its beginning is reloaded when the component appears.
@@ -35,13 +36,26 @@ export function useList(create, inputs = []) {
 }
 
 /**
+ * Like `useList`, but after Back or Forward the list still has its pages. `name` identifies it within the page.
+ * @type {<T>(name: string, create: () => List<T>) => List<T>}
+ */
+export function useKeptList(name, create) {
+  const list = useKept(name, create);
+  useLayoutEffect(() => {
+    if (list.firstPage) list.refresh();
+  }, [list]);
+  return useList(() => list, [list]);
+}
+
+/**
  * Shows a list of the API. Besides its `rules`, it follows the writes to its own path and to its items.
  * @type {<P extends string, T = Entry<P>>(path: Readable<P>, rules?: ListRules<Entry<P>, T>, query?: object) => List<T>}
  */
 export function usePages(path, rules = {}, query = {}) {
   const removes = { [`DELETE ${path}/*`]: (item, id) => item.id === id, ...rules.removes };
   const fetchPage = (cursor) => readPage(/** @type {any} */ (path), cursor, query);
-  return useList(() => new List(fetchPage, { ...withOwnWrites(path, rules), removes }), [path, JSON.stringify(query)]);
+  const name = JSON.stringify([path, query, rules]);
+  return useKeptList(name, () => new List(fetchPage, { ...withOwnWrites(path, rules), removes }));
 }
 
 /**

@@ -1,6 +1,8 @@
 // A user as a row of a `.rows` list, and the mark of a remote user.
 import { html } from "./html.js";
 import { Icon } from "./icon.js";
+import { UserLine } from "./text.js";
+import { isolated } from "../lib/direction.js";
 import { hostOf, nameOf } from "../lib/records.js";
 import { reachable } from "../lib/server.js";
 import { t } from "../lib/texts.js";
@@ -12,8 +14,8 @@ export function PersonRow({ user, to = `user/${user.id}`, detail, children }) {
       <a href="#/${to}">
         ${user.name ? html`<img class="avatar" src=${reachable(user.avatar_url)} alt="" />` : html`<i class="avatar"></i>`}
         <span>
-          <b>${nameOf(user) || t("deletedAccount")}</b>
-          <small>${[user.name && `@${user.remote_url ? user.name.split("@")[0] : user.name}`, detail].filter(Boolean).join(" · ")}<${RemoteTag} user=${user} /></small>
+          <${UserLine} as="b" text=${nameOf(user) || t("deletedAccount")} />
+          <small>${[user.name && `@${isolated(user.remote_url ? user.name.split("@")[0] : user.name)}`, detail].filter(Boolean).join(" · ")}<${RemoteTag} user=${user} /></small>
         </span>
       </a>
       ${children}

@@ -46,7 +46,7 @@ export function SearchField({ label, value, onSearch }) {
   return html`
     <form class="field search-field" role="search" onSubmit=${submit}>
       <${Icon} name="search" />
-      <input type="search" maxlength=${CHARACTERS_MAX} placeholder=${label} aria-label=${label} value=${text} ref=${field}
+      <input type="search" dir="auto" maxlength=${CHARACTERS_MAX} placeholder=${label} aria-label=${label} value=${text} ref=${field}
         autocapitalize="none" spellcheck=${false} onInput=${onInput} oncompositionend=${onInput} />
       ${
         text &&
