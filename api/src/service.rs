@@ -33,6 +33,7 @@ pub(crate) mod resumable;
 pub(crate) mod role;
 pub mod search;
 pub(crate) mod session;
+pub(crate) mod suggestions;
 pub(crate) mod text;
 pub(crate) mod user;
 pub(crate) mod video;

@@ -53,7 +53,8 @@ struct ViewReports {
 #[serde(deny_unknown_fields)]
 struct ViewReport {
     video_id: String,
-    /// How long it played, without stalls. By default, 3 seconds or half of its duration count as a view.
+    /// How much of it played, in the time of the video: a second at double speed counts as 2,000. Stalls do not count.
+    /// By default, 3 seconds or half of its duration count as a view.
     watched_ms: u64,
     /// For an unlisted video: the `key` in its `share_url`.
     #[schema(nullable = false)]

@@ -1,4 +1,4 @@
-//! Search, and the videos of a hashtag.
+//! Search, suggestions, and the videos of a hashtag.
 use api_common::http::error::{ApiError, Code, HandlerResult};
 use index::search::Query;
 use model::account::user;
@@ -7,13 +7,15 @@ use model::id::UserId;
 use model::page::Page;
 use model::video::feed;
 use serde::Serialize;
+use sha2::{Digest as _, Sha256};
 use utoipa::ToSchema;
 
 use crate::service::search::{Candidates, SearchRequest, Target};
 use crate::service::session::Reader;
+use crate::service::suggestions::{self, SUGGESTIONS_MAX};
 use crate::v1::call::{V1Call, ok};
 use crate::v1::caption::SpokenMatch;
-use crate::v1::paging::{Paging, page};
+use crate::v1::paging::{Paging, invalid_cursor, page};
 use crate::v1::user::UserPage;
 use crate::v1::video::VideoPage;
 use crate::v1::{self, video};
@@ -32,6 +34,14 @@ pub(super) struct Hashtag {
     video_count: u64,
 }
 
+impl Hashtag {
+    /// Identifies the hashtag in a cursor, on every node.
+    fn digest(&self) -> u64 {
+        let hash = Sha256::digest(self.name.to_lowercase());
+        u64::from_le_bytes(*hash.first_chunk().expect("a hash has 32 bytes"))
+    }
+}
+
 page!(HashtagPage of Hashtag);
 
 #[derive(utoipa::IntoParams)]
@@ -42,6 +52,37 @@ struct Words {
     /// or simplified forms do not matter.
     #[param(max_length = 100)]
     q: String,
+}
+
+#[derive(utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+#[expect(dead_code, reason = "only describes the parameter")]
+struct OptionalWords {
+    /// Words or their beginnings, as in the search for videos. Omit it to get suggestions.
+    #[param(max_length = 100, nullable = false)]
+    q: Option<String>,
+}
+
+/// Reduces `items` to the requested page of suggestions, and returns the next cursor. Ranks and follows change between
+/// pages, so the cursor lists the `key` of each item shown so far.
+fn page_suggestions<T>(
+    reader: &Reader,
+    paging: &Paging<'_>,
+    items: &mut Vec<T>,
+    key: fn(&T) -> u64,
+) -> Result<Option<String>, ApiError> {
+    let mut shown = Vec::<u64>::new();
+    if paging.after.is_some() {
+        let decoded = postcard::from_bytes::<Vec<u64>>(&paging.payload).ok();
+        let valid = decoded.filter(|it| it.len() < SUGGESTIONS_MAX);
+        shown = valid.ok_or_else(invalid_cursor)?;
+    }
+    items.retain(|it| !shown.contains(&key(it)));
+    items.truncate(SUGGESTIONS_MAX - shown.len());
+    let has_more = paging.trim(items).is_some();
+    shown.extend(items.iter().map(key));
+    let payload = postcard::to_stdvec(&shown).expect("numbers can be encoded");
+    Ok(has_more.then(|| paging.encode(0, reader.position.index, &payload)))
 }
 
 /// Returns the request for the text of the parameter `name`.
@@ -165,13 +206,20 @@ pub(super) async fn list_tag_videos(call: V1Call) -> HandlerResult {
 /// Search for users
 ///
 /// Finds users by their names and display names, and by the pinyin of those or its initials.
+///
+/// Without `q`, suggests at most 50 authors of your trending feed, in its order, except you and those you follow.
 #[utoipa::path(
-    get, path = "/v1/search/users", tag = "search", params(Words, Paging),
+    get, path = "/v1/search/users", tag = "search", params(OptionalWords, Paging),
     responses((status = 200, description = "Exact matches first, then by followers", body = UserPage))
 )]
 pub(super) async fn search_users(call: V1Call) -> HandlerResult {
     let paging = Paging::of(&call)?;
     let reader = paging.read().await?;
+    if call.query("q")?.is_none() {
+        let mut users = suggestions::users(&call.app, &reader).await?;
+        let next_cursor = page_suggestions(&reader, &paging, &mut users, |it| it.id.0)?;
+        return v1::user::respond(&call, &reader, next_cursor, users);
+    }
     let listed = |users: &[UserId]| {
         let profiles = user::profiles(&reader.view, reader.viewer(), users)?
             .into_iter()
@@ -200,13 +248,22 @@ pub(super) async fn search_users(call: V1Call) -> HandlerResult {
 /// Search for hashtags
 ///
 /// Finds the hashtags of public videos.
+///
+/// Without `q`, suggests at most 50 hashtags of your trending feed.
 #[utoipa::path(
-    get, path = "/v1/search/tags", tag = "search", params(Words, Paging),
+    get, path = "/v1/search/tags", tag = "search", params(OptionalWords, Paging),
     responses((status = 200, description = "An exact match first, then by videos", body = HashtagPage))
 )]
 pub(super) async fn search_tags(call: V1Call) -> HandlerResult {
     let paging = Paging::of(&call)?;
     let reader = paging.read().await?;
+    if call.query("q")?.is_none() {
+        let tags = suggestions::tags(&call.app, &reader).await?.into_iter();
+        let mut items =
+            Vec::from_iter(tags.map(|(name, video_count)| Hashtag { name, video_count }));
+        let next_cursor = page_suggestions(&reader, &paging, &mut items, Hashtag::digest)?;
+        return Ok(ok(&HashtagPage { items, next_cursor }));
+    }
     let request = request(&reader, &paging, ("q", call.query("q")?), Target::Tags)?;
     let page = find(&call, request, |found| Ok(found.tags)).await?;
     let next_cursor = paging.cursor(&reader, page.next);
