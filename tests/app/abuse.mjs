@@ -39,7 +39,7 @@ async function secure(browser, node, owner, out) {
   await ann.button("I’ve saved them").click();
   await assert.rejects(thief.call("GET", "me"), { status: 401 });
   await assert.rejects(call(node, undefined, "POST", "password-resets", { name: "ann", code, new_password: PASSWORD }));
-  await ann.open("#/settings");
+  await ann.open("#/settings/security");
   await ann.reads("ann@example.org");
   await ann.context.close();
 }

@@ -49,6 +49,12 @@ export async function accountStory({ browser, home, out, sample, step }) {
     await fay.field("Password").and(fay.page.locator("[type=text]")).waitFor();
     await look("sign-up");
     await loseResponse(fay, "users", () => fay.field("Password").press("Enter"));
+    await fay.button("Following").waitFor();
+    await fay.open("#/settings");
+    await fay.button("Log out").click();
+    await fay.press("Cancel");
+    await fay.menu("Profile").click();
+    await fay.link("Save your recovery codes").click();
     await fay.button("Copy").click();
     await fay.button("Copied").waitFor();
     codes = await fay.page.locator(".codes code").allTextContents();
@@ -60,7 +66,8 @@ export async function accountStory({ browser, home, out, sample, step }) {
     }
     await look("sign-up-codes");
     await fay.button("I’ve saved them").click();
-    await fay.button("Following").waitFor();
+    await fay.link("Edit profile").waitFor();
+    assert.equal(await fay.link("Save your recovery codes").count(), 0);
   });
 
   await step("she edits her profile, with a photo that is too large to upload as it is", async () => {
@@ -89,6 +96,7 @@ export async function accountStory({ browser, home, out, sample, step }) {
   await step("she logs out another device, changes her password, and replaces her codes", async () => {
     const other = await logIn(home.url, NAME);
     await fay.link("Settings").click();
+    await fay.link("Security").click();
     await fay.link("Devices").click();
     await fay.sees("This device");
     await look("sessions");
@@ -121,6 +129,7 @@ export async function accountStory({ browser, home, out, sample, step }) {
     await fay.button("Confirm").click();
     await fay.sees("fay@example.org");
     const token = await fay.token();
+    await fay.open("#/settings");
     await fay.button("Log out").click();
     await fay.seesNotice("You’re logged out.");
     await hasEnded(token);

@@ -32,7 +32,7 @@ const save = async () => {
 console.log("signs up, and sees the warning");
 await ada.field("Invitation code").waitFor();
 await ada.submit({ "User name": "ada", Password: PASSWORD });
-await ada.button("I’ve saved them").click();
+await ada.seesNotice("Welcome!");
 await ada.reads("Storage is running low");
 await ada.reads("enlarge the disk");
 await ada.reads("The site is offline whenever this node is");

@@ -23,6 +23,7 @@ export async function captionsStory({ browser, home, out, sample, step }) {
     await ada.page.locator("input[type=file]").setInputFiles(`${out}/in.mp4`);
     await ada.page.getByLabel("Title").fill("Festival night");
     await ada.field("Description").fill("We rowed out at dusk.\nThanks for the boat, @lin!\n#lanterns");
+    await ada.page.getByText("More options").click();
     await ada.field("Spoken language").selectOption("en");
     await lookAt(ada, "upload-details", out);
     await ada.button("Post").click();

@@ -53,7 +53,7 @@ async function joinAndPost({ mira, guest, theo, node, step, look }) {
     await theo.page.getByRole("dialog", { name: "Join Lakeside" }).getByText(RULES).waitFor();
     await look(theo, "invited");
     await theo.submit({ "User name": "theo", Password: PASSWORD });
-    await theo.button("I’ve saved them").click();
+    await theo.seesNotice("Welcome!");
     await theo.page.waitForURL(/#\/$/);
   });
 
@@ -62,6 +62,7 @@ async function joinAndPost({ mira, guest, theo, node, step, look }) {
       await theo.page.locator("input[type=file]").setInputFiles(CLIP);
       await theo.page.getByLabel("Title").fill(TITLE);
       await theo.field("Who can watch").selectOption("Anyone with the link");
+      await theo.page.getByText("More options").click();
       await theo.field("Mark as sensitive").check();
       await theo.field("Allow comments").uncheck();
       await theo.button("Post").click();
@@ -119,7 +120,7 @@ async function takeDownAndRestore({ mira, guest, theo, step, look }, video) {
     await look(mira, "queue");
     await mira.button("Play").click();
     await mira.page.waitForFunction(() => document.querySelector(".case video")?.currentTime > 0);
-    await mira.button("Take down").click();
+    await mira.button("Take down and block file").click();
     await mira.sees("There are no open reports.");
     await guest.link("Your reports").click();
     await guest.sees("Action taken");

@@ -27,13 +27,19 @@ export async function discoveryStory({ browser, home, out, step }) {
     assert.ok((await items("feeds/for-you")).every(({ title }) => !first.endsWith(title)));
   });
 
-  await step("he finds lin by her display name, and then her videos under Following", async () => {
+  await step("he finds lin by her display name, and follows her from the empty Following feed", async () => {
     await gil.openFeed("Following");
     await gil.link("Find people").click();
+    await gil.page.locator(".search").getByText("People to follow").waitFor();
     await gil.page.getByRole("searchbox").pressSequentially("xiaoy");
+    await gil.page.waitForURL(/q=xiaoy/);
     await gil.sees("Lin Xiaoyu");
-    await Promise.all([gil.page.waitForResponse(/\/follow$/), gil.button("Follow").click()]);
     await gil.page.goBack();
+    const row = gil.page.getByRole("feed").getByRole("listitem").filter({ hasText: "Lin Xiaoyu" });
+    await row.getByRole("button", { name: "Follow" }).click();
+    await gil.button("Watch their videos").waitFor();
+    await gil.link("noa").waitFor();
+    await gil.button("Watch their videos").click();
     await gil.video.getByText("The lake festival").waitFor();
   });
 
@@ -42,10 +48,13 @@ export async function discoveryStory({ browser, home, out, step }) {
     await gil.link("Last boat home").click();
     await gil.video.getByRole("link", { name: "@lin" }).click();
     await gil.page.getByRole("heading", { name: "Lin Xiaoyu" }).waitFor();
+    await gil.button("Back").click();
+    await gil.video.getByText("Last boat home").waitFor();
     await gil.menu("Search").click();
+    await gil.link("Hashtags").click();
+    await gil.link("boats 2 videos").waitFor();
     await gil.page.getByRole("searchbox").fill("trav");
     await gil.page.waitForURL(/q=trav/);
-    await gil.link("Hashtags").click();
     await gil.link("travel 2 videos").waitFor();
     await gil.link("Videos").click();
     await gil.link("Four friends").waitFor();
@@ -59,12 +68,21 @@ export async function discoveryStory({ browser, home, out, step }) {
   await step("what he watches is counted, until he clears his history", async () => {
     await gil.link("The lake festival").click();
     await gil.watches();
+    await gil.choose("Full screen");
+    await gil.button("Exit full screen").waitFor();
+    await gil.page.keyboard.press(">");
+    await gil.page.mouse.move(150, 250);
+    await gil.page.mouse.down();
+    await gil.sees("2× speed");
     // A view counts after 3 s.
     await gil.video.locator("video").evaluate((video) => {
-      Object.assign(video, { currentTime: 0, playbackRate: 1 });
+      video.currentTime = 0;
     });
     await gil.page.waitForFunction(() => document.querySelector("article[tabindex='0'] video").currentTime > 4);
+    await gil.page.mouse.up();
+    assert.equal(await gil.video.locator("video").evaluate((video) => video.playbackRate), 1.25);
     await gil.open("#/settings");
+    await gil.page.waitForFunction(() => !document.fullscreenElement);
     await until(
       () => items("me/history"),
       (videos) => videos.length > 0,

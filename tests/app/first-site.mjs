@@ -108,7 +108,7 @@ async function signUp(url, screen, name, title) {
   await person.page.getByRole("dialog", { name: title }).getByLabel("Invitation code").waitFor();
   await lookAt(person, `first-site-${name}`, out);
   await person.submit({ "User name": name, Password: PASSWORD });
-  await person.button("I’ve saved them").click();
+  await person.seesNotice("Welcome!");
   return person;
 }
 

@@ -140,7 +140,7 @@ await step("ben has her name and address at the provider, and gets an account of
   await lookAt(ben, "provider-sign-up", out);
   await finishAt(ben, "oidc/users", learner);
   await ben.submit({ "User name": "ben" });
-  await ben.button("I’ve saved them").click();
+  await ben.seesNotice("Welcome!");
   await ben.open("/settings/export");
   await ben.button("Request download").click();
   await ben.page.locator("a[download]").waitFor();
@@ -174,6 +174,8 @@ await step("a member of the provider signs up, and a stranger cannot", async () 
   await cleo.open("/signup");
   await cleo.button("Continue with School").click();
   await cleo.submit({ "User name": "cleo" });
+  await cleo.seesNotice("Welcome!");
+  await cleo.open("/settings/recovery-codes");
   [recoveryCode] = (await cleo.page.locator(".codes").textContent()).match(/\w{4}(-\w{4}){3}/);
   await cleo.button("I’ve saved them").click();
   yin("user", "role", "cleo", "admin");

@@ -188,7 +188,7 @@ export class Person {
   async signUp(name) {
     await this.button("Sign up").click();
     await this.submit({ "User name": name, Password: PASSWORD });
-    await this.button("I’ve saved them").click();
+    await this.seesNotice("Welcome!");
   }
 
   /** Returns the token that the app holds. */

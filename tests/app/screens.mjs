@@ -20,6 +20,10 @@ const SCREENS = {
     await person.button("Comments").click();
     await person.button("View 1 reply").click();
     await person.sees("That stays a secret.");
+    await settled(person.page);
+    const video = await person.video.locator("video").boundingBox();
+    const panel = await person.page.locator(".panel").boundingBox();
+    assert.ok(video.y + video.height <= panel.y + 1 || video.x + video.width <= panel.x, "the video is not covered");
   },
   profile: async (person) => {
     await person.button("Close").click();
@@ -43,13 +47,16 @@ const SCREENS = {
     const clip = new URL("clips/lanterns.mp4", import.meta.url).pathname;
     await person.page.locator("input[type=file]").setInputFiles(clip);
     await person.page.getByLabel("Title").fill("Another wish");
+    const post = await person.button("Post").boundingBox();
+    const page = await person.page.getByRole("main").boundingBox();
+    assert.ok(post.y + post.height <= page.y + page.height, "Post is in view");
     await person.page.locator(".preview video").evaluate((video) => {
       video.playbackRate = 0;
     });
   },
   settings: async (person) => {
     await person.open("#/settings");
-    await person.reads(/\d+ left/);
+    await person.page.locator(".menu [data-initial=E]").waitFor();
   },
 };
 

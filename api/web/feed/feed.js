@@ -2,10 +2,12 @@
 // browser's scroll snapping.
 import { useCallback, useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 
+import { isFullscreen, isWide, leaveFullscreen, lockLandscape, toggleFullscreen } from "./fullscreen.js";
 import { useFeedKeys } from "./keys.js";
 import { expect, isLoud, pauseAll, playerAt, setSound, watch } from "./players.js";
 import { acceptControls, showMetadata } from "./session.js";
 import { Slide } from "./slide.js";
+import { HELD_SPEED, isHeld, stepSpeed } from "./speed.js";
 import { following, forYou, newest, reasonFor } from "./videos.js";
 import { account, isLoggedIn } from "../lib/account.js";
 import { isCutOff } from "../lib/outage.js";
@@ -17,13 +19,14 @@ import { explain, t } from "../lib/texts.js";
 import { isVeiled } from "../lib/video.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
-import { Later } from "../ui/later.js";
+import { Later, showDialog } from "../ui/later.js";
 import { showNotice } from "../ui/notice.js";
 
 /** The next page is loaded when so few videos are left. */
 const LEFT_MIN = 5;
 /** Only the videos next to the current one are drawn. */
 const DRAWN = 1;
+const NO_VIDEOS = [];
 
 /** The account that was told during this visit that no unseen videos are left. */
 let caughtUp = null;
@@ -39,7 +42,9 @@ export function Feed({ list, onWatch, linked, children }) {
   const { ratio: size, box } = useSize();
   const opened = useStore(panel);
   const isTalking = opened === "comments";
-  const videos = list.items;
+  // The suggestions of an empty feed stay after the first follow, so that the viewer can choose more people.
+  const [isChoosing, setChoosing] = useState(false);
+  const videos = isChoosing ? NO_VIDEOS : list.items;
   const video = videos[place];
   const isAwaited = videos.length === 0 && !list.failure && !list.isComplete;
 
@@ -90,7 +95,7 @@ export function Feed({ list, onWatch, linked, children }) {
   useLayoutEffect(() => pauseAll, []);
   useEffect(() => followVisibility(box.current, (place) => list.moveTo(place)), [videos]);
 
-  useSystemControls(list, box);
+  useSystemControls(list, videos, box);
   useFeedKeys({
     move: (step) => scrollTo(Math.max(0, Math.min(videos.length, place + step))),
     like: () => video && like(video, !video.liked),
@@ -98,6 +103,9 @@ export function Feed({ list, onWatch, linked, children }) {
     pause: () => video && playerAt(place).toggle(),
     skip: (steps) => video && playerAt(place).skip(steps),
     sound: () => setSound(!isLoud.value),
+    speed: stepSpeed,
+    fullscreen: () => toggleFullscreen(video),
+    help: showShortcuts,
     close: closePanel,
   });
 
@@ -105,6 +113,8 @@ export function Feed({ list, onWatch, linked, children }) {
     <div class="watch">
       <div class="theatre">
         ${children}
+        <${FullscreenExit} video=${video} />
+        <${HeldSpeed} />
         <div class="feed" role="feed" aria-label=${t("feed")} aria-busy=${list.isLoading} ref=${box} tabindex="-1">
           ${videos.map(
             (video, at) => html`
@@ -120,7 +130,8 @@ export function Feed({ list, onWatch, linked, children }) {
             </article>
           `,
           )}
-          <${End} list=${list} isDistant=${place < videos.length - 1} key=${`end ${videos.length}`} />
+          <${End} list=${list} isDistant=${place < videos.length - 1} key=${`end ${videos.length}`}
+            isChoosing=${isChoosing} setChoosing=${setChoosing} />
         </div>
         ${
           videos.length > 0 &&
@@ -137,12 +148,19 @@ export function Feed({ list, onWatch, linked, children }) {
 }
 
 /** What follows the last video. Its element must stay the same, because `followVisibility` observes it. */
-function End({ list, isDistant }) {
+function End({ list, isDistant, isChoosing, setChoosing }) {
   // Without recommendations, only the newest videos tell whether the site has any.
   useStore(newest.changes);
   useEffect(() => {
     if (list === forYou && list.isEmpty && newest.items.length === 0) newest.refresh();
   }, [list, list.items]);
+  if (isChoosing || (list === following && list.isEmpty)) {
+    return html`
+      <article aria-label=${t("noFollowed")}>
+        <${Later} page="pages/suggestions#NobodyFollowed" isChoosing=${isChoosing} setChoosing=${setChoosing} />
+      </article>
+    `;
+  }
   // From far above, the Tab key would jump to its buttons.
   if (isDistant || (!list.isComplete && !list.failure)) {
     return html`<article class="end" aria-label=${t("loading")}><div class="spinner"></div></article>`;
@@ -157,7 +175,6 @@ function End({ list, isDistant }) {
       </article>
     `;
   }
-  if (list === following && list.isEmpty) return html`<${NobodyFollowed} />`;
   if (list === forYou && !list.isEmpty && !list.failure) {
     return html`
       <article class="end" aria-label=${t("caughtUp")}>
@@ -201,21 +218,6 @@ function NoVideos() {
   `;
 }
 
-function NobodyFollowed() {
-  return html`
-    <article class="end" aria-label=${t("noFollowed")}>
-      <${Icon} name="people" />
-      <h2>${t("noFollowed")}</h2>
-      <p>${t("noFollowedHint")}</p>
-      ${
-        account.value
-          ? html`<a class="button main" href="#/search/users">${t("findPeople")}</a>`
-          : html`<button class="button main" onClick=${isLoggedIn}>${t("logIn")}</button>`
-      }
-    </article>
-  `;
-}
-
 function SoundButton() {
   const isOn = useStore(isLoud);
   return html`
@@ -233,6 +235,29 @@ function PauseButton({ player }) {
   `;
 }
 
+/** Full screen also ends with the feed. */
+function FullscreenExit({ video }) {
+  const isOn = useStore(isFullscreen);
+  const isLandscape = isOn && video && isWide(video);
+  useLayoutEffect(() => leaveFullscreen, []);
+  useEffect(() => (isLandscape ? lockLandscape() : undefined), [isLandscape]);
+  if (!isOn) return null;
+  return html`
+    <button class="leave collapse round" aria-label=${t("fullscreen.exit")} onClick=${leaveFullscreen}><${Icon} name="collapse" /></button>
+  `;
+}
+
+function HeldSpeed() {
+  return (
+    useStore(isHeld) &&
+    html`<p class="reason held"><${Icon} name="speed" />${t("speed.value", { speed: HELD_SPEED })}</p>`
+  );
+}
+
+function showShortcuts() {
+  showDialog("pages/shortcuts#Shortcuts");
+}
+
 /** For a mouse without a wheel. */
 function Steps({ isFirst, isLast, move }) {
   return html`
@@ -244,11 +269,14 @@ function Steps({ isFirst, isLast, move }) {
         <${Icon} name="down" />
       </button>
     </div>
+    <button class="help plain" aria-label=${t("shortcuts")} title=${t("shortcuts")} onClick=${showShortcuts}>
+      <${Icon} name="keyboard" />
+    </button>
   `;
 }
 
-function useSystemControls(list, box) {
-  const { items, place } = list;
+function useSystemControls(list, items, box) {
+  const { place } = list;
   const [video, player] = [items[place], playerAt(place)];
   // A hidden page has no animation frames, so it neither runs `useEffect` on time nor observes scrolling.
   useLayoutEffect(() => video && showMetadata(video, player.element), [video, video?.title, video?.isRevealed, player]);

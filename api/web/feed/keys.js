@@ -1,6 +1,7 @@
 // The feed's keyboard shortcuts. They are ignored in text fields and while a modifier key is held.
 import { useEffect, useRef } from "preact/hooks";
 
+/** pages/shortcuts.js lists them for the viewer. */
 const ACTIONS = {
   ArrowDown: ["move", 1],
   ArrowUp: ["move", -1],
@@ -13,6 +14,10 @@ const ACTIONS = {
   l: ["like"],
   c: ["comments"],
   m: ["sound"],
+  f: ["fullscreen"],
+  ">": ["speed", 1],
+  "<": ["speed", -1],
+  "?": ["help"],
   " ": ["pause"],
   Escape: ["close"],
 };
@@ -22,7 +27,7 @@ export function useFeedKeys(actions) {
   latest.current = actions;
   useEffect(() => {
     const onKey = (event) => {
-      const [name, value] = ACTIONS[event.key] ?? [];
+      const [name, value] = ACTIONS[event.key] ?? ACTIONS[event.key?.toLowerCase()] ?? [];
       // While a Chinese word is chosen, Escape ends only that.
       if (!name || event.isComposing || event.ctrlKey || event.altKey || event.metaKey || isTaken(event)) return;
       event.preventDefault();
@@ -39,5 +44,5 @@ function isTaken({ key, target }) {
   if (key === "Escape") return false;
   if (target.closest(".timeline")) return /^(Arrow|Page)/.test(key);
   if (key === " ") return Boolean(target.closest("button, a, input, textarea, select"));
-  return Boolean(target.closest("input, textarea, select, .panel"));
+  return Boolean(target.closest("input, textarea, select, .panel, .nobody-followed"));
 }

@@ -331,7 +331,7 @@ class Player {
 }
 
 /** boot.js has started the first video. */
-const players = [new Player(globalThis.firstVideo), new Player(), new Player()];
+export const players = [new Player(globalThis.firstVideo), new Player(), new Player()];
 let current = null;
 /** The player of the next video, and the video after that. */
 let upcoming = null;

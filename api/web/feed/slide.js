@@ -2,7 +2,9 @@
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 
 import { FeedCaptions } from "./captions.js";
+import { canFillScreen, isFullscreen, isWide, toggleFullscreen } from "./fullscreen.js";
 import { GONE, UNREACHABLE, autoplay } from "./players.js";
+import { beginPress, speed } from "./speed.js";
 import { Timeline } from "./timeline.js";
 import { account } from "../lib/account.js";
 import { bookmark, follow, like } from "../lib/reactions.js";
@@ -16,6 +18,7 @@ import { ago } from "../lib/times.js";
 import { AUDIENCES, isOwn, isVeiled, isWithheld, reloadVideo, statusOf, viewsOf } from "../lib/video.js";
 import { conditions } from "../playback/scheduler.js";
 import { MediaSourceClass } from "../playback/stream.js";
+import { Avatar } from "../ui/avatar.js";
 import { Cover } from "../ui/cover.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
@@ -25,6 +28,8 @@ import { UserLine, UserText } from "../ui/text.js";
 
 /** Two taps within this time like the video; a single one pauses it. */
 const DOUBLE_TAP_MS = 260;
+/** A press on these is neither a tap on the video nor a hold. */
+const CONTROLS = "a, button, input, .failure, .is-veiled, .is-open";
 const UPRIGHT = 9 / 16;
 /** A video that nearly has the shape of a phone's screen fills it, and loses at most this part. */
 const CUT_MAX = 0.16;
@@ -62,9 +67,10 @@ export function Slide({ video, player, screen, isCurrent, reason, reposted_by })
       if (!video.liked) like(video, true);
     },
   });
+  const pressHandlers = useHold(player, isCurrent, onTap);
   return html`
     <div class="slide ${cut <= CUT_MAX ? "is-filling" : ""} ${hasVeil ? "is-veiled" : ""}"
-      style=${{ "--ratio": ratio }} inert=${!isCurrent} onClick=${onTap}>
+      style=${{ "--ratio": ratio }} inert=${!isCurrent} ...${pressHandlers}>
       <div class="stage">
         ${
           hasCover &&
@@ -83,6 +89,7 @@ export function Slide({ video, player, screen, isCurrent, reason, reposted_by })
         }
         <${Caption} video=${video} reason=${reason} reposter=${reposted_by}>
           ${!hasVeil && html`<${FeedCaptions} video=${video} element=${isCurrent ? player.element : null} />`}
+          ${!hasVeil && html`<${PlaybackButtons} video=${video} reason=${reason} />`}
         <//>
         <${Actions} video=${video} reason=${reason} />
         ${isCurrent && !hasVeil && html`<${Timeline} player=${player} />`}
@@ -279,7 +286,7 @@ function Actions({ video, reason }) {
     <div class="actions">
       <div class="portrait">
         <a href="#/user/${author.id}" aria-label=${`@${author.name}`}>
-          <img class="avatar" src=${reachable(author.avatar_url)} alt="" />
+          <${Avatar} user=${author} />
         </a>
         ${
           !isOwn(video) &&
@@ -314,11 +321,46 @@ function Actions({ video, reason }) {
   `;
 }
 
+/**
+ * Offers full screen for a wide video, and shows a speed other than the normal one.
+ * @param {Props} props
+ */
+function PlaybackButtons({ video, reason }) {
+  const chosen = useStore(speed);
+  const canExpand = !useStore(isFullscreen) && isWide(video) && canFillScreen(video);
+  const openMenu = () => showDialog("pages/video_menu#VideoMenu", { video, reason });
+  const button = (icon, text, onClick) =>
+    html`<button class="reason" onClick=${onClick}><${Icon} name=${icon} /><span>${text}</span></button>`;
+  return html`
+    <div class="playback">
+      ${canExpand && button("expand", t("fullscreen"), () => toggleFullscreen(video))}
+      ${chosen !== 1 && button("speed", t("speed.value", { speed: chosen }), openMenu)}
+    </div>
+  `;
+}
+
+/** Returns the handlers that play faster while the video is held. They pass other clicks to `onTap`. */
+function useHold(player, isCurrent, onTap) {
+  const press = useRef(null);
+  useLayoutEffect(() => () => press.current?.end(), [isCurrent]);
+  return {
+    onPointerDown: (event) => {
+      press.current?.end();
+      const canHold = event.isPrimary && event.button === 0 && !event.target.closest(CONTROLS);
+      press.current = canHold ? beginPress(event, player.element) : null;
+    },
+    onClick: (event) => {
+      if (!press.current?.wasHeld) onTap(event);
+      press.current = null;
+    },
+  };
+}
+
 /** Tells single taps from quick ones, of which each but the first is double. Taps on links and buttons are neither. */
 function useTaps({ onSingle, onDouble }) {
   const waiting = useRef(null);
   return (event) => {
-    if (event.target.closest("a, button, input, .failure, .is-veiled, .is-open")) return;
+    if (event.target.closest(CONTROLS)) return;
     const isDouble = waiting.current !== null;
     clearTimeout(waiting.current);
     waiting.current = setTimeout(() => {

@@ -1,4 +1,4 @@
-// Measures how long each video is watched, and reports that in batches.
+// Measures how much of each video is watched, in the time of the video, and reports that in batches.
 import { account, call, linkKeys } from "../lib/account.js";
 import { onChanges } from "../lib/changes.js";
 import { isCutOff } from "../lib/outage.js";
@@ -14,8 +14,8 @@ const STEP_MS = 250;
 const HAVE_FUTURE_DATA = 3;
 
 /**
- * The view in progress: its `video` and `watched_ms`. Once it plays, also its `element`, and the `position` (s) and
- * `time` (ms) of the last measurement.
+ * The view in progress: its `video` and `watched_ms`. Once it plays, also its `element`, and the `position` (s),
+ * `time` (ms) and `playbackRate` of the last measurement.
  */
 let current = null;
 /** The last report. If its video resumes, as after a visit to a profile, the parts must not count as two short views. */
@@ -51,15 +51,17 @@ export function beginView(video) {
 
 /** Call this whenever the element that plays `video` has advanced. Stalls and the distance of a seek do not count. */
 export function measureView(video, element) {
-  const { currentTime: position, duration, paused } = element;
+  const { currentTime: position, duration, paused, playbackRate } = element;
   if (document.hidden || paused || !duration) return;
   beginView(video);
   if (!current.element && element.readyState < HAVE_FUTURE_DATA) return;
   const time = performance.now();
   // Videos loop.
   const played = ((position - current.position + duration) % duration) * 1_000;
-  if (current.element) current.watched_ms += Math.min(played, time - current.time);
-  Object.assign(current, { element, position, time });
+  // The speed may have changed at any moment since.
+  const playable = (time - current.time) * Math.max(playbackRate, current.playbackRate);
+  if (current.element) current.watched_ms += Math.min(played, playable);
+  Object.assign(current, { element, position, time, playbackRate });
 }
 
 /** Call this when `element` begins to seek, so that the time of a pause or a stall does not count for the jump. */

@@ -197,7 +197,8 @@ function choicesOf({ target, user, video, appeal, reports }, queue) {
       { kind: "dismiss", text: "uphold" },
     ];
   }
-  if (queue === "review") return [{ kind: "approve", isMain: true }, { kind: "take_down" }];
+  const takeDown = { kind: "take_down", text: "takeDownAndBar" };
+  if (queue === "review") return [{ kind: "approve", isMain: true }, takeDown];
   const dismiss = { kind: "dismiss" };
   if (target.kind === "comment") return [{ kind: "take_down", text: "removeComment", isMain: true }, dismiss];
   const warn = hasFeature("bars") && { kind: "warn", isMain: true };
@@ -206,7 +207,7 @@ function choicesOf({ target, user, video, appeal, reports }, queue) {
   const label = { kind: "label", labels: [...video.labels, "sensitive"], text: "markSensitive" };
   const mayBeStolen = hasFeature("bars") && reports.every(({ category }) => POST_CATEGORIES.includes(category));
   const post = mayBeStolen && { kind: "take_down", scope: "post", text: "removePost", isMain: true };
-  return [post, { kind: "take_down", isMain: !post }, dismiss, !video.labels.includes("sensitive") && label];
+  return [post, { ...takeDown, isMain: !post }, dismiss, !video.labels.includes("sensitive") && label];
 }
 
 function Choices({ item, queue }) {

@@ -23,23 +23,26 @@ export function accessOf({
 
 /**
  * `onChange` gets an object with the changed field. `savedLabels` are locked, because only a moderator can remove a
- * label. With `canSchedule`, `publish_at` becomes a time or `undefined`.
+ * label. With `canSchedule`, `publish_at` becomes a time or `undefined`. `wrap` gets all fields but the audience.
  */
-export function AccessFields({ access, savedLabels = [], canSchedule, onChange, disabled }) {
+export function AccessFields({ access, savedLabels = [], canSchedule, onChange, disabled, wrap = (it) => it }) {
   const hasSchedule = useFeature("scheduling") && canSchedule && (access.audience !== "private" || access.publish_at);
   const toggle = (name) => html`
     <${Switch} label=${t(`access.${name}`)} isOn=${access[name]} disabled=${disabled || savedLabels.includes(name)}
       onChange=${(isOn) => onChange({ [name]: isOn })} />
   `;
-  return html`
+  const audience = html`
     <${AudienceSelect} label=${t("whoCanWatch")} value=${access.audience} disabled=${disabled}
       onChange=${(audience) => onChange({ audience, ...(audience === "private" && { publish_at: undefined }) })} />
+  `;
+  const others = html`
     ${hasSchedule && html`<${Schedule} time=${access.publish_at} disabled=${disabled} onChange=${(publish_at) => onChange({ publish_at })} />`}
     <div class="switches">
       ${["comments_enabled", "sensitive", "ai_generated"].map(toggle)}
       ${(access.sensitive || access.ai_generated) && html`<small>${t("labelsStay")}</small>`}
     </div>
   `;
+  return html`${audience}${wrap(others)}`;
 }
 
 /** Returns the audiences that the site offers. They include `chosen`, even before the site is loaded. */

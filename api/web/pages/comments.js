@@ -8,11 +8,11 @@ import { commentsOf, ownRepliesTo, repliesTo, threadOf } from "../lib/comments.j
 import { likeComment } from "../lib/reactions.js";
 import { hostOf, nameOf, useRecords } from "../lib/records.js";
 import { closePanel } from "../lib/route.js";
-import { reachable } from "../lib/server.js";
 import { useFeature } from "../lib/site.js";
 import { explain, short, t } from "../lib/texts.js";
 import { ago, moment } from "../lib/times.js";
 import { reloadVideo } from "../lib/video.js";
+import { Avatar } from "../ui/avatar.js";
 import { CompletingArea } from "../ui/completion.js";
 import { Composer } from "../ui/composer.js";
 import { html } from "../ui/html.js";
@@ -194,7 +194,7 @@ function Comment({ comment, video, isLinked, onReply }) {
   return html`
     <div class="comment" aria-current=${isLinked ? "true" : undefined}>
       <a href="#/user/${author.id}" tabindex="-1" aria-hidden="true">
-        <img class="avatar" src=${reachable(author.avatar_url)} alt="" />
+        <${Avatar} user=${author} />
       </a>
       <div>
         <div class="byline">

@@ -8,11 +8,11 @@ import { REQUESTS, messagesWith } from "../lib/inbox.js";
 import { newKey } from "../lib/keys.js";
 import { cacheUser, cacheVideo, knownUser, nameOf, useRecords } from "../lib/records.js";
 import { goBack, route } from "../lib/route.js";
-import { reachable } from "../lib/server.js";
 import { useFeature } from "../lib/site.js";
 import { explain, t } from "../lib/texts.js";
 import { moment } from "../lib/times.js";
 import { isVeiled } from "../lib/video.js";
+import { Avatar } from "../ui/avatar.js";
 import { Composer } from "../ui/composer.js";
 import { Cover } from "../ui/cover.js";
 import { html } from "../ui/html.js";
@@ -180,7 +180,7 @@ function Head({ user, items }) {
         user &&
         html`
         <a href="#/user/${user.id}">
-          <img class="avatar" src=${reachable(user.avatar_url)} alt="" />
+          <${Avatar} user=${user} />
           <span><${UserLine} as="b" text=${nameOf(user)} /><small>@${user.name}</small></span>
         </a>
         <button class="plain last" aria-label=${t("moreActions")} onClick=${openMenu}><${Icon} name="dots" /></button>

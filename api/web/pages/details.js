@@ -36,18 +36,20 @@ export function languageOptions(...extra) {
   return options.sort((one, other) => one[1].localeCompare(other[1], language()));
 }
 
+export function DescriptionField({ value = "", onChange, disabled }) {
+  if (!useStore(site)?.features.includes("captions")) return null;
+  return html`
+    <${Field} label=${t("description")} name="description" as=${CompletingArea} rows="3" maxlength=${DESCRIPTION_MAX} value=${value}
+      placeholder=${t("descriptionHint")} readonly=${disabled} onInput=${({ target }) => onChange({ description: target.value })} />
+  `;
+}
+
 /** `values` are named as in the API. `onChange` gets an object with the changed field. */
-export function DetailFields({
-  values: { description = "", language = "", automatic_captions = true },
-  onChange,
-  disabled,
-}) {
+export function LanguageFields({ values: { language = "", automatic_captions = true }, onChange, disabled }) {
   const features = useStore(site)?.features ?? [];
   return (
     features.includes("captions") &&
     html`
-    <${Field} label=${t("description")} name="description" as=${CompletingArea} rows="3" maxlength=${DESCRIPTION_MAX} value=${description}
-      placeholder=${t("descriptionHint")} readonly=${disabled} onInput=${({ target }) => onChange({ description: target.value })} />
     <${Select} label=${t("spokenLanguage")} value=${language} disabled=${disabled}
       options=${[["", t("languageUnset")], ...languageOptions(language)]} onChange=${(language) => onChange({ language })} />
     ${

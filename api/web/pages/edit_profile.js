@@ -5,8 +5,8 @@ import { SLOW, call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { cacheMe } from "../lib/me.js";
 import { goBack } from "../lib/route.js";
-import { reachable } from "../lib/server.js";
 import { t } from "../lib/texts.js";
+import { Avatar, hasPhoto } from "../ui/avatar.js";
 import { CompletingArea } from "../ui/completion.js";
 import { Field, Form } from "../ui/form.js";
 import { html } from "../ui/html.js";
@@ -34,7 +34,7 @@ export function EditProfile({ me }) {
   };
   return html`
     <${Form} action=${t("save")} onSubmit=${save}>
-      <${Avatar} me=${me} onChange=${(avatar) => {
+      <${PhotoEditor} me=${me} onChange=${(avatar) => {
         chosen.current = avatar;
       }} />
       <${Field} label=${t("displayName")} name="display_name" maxlength=${DISPLAY_NAME_MAX} autocomplete="nickname"
@@ -46,7 +46,7 @@ export function EditProfile({ me }) {
 }
 
 /** @param {Props} props */
-function Avatar({ me, onChange }) {
+function PhotoEditor({ me, onChange }) {
   const [avatar, setAvatar] = useState(null);
   const [isRejected, setRejected] = useState(false);
   const choose = async ({ target }) => {
@@ -65,24 +65,18 @@ function Avatar({ me, onChange }) {
     setAvatar(REMOVED);
     setRejected(false);
   };
-  // Users without a photo have a generated picture.
-  const hasPhoto = avatar ? avatar !== REMOVED : !me.avatar_url.includes("/static/");
+  const canRemove = avatar ? avatar !== REMOVED : hasPhoto(me);
   return html`
     <div class="portrait-editor">
-      ${!avatar && html`<img class="avatar" src=${reachable(me.avatar_url)} alt="" />`}
+      ${!avatar && html`<${Avatar} user=${me} />`}
       ${avatar?.canvas && html`<${Preview} canvas=${avatar.canvas} />`}
-      ${
-        avatar &&
-        !avatar.canvas &&
-        html`
-        <small class="avatar">${t(avatar === REMOVED ? "defaultPhoto" : "noPhotoPreview")}</small>
-      `
-      }
+      ${avatar === REMOVED && html`<${Avatar} user=${me} isDefault />`}
+      ${avatar?.blob && !avatar.canvas && html`<small class="avatar">${t("noPhotoPreview")}</small>`}
       <div class="buttons">
         <label class="button">
           <input type="file" accept="image/*" class="off-screen" onChange=${choose} />${t("choosePhoto")}
         </label>
-        <button type="button" class="button" disabled=${!hasPhoto} onClick=${remove}>${t("remove")}</button>
+        <button type="button" class="button" disabled=${!canRemove} onClick=${remove}>${t("remove")}</button>
       </div>
       ${isRejected && html`<p class="problem" role="alert">${t("error3013")}</p>`}
     </div>

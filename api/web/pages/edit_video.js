@@ -2,7 +2,7 @@
 import { useState } from "preact/hooks";
 
 import { AccessFields, accessOf } from "./access.js";
-import { DetailFields, TITLE_MAX } from "./details.js";
+import { DescriptionField, LanguageFields, TITLE_MAX } from "./details.js";
 import { CoverChooser, Processing, useProcessing } from "./processing.js";
 import { asUser, call } from "../lib/account.js";
 import { announce } from "../lib/changes.js";
@@ -47,7 +47,8 @@ export function EditVideo({ video }) {
       <${Form} action=${t("save")} onSubmit=${save}>
         <${Field} label=${t("title")} name="title" as=${CompletingArea} rows="2" maxlength=${TITLE_MAX} required
           defaultValue=${video.title} />
-        <${DetailFields} values=${{ ...video, ...changes }} onChange=${(field) => setChanges({ ...changes, ...field })} />
+        <${DescriptionField} value=${changes.description ?? video.description} onChange=${(field) => setChanges({ ...changes, ...field })} />
+        <${LanguageFields} values=${{ ...video, ...changes }} onChange=${(field) => setChanges({ ...changes, ...field })} />
         <${AccessFields} access=${access} savedLabels=${video.labels} canSchedule=${video.audience === "private"}
           onChange=${changeAccess} />
       <//>

@@ -6,10 +6,10 @@ import { playerAt } from "../feed/players.js";
 import { onChanges } from "../lib/changes.js";
 import { nameOf, useRecords } from "../lib/records.js";
 import { goBack, rename } from "../lib/route.js";
-import { reachable } from "../lib/server.js";
 import { short, t } from "../lib/texts.js";
 import { clock } from "../lib/times.js";
 import { AUDIENCES, isVeiled, statusOf, viewsOf } from "../lib/video.js";
+import { Avatar } from "../ui/avatar.js";
 import { Cover } from "../ui/cover.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
@@ -48,7 +48,7 @@ function Tile({ video, to, hasTitle }) {
         html`
         <${UserLine} as="p" aria-hidden="true" text=${video.title} />
         ${video.spoken && html`<q lang=${video.spoken.language}><b>${clock(video.spoken.start_ms)}</b> <${UserLine} text=${video.spoken.text} /></q>`}
-        <small><img class="avatar" src=${reachable(video.author.avatar_url)} alt="" /><${UserLine} as="b" text=${nameOf(video.author)} /></small>
+        <small><${Avatar} user=${video.author} /><${UserLine} as="b" text=${nameOf(video.author)} /></small>
       `
       }
     </li>

@@ -2,7 +2,7 @@
 import { useEffect, useState } from "preact/hooks";
 
 import { SiteTexts } from "./about.js";
-import { account, confirmationRequest, endedName, isLoggedIn, loginRequest } from "../lib/account.js";
+import { confirmationRequest, endedName, isLoggedIn, loginRequest } from "../lib/account.js";
 import { SECOND_FACTOR_REQUIRED, begin, confirmSession, createSession, register } from "../lib/credentials.js";
 import { canUsePasskeys, logInWithPasskey, visitProvider } from "../lib/logins.js";
 import { useMe } from "../lib/me.js";
@@ -10,12 +10,11 @@ import { go, query, route } from "../lib/route.js";
 import { loadSite, site, siteName } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
-import { Codes } from "../ui/codes.js";
+import { postponeCodes } from "../ui/codes.js";
 import { Dialog } from "../ui/dialog.js";
 import { CodeField, Field, Form, NameField, PasswordField } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
-import { showNotice } from "../ui/notice.js";
 
 /** Whether this is the link that `yin up` prints. The parameter changes only the texts; the invitation gives the role. */
 const isForAdmin = () => route.value[0] === "signup" && new URLSearchParams(query.value).has("admin");
@@ -45,7 +44,6 @@ export function Login() {
   useEffect(() => {
     if (isNew || provider) loadSite();
   }, [isNew]);
-  const [codes, setCodes] = useState(null);
   const [ended] = useState(endedName.value);
   const close = () => loginRequest.value?.();
   const adopt = (session) => {
@@ -55,19 +53,9 @@ export function Login() {
   const { logIn, secondStep } = usePasswordLogin(adopt);
   if (secondStep)
     return html`<${Dialog} title=${t("secondStep")} icon="shield" onClose=${close} isSticky key="code">${secondStep}<//>`;
-  if (codes) {
-    return html`
-      <${Dialog} title=${t("saveCodes")} icon="key" onClose=${close} isSticky key="codes">
-        <${Codes} name=${account.value?.name} codes=${codes} onDone=${close} />
-      <//>
-    `;
-  }
   const submit = async ({ name, password, invite }) => {
     if (!isNew) return logIn(name.trim(), password);
-    const codes = await register(name.trim(), password, invite && codeOf(invite));
-    // The user may have closed the dialog while waiting.
-    if (codes.length > 0 && loginRequest.value) return setCodes(codes);
-    showNotice(t("codesLater"));
+    postponeCodes(await register(name.trim(), password, invite && codeOf(invite)));
     close();
   };
   const form = html`

@@ -8,11 +8,11 @@ import { REQUESTS, inbox } from "../lib/inbox.js";
 import { notices, refreshNotices } from "../lib/notices.js";
 import { nameOf } from "../lib/records.js";
 import { goBack } from "../lib/route.js";
-import { reachable } from "../lib/server.js";
 import { useFeature } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { short, t } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
+import { Avatar } from "../ui/avatar.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Invitation } from "../ui/invitation.js";
@@ -125,7 +125,7 @@ function Row({ user, last_message: message, unread_count: count, isCurrent }) {
   return html`
     <li>
       <a href="#/messages/${user.id}" class=${count ? "is-unread" : ""} aria-current=${isCurrent ? "page" : undefined}>
-        <img class="avatar" src=${reachable(user.avatar_url)} alt="" />
+        <${Avatar} user=${user} />
         <span><${UserLine} as="b" text=${nameOf(user)} />${preview}</span>
         <div class="when">
           <time datetime=${created_at}>${ago(created_at)}</time>

@@ -6,13 +6,13 @@ import { activity, routeOf, timeOf } from "../lib/activity.js";
 import { pushEndpoint, pushObstacle, setPush } from "../lib/push.js";
 import { nameOf, useRecords } from "../lib/records.js";
 import { goBack } from "../lib/route.js";
-import { reachable } from "../lib/server.js";
 import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { explain, locale, short, t, term } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
 import { isVeiled } from "../lib/video.js";
 import { useKept } from "../lib/visits.js";
+import { Avatar } from "../ui/avatar.js";
 import { Cover } from "../ui/cover.js";
 import { FollowButton } from "../ui/follow_button.js";
 import { Switch } from "../ui/form.js";
@@ -92,7 +92,7 @@ function Row({ item, isFresh }) {
         <div class="actor">
           ${
             actor
-              ? html`<img class="avatar" src=${reachable(actor.avatar_url)} alt="" />
+              ? html`<${Avatar} user=${actor} />
               <i class="is-${kind}"><${Icon} name=${KINDS[kind]} /></i>`
               : html`<div class="avatar symbol"><${Icon} name=${KINDS[kind]} /></div>`
           }

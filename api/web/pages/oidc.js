@@ -12,7 +12,7 @@ import { Failure, request } from "../lib/server.js";
 import { site, siteName } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { explain, t } from "../lib/texts.js";
-import { Codes } from "../ui/codes.js";
+import { postponeCodes } from "../ui/codes.js";
 import { Form, NameField, OwnPassword } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon, Spinner } from "../ui/icon.js";
@@ -78,8 +78,6 @@ export function ProviderReturn() {
 
 function NewAccount({ ticket, name, invite, onDone }) {
   const { registration, rules, provider_only } = useStore(site) ?? {};
-  const [created, setCreated] = useState(null);
-  if (created) return html`<${Codes} name=${created.user.name} codes=${created.recovery_codes} onDone=${onDone} />`;
   const hint = html`<small class="other">${t(provider_only ? "askToLink" : "linkInstead")}</small>`;
   if (registration === "closed")
     return html`<p class="note"><${Icon} name="lock" />${t("registrationClosed")}</p>${hint}`;
@@ -88,7 +86,8 @@ function NewAccount({ ticket, name, invite, onDone }) {
     const session = await request("POST", "v1/oidc/users", { body, ...SLOW });
     begin(session);
     needsReauthentication.value = null;
-    setCreated(session);
+    postponeCodes(session.recovery_codes);
+    onDone();
   };
   return html`
     <${Form} action=${t("register")} onSubmit=${create}>

@@ -11,10 +11,11 @@ import { account, read } from "../lib/account.js";
 import { notices } from "../lib/notices.js";
 import { cacheUser, hostOf, knownUser, nameOf, useRecords } from "../lib/records.js";
 import { decoded, go } from "../lib/route.js";
-import { reachable } from "../lib/server.js";
 import { useFeature } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { explain, short, t } from "../lib/texts.js";
+import { Avatar } from "../ui/avatar.js";
+import { CodesReminder } from "../ui/codes.js";
 import { FollowButton } from "../ui/follow_button.js";
 import { html } from "../ui/html.js";
 import { Icon, Spinner } from "../ui/icon.js";
@@ -22,6 +23,7 @@ import { showDialog } from "../ui/later.js";
 import { Empty, useResource } from "../ui/lists.js";
 import { LinkRow, attempt, showMenu } from "../ui/menu.js";
 import { share } from "../ui/share.js";
+import { BackButton } from "../ui/subpage.js";
 import { NO_NAMES, UserLine, UserText } from "../ui/text.js";
 
 const BIO_LINES_MAX = 6;
@@ -50,8 +52,9 @@ export function Profile({ id, tab = "video" }) {
   if (tab === "followers" || tab === "following") return html`<${People} user=${user} kind=${tab} key=${tab} />`;
   return html`
     <div class="page profile">
-      ${own === id && html`<${Suspension} />`}
+      ${own === id ? html`<${Suspension} />` : html`<div class="bar"><${BackButton} parent="/" /></div>`}
       <${Head} user=${user} isOwn=${own === id} />
+      ${own === id && html`<${CodesReminder} />`}
       ${
         own === id &&
         requests > 0 &&
@@ -124,7 +127,12 @@ function Placeholder({ failure, onRetry }) {
   const [title, hint, action] = failure.isNotFound
     ? [t("profileGone"), t("goneHint"), html`<a class="button" href="#/">${t("watchOthers")}</a>`]
     : [t("noConnection"), explain(failure), html`<button class="button" onClick=${onRetry}>${t("retry")}</button>`];
-  return html`<div class="page"><${Empty} title=${title} hint=${hint}>${action}<//></div>`;
+  return html`
+    <div class="page profile">
+      <div class="bar"><${BackButton} parent="/" /></div>
+      <${Empty} title=${title} hint=${hint}>${action}<//>
+    </div>
+  `;
 }
 
 /** @param {Props} props */
@@ -143,7 +151,7 @@ function Head({ user, isOwn }) {
   const feed = () => !user.private && !user.remote_url && feedItem(`@${encodeURIComponent(user.name)}`);
   return html`
     <header class="head">
-      <img class="avatar" src=${reachable(user.avatar_url)} alt="" />
+      <${Avatar} user=${user} />
       <div class="about">
         <${UserLine} as="h1" text=${nameOf(user)} />
         <p class="handle"><${UserLine} text="@${user.name}" />${tags.map((tag) => html` <span class="tag">${t(tag)}</span>`)}</p>

@@ -86,7 +86,7 @@ export function VerifyEmail() {
   const link = linkParameters();
   const verify = async ({ name, code }) => {
     await verifyEmail(name.trim(), code);
-    go(account.value ? "/settings" : "/", { isReplacing: true });
+    go(account.value ? "/settings/security" : "/", { isReplacing: true });
   };
   return html`
     <${Subpage} title=${t("verifyEmail")} parent="/">

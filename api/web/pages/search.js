@@ -1,20 +1,19 @@
-// Search for videos, people and hashtags, and the page of a hashtag. Without a query, the trending videos are shown.
+// Search for videos, people and hashtags, and the page of a hashtag. Without a query, each tab shows suggestions.
 import { Grid, Playlist } from "./grid.js";
 import { feedItem } from "./reach.js";
+import { FoundPerson, SUGGESTED, SuggestedPeople, Suggestions } from "./suggestions.js";
 import { videosAt } from "../feed/videos.js";
-import { account } from "../lib/account.js";
 import { cacheUser, useRecords } from "../lib/records.js";
-import { decoded, go, goBack, query } from "../lib/route.js";
+import { decoded, go, query } from "../lib/route.js";
 import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { short, t } from "../lib/texts.js";
-import { FollowButton } from "../ui/follow_button.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Empty, ListEnd, usePages } from "../ui/lists.js";
 import { attempt } from "../ui/menu.js";
-import { PersonRow } from "../ui/person.js";
 import { SearchField } from "../ui/search_field.js";
+import { BackButton } from "../ui/subpage.js";
 import { UserLine } from "../ui/text.js";
 
 const KINDS = { videos: Videos, users: Users, tags: Tags };
@@ -42,12 +41,7 @@ export function Search({ id, tab: start }) {
         `,
         )}
       </div>
-      ${
-        q || kind === "videos"
-          ? html`<${KINDS[kind]} q=${q} key=${q} />`
-          : html`<${Empty} icon=${kind === "tags" ? "hash" : "people"} title=${t(`find.${kind}`)}
-            hint=${t(`findHint.${kind}`)} />`
-      }
+      <${KINDS[kind]} q=${q} key=${q} />
     </div>
   `;
 }
@@ -71,29 +65,31 @@ function Videos({ q }) {
 }
 
 function Users({ q }) {
+  if (q) return html`<${FoundUsers} q=${q} />`;
+  return html`<${SuggestedPeople}><${Empty} icon="people" title=${t("find.users")} hint=${t("findHint.users")} /><//>`;
+}
+
+function FoundUsers({ q }) {
   const people = usePages("search/users", { keep: cacheUser, staleAfter: ["* users/*/block"] }, { q });
   useRecords();
-  return html`
-    <${Results} q=${q} list=${people} row=${(user) => html`
-      <${PersonRow} key=${user.id} user=${user}
-        detail="${short(user.follower_count)} ${t("followers", { count: user.follower_count })}">
-        ${user.id !== account.value?.id && html`<${FollowButton} user=${user} />`}
-      <//>
-    `} />
-  `;
+  return html`<${Results} q=${q} list=${people} row=${(user) => html`<${FoundPerson} key=${user.id} user=${user} />`} />`;
 }
 
 function Tags({ q }) {
-  const tags = usePages("search/tags", { key: (tag) => tag.name }, { q });
+  const tags = usePages("search/tags", { key: (tag) => tag.name }, q ? { q } : SUGGESTED);
+  const row = ({ name, video_count: count }) => html`
+    <li key=${name}>
+      <a href="#/tag/${encodeURIComponent(name)}">
+        <i class="avatar symbol"><${Icon} name="hash" /></i>
+        <span><${UserLine} as="b" text=${name} /><small>${t("videoCount", { count, short: short(count) })}</small></span>
+      </a>
+    </li>
+  `;
+  if (q) return html`<${Results} q=${q} list=${tags} row=${row} />`;
   return html`
-    <${Results} q=${q} list=${tags} row=${({ name, video_count: count }) => html`
-      <li key=${name}>
-        <a href="#/tag/${encodeURIComponent(name)}">
-          <i class="avatar symbol"><${Icon} name="hash" /></i>
-          <span><${UserLine} as="b" text=${name} /><small>${t("videoCount", { count, short: short(count) })}</small></span>
-        </a>
-      </li>
-    `} />
+    <${Suggestions} title=${t("suggested.tags")} list=${tags} row=${row}>
+      <${Empty} icon="hash" title=${t("find.tags")} hint=${t("findHint.tags")} />
+    <//>
   `;
 }
 
@@ -116,7 +112,7 @@ export function Tag({ id = "", tab: start }) {
   return html`
     <div class="page hashtag">
       <header class="bar">
-        <button class="plain" aria-label=${t("back")} onClick=${() => goBack("/search")}><${Icon} name="back" /></button>
+        <${BackButton} parent="/search" />
         <${UserLine} as="h1" text="#${name}" />
         ${
           feed &&

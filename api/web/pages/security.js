@@ -9,7 +9,7 @@ import { goBack } from "../lib/route.js";
 import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
-import { Codes } from "../ui/codes.js";
+import { Codes, hasUnsavedCodes, postponedCodes } from "../ui/codes.js";
 import { Dialog } from "../ui/dialog.js";
 import { CodeField, Field, Form, OwnPassword, PasswordField, Switch } from "../ui/form.js";
 import { html } from "../ui/html.js";
@@ -74,13 +74,13 @@ export function SecureAccount({ me }) {
 
 /** @param {Props} props */
 export function RecoveryCodes({ me }) {
-  const [codes, setCodes] = useState(null);
+  const [codes, setCodes] = useState(postponedCodes);
   if (codes) {
     return html`
       <div class="stack"><${Codes} name=${me.name} codes=${codes} onDone=${() => goBack("/settings")} /></div>
     `;
   }
-  const count = me.recovery_code_count;
+  const count = hasUnsavedCodes.value ? 0 : me.recovery_code_count;
   const create = async ({ password }) => setCodes(await newRecoveryCodes(password));
   return html`
     <${Form} action=${t("newCodes")} onSubmit=${create}>

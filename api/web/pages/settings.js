@@ -6,17 +6,19 @@ import { logOut } from "../lib/credentials.js";
 import { useMe } from "../lib/me.js";
 import { notices } from "../lib/notices.js";
 import { nameOf } from "../lib/records.js";
-import { currentNode, reachable } from "../lib/server.js";
+import { currentNode } from "../lib/server.js";
 import { site, siteName, useFeature } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { LANGUAGES, chosenLanguage, languageName, t } from "../lib/texts.js";
-import { Switch } from "../ui/form.js";
+import { Avatar } from "../ui/avatar.js";
+import { CodesReminder, hasUnsavedCodes } from "../ui/codes.js";
+import { Choice, Switch } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Invitation } from "../ui/invitation.js";
 import { Later } from "../ui/later.js";
 import { ListEnd } from "../ui/lists.js";
-import { LinkRow } from "../ui/menu.js";
+import { LinkRow, confirmFirst } from "../ui/menu.js";
 import { Subpage } from "../ui/subpage.js";
 import { UserLine } from "../ui/text.js";
 import { theme } from "../ui/theme.js";
@@ -27,6 +29,7 @@ const SUBPAGES = new Map([
   ["password", ["pages/security#Password", "changePassword"]],
   ["login", ["pages/login_methods#LoginMethods", "loginMethods"]],
   ["tokens", ["pages/api_tokens#ApiTokens", "apiTokens"]],
+  ["security", ["pages/settings#Security", "security"]],
   ["secure", ["pages/security#SecureAccount", "secureAccount"]],
   ["recovery-codes", ["pages/security#RecoveryCodes", "recoveryCodes"]],
   ["email", ["pages/security#Email", "email"]],
@@ -45,7 +48,8 @@ const SUBPAGES = new Map([
   ["export", ["pages/data#Export", "exportData"]],
   ["delete", ["pages/data#DeleteAccount", "deleteAccount"]],
 ]);
-const THEMES = ["light", "dark"];
+const SECURITY_PAGES = ["password", "login", "recovery-codes", "email", "sessions", "tokens", "secure"];
+const THEMES = [null, "light", "dark"];
 
 export function Settings({ id, tab }) {
   const own = useStore(account);
@@ -64,7 +68,7 @@ function AccountPage({ id }) {
     ? html`<${Later} page=${page} me=${me} />`
     : html`<${ListEnd} failure=${failure} more=${reload} />`;
   return html`
-    <${Subpage} title=${t(title)} parent="/settings">
+    <${Subpage} title=${t(title)} parent=${SECURITY_PAGES.includes(id) ? "/settings/security" : "/settings"}>
       ${content}
     <//>
   `;
@@ -78,11 +82,12 @@ function Overview({ own }) {
     <div class="page narrow settings">
       <h1>${t("settings")}</h1>
       <${Suspension} />
+      <${CodesReminder} />
       ${own && html`<${Account} name=${own.name} key=${own.token} />`}
       <div class="sheet">
         <${Choice} title=${t("appearance")} store=${theme} options=${THEMES} nameOf=${t} />
-        <${Choice} title=${t("language")} store=${chosenLanguage} options=${LANGUAGES} nameOf=${languageName} />
-        <${Choice} title=${t("quality")} store=${quality} options=${["saver", "best"]} nameOf=${(it) => t(`quality.${it}`)}
+        <${Choice} title=${t("language")} store=${chosenLanguage} options=${[null, ...LANGUAGES]} nameOf=${languageName} />
+        <${Choice} title=${t("quality")} store=${quality} options=${[null, "saver", "best"]} nameOf=${(it) => t(`quality.${it}`)}
           automatic="quality.auto" />
         <${Switch} label=${t("autoplay")} isOn=${useStore(autoplay)} onChange=${(isOn) => {
           autoplay.value = isOn;
@@ -100,7 +105,6 @@ function Overview({ own }) {
           <${LinkRow} to="videos" icon="film" text=${t("own")} />
           ${canImport && html`<${LinkRow} to="import" icon="archive" text=${t("import")} />`}
           <${Entry} to="storage" icon="disk" />
-          <${Entry} to="tokens" icon="link" />
           <${Entry} to="export" icon="download" />
           <${Entry} to="delete" icon="trash" />
         </ul>
@@ -112,21 +116,19 @@ function Overview({ own }) {
           <code>${new URL(node).host}</code>
         </div>
       </div>
+      ${own && html`<${LogOut} />`}
     </div>
   `;
 }
 
 function Account({ name }) {
   const { me } = useMe();
-  const hasEmail = useStore(site)?.features.includes("email") || me?.email;
   const hasFediverse = useFeature("federation") || me?.federation_enabled;
-  const count = me?.recovery_code_count;
-  const email = me?.email ?? t(me?.pending_email ? "unconfirmed" : "notSet");
   return html`
     <ul class="sheet menu">
       <li>
         <a href="#/settings/profile">
-          ${me ? html`<img class="avatar" src=${reachable(me.avatar_url)} alt="" />` : html`<i class="avatar"></i>`}
+          ${me ? html`<${Avatar} user=${me} />` : html`<i class="avatar"></i>`}
           <span><${UserLine} as="b" text=${me ? nameOf(me) : name} /><small>${t("editProfile")}</small></span>
           <${Icon} name="forward" />
         </a>
@@ -137,38 +139,44 @@ function Account({ name }) {
       <${Entry} to="notifications" icon="bell" />
       <${Entry} to="history" icon="sparkle" />
       ${useFeature("everyday") && html`<${Entry} to="muted-words" icon="hash" />`}
-      ${(!site.value?.provider_only || me?.has_password) && html`<${Entry} to="password" icon="lock" />`}
+      <${Entry} to="security" icon="lock" />
+    </ul>
+  `;
+}
+
+/** @param {Props} props */
+export function Security({ me }) {
+  const { features, provider_only } = useStore(site) ?? {};
+  const count = me.recovery_code_count;
+  const codes = useStore(hasUnsavedCodes) ? t("codesUnsaved") : count ? t("codesLeft", { count }) : t("notSet");
+  const email = me.email ?? t(me.pending_email ? "unconfirmed" : "notSet");
+  return html`
+    <ul class="sheet menu">
+      ${(!provider_only || me.has_password) && html`<${Entry} to="password" icon="lock" />`}
       <${Entry} to="login" icon="phone" />
-      <${Entry} to="secure" icon="shield" />
-      <${Entry} to="recovery-codes" icon="key" value=${me && (count ? t("codesLeft", { count }) : t("notSet"))} />
-      ${hasEmail && html`<${Entry} to="email" icon="mail" value=${me && email} />`}
+      <${Entry} to="recovery-codes" icon="key" value=${codes} />
+      ${(features?.includes("email") || me.email) && html`<${Entry} to="email" icon="mail" value=${email} />`}
+    </ul>
+    <ul class="sheet menu">
       <${Entry} to="sessions" icon="computer" />
-      <li><button class="is-grave" onClick=${logOut}><${Icon} name="exit" /><b>${t("logOut")}</b></button></li>
+      <${Entry} to="tokens" icon="link" />
+      <${Entry} to="secure" icon="shield" />
+    </ul>
+  `;
+}
+
+/** The reminder to save the recovery codes ends with the session, so this is its last occasion. */
+function LogOut() {
+  const ask = () =>
+    confirmFirst({ title: t("logOutUnsaved"), text: t("codesPurpose"), action: t("logOut"), run: logOut });
+  const onClick = useStore(hasUnsavedCodes) ? ask : logOut;
+  return html`
+    <ul class="sheet menu">
+      <li><button class="is-grave" onClick=${onClick}><${Icon} name="exit" /><b>${t("logOut")}</b></button></li>
     </ul>
   `;
 }
 
 function Entry({ to, ...row }) {
   return html`<${LinkRow} to="settings/${to}" text=${t(SUBPAGES.get(to)[1])} ...${row} />`;
-}
-
-function Choice({ title, store, options, nameOf, automatic = "system" }) {
-  const chosen = useStore(store);
-  return html`
-    <fieldset class="setting">
-      <legend>${title}</legend>
-      <div class="choice">
-        ${[null, ...options].map(
-          (value) => html`
-          <label>
-            <input type="radio" name=${title} checked=${value === chosen} onChange=${() => {
-              store.value = value;
-            }} />
-            <span>${value ? nameOf(value) : t(automatic)}</span>
-          </label>
-        `,
-        )}
-      </div>
-    </fieldset>
-  `;
 }

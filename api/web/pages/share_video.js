@@ -6,10 +6,10 @@ import { folderQuery } from "../lib/inbox.js";
 import { newKey } from "../lib/keys.js";
 import { repost } from "../lib/reactions.js";
 import { cacheUser, nameOf } from "../lib/records.js";
-import { reachable } from "../lib/server.js";
 import { hasFeature } from "../lib/site.js";
 import { explain, t } from "../lib/texts.js";
 import { isOwn, isPublic } from "../lib/video.js";
+import { Avatar } from "../ui/avatar.js";
 import { Dialog } from "../ui/dialog.js";
 import { html } from "../ui/html.js";
 import { Spinner } from "../ui/icon.js";
@@ -96,7 +96,7 @@ function Recipient({ user, video }) {
   const label = t(step === "sent" ? "sent" : "send");
   return html`
     <li>
-      <img class="avatar" src=${reachable(user.avatar_url)} alt="" />
+      <${Avatar} user=${user} />
       <span>
         <${UserLine} as="b" text=${nameOf(user)} />
         ${failure ? html`<small role="alert">${explain(failure, "conversations")}</small>` : html`<small>@${user.name}</small>`}

@@ -2,7 +2,7 @@
 import { useEffect, useMemo, useState } from "preact/hooks";
 
 import { AccessFields, accessOf } from "./access.js";
-import { DetailFields, TITLE_MAX } from "./details.js";
+import { DescriptionField, LanguageFields, TITLE_MAX } from "./details.js";
 import { CoverChooser, Processing, useProcessing } from "./processing.js";
 import { RecordButton, Recorder, confirmDiscard } from "./recorder.js";
 import { Suspension } from "./suspension.js";
@@ -210,29 +210,53 @@ function Form({ file, title, access, step, failure }) {
   const problem = isTooLarge
     ? t("videoTooLarge", { size: sizeOf(limit) })
     : failure && (failure.isUnreadable ? t("upload.unreadable") : explain(failure, "uploads"));
+  const change = (field) => edit({ access: { ...access, ...field } });
+  const fold = (fields) => html`
+    <${MoreOptions} access=${access}>
+      ${fields}
+      <${LanguageFields} values=${{ ...habits.value, ...access }} disabled=${!isEditing} onChange=${change} />
+    <//>
+  `;
   return html`
     <form onSubmit=${submit}>
-      ${problem && html`<p class="problem" role="alert">${problem}</p>`}
       <label>${t("title")} <small>${Array.from(title).length} / ${TITLE_MAX}</small>
         <${CompletingArea} aria-label=${t("title")} rows="2" maxlength=${TITLE_MAX} required placeholder=${t("titleHint")}
           value=${title} readonly=${!isEditing}
           onInput=${(event) => edit({ title: event.target.value.replace(/\n/g, " ") })} />
       </label>
-      <${DetailFields} values=${{ ...habits.value, ...access }} disabled=${!isEditing}
-        onChange=${(field) => edit({ access: { ...access, ...field } })} />
+      <${DescriptionField} value=${access.description} disabled=${!isEditing} onChange=${change} />
       <${AccessFields} access=${{ ...accessOf({ audience: audience ?? "public" }), ...access }} disabled=${!isEditing}
-        canSchedule onChange=${(field) => edit({ access: { ...access, ...field } })} />
-      ${
-        isEditing
-          ? html`<button class="button main" disabled=${!file || isRejected}>${t(access.publish_at ? "schedule" : "publish")}</button>`
-          : html`
-          <div class="posting">
-            <p role="status">${t(step === "checking" ? "upload.posting" : "upload.willPost")}</p>
-            <button type="button" class="button" onClick=${cancel}>${t("cancel")}</button>
-          </div>
-        `
-      }
+        canSchedule onChange=${change} wrap=${fold} />
+      <div class="dock">
+        ${problem && html`<p class="problem" role="alert">${problem}</p>`}
+        ${
+          isEditing
+            ? html`<button class="button main" disabled=${!file || isRejected}>${t(access.publish_at ? "schedule" : "publish")}</button>`
+            : html`
+            <div class="posting">
+              <p role="status">${t(step === "checking" ? "upload.posting" : "upload.willPost")}</p>
+              <button type="button" class="button" onClick=${cancel}>${t("cancel")}</button>
+            </div>
+          `
+        }
+      </div>
     </form>
+  `;
+}
+
+/** The rare fields. They unfold if a draft has set one, and for an invalid one, which could not get the focus otherwise. */
+function MoreOptions({ access, children }) {
+  const [isSet] = useState(
+    access.publish_at || access.sensitive || access.ai_generated || access.comments_enabled === false,
+  );
+  const unfold = ({ currentTarget }) => {
+    currentTarget.open = true;
+  };
+  return html`
+    <details class="more-options" open=${Boolean(isSet)} onInvalidCapture=${unfold}>
+      <summary><span><b>${t("upload.more")}</b><small>${t("upload.moreHint")}</small></span><${Icon} name="down" /></summary>
+      <div class="stack">${children}</div>
+    </details>
   `;
 }
 

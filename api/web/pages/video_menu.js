@@ -1,8 +1,10 @@
-// The menu of a video: editing and deletion for its author, reporting and blocking for others.
+// The menu of a video: playback, editing and deletion for its author, reporting and blocking for others.
 import { embedItem } from "./reach.js";
 import { recommendationItems } from "./recommendations.js";
 import { blockItem, muteItem } from "./relations.js";
 import { showReport } from "./report.js";
+import { canFillScreen, isFullscreen, toggleFullscreen } from "../feed/fullscreen.js";
+import { SPEEDS, speed } from "../feed/speed.js";
 import { asUser, call } from "../lib/account.js";
 import { announce } from "../lib/changes.js";
 import { newKey } from "../lib/keys.js";
@@ -10,6 +12,7 @@ import { go, goBack, route } from "../lib/route.js";
 import { hasFeature, site } from "../lib/site.js";
 import { t } from "../lib/texts.js";
 import { isOwn } from "../lib/video.js";
+import { Choice } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { showDialog } from "../ui/later.js";
 import { Menu, confirmFirst } from "../ui/menu.js";
@@ -24,9 +27,23 @@ export function VideoMenu({ video, reason }) {
   const choose = () => showDialog("pages/details#CaptionChoice", { video });
   const items = [
     video.captions.length > 0 && { icon: "captions", text: t("captions"), run: choose },
+    canFillScreen(video) &&
+      !isFullscreen.value && { icon: "expand", text: t("fullscreen"), run: () => toggleFullscreen(video) },
+    matchMedia("(any-hover: hover)").matches && {
+      icon: "keyboard",
+      text: t("shortcuts"),
+      run: () => showDialog("pages/shortcuts#Shortcuts"),
+    },
     ...(isOwn(video) ? ownItems(video) : otherItems(video, reason)),
   ];
-  return html`<${Menu} title=${video.title} items=${items} />`;
+  return html`
+    <${Menu} title=${video.title} items=${items}>
+      <div class="speeds">
+        <${Choice} title=${t("speed")} store=${speed} options=${SPEEDS} nameOf=${(it) => `${it}×`} />
+        <small>${t("speed.hint")}</small>
+      </div>
+    <//>
+  `;
 }
 
 function ownItems(video) {

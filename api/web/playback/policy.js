@@ -1,6 +1,7 @@
 // What to download next, and in which size. These are pure functions: see tests/app/unit/policy.test.mjs.
 //
 // Times are in seconds, and rates in bytes per second. A quality is `null` (automatic), "saver" or "best".
+// The buffers grow with the `speed` of playback.
 
 /** The share of the link that a video may take, without and with a buffer of `SAFE_S`. */
 const SHARES = [0.6, 0.8];
@@ -21,7 +22,7 @@ const heightOf = ({ width, height }) => Math.min(width, height) || 0;
  *
  * A third of all viewers leave within three seconds, so the buffer grows only with the time watched.
  */
-export function chooseVideo(videos, { quality, isUnsteady }) {
+export function chooseVideo(videos, { quality, isUnsteady, speed = 1 }) {
   const isSaver = quality === "saver";
   const buffer = Math.min(isSaver ? 3 : 5, 2 + videos[0].position / 4) + (isUnsteady && !isSaver ? 2 : 0);
   const goals = [
@@ -36,13 +37,13 @@ export function chooseVideo(videos, { quality, isUnsteady }) {
         ]),
     [0, buffer],
   ];
-  if (videos[0].isPending && videos[0].ahead < URGENT_S) return -1;
-  return goals.find(([at, goal]) => videos[at]?.ahead < goal && !videos[at].isPending)?.[0] ?? -1;
+  if (videos[0].isPending && videos[0].ahead < URGENT_S * speed) return -1;
+  return goals.find(([at, goal]) => videos[at]?.ahead < goal * speed && !videos[at].isPending)?.[0] ?? -1;
 }
 
 /** Returns the tallest of `sources` that the link carries, or else the lightest. Each has its `rate`. */
-export function chooseSource(sources, { quality, rate }, ahead = 0) {
-  const limit = quality === "best" ? Infinity : rate * SHARES[Number(ahead >= SAFE_S)];
+export function chooseSource(sources, { quality, rate, speed = 1 }, ahead = 0) {
+  const limit = quality === "best" ? Infinity : rate * SHARES[Number(ahead >= SAFE_S * speed)];
   const byRate = [...sources].sort((one, other) => one.rate - other.rate);
   const fitting = byRate.filter((it) => it.rate <= limit && (quality !== "saver" || heightOf(it) <= SAVER_HEIGHT));
   return fitting.reduce((best, it) => (heightOf(it) > heightOf(best) ? it : best), byRate[0]);
@@ -52,13 +53,18 @@ export function chooseSource(sources, { quality, rate }, ahead = 0) {
  * Returns the `number` of a group to load again from a taller `source`, or `null`. The download must end before the
  * group plays, in this loop or the next, and before the `gap` becomes urgent.
  */
-export function chooseReplacement({ sources, loaded, gap, duration }, { quality, rate, latency, isUnsteady }) {
+export function chooseReplacement(
+  { sources, loaded, gap, duration },
+  { quality, rate, latency, isUnsteady, speed = 1 },
+) {
   if (quality === "saver" || isUnsteady) return null;
   const source = chooseSource(sources, { quality, rate });
   const group = loaded.find(({ source: present, seconds, ahead }) => {
     const download = (source.rate * seconds) / rate + latency;
-    const playsIn = ahead > download + DECODED_S ? ahead : ahead + duration;
-    return heightOf(present) < heightOf(source) && playsIn < REPLACE_S && gap.ahead - download > URGENT_S;
+    const playsIn = ahead > download + DECODED_S * speed ? ahead : ahead + duration;
+    return (
+      heightOf(present) < heightOf(source) && playsIn < REPLACE_S * speed && gap.ahead - download > URGENT_S * speed
+    );
   });
   return group ? { number: group.number, source } : null;
 }

@@ -17,9 +17,12 @@ const REQUEST_BYTES = 200_000;
 const PROBE = { bytes: 64_000, intervalS: 4, intervalMaxS: 30 };
 
 const now = () => performance.now() / 1_000;
+const urgentS = () => URGENT_S * options.speed;
 /** What the app tells the scheduler, and wants to know. */
 export const options = {
   quality: null,
+  /** How many seconds of video a second of playback needs; at least 1. */
+  speed: 1,
   /** Returns the URL of a file at the node that responds now. */
   resolve: (url) => url,
   /** A request for `url` has failed, `count` times in a row. It is repeated. */
@@ -51,13 +54,14 @@ navigator.mediaCapabilities
     () => {},
   );
 
-/** Returns the conditions that the policy decides by. */
+/** Returns the conditions that the policy decides by, in the time of the video: at double speed, the link is half as fast. */
 export function conditions() {
   const quality = options.quality ?? (navigator.connection?.saveData ? "saver" : null);
   return {
     quality,
-    rate: link.rivals > 0 ? link.rate / 2 : link.rate,
-    latency: link.latency,
+    speed: options.speed,
+    rate: (link.rivals > 0 ? link.rate / 2 : link.rate) / options.speed,
+    latency: link.latency * options.speed,
     isUnsteady: link.isUnsteady(now()),
   };
 }
@@ -86,7 +90,7 @@ export function nativeSource(video, element, isPlain = false) {
 
 /** Waits until the current video can spare the link for a moment, or for `timeoutS` at most. */
 export async function untilBuffered(timeoutS = Infinity) {
-  const isBusy = () => wanted.some((it) => it?.request) || (!wanted[0]?.failure && wanted[0]?.gap.ahead < URGENT_S);
+  const isBusy = () => wanted.some((it) => it?.request) || (!wanted[0]?.failure && wanted[0]?.gap.ahead < urgentS());
   for (const end = now() + timeoutS; now() < end && isBusy(); ) await new Promise((done) => setTimeout(done, TICK_MS));
 }
 
@@ -143,7 +147,7 @@ function supervise(stream) {
   } = stream;
   if (silenceOf(stream) > (stream === wanted[0] ? TIMEOUT_S : PREFETCH.timeoutS + link.latency))
     return request.abort("timeout");
-  if (request.isOptional && (stream !== wanted[0] || ahead < URGENT_S)) return request.abort();
+  if (request.isOptional && (stream !== wanted[0] || ahead < urgentS())) return request.abort();
   if (request.isOptional || request.fragments.length === 0) return;
   // The viewer has moved elsewhere in the video, or the browser has evicted data.
   if (request.fragments[0] !== request.source.groups[number][count]) return request.abort();
@@ -176,7 +180,7 @@ function sendNext() {
     return { position: it.position, ahead: it.gap.ahead + requested, isPending: Boolean(it.request) };
   });
   const stream = wanted[chooseVideo(states, conditions())];
-  const isUrgent = stream === wanted[0] && states[0].ahead < URGENT_S;
+  const isUrgent = stream === wanted[0] && states[0].ahead < urgentS();
   if (stream && (isUrgent || outstanding <= link.rate * link.latency)) fillGap(stream);
   else if (isWatched && isPlaying && !wanted.some((it) => it?.request)) improve(wanted[0]);
 }

@@ -1,12 +1,12 @@
 // A text area that offers people after `@`, and hashtags after `#`.
 import { useEffect, useId, useLayoutEffect, useRef, useState } from "preact/hooks";
 
+import { Avatar } from "./avatar.js";
 import { html } from "./html.js";
 import { Icon } from "./icon.js";
 import { UserLine } from "./text.js";
 import { completed, suggestionsFor, wordAt } from "../lib/completion.js";
 import { nameOf } from "../lib/records.js";
-import { reachable } from "../lib/server.js";
 import { short, t } from "../lib/texts.js";
 
 const PAUSE_MS = 200;
@@ -123,7 +123,7 @@ function Suggestions({ id, items, active, onChoose }) {
 /** @param {Props} props */
 function Person({ user }) {
   return html`
-    <img class="avatar" src=${reachable(user.avatar_url)} alt="" />
+    <${Avatar} user=${user} />
     <span><${UserLine} as="b" text=${nameOf(user)} /><${UserLine} as="small" text="@${user.name}" /></span>
   `;
 }

@@ -4,11 +4,15 @@ import { follow } from "../lib/reactions.js";
 import { t } from "../lib/texts.js";
 
 /** @param {Props} props */
-export function FollowButton({ user }) {
+export function FollowButton({ user, onFollow }) {
   if (user.remote_url) return null;
   const isOn = user.followed || user.requested;
+  const toggle = () => {
+    if (!isOn) onFollow?.();
+    follow(user, !isOn);
+  };
   return html`
-    <button class="button ${isOn ? "" : "main"}" aria-pressed=${isOn} onClick=${() => follow(user, !isOn)}>
+    <button class="button ${isOn ? "" : "main"}" aria-pressed=${isOn} onClick=${toggle}>
       ${t(user.followed ? "following" : user.requested ? "requested" : "follow")}
     </button>
   `;

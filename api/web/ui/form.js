@@ -75,6 +75,28 @@ export function Select({ label, hint, options, value, onChange, ...select }) {
   `;
 }
 
+/** Radio buttons in a row, which set `store` to one of `options`. The option `null` has the text `automatic`. */
+export function Choice({ title, store, options, nameOf, automatic = "system" }) {
+  const chosen = useStore(store);
+  return html`
+    <fieldset class="setting">
+      <legend>${title}</legend>
+      <div class="choice">
+        ${options.map(
+          (value) => html`
+          <label>
+            <input type="radio" name=${title} checked=${value === chosen} onChange=${() => {
+              store.value = value;
+            }} />
+            <span>${value ? nameOf(value) : t(automatic)}</span>
+          </label>
+        `,
+        )}
+      </div>
+    </fieldset>
+  `;
+}
+
 export function Switch({ label, hint, isOn, onChange, disabled }) {
   const id = useId();
   return html`

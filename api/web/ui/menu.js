@@ -7,8 +7,8 @@ import { closeModal, modal } from "./modal.js";
 import { showNotice } from "./notice.js";
 import { explain, t } from "../lib/texts.js";
 
-export function Menu({ title, items }) {
-  return html`<${Dialog} title=${title} isSheet><${Options} items=${items} /><//>`;
+export function Menu({ title, items, children }) {
+  return html`<${Dialog} title=${title} isSheet>${children}<${Options} items=${items} /><//>`;
 }
 
 /** Each of the `items` is `{ icon, text, run, isGrave }`; falsy ones are skipped. A failure of `run` becomes a notice. */

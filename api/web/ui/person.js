@@ -1,10 +1,10 @@
 // A user as a row of a `.rows` list, and the mark of a remote user.
+import { Avatar } from "./avatar.js";
 import { html } from "./html.js";
 import { Icon } from "./icon.js";
 import { UserLine } from "./text.js";
 import { isolated } from "../lib/direction.js";
 import { hostOf, nameOf } from "../lib/records.js";
-import { reachable } from "../lib/server.js";
 import { t } from "../lib/texts.js";
 
 /** The row leads to the route `to`. `detail` follows the user name. `children` are its buttons. */
@@ -12,7 +12,7 @@ export function PersonRow({ user, to = `user/${user.id}`, detail, children }) {
   return html`
     <li>
       <a href="#/${to}">
-        ${user.name ? html`<img class="avatar" src=${reachable(user.avatar_url)} alt="" />` : html`<i class="avatar"></i>`}
+        ${user.name ? html`<${Avatar} user=${user} />` : html`<i class="avatar"></i>`}
         <span>
           <${UserLine} as="b" text=${nameOf(user) || t("deletedAccount")} />
           <small>${[user.name && `@${isolated(user.remote_url ? user.name.split("@")[0] : user.name)}`, detail].filter(Boolean).join(" · ")}<${RemoteTag} user=${user} /></small>

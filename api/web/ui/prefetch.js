@@ -14,6 +14,7 @@ const pages = new Set([
   "comment_menu",
   "share_video",
   "search",
+  "suggestions",
   "login",
   "me",
   "upload",

@@ -9,10 +9,14 @@ export function Subpage({ title, parent, children }) {
   return html`
     <div class="page narrow">
       <header class="bar">
-        <button class="plain" aria-label=${t("back")} onClick=${() => goBack(parent)}><${Icon} name="back" /></button>
+        <${BackButton} parent=${parent} />
         <h1>${title}</h1>
       </header>
       ${children}
     </div>
   `;
+}
+
+export function BackButton({ parent }) {
+  return html`<button class="plain" aria-label=${t("back")} onClick=${() => goBack(parent)}><${Icon} name="back" /></button>`;
 }

@@ -66,6 +66,7 @@ class MediaSource extends EventTarget {
 export class Video extends EventTarget {
   currentTime = 0;
   playbackRate = 1;
+  defaultPlaybackRate = 1;
   readyState = 4;
   paused = true;
   src = "";
@@ -92,11 +93,16 @@ export class Video extends EventTarget {
 
   pause() {
     if (this.paused) return;
-    this.load();
+    this.#stop();
     this.emit("pause");
   }
 
   load() {
+    this.playbackRate = this.defaultPlaybackRate;
+    this.#stop();
+  }
+
+  #stop() {
     this.paused = true;
     clearInterval(this.#timer);
   }

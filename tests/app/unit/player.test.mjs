@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { elapse, load } from "./browser.mjs";
 import { Video, serveVideo } from "./media.mjs";
 
-const app = await load("feed/players", "feed/session", "feed/captions");
+const app = await load("feed/players", "feed/session", "feed/captions", "feed/speed");
 const [SLOW, FAST] = [75_000, 2_500_000];
 const player = app.playerAt(0);
 const { element } = player;
@@ -53,6 +53,47 @@ test("a looping video notices a faster link, unless the viewer saves data", asyn
     link.rate = FAST;
     await elapse(20_000);
     assert.deepEqual(await heights(8), [quality ? 240 : 720]);
+  }
+});
+
+test("double speed applies to the next video, in a size that the link carries and with twice the buffer", async (t) => {
+  t.after(() => {
+    app.speed.value = 1;
+  });
+  for (const [speed, height] of [
+    [1, 720],
+    [2, 240],
+  ]) {
+    app.speed.value = speed;
+    start(60, 560_000);
+    await elapse(8_000);
+    assert.deepEqual(await heights(10), [height]);
+    assert.equal(element.playbackRate, speed);
+    assert.ok(player.stream.gap.ahead > 4 * speed);
+  }
+});
+
+test("a hold plays at double speed, and every way to end it restores the chosen speed", async () => {
+  start(8, FAST);
+  const down = { clientX: 0, clientY: 0, pointerType: "mouse" };
+  for (const speed of [0.5, 2, 1]) {
+    app.speed.value = speed;
+    for (const name of ["pointerup", "pointercancel", "blur", "visibilitychange", "contextmenu"]) {
+      const press = app.beginPress(down, element);
+      await elapse(500);
+      assert.equal(element.playbackRate, 2);
+      dispatchEvent(new Event(name));
+      assert.deepEqual([element.playbackRate, press.wasHeld], [speed, true]);
+    }
+  }
+  const tap = () => dispatchEvent(new Event("pointerup"));
+  const swipe = () => dispatchEvent(Object.assign(new Event("pointermove"), { clientX: 0, clientY: 30 }));
+  for (const interrupt of [tap, swipe, () => player.pause()]) {
+    const press = app.beginPress(down, element);
+    interrupt();
+    await elapse(500);
+    assert.deepEqual([element.playbackRate, press.wasHeld], [1, false]);
+    press.end();
   }
 });
 

@@ -12,13 +12,13 @@ function reports(name, expected, body) {
   test(name, async () => {
     const requests = serve(() => reply(202));
     const video = { id: "1", duration_ms: 30_000 };
-    const element = { currentTime: 0, duration: 30, readyState: 4 };
+    const element = { currentTime: 0, duration: 30, readyState: 4, playbackRate: 1 };
     app.forgetViews();
     app.beginView(video);
     await body(element, async (ms) => {
       app.measureView(video, element);
       await elapse(ms);
-      element.currentTime += ms / 1_000;
+      element.currentTime += (ms * element.playbackRate) / 1_000;
     });
     app.beginView(null);
     await app.reportViews();
@@ -30,6 +30,19 @@ function reports(name, expected, body) {
 
 reports("a video that never played is not a skip", [], () => elapse(2_000));
 reports("a skip includes the time since the last event", [1_000], (_, play) => play(1_000));
+for (const playbackRate of [0.5, 2]) {
+  reports(`a video that is finished at ${playbackRate}× counts in full`, [30_000], async (element, play) => {
+    element.playbackRate = playbackRate;
+    await play(15_000 / playbackRate);
+    await play(15_000 / playbackRate);
+  });
+}
+reports("a change of the speed loses nothing", [4_000], async (element, play) => {
+  for (const playbackRate of [1, 2, 1]) {
+    element.playbackRate = playbackRate;
+    await play(1_000);
+  }
+});
 reports("an interrupted view counts as a whole", [20_000], async (_, play) => {
   await play(18_000);
   app.beginView(null);
