@@ -11,6 +11,8 @@ import sys
 import tempfile
 from math import cos, sin, tau
 
+from compose import add_tune
+
 WIDTH, HEIGHT, SECONDS, RATE = 540, 960, 4, 20
 # This clip has 720p, so yin makes smaller renditions of it.
 LARGE = "mountains1"
@@ -185,7 +187,9 @@ def main():
                 pathlib.Path(folder, f"{k}.svg").write_text(svg, encoding="utf-8")
             command = f"ffmpeg -v error -y -framerate {RATE} -i %d.svg -pix_fmt yuv420p -c:v libx264 -threads 1 -preset slow"
             command += " -tune animation -crf 30 -movflags +faststart"
-            subprocess.check_call([*command.split(), pathlib.Path(__file__).resolve().with_name(f"{name}.mp4")], cwd=folder)
+            clip = pathlib.Path(__file__).resolve().with_name(f"{name}.mp4")
+            subprocess.check_call([*command.split(), clip], cwd=folder)
+        add_tune(clip)
 
 
 if __name__ == "__main__":
