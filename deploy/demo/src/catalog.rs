@@ -20,6 +20,8 @@ pub(crate) struct Clip {
     /// (person, text).
     #[serde(default)]
     pub(crate) comments: Vec<(String, String)>,
+    /// The author's reply to the last comment.
+    pub(crate) reply: Option<String>,
     /// (person, text).
     #[serde(default)]
     pub(crate) reports: Vec<(String, String)>,

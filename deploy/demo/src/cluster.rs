@@ -288,6 +288,12 @@ impl Cluster {
             .map(drop)
     }
 
+    pub(crate) async fn configure(&self, setting: &str, value: &str) -> anyhow::Result<()> {
+        self.administer(&["config", "set", setting, value])
+            .await
+            .map(drop)
+    }
+
     /// Runs an operator's command at the first node, and returns its output. The command must be safe to repeat: it
     /// fails while there is no leader.
     async fn administer(&self, arguments: &[&str]) -> anyhow::Result<String> {

@@ -163,13 +163,6 @@ impl Api {
         self.execute(path, request).await.map(drop)
     }
 
-    /// Returns the file at the absolute `url`.
-    pub(crate) async fn download(&self, url: &str) -> anyhow::Result<Vec<u8>> {
-        let response = retry::send(STEP_TIMEOUT, || self.client.get(url)).await?;
-        let response = response.error_for_status()?;
-        Ok(response.bytes().await?.to_vec())
-    }
-
     /// Returns whether the absolute `url` (of a clip or cover) can be fetched.
     pub(crate) async fn is_there(&self, url: &str) -> anyhow::Result<bool> {
         let response = retry::send(STEP_TIMEOUT, || self.client.head(url))

@@ -195,6 +195,9 @@ async fn make_ready(cluster: &mut Cluster, clips: &[Clip]) -> anyhow::Result<()>
             .await
             .context("loading the sample data")?;
         cluster.appoint_admin(sample::ADMIN).await?;
+        for (setting, text) in sample::ABOUT {
+            cluster.configure(setting, text).await?;
+        }
         progress.finish();
         Ok(())
     };

@@ -19,17 +19,62 @@ pub(crate) const PEOPLE: [&str; 6] = ["mei", "anton", "李雷", "sofia", "kofi",
 
 pub(crate) const ADMIN: &str = PEOPLE[0];
 
-/// The display name and biography of each of [`PEOPLE`].
-const PROFILES: [(&str, &str); 6] = [
+/// The cluster settings that "About this site" shows.
+pub(crate) const ABOUT: [(&str, &str); 4] = [
+    (
+        "site.description",
+        "Short videos of cats, mountains, the ocean, space and travel. This demo runs on three nodes on your \
+         computer, and continues if one fails. Its people are fictional; scripts made its pictures and music.",
+    ),
+    (
+        "site.rules",
+        "1. Be kind, also when you disagree.\n\
+         2. Post only what you have made yourself.\n\
+         3. Do not advertise, not even tickets to Mars.",
+    ),
+    (
+        "site.privacy",
+        "What you post is stored on this computer, and \"make clean-data\" deletes it. The sample accounts share \
+         a published password, so keep nothing private here.",
+    ),
+    (
+        "site.contact",
+        "Ask mei, the admin. She can change these texts in the admin area.",
+    ),
+];
+
+/// The display name, biography and photo of each of [`PEOPLE`].
+const PROFILES: [(&str, &str, &[u8]); 6] = [
     (
         "Mei Lin",
         "Early mornings, high places, and a cat called Mochi.",
+        include_bytes!("../clips/portraits/mei.png"),
     ),
-    ("Anton", "Usually looking up."),
-    ("李雷", "记录生活里的光。"),
-    ("Sofía", "Happiest near water."),
-    ("Kofi", "One more trail."),
-    ("Noor", "Night owl. Two cats."),
+    (
+        "Anton",
+        "Usually looking up.",
+        include_bytes!("../clips/portraits/anton.png"),
+    ),
+    (
+        "李雷",
+        "记录生活里的光。",
+        include_bytes!("../clips/portraits/lilei.png"),
+    ),
+    (
+        "Sofía",
+        "Happiest near water.",
+        include_bytes!("../clips/portraits/sofia.png"),
+    ),
+    (
+        "Kofi",
+        "One more trail.",
+        include_bytes!("../clips/portraits/kofi.png"),
+    ),
+    (
+        "Noor",
+        "Night owl. Two cats.",
+        include_bytes!("../clips/portraits/noor.png"),
+    ),
 ];
 
 /// How long guests watch, in milliseconds. Most clips last four seconds.
@@ -112,7 +157,7 @@ pub(crate) async fn seed(api: &Api, clips: &[Clip], progress: &Progress) -> anyh
         progress.step();
     }
     progress.begin("adding profiles", PEOPLE.len());
-    for (person, (name, bio)) in people.iter().zip(PROFILES) {
+    for (person, (name, bio, photo)) in people.iter().zip(PROFILES) {
         let profile = json!({"display_name": name, "bio": bio}).to_string();
         api.send(
             Method::PATCH,
@@ -121,12 +166,9 @@ pub(crate) async fn seed(api: &Api, clips: &[Clip], progress: &Progress) -> anyh
             profile.as_bytes(),
         )
         .await?;
-        progress.step();
-    }
-    if let Some(newest) = videos_of(api, &people[0]).await?.first() {
-        let cover = api.download(text(newest, "cover_url")).await?;
-        api.send(Method::PUT, "/v1/me/avatar", Some(&people[0].token), &cover)
+        api.send(Method::PUT, "/v1/me/avatar", Some(&person.token), photo)
             .await?;
+        progress.step();
     }
     Ok(())
 }
@@ -174,9 +216,7 @@ async fn add_video(api: &Api, people: &[Person], clip: &Clip) -> anyhow::Result<
         .collect();
     api.submit("/v1/views", None, &json!({"views": plays}))
         .await?;
-    for (name, text) in &clip.comments {
-        comment(api, named(people, name)?, &video, text).await?;
-    }
+    add_comments(api, people, clip, &video).await?;
     // While a report is open, repeating it changes nothing.
     for (name, text) in &clip.reports {
         let report = json!({"video_id": video, "category": "spam", "text": text});
@@ -265,16 +305,12 @@ async fn publish(api: &Api, author: &Person, clip: &Clip) -> anyhow::Result<Stri
 }
 
 async fn published(api: &Api, author: &Person, title: &str) -> anyhow::Result<Option<String>> {
-    let videos = videos_of(api, author).await?;
-    let video = videos.iter().find(|video| video["title"] == title);
-    Ok(video.map(|video| number(video, "id")))
-}
-
-/// Newest first.
-async fn videos_of(api: &Api, author: &Person) -> anyhow::Result<Vec<Value>> {
     let parameters = [("user_id", author.id.as_str()), ("token", &author.token)];
     let body = api.get("/douyin/publish/list/", &parameters).await?;
-    Ok(list(&body, "video_list").to_vec())
+    let video = list(&body, "video_list")
+        .iter()
+        .find(|video| video["title"] == title);
+    Ok(video.map(|video| number(video, "id")))
 }
 
 /// Likes or follows. Repeating it changes nothing.
@@ -287,20 +323,38 @@ async fn act(api: &Api, path: &str, person: &Person, what: (&str, &str)) -> anyh
         .context(path.to_owned())
 }
 
-async fn comment(api: &Api, author: &Person, video: &str, text: &str) -> anyhow::Result<()> {
-    let token = author.token.as_str();
-    let there = api
-        .get(
-            "/douyin/comment/list/",
-            &[("token", token), ("video_id", video)],
-        )
-        .await?;
-    if list(&there, "comment_list")
-        .iter()
-        .any(|comment| comment["content"] == text)
-    {
-        return Ok(());
+/// Adds the comments and the reply that the video lacks.
+async fn add_comments(
+    api: &Api,
+    people: &[Person],
+    clip: &Clip,
+    video: &str,
+) -> anyhow::Result<()> {
+    let token = named(people, &clip.author)?.token.as_str();
+    let parameters = [("token", token), ("video_id", video)];
+    // This list includes the replies.
+    let body = api.get("/douyin/comment/list/", &parameters).await?;
+    let existing = list(&body, "comment_list");
+    let find = |text: &str| existing.iter().find(|it| it["content"] == text);
+    let mut last = None;
+    for (name, text) in &clip.comments {
+        last = Some(match find(text) {
+            Some(found) => number(found, "id"),
+            None => comment(api, named(people, name)?, video, text).await?,
+        });
     }
+    if let Some(text) = clip.reply.as_deref().filter(|it| find(it).is_none()) {
+        let parent = last.context("a reply needs a comment")?;
+        let reply = json!({"text": text, "reply_to": parent});
+        let path = format!("/v1/videos/{video}/comments");
+        api.submit(&path, Some(token), &reply).await?;
+    }
+    Ok(())
+}
+
+/// Returns the id of the new comment.
+async fn comment(api: &Api, author: &Person, video: &str, text: &str) -> anyhow::Result<String> {
+    let token = author.token.as_str();
     let parameters = [
         ("token", token),
         ("video_id", video),
@@ -310,7 +364,7 @@ async fn comment(api: &Api, author: &Person, video: &str, text: &str) -> anyhow:
     api.post("/douyin/comment/action/", &parameters)
         .await?
         .done()
-        .map(drop)
+        .map(|body| number(&body["comment"], "id"))
         .context("commenting")
 }
 
@@ -367,6 +421,7 @@ mod tests {
             let title = &clip.title;
             assert!(clip.file.is_file(), "{title}");
             assert!((1..=100).contains(&title.chars().count()), "{title}");
+            assert!(clip.reply.is_none() || !clip.comments.is_empty(), "{title}");
             let writers = clip.comments.iter().chain(&clip.reports).map(|it| &it.0);
             for name in writers.chain(&clip.fans).chain([&clip.author]) {
                 assert!(PEOPLE.contains(&name.as_str()), "{title}: {name}");

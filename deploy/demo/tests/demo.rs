@@ -308,6 +308,9 @@ fn slow_the_documented_examples_work() {
         let stats = json(&format!("videos/{}/stats", id(&own["items"][0])));
         stats["like_count"] == 3 && stats["view_count"] == 3
     });
+    assert!(get(as_admin, "site").contains("This demo runs on three nodes"));
+    let comments = json(&format!("videos/{}/comments", id(&own["items"][0])));
+    assert_eq!(comments["items"][0]["reply_count"], 1, "{comments}");
     let hints: Vec<_> = guide.lines().filter(|it| it.contains("curl")).collect();
     let printed = demo.example("sh", &hints.join("\n"));
     assert_eq!(
