@@ -5,7 +5,7 @@ SHELL := /bin/bash
 .PHONY: help demo stop node-kill node-start bench release-tools compare release build check-web check test \
 	test-long test-debian explore foreign-s3 stores clients sim model-runs chaos chaos-profiles chaos-selftest \
 	mutants lint fmt docs book reference check-deps check-deploy rocksdb release-rocksdb deps packages \
-	check-packages demo-deps test-deps long-deps clean-data
+	check-packages demo-deps test-deps long-deps clean-data animation
 
 ifneq ($(shell uname -s),Linux)
 $(error yin builds only on Linux. Use a development container: see "Setup" in CONTRIBUTING.md)
@@ -199,6 +199,11 @@ docs: packages
 
 book:
 	@mdbook build docs
+
+# Needs the running demo.
+animation:
+	@$(ENV); YIN_APP_TOOLS=$$(tests/scripts/app-tools.sh) node tests/app/animation.mjs "$$(tests/scripts/chromium.sh)" \
+		docs/images/failover.gif
 
 reference: deps rocksdb
 	@$(ENV); UPDATE_EXPECT=1 cargo test --workspace --locked --lib --bin yin page_is_current
