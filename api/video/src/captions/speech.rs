@@ -19,6 +19,10 @@ const PAUSE_MS_MAX: u64 = 700;
 const HOLD_MS: u64 = 500;
 /// A bracket that stays open for longer does not begin the description of a sound.
 const DESCRIPTION_TOKENS_MAX: usize = 20;
+/// An isolated voiced part below this length may be music.
+const SHORT_PART_MS: u64 = 800;
+/// One below this length is more often a note than a word.
+const NOTE_MS: u64 = 400;
 
 struct Word {
     time: Range<u64>,
@@ -32,6 +36,18 @@ struct Word {
 pub(crate) fn whisper_language(tag: &str) -> Option<&str> {
     match primary(tag) {
         "" | "mul" | "und" => None,
+        // Models before large-v3 lack `yue`, and whisper.cpp then passes them the token for "translate".
+        "yue" => Some("zh"),
+        // Whisper has one code for the varieties of a language.
+        "arb" | "arz" | "apc" | "ary" => Some("ar"),
+        "pes" | "prs" => Some("fa"),
+        "swh" => Some("sw"),
+        "zsm" => Some("ms"),
+        // Deprecated codes, which Android and YouTube still use.
+        "in" => Some("id"),
+        "iw" => Some("he"),
+        "ji" => Some("yi"),
+        "mo" => Some("ro"),
         "fil" => Some("tl"),
         "jv" => Some("jw"),
         "nb" => Some("no"),
@@ -57,10 +73,7 @@ pub(crate) fn cues(speech: &Speech, language: &str, duration_ms: u64) -> Cues {
     }
     let mut next_ms = u64::MAX;
     // Whisper mixes both scripts of Chinese, and a prompt in one makes it omit sentences.
-    let is_simplified = primary(language) == "zh"
-        && !["Hant", "TW", "HK", "MO"]
-            .iter()
-            .any(|it| language.contains(it));
+    let is_simplified = is_simplified(language);
     for cue in cues.iter_mut().rev() {
         cue.end_ms = (cue.end_ms + HOLD_MS).min(std::mem::replace(&mut next_ms, cue.start_ms));
         cue.text = plain(&cue.text);
@@ -80,6 +93,16 @@ pub(crate) fn cues(speech: &Speech, language: &str, duration_ms: u64) -> Cues {
             end_ms,
         },
     )
+}
+
+/// Returns whether a BCP 47 tag stands for simplified Chinese characters. A script precedes a region, and overrides it.
+fn is_simplified(language: &str) -> bool {
+    let variety = language.split('-').nth(1);
+    match primary(language) {
+        "zh" => !matches!(variety, Some("Hant" | "TW" | "HK" | "MO")),
+        "yue" => matches!(variety, Some("Hans" | "CN")),
+        _ => false,
+    }
 }
 
 fn continues(cue: &Cue, time: &Range<u64>, text: &str) -> bool {
@@ -153,6 +176,7 @@ fn words(Speech { voiced, tokens, .. }: &Speech) -> Vec<Word> {
             words[at - 1].part = words[at].part;
         }
     }
+    postpone_words_on_music(&mut words, voiced);
     let mut previous = None;
     let mut earliest = 0;
     for word in &mut words {
@@ -169,17 +193,52 @@ fn words(Speech { voiced, tokens, .. }: &Speech) -> Vec<Word> {
     words
 }
 
+/// Moves the beginning of a sentence from short, isolated parts to the speech that continues it.
+///
+/// The detector mistakes some notes for a voice. Whisper hears the parts without their pauses, and spreads the first
+/// words over those notes. Dropping such parts instead would lose a lone "Yes."
+fn postpone_words_on_music(words: &mut [Word], voiced: &[Range<u64>]) {
+    let length = |part: &Range<u64>| part.end.saturating_sub(part.start);
+    let mut next_speech = None;
+    for group in words.chunk_by_mut(|a, b| a.part == b.part).rev() {
+        let last = group.last().expect("a chunk is not empty");
+        let part = &voiced[last.part];
+        let mut with_neighbours = voiced
+            .iter()
+            .take(last.part + 2)
+            .skip(last.part.saturating_sub(1));
+        let is_speech = with_neighbours.any(|it| {
+            length(it) >= SHORT_PART_MS
+                && it.start <= part.end + PAUSE_MS_MAX
+                && part.start <= it.end + PAUSE_MS_MAX
+        });
+        let is_complete = match length(part) < NOTE_MS {
+            true => ends_sentence(&last.text),
+            false => ends_clause(&last.text),
+        };
+        if is_speech || (is_complete && length(part) >= NOTE_MS) {
+            next_speech = Some(last.part);
+        } else if is_complete {
+            next_speech = None;
+        } else if let Some(next) = next_speech {
+            for word in group {
+                word.part = next;
+            }
+        }
+    }
+}
+
 /// Returns whether a character belongs to a script without spaces between words, from Thai on.
 fn is_wide(character: char) -> bool {
     matches!(character, '\u{e00}'..='\u{fff}' | '\u{3000}'..='\u{9fff}' | '\u{ff00}'..='\u{ffef}')
 }
 
 fn ends_sentence(text: &str) -> bool {
-    text.ends_with(['.', '?', '!', '。', '？', '！', '؟', '।'])
+    text.ends_with(['.', '?', '!', '。', '？', '！', '؟', '۔', '։', '।'])
 }
 
 fn ends_clause(text: &str) -> bool {
-    ends_sentence(text) || text.ends_with([',', '，', '、', ';', '；'])
+    ends_sentence(text) || text.ends_with([',', '，', '、', '،', ';', '；'])
 }
 
 #[cfg(test)]
@@ -231,10 +290,65 @@ mod tests {
     }
 
     #[test]
+    fn a_sentence_does_not_start_on_the_music_before_it() {
+        // What the detector reports for jazz, with speech from 6.3 s on.
+        let voiced = [1_150..1_470, 4_130..4_480, 6_310..8_930];
+        for (first, second, expected) in [
+            (" And", " so", "6310-9200 And so friends"),
+            (" And", " so,", "6310-9200 And so, friends"),
+            (" Yes.", " My", "1150-1970 Yes.|6310-9200 My friends"),
+        ] {
+            let tokens = [
+                (1_150, 1_500, first),
+                (4_130, 6_310, second),
+                (6_310, 8_700, " friends"),
+            ];
+            assert_eq!(shown("en", &voiced, &tokens), expected);
+        }
+    }
+
+    #[test]
+    fn short_utterances_keep_their_times() {
+        let countdown = [
+            (0, 500, " Two,"),
+            (2_000, 2_500, " one,"),
+            (4_000, 5_000, " go"),
+        ];
+        let end_of_phrase = [
+            (0, 1_000, " Come"),
+            (1_200, 1_500, " in"),
+            (4_000, 5_000, " now"),
+        ];
+        for (tokens, expected) in [
+            (countdown, "0-1000 Two,|2000-3000 one,|4000-5500 go"),
+            (end_of_phrase, "0-2000 Come in|4000-5500 now"),
+        ] {
+            let voiced = tokens.map(|it| it.0..it.1);
+            assert_eq!(shown("en", &voiced, &tokens), expected);
+        }
+    }
+
+    #[test]
+    fn languages_have_a_code_that_every_model_knows() {
+        for (tag, code) in [
+            ("yue", "zh"),
+            ("yue-Hant-HK", "zh"),
+            ("iw-IL", "he"),
+            ("pt-BR", "pt"),
+        ] {
+            assert_eq!(whisper_language(tag), Some(code));
+        }
+    }
+
+    #[test]
     fn chinese_has_the_script_of_its_language() {
         let voiced = [0..900, 950..1_000];
         let tokens = [(0, 500, "著名"), (500, 999, "工廠"), (999, 999, "。")];
-        assert_eq!(shown("zh", &voiced, &tokens), "0-1400 著名工厂。");
-        assert_eq!(shown("zh-TW", &voiced, &tokens), "0-1400 著名工廠。");
+        for language in ["zh", "zh-Hans-HK", "yue-CN"] {
+            assert_eq!(shown(language, &voiced, &tokens), "0-1400 著名工厂。");
+        }
+        for language in ["zh-TW", "zh-Hant-CN", "yue"] {
+            assert_eq!(shown(language, &voiced, &tokens), "0-1400 著名工廠。");
+        }
     }
 }
