@@ -23,6 +23,7 @@ mod mp4;
 mod pause;
 mod process;
 mod programs;
+mod provenance;
 mod samples;
 mod sandbox;
 mod sei;
@@ -47,5 +48,6 @@ pub use pause::pausable;
 pub use pixels::{
     COVER_HEIGHT_MAX, COVER_WIDTH_MAX, InvalidImage, Picture, avatar, background, poster,
 };
+pub use provenance::declares_ai;
 pub use sandbox::{ResourceLimits, limit_process};
 pub use sniff::{SNIFF_BYTES, sniff};

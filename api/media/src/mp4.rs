@@ -18,6 +18,7 @@ mod opening;
 mod oracle;
 mod outline;
 mod package;
+mod pcm;
 mod presentation;
 mod remux;
 mod sample_table;
@@ -27,7 +28,9 @@ mod track;
 
 pub(crate) use digest::digests;
 pub(crate) use moov::pauses_us;
+pub(crate) use outline::visit_boxes;
 pub(crate) use package::{frame_times_us, package};
+pub(crate) use pcm::restate_pcm;
 pub(crate) use remux::remux;
 pub(crate) use scan::read;
 pub use segments::{Segment, segments};

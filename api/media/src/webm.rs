@@ -18,4 +18,4 @@ mod tests;
 mod track;
 
 pub(crate) use remux::{digests, remux};
-pub(crate) use scan::{doc_type, read};
+pub(crate) use scan::{doc_type, read, visit_tags};

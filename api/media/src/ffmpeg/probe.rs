@@ -26,7 +26,7 @@ pub(super) const FRAMES_MAX: usize = 4_000_000;
 const DECODERS: &str = "h264,hevc,vp8,vp9,libvpx,libvpx-vp9,libdav1d,libaom-av1,mpeg1video,mpeg2video,mpeg4,msmpeg4,\
     msmpeg4v2,h263,mjpeg,gif,prores,dnxhd,dvvideo,rawvideo,qtrle,aac,aac_latm,ac3,eac3,mp2,mp2float,mp3,mp3float,\
     dca,wmav2,opus,libopus,vorbis,flac,alac,amrnb,amrwb,adpcm_ima_wav,adpcm_ima_qt,adpcm_ms,pcm_u8,pcm_s8,pcm_s16le,pcm_s16be,\
-    pcm_s24le,pcm_s24be,pcm_s32le,pcm_s32be,pcm_f32le,pcm_f32be,pcm_alaw,pcm_mulaw,pcm_bluray";
+    pcm_s24le,pcm_s24be,pcm_s32le,pcm_s32be,pcm_f32le,pcm_f32be,pcm_f64le,pcm_f64be,pcm_alaw,pcm_mulaw,pcm_bluray";
 
 /// The size, in pixels as displayed, and the duration of a video.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -125,7 +125,7 @@ impl Description {
         }
         let (_, audio) = stream.split_once(": Audio: ")?;
         // A transport stream may declare a stream without packets. One with another codec looks the same, and must fail.
-        if audio.contains(" 0 channels") && DECODERS.split(',').any(|it| audio.starts_with(it)) {
+        if audio.contains(" 0 channels") && has_decoder(audio) {
             return None;
         }
         let index = stream
@@ -236,6 +236,17 @@ impl Source<'_> {
     }
 }
 
+/// Returns whether one of [`DECODERS`] reads the audio stream with this description.
+fn has_decoder(description: &str) -> bool {
+    let decoder = match description.split([' ', ',']).next().unwrap_or_default() {
+        "dts" => "dca",
+        "amr_nb" => "amrnb",
+        "amr_wb" => "amrwb",
+        codec => codec,
+    };
+    DECODERS.split(',').any(|it| it == decoder)
+}
+
 async fn pauses(path: &Path, input: &Input) -> Result<Vec<Vec<Range<i64>>>, TranscodeError> {
     if input.kind().is_matroska() || matches!(input, Input::Unparsed { .. }) {
         return Ok(Vec::new());
@@ -313,8 +324,12 @@ impl Transcoder {
                 });
             }
         };
-        // ffmpeg calls the enabled tracks of a MOV default. In other containers, audio tracks are alternatives.
         let mut audio = found.audio;
+        // Cleaning has dropped such tracks from a parsed file. If no other track remains, the transcode must fail.
+        if matches!(input, Input::Unparsed { .. }) && audio.iter().any(|it| has_decoder(&it.1)) {
+            audio.retain(|it| has_decoder(&it.1));
+        }
+        // ffmpeg calls the enabled tracks of a MOV default. In other containers, audio tracks are alternatives.
         let is_default = |it: &(u32, String)| it.1.contains("(default)");
         audio.sort_by_key(|it| !is_default(it));
         let mixed = audio

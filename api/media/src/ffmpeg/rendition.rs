@@ -244,6 +244,8 @@ impl Transcoder {
         output: &Path,
         progress: &(dyn Fn(u8) + Sync),
     ) -> Result<Rendition, TranscodeError> {
+        let copy = sound::decodable_copy(input, output).await?;
+        let input = copy.as_ref().map_or(input, |it| &it.0);
         let mut plan = self.plan(input, target, output).await?;
         let encoded = ScratchFile::beside(output, "mp4");
         let mut reported = 0;

@@ -4,8 +4,10 @@
 //! stereo to 5.1, would restart the filter that pads the beginning.
 
 use std::ops::Range;
+use std::path::Path;
 
-use super::transcoder::OUTPUT;
+use super::error::TranscodeError;
+use super::transcoder::{OUTPUT, ScratchFile, in_background};
 
 /// The filter whose summary [`Loudness`] reads.
 pub(super) const METER: &str = "ebur128=framelog=verbose";
@@ -44,6 +46,16 @@ impl Loudness {
     pub(super) fn is_missing_in(self, output: Self, gain_db: f64) -> bool {
         output.0 < self.0 + gain_db - 20.0
     }
+}
+
+/// Returns a corrected copy of `input` beside `output`, if ffmpeg might misread its sound.
+pub(super) async fn decodable_copy(
+    input: &Path,
+    output: &Path,
+) -> Result<Option<ScratchFile>, TranscodeError> {
+    let input = input.to_owned();
+    let copy = ScratchFile::beside(output, "source");
+    in_background(move || Ok(crate::mp4::restate_pcm(&input, &copy.0)?.then_some(copy))).await
 }
 
 /// Returns the output options that write the part `span_us` of the audio streams with their times, and measure it.

@@ -97,6 +97,25 @@ impl Outline {
     }
 }
 
+/// Visits the name and the body of each complete top-level box. Unlike [`Outline::read`], accepts a truncated file.
+pub(crate) fn visit_boxes(
+    file: &mut File,
+    limits: &VideoLimits,
+    mut visit: impl FnMut(FourCc, Range<u64>),
+) -> Result<(), InvalidVideo> {
+    let bytes = file.seek(SeekFrom::End(0))?;
+    let mut headers = BoxHeaders::new(file)?;
+    let mut at = 0;
+    for _ in 0..limits.parts_max {
+        let Some((name, body)) = headers.part(at, bytes)?.filter(|it| it.1.end <= bytes) else {
+            break;
+        };
+        at = body.end;
+        visit(name, body);
+    }
+    Ok(())
+}
+
 /// Reads the body of a box. Its size must have been checked against the file and a limit.
 pub(super) fn body(file: &mut File, range: &Range<u64>) -> Result<Vec<u8>, InvalidVideo> {
     file.seek(SeekFrom::Start(range.start))?;

@@ -137,8 +137,8 @@ impl<'b> SampleScan<'b> {
         let times = self.times.get(&track.id).filter(|it| it.first < i64::MAX);
         times.is_some_and(|times| {
             let second = i64::from(track.timescale);
-            // Apple's AAC encoder adds 2,112 samples at any rate, and HE-AAC adds 118 ms.
-            let padding = 2_112.clamp(second / 8, second * 3 / 10);
+            // Apple's AAC encoder adds 2,112 samples at any rate, and TikTok's HE-AACv2 encoder 7,106.
+            let padding = 8_192.clamp(second / 8, second * 3 / 10);
             let (first, last) = match track.is_video {
                 true => (
                     times.first_end.saturating_sub(1).max(times.first),

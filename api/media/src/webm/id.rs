@@ -14,3 +14,4 @@ pub(super) const TICK_NS: u32 = 0x2A_D7B1;
 pub(super) const DURATION: u32 = 0x4489;
 pub(super) const TRACKS: u32 = 0x1654_AE6B;
 pub(super) const TRACK: u32 = 0xAE;
+pub(super) const TAGS: u32 = 0x1254_C367;

@@ -1,6 +1,7 @@
 //! Checks every element of a file, and derives its metadata.
 
 use std::fs::File;
+use std::ops::Range;
 
 use super::ebml::{Block, Elements, float, letters, number, parts, vint};
 use super::track::VideoTrack;
@@ -68,6 +69,30 @@ pub(crate) fn read(
         color: track.display.color,
         opening,
     })
+}
+
+/// Visits the body of each `Tags` element, up to where the file is truncated or corrupt.
+pub(crate) fn visit_tags(
+    file: &mut File,
+    limits: &VideoLimits,
+    mut visit: impl FnMut(Range<u64>),
+) -> Result<(), InvalidVideo> {
+    let mut elements = Elements::new(file, limits)?;
+    let mut walk = || {
+        while let Some((id, size)) = elements.next()? {
+            match (id, size) {
+                (id::SEGMENT, _) | (id::CLUSTER, None) => continue,
+                (id::TAGS, _) => visit(elements.at..elements.end(size)?),
+                _ => {}
+            }
+            elements.skip(size)?;
+        }
+        Ok(())
+    };
+    match walk() {
+        Err(error @ InvalidVideo::Unreadable { .. }) => Err(error),
+        _ => Ok(()),
+    }
 }
 
 #[derive(Default)]

@@ -336,6 +336,86 @@ async fn slow_the_sound_is_what_the_author_heard() {
     assert!(peak("in").abs_diff(peak("out")) <= 1);
 }
 
+#[test]
+fn the_priming_of_tiktoks_encoder_is_not_a_removed_part() {
+    let Some(ffmpeg) = ffmpeg() else { return };
+    let case = Case::new(&ffmpeg);
+    case.run(&format!(
+        "{} {TONE} -t 1 -ar 44100 {H264} -f mp4 in",
+        counter(10)
+    ));
+    for (skipped_samples, is_hidden) in [(7_106_u32, false), (9_000, true)] {
+        case.edit(|bytes| {
+            let at = boxes(bytes, b"elst")[1];
+            bytes[at + 12..][..4].copy_from_slice(&skipped_samples.to_be_bytes());
+        });
+        let clip = case.clip();
+        assert_eq!(clip.has_hidden_content, is_hidden);
+        assert_eq!(clip.plays_everywhere, !is_hidden);
+    }
+}
+
+/// Describes the little-endian mono sound of a MOV as ffmpeg 9 does in an MP4, which older versions cannot write.
+fn set_iso_pcm(bytes: &mut [u8], codec: &[u8; 4], bits: u8, rate: u32) {
+    let at = boxes(bytes, b"stsd")[1] + 8;
+    let size = u32::from_be_bytes(*bytes[at..].first_chunk().unwrap()) as usize;
+    let mut entry = codec.to_vec();
+    // One channel with 16 bits at 48 kHz, whatever the real format is.
+    entry.extend(
+        [0, 1, 0, 0, 0x1_0010, 0, 48_000 << 16]
+            .map(u32::to_be_bytes)
+            .concat(),
+    );
+    entry.extend(b"\0\0\0\x10srat\0\0\0\0");
+    entry.extend(rate.to_be_bytes());
+    entry.extend(b"\0\0\0\x0epcmC\0\0\0\0\x01");
+    entry.push(bits);
+    entry.resize(size - 4, 0);
+    bytes[at + 4..at + size].copy_from_slice(&entry);
+}
+
+#[tokio::test]
+async fn slow_pcm_in_mp4_keeps_its_pitch() {
+    let Some(ffmpeg) = ffmpeg() else { return };
+    let case = Case::new(&ffmpeg);
+    for (options, codec, bits, rate) in [
+        ("libx264 -c:a pcm_s24le", b"ipcm", 24, 96_000),
+        ("libx264 -c:a pcm_f32le", b"fpcm", 32, 48_000),
+        ("mpeg4 -c:a pcm_s32le", b"ipcm", 32, 48_000),
+    ] {
+        case.run(&format!(
+            "{} {TONE} -t 0.6 -c:v {options} -ar {rate} -f mov in",
+            counter(10)
+        ));
+        case.edit(|bytes| set_iso_pcm(bytes, codec, bits, rate));
+        case.transcode().await;
+        let samples = case.run("-i out -ss 0.2 -t 0.2 -ac 1 -f u8 -");
+        let rises = samples.windows(2).filter(|it| it[0] < 128 && it[1] >= 128);
+        let hertz = 5 * rises.count();
+        assert!(hertz.abs_diff(1_000) <= 10, "{options}: {hertz} Hz");
+    }
+}
+
+#[tokio::test]
+async fn slow_undecodable_sound_is_skipped_unless_there_is_no_other() {
+    let Some(ffmpeg) = ffmpeg() else { return };
+    let case = Case::new(&ffmpeg);
+    case.run(&format!(
+        "{} {TONE} -t 0.6 -map 0 -map 1 -map 1 -c:v prores -c:a pcm_s16le -disposition:a default -f mov in",
+        counter(10)
+    ));
+    let rename_first_track = |bytes: &mut Vec<u8>| {
+        let at = boxes(bytes, b"sowt")[0];
+        bytes[at - 4..at].copy_from_slice(b"apac");
+    };
+    case.edit(rename_first_track);
+    case.transcode().await;
+    assert_eq!(case.sound(), "#");
+    case.edit(rename_first_track);
+    let result = case.attempt(Target::default()).await;
+    assert!(matches!(result, Err(TranscodeError::Unsupported { .. })));
+}
+
 #[tokio::test]
 async fn slow_the_picture_is_what_the_author_saw() {
     let Some(ffmpeg) = ffmpeg() else { return };

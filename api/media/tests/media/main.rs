@@ -11,6 +11,7 @@ mod fidelity;
 mod files;
 mod hostile;
 mod phones;
+mod provenance;
 mod recipes;
 mod sandbox;
 mod tags;
