@@ -23,6 +23,7 @@ use serde_json::Value;
 use crate::federation::urls::{Local, Urls};
 use crate::service::identity::Identity;
 use crate::service::media_access::MediaUrls;
+use crate::service::video::labelled_title;
 
 /// The handle of the site's actor. No member's handle has a dot.
 pub(crate) const SITE_HANDLE: &str = "site.actor";
@@ -229,7 +230,9 @@ impl<'a, V: View> Documents<'a, V> {
         Ok(Note {
             language: Some(details.language).filter(|it| !it.is_empty()),
             like_count: item.favorite_count,
-            text: format!("{}\n\n{description}", item.title).trim().to_owned(),
+            text: format!("{}\n\n{description}", labelled_title(item))
+                .trim()
+                .to_owned(),
             published_ms: item.published.0,
             sensitive: item.access.labels.is_sensitive,
             hashtags: tags.into_iter().map(hashtag).collect(),

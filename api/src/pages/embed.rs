@@ -21,6 +21,7 @@ use crate::service::call::{Call, admit};
 use crate::service::identity::Identity;
 use crate::service::media_access::MediaUrls;
 use crate::service::session::Reader;
+use crate::service::video::labelled_title;
 
 /// The default limit of a frame's width and height, in pixels.
 const SIDE_MAX: u64 = 640;
@@ -33,7 +34,7 @@ pub(crate) async fn page(State(app): State<App>, head: Parts) -> Response {
         let hosts = format!("'self' {}/ {}/", call.base().as_str(), call.site().as_str());
         Ok::<_, ApiError>((
             hosts,
-            escape_html(&item.title),
+            escape_html(&labelled_title(&item)),
             player(&call, &reader, &item)?,
         ))
     };
@@ -90,12 +91,12 @@ pub(crate) async fn oembed(State(app): State<App>, head: Parts) -> Response {
         let (reader, item) = find_embeddable(&call, &address).await?;
         let limit = |name| parameter(&head, name)?.parse().ok().filter(|it| *it > 0);
         let (width, height) = frame_size(&item, ["maxwidth", "maxheight"].map(limit));
-        let [source, title] =
-            [&url::embed_page(call.site(), &item), &item.title].map(|it| escape_html(it));
+        let [source, title] = [&url::embed_page(call.site(), &item), &labelled_title(&item)]
+            .map(|it| escape_html(it));
         let mut body = json!({
             "version": "1.0",
             "type": "video",
-            "title": item.title,
+            "title": labelled_title(&item),
             "author_name": author_name(&item.author),
             "author_url": url::user_page(call.site(), &item.author.name),
             "provider_name": Identity::read(&reader.view)?.name,
@@ -178,7 +179,7 @@ fn player(call: &Call, reader: &Reader, item: &VideoItem) -> Result<String, ApiE
         urls.url("video", item, item.playable()),
         urls.url("cover", item, &item.cover),
         url::video_page(call.site(), item),
-        item.title.clone(),
+        labelled_title(item),
         label(&item.author),
         Identity::read(&reader.view)?.name,
     ]

@@ -27,6 +27,7 @@ use crate::service::identity::Identity;
 use crate::service::media_access::MediaUrls;
 use crate::service::search::{SearchRequest, Target};
 use crate::service::user;
+use crate::service::video::labelled_title;
 
 /// The number of videos in a feed, and of the newest ones from which they are chosen.
 const FEED_VIDEOS: usize = 30;
@@ -197,7 +198,7 @@ fn rss(
         let source = urls.url("video", item, file);
         let bytes = file.bytes.to_string();
         let date = DateTimePrinter::new().timestamp_to_rfc9110_string(&published(item));
-        text(out, "title", &item.title)?;
+        text(out, "title", &labelled_title(item))?;
         text(out, "link", &page)?;
         text(out, "guid", &page)?;
         text(out, "pubDate", &date.map_err(io::Error::other)?)?;
@@ -266,7 +267,7 @@ fn url_set(
             "video:thumbnail_loc",
             &urls.url("cover", item, &item.cover),
         )?;
-        text(out, "video:title", &item.title)?;
+        text(out, "video:title", &labelled_title(item))?;
         // The limit of the schema.
         text(
             out,

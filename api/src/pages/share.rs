@@ -31,6 +31,7 @@ use crate::service::call::{Call, admit};
 use crate::service::identity::Identity;
 use crate::service::media_access::MediaUrls;
 use crate::service::session::Reader;
+use crate::service::video::labelled_title;
 use crate::service::{ranking, user};
 use crate::v1::source::sources;
 
@@ -91,7 +92,7 @@ pub(crate) async fn video(State(app): State<App>, head: Parts) -> HandlerResult 
         let urls = MediaUrls::of(&call, &reader.view, None, std::slice::from_ref(&item))?;
         let description = summary(&reader.view, &item)?;
         let mut content = Content {
-            title: Some(item.title.clone()),
+            title: Some(labelled_title(&item)),
             description: Some(description.clone()),
             tags: Vec::from_iter(first_video(&app, &reader.view, &urls, &item)),
             body: None,
@@ -188,7 +189,7 @@ fn linked_data(
     let mut data = json!({
         "@context": "https://schema.org",
         "@type": "VideoObject",
-        "name": item.title,
+        "name": labelled_title(item),
         "description": description,
         "url": url::video_page(site, item),
         "embedUrl": url::embed_page(site, item),

@@ -27,9 +27,9 @@ use model::engine::level;
 use model::id::UserId;
 use model::privacy::visibility::{Audience, Labels};
 use model::privacy::{Sharing, WithLink};
-use model::video::Publish;
 use model::video::details::Changes;
 use model::video::media::Need;
+use model::video::{Publish, VideoItem};
 use raft::interface::Written;
 use sha2::{Digest as _, Sha256};
 use storage::breaker::OUTAGE_AFTER;
@@ -76,6 +76,19 @@ pub(crate) fn checked_title(app: &App, title: &str) -> Result<String, ApiError> 
     let title = title.trim();
     check_line("title", title, TITLE_CHARACTERS_MAX)?;
     app.filtered("title", title.to_owned(), |words| words.titles)
+}
+
+/// Returns the title for other sites and programs, which can show the label `ai_generated` only as text.
+pub(crate) fn labelled_title(item: &VideoItem) -> String {
+    let title = &item.title;
+    if !item.access.labels.is_ai_generated {
+        return title.clone();
+    }
+    // The reader's language is unknown. This wording is both Chinese and Japanese.
+    match title.contains(|it| matches!(it, '\u{4e00}'..='\u{9fff}')) {
+        true => format!("[AI 生成] {title}"),
+        false => format!("[AI-generated] {title}"),
+    }
 }
 
 /// Publishes the video in `request`. `begin` creates the form from the request's head. After an error, nothing
@@ -385,7 +398,7 @@ impl<F: UploadForm> Upload<F> {
         &mut self,
         caller: Caller,
         mut sharing: Sharing,
-        labels: Labels,
+        mut labels: Labels,
         dates: Dates,
     ) -> Result<(Operation, StoredVideo), ApiError> {
         self.rejection.take().map_or(Ok(()), Err)?;
@@ -414,6 +427,7 @@ impl<F: UploadForm> Upload<F> {
         let stored = video
             .store(&call.app.uploads, &call.trace, &options, trim)
             .await?;
+        labels.is_ai_generated |= stored.declares_ai;
         sharing.link = new_link(&call.app);
         // The site that it comes from may have withheld the parts which this one cannot remove.
         if source.is_some() && stored.properties.need == Need::Exposed {

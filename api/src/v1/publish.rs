@@ -61,6 +61,7 @@ struct NewVideo {
     comments_enabled: Option<bool>,
     #[schema(nullable = false)]
     sensitive: Option<bool>,
+    /// A file whose metadata declares it AI-generated gets this label regardless.
     #[schema(nullable = false)]
     ai_generated: Option<bool>,
     /// Only frames that begin at or after this time are published. Requires the feature `conversion`.
@@ -238,18 +239,18 @@ pub(super) async fn upload_video(State(api): State<V1>, request: Request) -> Han
         let texts = BTreeMap::new();
         Ok(Form { call, texts })
     };
-    let (Form { call, .. }, caller, written) =
-        if content_type(request.headers()).starts_with("application/json") {
-            publish_upload(&api, request).await?
-        } else {
-            publish(&api.app, request, form).await?
-        };
-    let Reply::Published { video, .. } = written.reply else {
-        return Err(call.unexpected(&written.reply));
+    let (form, caller, written) = if content_type(request.headers()).starts_with("application/json")
+    {
+        publish_upload(&api, request).await?
+    } else {
+        publish(&api.app, request, form).await?
     };
-    Ok(created(
-        &Video::written(&call, caller, &written, video).await?,
-    ))
+    let Reply::Published { video, .. } = written.reply else {
+        return Err(form.call.unexpected(&written.reply));
+    };
+    let (_, requested) = form.choices()?;
+    let video = Video::written(&form.call, caller, &written, video).await?;
+    Ok(created(&video.with_label_reason(requested)))
 }
 
 async fn publish_upload(api: &V1, request: Request) -> Result<(Form, Caller, Written), ApiError> {

@@ -93,6 +93,11 @@ pub(super) struct Video {
     comments_enabled: bool,
     /// Known values: `sensitive`, `ai_generated`.
     labels: Vec<&'static str>,
+    /// Only in the response to publishing, if the video has the label `ai_generated` although the request did not set
+    /// it. Known value: `file_metadata` (the file declares that it was made with AI).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    label_reason: Option<&'static str>,
     /// From 0 to 100. Only while `processing`, and not in lists.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -243,6 +248,7 @@ impl Video {
             progress_percent: None,
             failure_reason,
             warning: None,
+            label_reason: None,
             thumbnail_url: thumbnail.map(|it| urls.url("cover", &item, it)),
             audience: AUDIENCES.name(item.access.audience),
             comments_enabled: !item.access.comments_off,
@@ -306,6 +312,15 @@ impl Video {
             progress_percent,
             ..Self::new(call, &reader.view, &urls, item, marks)?
         })
+    }
+
+    /// Explains the label of a new video whose uploader has asked only for `requested`.
+    pub(super) fn with_label_reason(self, requested: Labels) -> Self {
+        let is_added = self.labels.contains(&"ai_generated") && !requested.is_ai_generated;
+        Self {
+            label_reason: is_added.then_some("file_metadata"),
+            ..self
+        }
     }
 
     /// Reads the video `id` after the caller has written it.

@@ -226,11 +226,15 @@ async fn every_address_takes_replies_and_a_video_lists_those_that_peers_can_fetc
     assert_eq!(site.mei.list(&replies, "/text").await, ["hi"]);
     ann.gets(202, "Like", page("/v/")).await;
     site.mei
-        .send(&format!("PATCH {}", site.video), json!({"language": "de"}))
+        .send(
+            &format!("PATCH {}", site.video),
+            json!({"language": "de", "ai_generated": true}),
+        )
         .await
         .is(200);
     let note = site.document(&site.note).await.is(200);
     assert_eq!(note["replies"]["items"], json!(expected));
     assert_eq!(note["likes"]["totalItems"], 1);
     assert_eq!(note["contentMap"]["de"], note["content"]);
+    assert!(text(&note["content"]).starts_with("<p>[AI-generated] "));
 }

@@ -100,6 +100,29 @@ async fn authors_and_the_site_opt_out_and_unlisted_videos_are_only_embedded() {
 }
 
 #[tokio::test]
+async fn the_ai_label_precedes_every_title() {
+    let (_cluster, guest) = start(1).await;
+    let anna = guest.register("anna").await;
+    for (title, label) in [
+        ("Flying #cats", "[AI-generated]"),
+        ("飞 #cats", "[AI 生成]"),
+    ] {
+        let video = anna.publish(title).await;
+        anna.send(&format!("PATCH {video}"), json!({"ai_generated": true}))
+            .await
+            .is(200);
+        let page = video.replace("/videos/", "/v/");
+        let embed = video.replace("/videos/", "/embed/");
+        let oembed = format!("/oembed?url={page}");
+        for path in LISTS.into_iter().chain([&*page, &*embed, &*oembed]) {
+            let text = guest.client.get(path).await.text;
+            let labelled = text.matches(&format!("{label} {title}")).count();
+            assert_eq!(labelled, text.matches(title).count().max(1), "{text}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn a_hostile_title_stays_text() {
     let (_cluster, guest) = start(1).await;
     let title = "</script>]]>\"&<b>{body}\u{ffff} #cats";

@@ -10,6 +10,8 @@ use model::engine::level;
 use model::time::{AdvanceClock, Timestamp};
 use raft::clock::{Clock, SystemClock};
 use reqwest::header::{HeaderMap, HeaderName};
+use reqwest::multipart::{Form, Part};
+use serde_json::json;
 use storage::blob::{Blobs as _, ByteRange};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -100,6 +102,36 @@ impl Tus {
         phone.write_all(start.as_bytes()).await.unwrap();
         phone
     }
+}
+
+#[tokio::test]
+async fn a_file_that_declares_ai_is_labelled_however_it_arrives() {
+    let file = [H264, b"\0\0\0\x1dudta", br#"{"aigc_label_type":1}"#].concat();
+    let tus = Tus::begin_in(start(1).await.0, file.len(), &file).await;
+    assert_eq!(
+        tus.publish(0).await.is(201)["label_reason"],
+        "file_metadata"
+    );
+
+    let anna = &tus.1;
+    let form = |name: &'static str| {
+        Form::new()
+            .text("title", "t")
+            .part(name, Part::bytes(file.clone()))
+    };
+    for (name, value, reason) in [
+        ("ai_generated", "true", None),
+        ("ai_generated", "false", Some("file_metadata")),
+        ("import_key", "tiktok:1", Some("file_metadata")),
+    ] {
+        let video = anna.upload(form("file").text(name, value)).await.is(201);
+        assert_eq!(video["label_reason"], json!(reason), "{name}={value}");
+    }
+    let user = anna.user.as_ref().unwrap();
+    let douyin = form("data").text("token", user.token.clone());
+    anna.client.upload(douyin).await.ok();
+    let videos = format!("/users/{}/videos", user.id);
+    assert_eq!(anna.list(&videos, "/labels/0").await, ["ai_generated"; 5]);
 }
 
 #[tokio::test]

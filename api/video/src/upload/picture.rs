@@ -81,6 +81,22 @@ impl Pictures {
         input.map_err(|reason| rejected(&reason))
     }
 
+    /// Returns whether an upload declares itself AI-generated; see [`media::declares_ai`].
+    pub(crate) async fn declares_ai(
+        &self,
+        video: &Path,
+        kind: Container,
+    ) -> Result<bool, ApiError> {
+        let slot = Arc::clone(&self.cleaning).acquire_owned().await;
+        let path = video.to_owned();
+        let search = move || {
+            let _slot = slot;
+            media::declares_ai(&path, kind)
+        };
+        let found = runtime::run(&self.blocking, search).await?;
+        found.map_err(|reason| rejected(&reason))
+    }
+
     /// Checks a file that only ffmpeg reads. Returns `None` if this node cannot do that now: the transcoder then does.
     pub(crate) async fn examine(&self, video: &Path) -> Result<Option<Dimensions>, ApiError> {
         let Some(transcoder) = self.cover_worker.transcoder() else {

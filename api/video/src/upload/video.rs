@@ -128,6 +128,8 @@ pub struct StoredVideo {
     pub properties: Properties,
     /// The cover is provisional.
     pub needs_cover: bool,
+    /// The metadata of the upload declared it AI-generated.
+    pub declares_ai: bool,
     /// The local copies, for the cache.
     pub(crate) video_file: TempPath,
     pub(crate) cover_bytes: Bytes,
@@ -174,6 +176,7 @@ impl ReceivedVideo {
         let pictures = &uploads.parts.pictures;
         let scratch = uploads.spool.scratch()?;
         let (input, examined) = self.check(uploads).await?;
+        let declares_ai = pictures.declares_ai(&self.file.path, input.kind()).await?;
         let mut cleaned = self.file.path;
         let mut clip = None;
         let mut properties = withheld(examined.unwrap_or_default());
@@ -224,6 +227,7 @@ impl ReceivedVideo {
                 cover,
                 properties,
                 needs_cover,
+                declares_ai,
                 video_file: cleaned,
                 cover_bytes,
             }),
