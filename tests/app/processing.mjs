@@ -55,7 +55,8 @@ export async function processingStory({ browser, home, out, sample, step }) {
     );
     ffmpeg("-ss 1 -i whole.mp4 -t 2 -c copy edited.mp4");
     // As in a part of a live stream, its times do not begin at 0.
-    ffmpeg("-i whole.mp4 -c copy -output_ts_offset 2 -movflags frag_keyframe+frag_discont+delay_moov late.mp4");
+    const late = "-output_ts_offset 2 -movflags frag_keyframe+frag_discont+delay_moov+use_metadata_tags";
+    ffmpeg(`-i whole.mp4 -c copy ${late} -metadata aigc_info={"aigc_label_type":1} late.mp4`);
     await ada.page.locator("input[type=file]").setInputFiles(`${out}/late.mp4`);
     await ada.page.getByLabel("Title").fill("Trimmed");
     for (const [handle, ms, isWhite] of [
@@ -85,6 +86,12 @@ export async function processingStory({ browser, home, out, sample, step }) {
         assert.deepEqual(corners(`-ignore_editlist 1 -i ${url}`), Array(50).fill(false));
       assert.deepEqual(corners(`-f jpeg_pipe -i ${cover_url}`), [false]);
     }
+  });
+
+  await step("her trimmed file declared itself AI-generated, so she is told of its label", async () => {
+    await ada.page.getByText("the file says that it was made with AI").waitFor();
+    await ada.menu("Profile").click();
+    await ada.page.getByRole("link", { name: "Trimmed AI-generated" }).waitFor();
   });
   ada.hasNoErrors(400, 404);
   await ada.context.close();

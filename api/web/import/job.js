@@ -20,7 +20,8 @@ const BLANK = { step: "choosing", failure: null };
 
 /**
  * `step` is `"choosing"`, `"reading"`, `"reviewing"`, `"sending"` or `"done"`. From the third on, there are the results
- * of `plan`, `usage`, and the `choices` of audiences. Items get `isExcluded`, `isDone`, `failure` and `warning`.
+ * of `plan`, `usage`, and the `choices` of audiences. Items get `isExcluded`, `isDone`, `declaresAi`,
+ * `failure` and `warning`.
  * `batch` has the items of the last start, and `current` is being sent.
  */
 export const job = accountStore(BLANK);
@@ -118,6 +119,7 @@ async function sendItem(item, context) {
     const { response } = await request("POST", "v1/videos", { "Content-Type": "application/json" }, body);
     Object.assign(item, { id: response.id, audience: response.audience, status: response.status });
     if (response.warning === "hidden_content") item.warning = "upload.hiddenContent";
+    item.declaresAi = response.label_reason === "file_metadata";
     keep(PENDING, null);
   }
   for (; item.tracks.length > 0; item.tracks.shift()) {

@@ -207,7 +207,7 @@ function Done({ items, batch }) {
       </header>
     `
     }
-    <${Items} items=${items.filter((item) => item.failure || item.warning)} />
+    <${Items} items=${items.filter((item) => item.failure || item.warning || item.declaresAi)} />
   `;
 }
 
@@ -243,6 +243,7 @@ function Item({ item, isSelectable }) {
             <${Icon} name=${AUDIENCES[audience]} />
             ${[t(`audience.${audience}`), video.time && day(video.time), sizeOf(file.size)].filter(Boolean).join(" · ")}
           </small>
+          ${item.declaresAi && html`<small>${t("upload.aiDeclared")}</small>`}
           ${problem && html`<small class="is-grave">${problem}</small>`}
         </span>
       <//>

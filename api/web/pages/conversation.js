@@ -14,6 +14,7 @@ import { moment } from "../lib/times.js";
 import { isVeiled } from "../lib/video.js";
 import { Avatar } from "../ui/avatar.js";
 import { Composer } from "../ui/composer.js";
+import { AiLabel } from "../ui/ai_label.js";
 import { Cover } from "../ui/cover.js";
 import { html } from "../ui/html.js";
 import { Icon, Spinner } from "../ui/icon.js";
@@ -231,6 +232,7 @@ function SharedVideo({ loaded }) {
   return html`
     <a class="shared ${isVeiled(video) ? "is-veiled" : ""}" href="#/video/${video.id}">
       <${Cover} video=${video} loading="lazy" />
+      <${AiLabel} video=${video} />
       <${Icon} name="play" />
       <span><${UserLine} as="b" text=${video.title} /><${UserLine} text=${nameOf(video.author)} /></span>
     </a>

@@ -9,6 +9,7 @@ import { goBack, rename } from "../lib/route.js";
 import { short, t } from "../lib/texts.js";
 import { clock } from "../lib/times.js";
 import { AUDIENCES, isVeiled, statusOf, viewsOf } from "../lib/video.js";
+import { AiLabel } from "../ui/ai_label.js";
 import { Avatar } from "../ui/avatar.js";
 import { Cover } from "../ui/cover.js";
 import { html } from "../ui/html.js";
@@ -38,6 +39,7 @@ function Tile({ video, to, hasTitle }) {
       <a href="#${to(video.id)}" class=${isVeiled(video) ? "is-veiled" : ""}>
         <${Cover} video=${video} alt=${video.title} loading="lazy" />
         ${text && html`<strong><${Icon} name=${icon} />${t(text)}</strong>`}
+        <${AiLabel} video=${video} />
         <span>
           <${Icon} name="play" />${short(viewsOf(video))}
           ${audience && html`<i role="img" aria-label=${t(`badge.${video.audience}`)}><${Icon} name=${audience} /></i>`}

@@ -108,6 +108,7 @@ function Row({ video, isSelected, onToggle }) {
         <span>
           <${UserLine} as="b" text=${video.title} />
           <small><${Icon} name=${video.publish_at ? "clock" : AUDIENCES[audience]} />${t(`audience.${audience}`)} · ${time}</small>
+          ${video.labels.includes("ai_generated") && html`<small><${Icon} name="sparkle" />${t("badge.ai_generated")}</small>`}
           ${STATUSES[video.status] && html`<small class="is-grave">${t(STATUSES[video.status][1])}</small>`}
         </span>
       </label>

@@ -282,6 +282,7 @@ function Done({ video }) {
       ${hint && hint !== "audienceHint.public" && html`<p>${t(hint)}</p>`}
       ${video.publish_at && html`<p>${t("schedule.until", { time: moment(video.publish_at) })}</p>`}
       ${video.warning === "hidden_content" && html`<p class="warning" role="alert">${t("upload.hiddenContent")}</p>`}
+      ${video.label_reason === "file_metadata" && html`<div class="note" role="status"><${Icon} name="sparkle" />${t("upload.aiDeclared")}</div>`}
       <${Processing} video=${video} />
       <div class="buttons">
         ${isReady && html`<a class="button main" href="#/video/${video.id}" onClick=${resetUpload}>${t("watchIt")}</a>`}
