@@ -90,6 +90,7 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Upload, Required,  WRITE,    || routes!(me::set_avatar)),
     endpoint(Write,  Required,  WRITE,    || handler!(me::delete_avatar)),
     endpoint(Write,  Required,  SESSION,  || handler!(me::set_language)),
+    endpoint(Login,  Required,  SESSION,  || handler!(account::change_name)),
     endpoint(Login,  Required,  SESSION,  || handler!(account::change_password)),
     endpoint(Login,  Required,  SESSION,  || handler!(account::create_recovery_codes)),
     endpoint(Login,  Required,  SESSION,  || routes!(account::set_email)),

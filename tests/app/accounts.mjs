@@ -166,6 +166,16 @@ export async function accountStory({ browser, home, out, sample, step }) {
     // Her name is filled in.
     await fay.submit({ Password: FOURTH });
     await fay.sees("No conversations yet");
+
+    // She changes her name here, and the other browser learns it.
+    await fay.open("#/settings/profile");
+    await fay.button("Change user name").click();
+    await fay.field("New user name").fill("fay");
+    await fay.field("Password").fill(FOURTH);
+    await look("rename");
+    await loseResponse(fay, "me/name", () => fay.field("Password").press("Enter"));
+    await fay.reads("You can change it again on");
+    await away.page.waitForFunction(() => JSON.parse(localStorage.getItem("yin.account")).name === "fay");
     fay.hasNoErrors(400, 401, 403, 404, 409);
     away.hasNoErrors();
     for (const { context } of [fay, away]) await context.close();

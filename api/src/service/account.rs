@@ -1,13 +1,15 @@
-//! Password changes, recovery codes, the email address, and password resets.
+//! Changes of the name and the password, recovery codes, the email address, and password resets.
 //!
 //! Every password check here counts against the same limit as logins for that name.
 use api_common::http::error::{ApiError, Code};
 use lettre::Address;
+use model::account::rename::ChangeName;
 use model::account::{
     self, ChangePassword, CodeHash, IssueResetCode, Recovery, ResetPassword, SecureAccount,
     SetEmail, SetRecoveryCodes, VerifyEmail, profile, provider, user,
 };
 use model::engine::command::Reply;
+use model::federation::member;
 use model::id::UserId;
 use model::privacy::deletion::DeleteAccount;
 use model::time::Timestamp;
@@ -21,14 +23,46 @@ use crate::service::codes;
 use crate::service::identity::Identity;
 use crate::service::login::attempts;
 use crate::service::login::attempts::PendingLogin;
+use crate::service::names;
 use crate::service::session::Caller;
-use crate::service::text::Input;
+use crate::service::text::{Input, check_direction, check_line};
 use crate::service::user::{
-    PASSWORD_CHARACTERS_MAX, check_new_password, hash_password, id_of, unusable_hash,
+    NAME_CHARACTERS_MAX, PASSWORD_CHARACTERS_MAX, check_new_password, hash_password, owner_of,
+    unusable_hash,
 };
 
 /// The longest address that SMTP can carry (RFC 5321, section 4.5.3.1.3).
 const EMAIL_BYTES_MAX: usize = 254;
+
+/// Replaces the caller's name, under the rules for that of a new account.
+pub(crate) async fn change_name(
+    call: &Call,
+    caller: Caller,
+    name: Input<'_>,
+    password: Input<'_>,
+) -> Result<Written, ApiError> {
+    let field = name.field;
+    let name = name.value.trim();
+    check_line(field, name, NAME_CHARACTERS_MAX)?;
+    check_direction(field, name)?;
+    let verified_hash = confirm_password(call, caller, password).await?;
+    let view = call.read_locally().await?.view;
+    if user::named(&view, name)? != Some(caller.user) {
+        names::check_allowed(&call.app, &view, Input::new(field, name))?;
+    }
+    let current = name_of(&view, caller.user)?;
+    let handle = member::of(&view, caller.user)?.map(|it| it.handle);
+    let change = ChangeName {
+        verified_hash,
+        name: name.to_owned(),
+        forms: names::forms_of_change(&view, name, &current, handle.as_deref())?,
+    };
+    drop(view);
+    let written = call.write(Some(caller.token), change.into()).await?;
+    attempts::registered(&call.app, name, call.origin.address);
+    tracing::info!(target: "audit", user = caller.user.0, "a user name was changed");
+    Ok(written)
+}
 
 /// Replaces the caller's password, and ends all other sessions.
 pub(crate) async fn change_password(
@@ -232,7 +266,7 @@ async fn mail_reset_code(
         .read(Consistency::Session(None), timeout)
         .await?
         .view;
-    let Some(user) = id_of(&view, name)? else {
+    let Some(user) = owner_of(&view, name)? else {
         return Ok(());
     };
     let mailed_to = account::recovery(&view, user)?.email;
@@ -318,7 +352,7 @@ async fn check_code(
     let view = call.read_behind_barrier().await?.view;
     let hash = codes::hash(code.value);
     let now = model::time::log_time(&view)?;
-    match id_of(&view, name)? {
+    match owner_of(&view, name)? {
         Some(user) if accepts(&account::recovery(&view, user)?, hash, now) => Ok((user, hash)),
         _ => Err(ApiError::invalid(
             Code::InvalidCode,

@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use anyhow::bail;
+use api_common::http::error::{ApiError, Code};
 use futures_util::future::BoxFuture;
 use jobs::{Job, Progress, Spec};
 use model::account::registration::{self, IndexNames, NameForms};
@@ -18,6 +19,9 @@ use raft::replica::Replica;
 use sha2::{Digest, Sha256};
 use unicode_normalization::UnicodeNormalization;
 use unicode_security::skeleton;
+
+use crate::service::app::App;
+use crate::service::text::Input;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The number of names in one command.
@@ -71,8 +75,49 @@ pub(crate) fn forms(view: &impl View, name: &str) -> Result<NameForms, Fault> {
     Ok(NameForms { own, conflicting })
 }
 
+/// Like [`forms`], for a user who has the name `current`, and perhaps a `handle`.
+pub(super) fn forms_of_change(
+    view: &impl View,
+    name: &str,
+    current: &str,
+    handle: Option<&str>,
+) -> Result<NameForms, Fault> {
+    let mut forms = forms(view, name)?;
+    let held = [current].into_iter().chain(handle);
+    let exempt: Vec<_> = held
+        .filter(|it| may_resemble(name, it))
+        .flat_map(own_forms)
+        .collect();
+    forms.conflicting.retain(|it| !exempt.contains(it));
+    // An imported or assigned name may not have taken its forms yet.
+    forms.own.extend(own_forms(current));
+    Ok(forms)
+}
+
+/// Rejects a new name or handle that has a sensitive word, or is reserved. Names are never masked.
+pub(crate) fn check_allowed(app: &App, view: &impl View, name: Input<'_>) -> Result<(), ApiError> {
+    app.filtered(name.field, name.value.to_owned(), |words| words.names)?;
+    if is_reserved(view, name.value)? {
+        return Err(ApiError::from(Code::NameReserved).about(name.field));
+    }
+    Ok(())
+}
+
+/// Returns whether the owner of `held` may take `name` if the two look alike.
+///
+/// ASCII names can share their forms. The owner of `b0b` must not use that to take `bob` with a Cyrillic letter.
+fn may_resemble(name: &str, held: &str) -> bool {
+    let keeps_shape = |(new, old): (char, char)| {
+        new.eq_ignore_ascii_case(&old) || !(new.is_ascii() || "01I|".contains(old))
+    };
+    name.is_ascii()
+        || !held.is_ascii()
+        || canonical_name(name) == canonical_name(held)
+        || (name.chars().count() == held.len() && name.chars().zip(held.chars()).all(keeps_shape))
+}
+
 /// Returns whether `name` looks like one in the setting `names.reserved`.
-pub(crate) fn is_reserved(view: &impl View, name: &str) -> Result<bool, Fault> {
+fn is_reserved(view: &impl View, name: &str) -> Result<bool, Fault> {
     let own = skeletons(name);
     let list = site::value(view, &site::RESERVED_NAMES)?.unwrap_or_default();
     let mut reserved = list.split(',').flat_map(skeletons);

@@ -8,7 +8,7 @@ use model::account::login::{Challenge, Proof};
 use model::account::methods::{self, ExternalIdentity};
 use model::account::registration::Register;
 use model::account::user::{self, Profile};
-use model::account::{provider, registration};
+use model::account::{provider, registration, rename};
 use model::engine::command::Reply;
 use model::engine::view::View;
 use model::error::Fault;
@@ -23,7 +23,7 @@ use crate::service::session::NewToken;
 use crate::service::text::{Input, check_direction, check_line, check_password};
 use crate::service::{codes, names};
 
-const NAME_CHARACTERS_MAX: usize = 32;
+pub(super) const NAME_CHARACTERS_MAX: usize = 32;
 pub(crate) const PASSWORD_CHARACTERS_MAX: usize = 128;
 /// Applies to passwords that are set through `/v1`. The Douyin contract has no minimum.
 pub(crate) const PASSWORD_CHARACTERS_MIN: usize = 8;
@@ -51,22 +51,28 @@ pub(crate) fn named(
     viewer: Option<UserId>,
     name: &str,
 ) -> Result<Option<Profile>, Fault> {
-    if let Some(id) = id_of(view, name)? {
-        return user::profile(view, viewer, id);
-    }
-    match member::by_handle(view, name)? {
-        Some(id) if member::is_federated(view, id)? => user::profile(view, viewer, id),
-        _ => Ok(None),
-    }
-}
-
-/// Returns the user with this name, even a hidden one.
-pub(crate) fn id_of(view: &impl View, name: &str) -> Result<Option<UserId>, Fault> {
     // Normalizing a long text is expensive.
     if name.len() > INPUT_BYTES_MAX {
         return Ok(None);
     }
-    user::named(view, name.trim())
+    if let Some(id) = user::named(view, name.trim())? {
+        return user::profile(view, viewer, id);
+    }
+    match member::by_handle(view, name)? {
+        // A former name does not lead to the new one, even if it remains the handle.
+        Some(id) if member::is_federated(view, id)? && !user::is_barred(view, name)? => {
+            user::profile(view, viewer, id)
+        }
+        _ => Ok(None),
+    }
+}
+
+/// Returns the user with this current or previous name, even a hidden one. The response must not reveal the result.
+pub(super) fn owner_of(view: &impl View, name: &str) -> Result<Option<UserId>, Fault> {
+    if name.len() > INPUT_BYTES_MAX {
+        return Ok(None);
+    }
+    rename::owner(view, name.trim())
 }
 
 /// Validates the name and the password, creates the account, and logs it in.
@@ -101,15 +107,11 @@ pub(crate) async fn register(
     })?;
     // Names are never released, so even a stale view can save the cost of a hash.
     let known = call.read_locally().await?;
-    if user::account(&known.view, name)?.is_some() {
+    if user::is_taken(&known.view, name)? {
         return Err(ApiError::from(Code::NameTaken).about(field));
     }
     check_direction(field, name)?;
-    // Names are rejected or accepted, never masked.
-    app.filtered(field, name.to_owned(), |words| words.names)?;
-    if names::is_reserved(&known.view, name)? {
-        return Err(ApiError::from(Code::NameReserved).about(field));
-    }
+    names::check_allowed(app, &known.view, Input::new(field, name))?;
     let forms = names::forms(&known.view, name)?;
     let token = NewToken::new(&*app.parts.random);
     let register = Register {

@@ -37,6 +37,15 @@ pub(super) struct Registration {
 
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
+struct NameChange {
+    #[schema(min_length = 1, max_length = 32)]
+    name: String,
+    /// Ignored if the account has none.
+    password: String,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
 struct PasswordChange {
     old_password: String,
     #[schema(min_length = 8, max_length = 128)]
@@ -137,6 +146,23 @@ pub(super) async fn register(
         token: session.token,
         recovery_codes,
     }))
+}
+
+/// Change your user name
+///
+/// Works once in 30 days; sending the current name changes nothing. Sessions and the federation handle stay. The old
+/// name does not redirect, and nobody else can take it. Requires the feature `renaming`.
+#[utoipa::path(
+    put, path = "/v1/me/name", tag = "accounts", request_body = NameChange,
+    responses((status = 200, description = "Your profile", body = super::me::Me))
+)]
+pub(super) async fn change_name(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let change: NameChange = call.json()?;
+    let name = Input::new("name", &change.name);
+    let password = Input::new("password", &change.password);
+    let written = account::change_name(&call, caller, name, password).await?;
+    respond_after(&call, caller, &written).await
 }
 
 /// Change your password

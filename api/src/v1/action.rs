@@ -84,7 +84,8 @@ struct Appeal {
 struct NewAction {
     /// For a video: `take_down`, `restore`, `hold`, `approve`, `label`, `lift_bar`. For a comment: `take_down`. For the
     /// target's user: `suspend`, `unsuspend`, `remove_comments`, `reset_avatar`, `reset_bio`, `reset_display_name`,
-    /// `legal_hold`, `release_hold` (admins only). For reports: `dismiss`, `warn`.
+    /// `reset_name` (with the feature `renaming`), `legal_hold`, `release_hold` (admins only). For reports: `dismiss`,
+    /// `warn`.
     kind: String,
     /// For `take_down` of a video. `content`, the default, also bars its files for everybody. `post` does not: use it for a
     /// stolen copy. `post`, `lift_bar` and `warn` need the feature `bars`.
@@ -188,7 +189,7 @@ impl NewAction {
         let measures = [
             M::TakeDown, M::Restore, M::Hold, M::Approve, M::Label(labels), M::Suspend(self.duration_ms),
             M::Unsuspend, M::RemoveComments, M::ResetAvatar, M::ResetBio, M::ResetDisplayName, M::LegalHold,
-            M::ReleaseHold, M::Dismiss, M::LiftBar, M::Warn,
+            M::ReleaseHold, M::Dismiss, M::LiftBar, M::Warn, M::ResetName,
         ];
         let measure = choose("kind", &self.kind, &measures.map(|it| (it.name(), it)))?;
         if matches!(measure, M::Label(_)) != self.labels.is_some() {

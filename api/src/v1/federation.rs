@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::service::names;
+use crate::service::text::Input;
 use crate::v1::call::{V1Call, ok};
 use crate::v1::scalar::Time;
 
@@ -150,11 +151,7 @@ fn check_handle(
     if owners.contains(&Some(user)) {
         return Ok(forms);
     }
-    call.app
-        .filtered("handle", handle.to_owned(), |words| words.names)?;
-    if names::is_reserved(view, handle)? {
-        return Err(ApiError::from(Code::NameReserved).about("handle"));
-    }
+    names::check_allowed(&call.app, view, Input::new("handle", handle))?;
     let profile = user::profile(view, Some(user), user)?.ok_or(Code::TokenInvalid)?;
     let own = names::own_forms(&profile.name);
     forms.conflicting.retain(|it| !own.contains(it));

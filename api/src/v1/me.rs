@@ -18,7 +18,7 @@ use crate::service::text::Input;
 use crate::v1::V1;
 use crate::v1::call::{V1Call, ok};
 use crate::v1::privacy::Privacy;
-use crate::v1::scalar::Names;
+use crate::v1::scalar::{Names, Time};
 use crate::v1::user::User;
 
 pub(super) const ROLES: Names<Role> = Names(&[
@@ -42,6 +42,12 @@ struct OwnSettings {
     /// Known values: `user`, `moderator`, `admin`.
     role: &'static str,
     privacy: Privacy,
+    /// Whether a moderator has replaced your name, and you have not chosen another.
+    name_reset: bool,
+    /// When you can change your name again. Absent if you can do so now.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, format = DateTime, nullable = false)]
+    next_name_change_at: Option<Time>,
     /// See `PUT /v1/me/reach-limit`.
     reach_limited: bool,
     /// Whether you have opted in with `PUT /v1/me/federation`. It has an effect only if you have a `fediverse_address`.
@@ -109,10 +115,14 @@ fn respond(call: &V1Call, reader: &Reader, caller: Caller) -> HandlerResult {
     let member = model::federation::member::of(&reader.view, caller.user)?;
     let federation_enabled = member.as_ref().is_some_and(|it| it.is_on);
     let is_staff = profile.standing.role > Role::User;
+    let names = account::rename::history(&reader.view, caller.user)?;
+    let must_wait = names.next_change > call.now(&reader.view)?;
     Ok(ok(&Me {
         settings: OwnSettings {
             role: ROLES.name(profile.standing.role),
             privacy: profile.standing.privacy.into(),
+            name_reset: names.is_assigned,
+            next_name_change_at: must_wait.then_some(Time(names.next_change)),
             reach_limited: reach::is_limited(&reader.view, caller.user)?,
             federation_enabled,
             federation_handle: member.map(|it| it.handle),

@@ -58,7 +58,8 @@ pub(super) struct Notification {
     #[schema(nullable = false)]
     role: Option<&'static str>,
     /// For `alert`. Known values: `password_changed`, `password_reset`, `recovery_codes_changed`, `email_requested`,
-    /// `email_changed`, `reset_link_created`, `totp_exposed`, for staff `urgent_report`, and for admins `site_warning`.
+    /// `email_changed`, `reset_link_created`, `totp_exposed`, `name_changed`, for staff `urgent_report`, and for admins
+    /// `site_warning`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     alert: Option<&'static str>,

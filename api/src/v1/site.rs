@@ -34,6 +34,7 @@ const FEATURES: &[(&str, u32)] = &[
     ("privacy", level::UNSET),
     ("push", level::UNSET),
     ("reauthentication", level::V0_11),
+    ("renaming", level::V0_12),
     ("replies", level::UNSET),
     ("resumable_uploads", level::UNSET),
     ("scheduling", level::V0_11),

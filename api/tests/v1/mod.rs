@@ -22,6 +22,7 @@ mod oidc;
 mod push;
 mod ranking;
 mod reach;
+mod renaming;
 mod renditions;
 mod saved;
 mod search;

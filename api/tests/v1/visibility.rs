@@ -65,7 +65,7 @@ struct Scene {
 }
 
 impl Api {
-    async fn fetch(&self, path: &str) -> TestResponse {
+    pub(super) async fn fetch(&self, path: &str) -> TestResponse {
         let request = self.client.request(Method::GET, path);
         let token = self.user.as_ref().map(|user| &user.token);
         let request = token
@@ -208,7 +208,13 @@ async fn make(author: &Api, kind: &str, moderator: &Api) {
 
 /// Fills in a route. `None` for routes whose parameters name no user, video or comment, for media, and for
 /// publications, which `federation.rs` tests.
-fn path(route: &str, user: &str, name: &str, video: &str, comment: &str) -> Option<String> {
+pub(super) fn path(
+    route: &str,
+    user: &str,
+    name: &str,
+    video: &str,
+    comment: &str,
+) -> Option<String> {
     let others = [
         "/ap/videos/",
         "/app/",

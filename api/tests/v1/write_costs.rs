@@ -213,6 +213,12 @@ impl Member {
         Some(match (name, member["maxLength"].as_u64()) {
             ("password" | "old_password", _) => json!(format!("secret-{}", self.name)),
             ("name", None) | ("handle", _) => json!(self.name),
+            // A registration has taken the usual text.
+            ("name", Some(characters))
+                if *schema == site.document["components"]["schemas"]["NameChange"] =>
+            {
+                json!(text(characters - 1) + "𠀁")
+            }
             (_, Some(characters)) => json!(text(characters)),
             ("user_id", _) => json!(self.peer),
             ("action_id", _) if is_required => self.decision.clone(),

@@ -11,7 +11,14 @@ export const canUsePasskeys = "PublicKeyCredential" in globalThis && !/^[\d.]+$|
 export async function logInWithPasskey() {
   const { options, ceremony } = await request("POST", "v1/passkey-challenges", { body: { app_url: home } });
   const credential = await askAuthenticator("get", options);
-  return request("POST", "v1/passkey-sessions", { body: { ceremony, credential }, ...SLOW });
+  const session = await request("POST", "v1/passkey-sessions", { body: { ceremony, credential }, ...SLOW });
+  // The authenticator may still show an earlier name.
+  const { name } = session.user;
+  const { rpId } = JSON.parse(options);
+  const userId = JSON.parse(credential).response.userHandle;
+  const signals = /** @type {any} */ (PublicKeyCredential);
+  signals.signalCurrentUserDetails?.({ rpId, userId, name, displayName: name }).catch(console.warn);
+  return session;
 }
 
 /** Returns the challenge for `addPasskey`. Safari calls an authenticator only right after a click, so these are two steps. */

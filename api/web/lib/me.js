@@ -15,8 +15,9 @@ export const me = accountStore(null);
 export function cacheMe(loaded) {
   if (loaded.id !== account.value?.id) return;
   if (!me.value) claimRoute();
-  cacheUser(loaded);
+  const { name } = cacheUser(loaded);
   me.value = loaded;
+  if (name !== account.value.name) account.value = { ...account.value, name };
 }
 
 export async function loadMe() {

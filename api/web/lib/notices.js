@@ -7,7 +7,7 @@ import { site } from "./site.js";
 import { keep, readStored } from "./store.js";
 
 /** The notifications that announce a change. */
-const KINDS = ["follow_request", "moderation"];
+const KINDS = ["alert", "follow_request", "moderation"];
 const NONE = { requests: 0, decisions: [], unseen: 0 };
 
 /** The number of follow `requests`, the newest `decisions`, and how many of those are `unseen` in this browser. */
@@ -24,7 +24,7 @@ export const refreshNotices = coalesced(async () => {
       firstPage(true, "me/actions"),
     ]);
     if (decisions.length > 0 && !readStored(`seen.${own.id}`)) await recallSeen(decisions);
-    if (account.value === own) show({ requests: requests.length, decisions });
+    if (account.value?.token === own.token) show({ requests: requests.length, decisions });
   } catch {
     // The previous counts stay until the next refresh.
   }

@@ -88,7 +88,11 @@ if (isSupported) {
   for (const store of [site, locale]) store.subscribe(renew);
   renew();
   // The cluster has dropped the subscription together with the session, even if this fails.
+  let token = account.value?.token;
   account.subscribe((own) => {
+    // Only the name has changed.
+    if (own && own.token === token) return;
+    token = own?.token;
     const before = owner;
     owner = own?.id;
     if (!before) return renew();

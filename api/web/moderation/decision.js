@@ -19,7 +19,7 @@ import { showNotice } from "../ui/notice.js";
 export const DAY_MS = 24 * 3_600_000;
 /** The decisions that find no violation or lift a measure. Their suggested reason does not depend on a category. */
 const LENIENT = ["dismiss", "restore", "approve", "unsuspend", "release_hold", "lift_bar"];
-const IRREVERSIBLE = ["remove_comments", "reset_avatar", "reset_bio", "reset_display_name"];
+const IRREVERSIBLE = ["remove_comments", "reset_avatar", "reset_bio", "reset_display_name", "reset_name"];
 /** In these categories, the file may belong to somebody who has done nothing wrong. */
 export const POST_CATEGORIES = ["spam", "copyright"];
 const SUSPENSION_DAYS = [1, 7, 30];
@@ -31,9 +31,10 @@ export function videoKinds({ status }) {
 }
 
 /** Returns the kinds of decisions that apply to an account, except those about legal holds. */
-export function accountKinds({ name, suspended }) {
+export function accountKinds({ name, suspended, remote_url }) {
+  const applies = (kind) => kind !== "reset_name" || (!remote_url && hasFeature("renaming"));
   // A deleted account has no name.
-  return name ? [suspended ? "unsuspend" : "suspend", ...IRREVERSIBLE] : [];
+  return name ? [suspended ? "unsuspend" : "suspend", ...IRREVERSIBLE.filter(applies)] : [];
 }
 
 /** Returns the suggested reason, which the affected user will read. */
@@ -121,6 +122,7 @@ export function Decision({ target, user, video, kinds = videoKinds(video), categ
         `
         }
         ${kind === "lift_bar" && html`<p class="hint">${t("liftBarHint")}</p>`}
+        ${kind === "reset_name" && html`<p class="hint">${t("resetNameHint")}</p>`}
         <${Field} label=${t("reason")} name="reason" rows="3" maxlength=${TEXT_MAX} required value=${reason}
           hint=${t(kind.endsWith("_hold") ? "legalHoldHint" : kind === "lift_bar" ? "logOnlyHint" : "reasonHint")}
           onInput=${(event) => set({ reason: event.target.value })} />

@@ -1,15 +1,20 @@
-// The form for one's own display name, bio and avatar.
+// The forms for one's own user name, display name, bio and avatar.
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 
 import { SLOW, call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { cacheMe } from "../lib/me.js";
 import { goBack } from "../lib/route.js";
+import { useFeature } from "../lib/site.js";
 import { t } from "../lib/texts.js";
+import { moment } from "../lib/times.js";
 import { Avatar, hasPhoto } from "../ui/avatar.js";
 import { CompletingArea } from "../ui/completion.js";
-import { Field, Form } from "../ui/form.js";
+import { Dialog } from "../ui/dialog.js";
+import { Field, Form, NameField, OwnPassword } from "../ui/form.js";
 import { html } from "../ui/html.js";
+import { Icon } from "../ui/icon.js";
+import { closeModal, modal } from "../ui/modal.js";
 import { showNotice } from "../ui/notice.js";
 
 const DISPLAY_NAME_MAX = 50;
@@ -17,6 +22,7 @@ const BIO_MAX = 300;
 const AVATAR_BYTES_MAX = 10 * 2 ** 20;
 const AVATAR_PIXELS = 512;
 const JPEG_QUALITY = 0.9;
+const CHANGED_RECENTLY = 2066;
 const REMOVED = Symbol("removed");
 
 /** @param {Props} props */
@@ -38,9 +44,52 @@ export function EditProfile({ me }) {
         chosen.current = avatar;
       }} />
       <${Field} label=${t("displayName")} name="display_name" maxlength=${DISPLAY_NAME_MAX} autocomplete="nickname"
-        defaultValue=${me.display_name} placeholder=${me.name} hint=${t("displayNameHint", { name: me.name })} />
+        defaultValue=${me.display_name} placeholder=${me.name} hint=${t("displayNameHint")} />
+      <${UserName} me=${me} />
       <${Field} label=${t("bio")} name="bio" as=${CompletingArea} rows="4" maxlength=${BIO_MAX} defaultValue=${me.bio}
         hint=${t("bioHint", { count: BIO_MAX })} />
+    <//>
+  `;
+}
+
+/** @param {Props} props */
+function UserName({ me }) {
+  const next = me.next_name_change_at;
+  const canChange = useFeature("renaming") && !next;
+  const open = () => {
+    modal.value = html`<${NameDialog} me=${me} />`;
+  };
+  return html`
+    <div class="own-name">
+      <p><b>${t("name")}</b><bdi>@${me.name}</bdi></p>
+      ${canChange && html`<button type="button" class="button small" aria-label=${t("rename")} onClick=${open}>${t("rename.open")}</button>`}
+      ${next && html`<small>${t("rename.next", { time: moment(next) })}</small>`}
+    </div>
+  `;
+}
+
+/** @param {Props} props */
+function NameDialog({ me }) {
+  const save = async ({ name, password }) => {
+    // A retry is safe, because the current name is always accepted.
+    const changed = await call("PUT", "me/name", { body: { name, password }, ...SLOW }).catch((failure) => {
+      // The usual text gives the end of a wait only as a day of the week.
+      throw failure.code === CHANGED_RECENTLY ? Object.assign(failure, { retryAt: undefined }) : failure;
+    });
+    cacheMe(changed);
+    closeModal();
+    showNotice(t("rename.done", { name: changed.name }));
+  };
+  const handle = me.federation_handle;
+  return html`
+    <${Dialog} title=${t("rename")} isSheet isSticky>
+      <${Form} action=${t("rename")} onSubmit=${save}>
+        <${NameField} label=${t("rename.new")} hint=${t("rename.interval")} autofocus />
+        <${OwnPassword} />
+        <p class="note">
+          <${Icon} name="info" />${t("rename.effects", { name: me.name })} ${handle && t("rename.handle", { handle })}
+        </p>
+      <//>
     <//>
   `;
 }

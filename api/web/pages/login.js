@@ -61,7 +61,7 @@ export function Login() {
   const form = html`
     <${Form} action=${t(isNew ? "register" : "logIn")} onSubmit=${submit}>
       ${ended && !isNew && html`<p class="hint">${t("sessionEnded")}</p>`}
-      <${NameField} defaultValue=${ended} autofocus />
+      <${NameField} hint=${isNew ? t("nameHint") : undefined} defaultValue=${ended} autofocus />
       <${PasswordField} isNew=${isNew} />
       ${
         isNew &&

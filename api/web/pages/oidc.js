@@ -92,7 +92,7 @@ function NewAccount({ ticket, name, invite, onDone }) {
   return html`
     <${Form} action=${t("register")} onSubmit=${create}>
       <p class="hint">${t("chooseName", { site: siteName.value })}</p>
-      <${NameField} defaultValue=${name} />
+      <${NameField} hint=${t("nameHint")} defaultValue=${name} />
       ${registration === "invite" && html`<${InviteField} defaultValue=${invite} />`}
       <${SiteTexts} />
       ${rules && html`<small class="other">${t("agreeToRules")}</small>`}

@@ -1,4 +1,4 @@
-// Tells the user that their account is suspended.
+// Tells the user that their account is suspended, or that a moderator has reset its name.
 import { useEffect } from "preact/hooks";
 
 import { me } from "../lib/me.js";
@@ -11,13 +11,15 @@ import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { showDialog } from "../ui/later.js";
 
-/** Reports that the account is suspended. Renders nothing if it is not. */
+/** Reports that the account is suspended, or else that its name was reset. Renders nothing otherwise. */
 export function Suspension({ hasLink = true }) {
-  const isSuspended = useStore(me)?.suspended;
+  const own = useStore(me);
+  const isSuspended = own?.suspended;
   const until = useStore(notices).decisions.find(({ kind }) => kind === "suspend")?.expires_at;
   useEffect(() => {
     if (isSuspended) refreshNotices();
   }, [isSuspended]);
+  if (own?.name_reset && !isSuspended) return html`<${NameReset} name=${own.name} />`;
   return (
     isSuspended &&
     html`
@@ -31,6 +33,15 @@ export function Suspension({ hasLink = true }) {
     </div>
   `
   );
+}
+
+function NameReset({ name }) {
+  return html`
+    <div class="warning" role="status">
+      <${Icon} name="warning" />
+      <p>${t("rename.wasReset", { name })}<a href="#/settings/profile">${t("rename.choose")}</a></p>
+    </div>
+  `;
 }
 
 /** Tells the user about a suspension once, wherever they are in the app. */

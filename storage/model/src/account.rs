@@ -13,6 +13,7 @@ pub mod profile;
 pub mod provider;
 pub mod quota;
 pub mod registration;
+pub mod rename;
 pub mod ticket;
 pub mod token;
 pub mod user;
@@ -298,6 +299,8 @@ impl ResetPassword {
             }
         }
         Alert::PasswordReset.send(tx, self.user)?;
+        // A thief may have changed the name too.
+        rename::allow_previous_login(tx, self.user)?;
         recovery.codes.retain(|code| *code != self.code);
         set_password(tx, self.user, self.password_hash, recovery)?;
         let sessions = token::end_sessions(tx, self.user, |_| true)?;

@@ -180,6 +180,9 @@ pub enum Rejection {
     FederationOff,
     #[error("this account already has another handle, which cannot be changed")]
     HandlePermanent,
+
+    #[error("a user name can be changed once in 30 days: retry in {}", hours_and_minutes(*.retry_ms))]
+    NameChangedRecently { retry_ms: u64 },
 }
 
 /// This replica could not read its state or understand a record. The fault lies in this machine,

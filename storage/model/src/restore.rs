@@ -67,6 +67,8 @@ fn rules<V: View>() -> Vec<Rule<V>> {
         WebhookOf => credentials::webhook, "webhooks";
         Configured => credentials::setting, "stricter settings";
         UserById => content::user, "profiles, roles and privacy settings";
+        NameHistoryOf => content::name_history, "changes of user names";
+        BarredName => content::barred_name, "barred user names";
         LimitedReach => content::reach, "reach limits";
         FeedOf => content::personalization, "opt-outs of personalized feeds";
         Follows => content::follow, "ended follows";
@@ -213,10 +215,10 @@ mod tests {
         // The journal or the rule of another key maintains these.
         "UserCount UserByName SessionOf Expiry SessionStart AvatarOf UsedAvatar UserByIdentity VideoCount PublishedBy
          Feed UsedBlob ReplacedBlob FormerFile FeedRevision ReplyTo Following Follower Friend FollowEnded FollowRequest
-         MessageIn QueuedPurge CommentBy BarredName Journal LegalHold SuspensionEnd Waiting BarredFile SizeOf StoredBy
+         MessageIn QueuedPurge CommentBy Journal LegalHold SuspensionEnd Waiting BarredFile SizeOf StoredBy
          Staff BeforeAction FingerprintOf CaptionsOf RepostBy DeletedMessage DeletedAge ConfiguredAt ProviderLogin
          FormerIdentity UserByFormerIdentity ImportOf DatedCount DatedBy Scheduled ReleasedBy UserByHandle
-         PublicationBy ReachEnded",
+         PublicationBy ReachEnded UserByPreviousName",
         // The new cluster replaces or discards these.
         "ClusterIdentity Member Joining BucketKnown Renewed CurrentTimeline Backups Erasure UploadOf UploadExpiry Acme
          KeysOfNode",

@@ -149,7 +149,7 @@ def requester(account):
 def before_call(_context, case, _kwargs):
     path, method = case.operation.path, case.operation.method
     # These requests can end a session, change a password, delay later logins or hide the owner, so each gets a new account.
-    is_risky = re.search("session|security|password|recovery|email|deletion|privacy|block|follow-requests|totp|tokens|passkey|oidc|identity", path)
+    is_risky = re.search("session|security|password|recovery|email|deletion|privacy|block|follow-requests|totp|tokens|passkey|oidc|identity|me/name", path)
     account = Account() if is_risky else owner
     if (method, path) == ("delete", "/v1/me/totp"):
         account.call("PUT", "/me/totp", json={"code": account.totp_code()})

@@ -16,6 +16,7 @@ mod login;
 mod media;
 mod messages;
 mod moderation;
+mod names;
 mod privacy;
 mod push;
 mod saved;
@@ -294,6 +295,7 @@ impl Oracle {
             Operation::LikeComment(it) => self.like_comment(actor?, it),
             Operation::EditComment(it) => self.edit_comment(actor?, it),
             Operation::PinComment(it) => self.pin_comment(actor?, it),
+            Operation::ChangeName(it) => self.change_name(actor?, it, now),
             Operation::LimitReach(_)
             | Operation::SetLanguage(_)
             | Operation::MuteWords(_)
@@ -377,8 +379,7 @@ impl Oracle {
         token: Option<TokenHash>,
     ) -> Result<UserId, Rejection> {
         let folded = fold_name(name);
-        let is_taken = |user: &User| fold_name(&user.name) == folded;
-        if self.users.iter().any(is_taken) || self.handles.contains_key(&folded) {
+        if self.was_name(&folded) || self.handles.contains_key(&folded) {
             return Err(Rejection::NameTaken);
         }
         token.map_or(Ok(()), |token| self.is_token_free(token))?;

@@ -2,7 +2,7 @@
 //! keeps what both grant.
 use std::collections::BTreeSet;
 
-use model::account::{self, methods, registration};
+use model::account::{self, methods, registration, rename};
 use model::cluster::{secrets, site};
 use model::engine::key::{self, Key};
 use model::engine::memory::Memory;
@@ -57,6 +57,9 @@ fn violations(earlier: &Memory, latest: &Memory) -> Result<Vec<String>, Error> {
         let logins = |it| (account::password_hash(it, user), account::recovery(it, user), methods::of(it, user), methods::is_totp_exposed(it, user));
         broken.extend((logins(&restored) != logins(latest)).then(|| format!("user {user} has outdated credentials")));
     }
+    for (key, ()) in all::<key::BarredName>(latest) {
+        broken.extend((!restored.has(&key)?).then(|| format!("released: {key:?}")));
+    }
     let [before, now, last] = [earlier, &restored, latest].map(|it| grants(it, earlier, &users));
     let before = before?;
     let now = now?;
@@ -99,6 +102,7 @@ fn grants(state: &Memory, earlier: &Memory, users: &[UserId]) -> Result<BTreeSet
         let switches = [standing.state == UserState::Active, !privacy.is_private, !privacy.hides_likes, reach::of_user(state, user)?, is_personalized];
         switches.into_iter().zip(0..).for_each(|(is_on, at)| grant(is_on, format!("{user} has switch {at}")));
         grant(member::is_federated(state, user)?, format!("a peer sees {user}"));
+        grant(true, format!("{user} is named {:?}, after {:?}", it.name, rename::history(state, user)?));
         grant(it.avatar.is_some(), format!("{user} has avatar {:?}", it.avatar));
         texts.extend([(format!("bio of {user}"), it.bio), (format!("name of {user}"), it.display_name)]);
         if let Some(id) = state.read(&key::InForce { object: user.0, kind: 0 })? {

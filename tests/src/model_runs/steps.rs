@@ -16,7 +16,8 @@ mod uploads;
 use harness::rng::Rng;
 use model::account::login::Proof;
 use model::account::profile::{EditProfile, SetAvatar};
-use model::account::registration::Register;
+use model::account::registration::{NameForms, Register};
+use model::account::rename::ChangeName;
 use model::account::token::{EndSession, TokenHash};
 use model::account::user::{Login, Logout};
 use model::account::{
@@ -278,7 +279,8 @@ impl Steps {
         let text = format!("{}", rng.below(1000));
         let optional = rng.in_thousand(700).then(|| text.clone());
         let address = rng.in_thousand(850).then(|| format!("{}@x", rng.below(2)));
-        match rng.below(32) {
+        match rng.below(35) {
+            32.. => change_name(rng, verified_hash),
             0 => Register {
                 user_agent: text,
                 recovery_codes: vec![code],
@@ -534,4 +536,17 @@ fn comment(rng: &mut Rng, oracle: &Oracle) -> DeleteComment {
         under
     };
     DeleteComment { video, comment }
+}
+
+fn change_name(rng: &mut Rng, verified_hash: String) -> Operation {
+    // These two are also handles.
+    let names = [&NAMES[..], &["a", "B"]].concat();
+    Operation::ChangeName(ChangeName {
+        verified_hash,
+        name: names[rng.index(names.len())].to_owned(),
+        forms: NameForms {
+            own: vec![rng.below(8)],
+            conflicting: vec![rng.below(8)],
+        },
+    })
 }

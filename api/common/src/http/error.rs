@@ -93,6 +93,7 @@ codes! {
     2063 TooManyInvitations    200 409 "there are too many valid invitations: withdraw some first";
     2064 NameReserved          200 409 "this user name is reserved: choose another";
     2065 NameConfusable        200 409 "this user name looks too much like an existing one: choose another";
+    2066 NameChangedRecently   200 429 "a user name can be changed once in 30 days";
     2095 SignatureInvalid      401 401 "the request has no valid HTTP signature of the activity's actor";
     2096 ActivityForbidden     403 403 "this site does not federate with the actor's server, or the activity claims an object of another actor";
     3001 UserNotFound          200 404 "no such user";
@@ -361,6 +362,9 @@ impl From<Rejection> for ApiError {
                 return Self::new(Code::StorageQuota, rejection.to_string());
             }
             Rejection::DailyQuota { retry_ms, .. } => return until(Code::DailyQuota, retry_ms),
+            Rejection::NameChangedRecently { retry_ms } => {
+                return until(Code::NameChangedRecently, retry_ms);
+            }
             Rejection::RepeatedComment { retry_ms, .. } => {
                 return until(Code::RepeatedComment, retry_ms);
             }

@@ -103,11 +103,14 @@ pub(super) fn account(view: &SharedView, user: UserId) -> Result<Document, Fault
     let today = quota::today(view, user, time::log_time(view)?)?;
     let feed = viewing::preferences(view, user)?;
     let methods = account::methods::of(view, user)?;
+    let names = account::rename::history(view, user)?;
     let federation = model::federation::member::of(view, user)?
         .map(|it| json!({"handle": it.handle, "enabled": it.is_on, "created_at": Time(it.since)}));
     let account = json!({
         "id": Id(user.0),
         "name": record.name,
+        "name_reset": names.is_assigned,
+        "next_name_change_at": (names.next_change.0 > 0).then_some(Time(names.next_change)),
         "display_name": record.display_name,
         "bio": record.bio,
         "created_at": Time(record.registered),

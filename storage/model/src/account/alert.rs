@@ -39,6 +39,9 @@ pub enum Alert {
     ApiTokenCreated,
     /// The secret of the authenticator app may have been stolen from the site.
     TotpExposed,
+    NameChanged,
+    /// A moderator has replaced the name. It is only mailed.
+    NameReset,
 }
 
 /// A queued mail. A later one with the same alert and address replaces it.
@@ -66,7 +69,7 @@ impl Mail {
 
 impl Alert {
     /// All alerts, with their names in the API.
-    pub const NAMED: [(&str, Self); 12] = [
+    pub const NAMED: [(&str, Self); 14] = [
         ("password_changed", Self::PasswordChanged),
         ("password_reset", Self::PasswordReset),
         ("recovery_codes_changed", Self::RecoveryCodesChanged),
@@ -79,6 +82,8 @@ impl Alert {
         ("recovery_code_used", Self::RecoveryCodeUsed),
         ("api_token_created", Self::ApiTokenCreated),
         ("totp_exposed", Self::TotpExposed),
+        ("name_changed", Self::NameChanged),
+        ("name_reset", Self::NameReset),
     ];
 
     /// Returns the name in the API.
@@ -105,7 +110,19 @@ impl Alert {
         // Reports and warnings can come in bursts, so their mails have the rate of the notification.
         let is_due = !matches!(self, Self::UrgentReport | Self::SiteWarning)
             || matches!(tx.events.last(), Some(Event::Notified { is_new: true, .. }));
-        if is_due && let Some(address) = account::recovery(&tx.db, user)?.email {
+        if is_due {
+            self.mail(tx, user)?;
+        }
+        Ok(())
+    }
+
+    /// Queues the mail alone, if `user` has a verified address.
+    pub(super) fn mail(
+        self,
+        tx: &mut Transaction<'_, impl View>,
+        user: UserId,
+    ) -> Result<(), Fault> {
+        if let Some(address) = account::recovery(&tx.db, user)?.email {
             let mail = Mail {
                 alert: self,
                 address,

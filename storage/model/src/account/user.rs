@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use unicode_normalization::UnicodeNormalization;
 
 use crate::account::login::{Proof, SecondFactor};
+use crate::account::rename;
 use crate::account::token::{self, TokenHash};
 use crate::cluster;
 use crate::engine::command::Reply;
@@ -267,9 +268,9 @@ pub(crate) fn set_standing(
     Ok(())
 }
 
-/// Returns the account with this name, in any spelling that looks alike.
+/// Returns the account that logs in with this name, in any spelling that looks alike.
 pub fn account(view: &impl View, name: &str) -> Result<Option<LoginAccount>, Fault> {
-    let Some(id) = named(view, name)? else {
+    let Some(id) = rename::login_owner(view, name)? else {
         return Ok(None);
     };
     let account = view.read(&key::AccountOf { user: id })?.ok_or_else(|| {
@@ -307,7 +308,10 @@ pub fn mentioned_name<'a>(view: &impl View, mention: &'a str) -> Result<&'a str,
     let mut prefixes = text::script_prefixes(mention).peekable();
     if prefixes.peek().is_some() && level::of(view)? >= level::V0_10 {
         for name in std::iter::once(mention).chain(prefixes) {
-            if named(view, name)?.is_some() {
+            // The owner of a prefix must not inherit the mentions of a former name.
+            if named(view, name)?.is_some()
+                || (is_barred(view, name)? && level::of(view)? >= level::V0_12)
+            {
                 return Ok(name);
             }
         }
@@ -315,13 +319,22 @@ pub fn mentioned_name<'a>(view: &impl View, mention: &'a str) -> Result<&'a str,
     Ok(mention)
 }
 
-/// Checks that no account has or had `name` as its name or its federation handle.
-pub(crate) fn check_free(view: &impl View, name: &str) -> Result<(), Error> {
+/// Returns whether an account has ever lost `name`, through a change or its deletion.
+pub fn is_barred(view: &impl View, name: &str) -> Result<bool, Fault> {
+    view.has(&deletion::barred_name(name))
+}
+
+/// Returns whether an account has or had `name` as its name or its federation handle.
+pub fn is_taken(view: &impl View, name: &str) -> Result<bool, Fault> {
     let handle = canonical_name(name);
-    if named(view, name)?.is_some()
-        || view.has(&deletion::barred_name(name))?
-        || view.has(&key::UserByHandle { handle })?
-    {
+    Ok(named(view, name)?.is_some()
+        || is_barred(view, name)?
+        || view.has(&key::UserByHandle { handle })?)
+}
+
+/// Rejects a name that [`is_taken`].
+pub(crate) fn check_free(view: &impl View, name: &str) -> Result<(), Error> {
+    if is_taken(view, name)? {
         return Err(Rejection::NameTaken.into());
     }
     Ok(())

@@ -283,6 +283,7 @@ commands! {
     128 ReleaseIdentity in account::former_identity [since V0_11],
 
     139 SetLanguage in account::profile [since V0_11],
+    168 ChangeName in account::rename [since V0_12],
     143 PublishDue in video::schedule [since V0_11],
 
     // Federation.
@@ -305,6 +306,7 @@ commands! {
     108 RegisterIdentity of Register [since V0_10],
     113 RecordPlays of RecordViews [since V0_10],
     138 DecideExtended of Decide [since V0_11],
+    169 DecideName of Decide [since V0_12],
     142 RecordImpressions of RecordViews [since V0_11],
     144 PublishDated of Publish [since V0_11],
     145 EditSchedule of EditVideo [since V0_11],
@@ -363,7 +365,7 @@ impl Operation {
             // Privacy and moderation.
             | O::EditVideo(_) | O::SetPrivacy(_) | O::SetBlock(_) | O::RemoveFollower(_) | O::UnsubscribePush(_)
             | O::LimitReach(_) | O::FileReport(_) | O::Decide(_) | O::WithdrawInvitation(_) | O::SetWebhook(_)
-            | O::RemoveSpam(_) | O::SecureAccount(_) | O::ReportWarnings(_)
+            | O::RemoveSpam(_) | O::SecureAccount(_) | O::ReportWarnings(_) | O::ChangeName(_)
             | O::FileAppeal(_) | O::EditProfile(_) | O::Unlike(_) | O::Unfollow(_) | O::CreateExportLink(_)
             // What a user does not want to see.
             | O::SetMute(_) | O::MuteWords(_) | O::TuneFeed(_) | O::ResolveMessageRequest(_) | O::SetNotifications(_)

@@ -240,6 +240,22 @@ impl Form for DecideExtended {
     }
 }
 
+/// A decision whose measure nodes of level 12 cannot decode.
+#[derive(Deserialize)]
+pub(super) struct DecideName(DecideExtended);
+
+impl Form for DecideName {
+    type Command = Decide;
+
+    fn encode(it: &Decide) -> Option<impl Serialize> {
+        (it.measure == Measure::ResetName).then_some((it.version, it))
+    }
+
+    fn decode(self) -> Decide {
+        self.0.decode()
+    }
+}
+
 #[derive(Deserialize)]
 pub(super) struct EditDetails(EditVideo, Changes);
 

@@ -24,6 +24,7 @@ use crate::account::provider::Admission;
 use crate::account::quota::DailyUse;
 use crate::account::registration::Invitation;
 use crate::account::registration::UsedInvitation;
+use crate::account::rename::NameHistory;
 use crate::account::ticket::Ticket;
 use crate::account::token::TokenHash;
 use crate::cluster::acme::AcmeState;
@@ -199,7 +200,7 @@ keys! {
     0x70 QueuedPurge { part: Part, owner: UserId, video: VideoId } => Pending [Custom, Temporary];
     /// A user's comments and replies, oldest first.
     0x71 CommentBy { author: UserId, comment: CommentId } => VideoId [Custom, File("comments.json"), List];
-    /// The name of a deleted account: the first 8 bytes of the SHA-256 of its folded form.
+    /// A former name, or that of a deleted account: the first 8 bytes of the SHA-256 of its folded form.
     0x72 BarredName { hash: u64 } => () [Global, Deleted];
 
     // Erasure.
@@ -382,6 +383,10 @@ keys! {
     0xfe31 Approved { video: VideoId } => u64 [Video, Confidential];
     /// The language of a user's mails, as a BCP 47 tag.
     0xfe40 LanguageOf { user: UserId } => String [User, File("account.json")];
+    /// What remains of the changes of a user's name, from level 13 on; absent: there was none.
+    0xfe41 NameHistoryOf { user: UserId } => NameHistory [User, File("account.json")];
+    /// Whose previous name this is; `hash` as in `BarredName`.
+    0xfe42 UserByPreviousName { hash: u64 } => UserId [Global, Former];
 
     // Imported and scheduled videos.
     /// An imported video that is not deleted, by the SHA-256 of its import key.

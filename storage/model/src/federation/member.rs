@@ -229,7 +229,12 @@ fn opt_in(
 
 fn profile_hash(view: &impl View, user: UserId) -> Result<u64, Fault> {
     let record = view.read(&key::UserById { user })?;
-    Ok(post::hash(
-        &record.map(|it| (it.display_name, it.bio, it.avatar)),
-    ))
+    let profile = record
+        .as_ref()
+        .map(|it| (&it.display_name, &it.bio, it.avatar));
+    // The hashes of earlier levels omit the name, and must stay valid.
+    Ok(match view.has(&key::NameHistoryOf { user })? {
+        true => post::hash(&(profile, record.as_ref().map(|it| &it.name))),
+        false => post::hash(&profile),
+    })
 }

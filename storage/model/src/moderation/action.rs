@@ -51,6 +51,8 @@ pub enum Measure {
     LiftBar,
     /// Closes a case as actioned, and only notifies the user.
     Warn,
+    /// Replaces a member's user name with a neutral one. Needs level 13.
+    ResetName,
 }
 
 /// An entry of the audit log.
@@ -133,6 +135,7 @@ impl Measure {
             Self::ResetAvatar => "reset_avatar",
             Self::ResetBio => "reset_bio",
             Self::ResetDisplayName => "reset_display_name",
+            Self::ResetName => "reset_name",
             Self::LegalHold => "legal_hold",
             Self::ReleaseHold => "release_hold",
             Self::Dismiss => "dismiss",
@@ -154,7 +157,7 @@ impl Measure {
         match self {
             Self::Suspend(Some(_)) => matches!(subject, Subject::User(_) | Subject::Message(..)),
             Self::RemoveComments => matches!(subject, Subject::Comment(..)),
-            Self::ResetAvatar | Self::ResetBio | Self::ResetDisplayName => {
+            Self::ResetAvatar | Self::ResetBio | Self::ResetDisplayName | Self::ResetName => {
                 matches!(subject, Subject::User(_))
             }
             _ => true,
@@ -166,7 +169,7 @@ impl Measure {
         match self {
             Self::Label(labels) => labels != Labels::default(),
             Self::TakeDown | Self::Hold | Self::Suspend(_) | Self::RemoveComments => true,
-            Self::ResetAvatar | Self::ResetBio | Self::ResetDisplayName => true,
+            Self::ResetAvatar | Self::ResetBio | Self::ResetDisplayName | Self::ResetName => true,
             Self::TakeDownPost | Self::Warn => true,
             Self::Restore | Self::Approve | Self::Unsuspend | Self::Dismiss => false,
             Self::LegalHold | Self::ReleaseHold | Self::SetRole(_) | Self::LiftBar => false,

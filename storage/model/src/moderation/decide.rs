@@ -7,6 +7,7 @@ use super::enforce::{close_appeal, close_case, enforce, lift, record};
 use super::queue::Queue;
 use super::reversal::{self, Prior};
 use super::{Subject, Target, bar, deleted, named, role};
+use crate::account::rename;
 use crate::engine::command::Reply;
 use crate::engine::key::{self, Newest};
 use crate::engine::level;
@@ -218,6 +219,9 @@ fn verdict(
             Label(reversal::labels_without(view, appealed, video, set)?),
             true,
         ));
+    }
+    if is_reversal && action.measure == Measure::ResetName {
+        rename::overturn_reset(tx, action.target.user, action.created)?;
     }
     let is_in_force =
         is_reversal && current.flatten() == Some(appealed) && !reversal::reinstate(tx, appealed)?;

@@ -33,7 +33,7 @@ pub(super) fn enforce(
         (M::Unsuspend, _) if action.appeal.is_some() => lift(tx, Subject::User(user), None)?,
         (M::RemoveComments, _) => case::close_comments(tx, user)?,
         // The purge removes the content, unless a legal hold preserves it.
-        (M::TakeDown | M::ResetAvatar | M::ResetBio | M::ResetDisplayName, _) => {}
+        (M::TakeDown | M::ResetAvatar | M::ResetBio | M::ResetDisplayName | M::ResetName, _) => {}
         _ => return Ok(false),
     }
     Ok(true)

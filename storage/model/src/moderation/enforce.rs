@@ -5,7 +5,7 @@ use super::queue::Queue;
 use super::report::CaseStatus;
 use super::reversal::Prior;
 use super::{Subject, Target, bar, first, named, next_id};
-use crate::account::{profile, user};
+use crate::account::{profile, rename, user};
 use crate::engine::event::Event;
 use crate::engine::key::{self, Newest};
 use crate::engine::read::Read;
@@ -75,6 +75,7 @@ pub(super) fn enforce(
             case::close_comments(tx, user)?;
         }
         (M::ResetAvatar | M::ResetBio | M::ResetDisplayName, _) => reset(tx, user, measure)?,
+        (M::ResetName, _) if !user.is_remote() => rename::reset(tx, user)?,
         (M::SetRole(role), _) if !user.is_remote() => {
             user::set_standing(tx, user, Standing { role, ..standing })?;
         }

@@ -42,12 +42,17 @@ pub enum ForceDelete {
     Account(UserId),
 }
 
-/// Returns the key that bars `name`, and names that look alike, after its account was deleted.
+/// Returns the key that bars `name`, and names that look alike, after its account was deleted or renamed.
 pub(crate) fn barred_name(name: &str) -> key::BarredName {
-    let digest = Sha256::digest(user::canonical_name(name));
-    let bytes = digest.iter().take(8);
-    let hash = bytes.fold(0, |hash, byte| hash << 8 | u64::from(*byte));
+    let hash = name_hash(&user::canonical_name(name));
     key::BarredName { hash }
+}
+
+/// Returns the first 8 bytes of the SHA-256 of `name`, big-endian.
+pub(crate) fn name_hash(name: &str) -> u64 {
+    let digest = Sha256::digest(name);
+    let bytes = digest.iter().take(8);
+    bytes.fold(0, |hash, byte| hash << 8 | u64::from(*byte))
 }
 
 /// Deletes a video. Returns false, and changes nothing, if it is missing or already deleted.
@@ -123,6 +128,7 @@ fn end_membership(
     let folded = user::canonical_name(&record.name);
     tx.db.delete(&key::UserByName { folded });
     tx.db.put(&barred_name(&record.name), &());
+    account::rename::remove_history(tx, user)?;
     crate::federation::member::erase(tx, user)?;
     Ok(sessions)
 }

@@ -1,7 +1,7 @@
 //! The rules for what others can see. Nobody sees more than in the latest state, and what only widens access is rolled
 //! back. Records are built or taken apart field by field, so that a new field needs a decision here.
 use super::{copy, has_user, revise};
-use crate::account::{self, profile};
+use crate::account::{self, profile, rename};
 use crate::engine::key;
 use crate::engine::read::Read;
 use crate::engine::record::{Comment, User, Video};
@@ -28,7 +28,7 @@ pub(super) fn user<V: View>(
         return Ok(());
     };
     let User {
-        name: _,
+        name,
         registered: _,
         display_name,
         bio,
@@ -40,6 +40,7 @@ pub(super) fn user<V: View>(
         role: record.standing.role.min(standing.role),
         privacy: stricter(record.standing.privacy, standing.privacy),
     };
+    let is_renamed = record.name != name && !user.is_remote();
     revise(&mut record.display_name, display_name);
     revise(&mut record.bio, bio);
     tx.db.put(&key, &record);
@@ -47,7 +48,36 @@ pub(super) fn user<V: View>(
         let image = avatar.map_or(Ok(None), |tag| latest.read(&key::AvatarOf { user, tag }))?;
         profile::SetAvatar { image }.store(tx, user, record)?;
     }
+    if is_renamed {
+        rename::set_name(tx, user, name)?;
+    }
     account::user::set_standing(tx, user, standing)
+}
+
+/// Other forms of names are rolled back, so that the users of lost accounts can register again.
+pub(super) fn name_history<V: View>(
+    tx: &mut Transaction<'_, V>,
+    latest: &V,
+    key: key::NameHistoryOf,
+) -> Result<(), Error> {
+    if let Some(history) = latest.read(&key)?
+        && has_user(tx, latest, key.user)?
+    {
+        rename::store(tx, key.user, &history)?;
+    }
+    Ok(())
+}
+
+/// Also bars the names that were both taken and given up after the restored moment.
+pub(super) fn barred_name<V: View>(
+    tx: &mut Transaction<'_, V>,
+    latest: &V,
+    key: key::BarredName,
+) -> Result<(), Error> {
+    if latest.has(&key)? {
+        tx.db.put(&key, &());
+    }
+    Ok(())
 }
 
 pub(super) fn reach<V: View>(

@@ -32,6 +32,7 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     methods(audit)?;
     secrets(audit)?;
     provider(audit)?;
+    name_histories(audit)?;
     avatars(audit)
 }
 
@@ -107,6 +108,28 @@ fn provider<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list((), None) {
         let (key @ key::UserByFormerIdentity { hash }, user) = entry?;
         audit.expect(&key, &key::FormerIdentity { user, hash }, ())?;
+    }
+    Ok(())
+}
+
+fn name_histories<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    for entry in audit.view.list::<key::NameHistoryOf>((), None) {
+        let (key @ key::NameHistoryOf { user }, history) = entry?;
+        audit.expect_that(&key, &key::AccountOf { user }, "an account", |_| true)?;
+        if let Some(hash) = history.previous.map(|it| it.hash) {
+            audit.expect(&key, &key::UserByPreviousName { hash }, user)?;
+            audit.expect(&key, &key::BarredName { hash }, ())?;
+        }
+        for form in history.forms {
+            audit.expect(&key, &key::NameForm { form }, ())?;
+        }
+    }
+    for entry in audit.view.list((), None) {
+        let (key @ key::UserByPreviousName { hash }, user) = entry?;
+        let history = key::NameHistoryOf { user };
+        audit.expect_that(&key, &history, "this previous name", move |it| {
+            it.previous.is_some_and(|it| it.hash == hash)
+        })?;
     }
     Ok(())
 }

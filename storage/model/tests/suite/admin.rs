@@ -1,6 +1,7 @@
 //! The admin area and reach: their samples and script syntax.
 use model::account::CodeHash;
 use model::account::profile::SetLanguage;
+use model::account::rename::ChangeName;
 use model::engine::command::Operation;
 use model::id::{UserId, VideoId};
 use model::moderation::Subject;
@@ -67,6 +68,11 @@ pub(crate) fn operation(
             .into(),
         },
         "set_language" => set_language(args.words.first().map_or("", String::as_str)),
+        "change_name" => ChangeName {
+            verified_hash: "$old".to_owned(),
+            ..crate::names::change(args.word(0), args.number("form"))
+        }
+        .into(),
         "limit_reach" => LimitReach {
             is_on: args.word(0) == "on",
         }

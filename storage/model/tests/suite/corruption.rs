@@ -193,6 +193,7 @@ fn add_account_data(world: &mut World, video: VideoId) {
     let mut register = Register::new("Al".to_owned(), "$h".to_owned(), token("Al"));
     register.recovery_codes.push(CodeHash([8; 32]));
     world.run("", register.into());
+    world.run("Al", crate::names::change("Alf", Some(77)).into());
 }
 
 /// Leaves the keys of a cluster with a waiting join token, two nodes, a changed setting, and a mark on its bucket.
@@ -400,6 +401,7 @@ fn slow_every_changed_number_is_found() {
         "Job",
         "Fingerprint",
         "Notification",
+        "NameHistory",
         "Pending",
         "PushEntry",
         "QueuedEvent",

@@ -230,6 +230,7 @@ fn each_command_queues_its_changes() {
         ("alice: edit_video v1 title=b; alice: edit_video v1 title=b", "~v1"),
         ("alice: edit_details v1 description=d; decide operator label sensitive video=v1", "~v1 ~v1"),
         ("alice: edit_profile bio=b; alice: set_avatar a; decide operator reset_bio user=alice", "~alice ~alice ~alice"),
+        ("alice: change_name alma; decide operator reset_name user=alice", "~alice ~alice"),
         ("bob: like v1; alice: like_comment v1 comment=c1; alice: set_privacy hides_likes=yes; alice: federate alice", ""),
         ("carol: publish b; bob: add_comment v2 hi; carol: add_comment v1 hi; carol: edit_profile bio=b", ""),
         ("alice: publish b audience=followers; alice: add_comment v2 hi; alice: edit_video v2 audience=public", "+v2"),

@@ -169,6 +169,7 @@ fn records_are_encoded_as_before() {
     interaction_records(&mut out);
     crate::secrets::records(&mut out);
     crate::provider::records(&mut out);
+    crate::names::records(&mut out);
     crate::federation::records(&mut out);
     crate::remote::records(&mut out);
     for row in TABLE {

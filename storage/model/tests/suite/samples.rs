@@ -217,6 +217,8 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.extend(crate::provider::operations());
     operations.push(crate::abuse::lift_bar());
     operations.push(crate::admin::set_language("de"));
+    operations.push(crate::names::change("n", Some(300)).into());
+    operations.push(crate::names::reset(UserId(4)));
     operations.push(crate::viewing::record_impressions(VideoId(2)));
     operations.extend(crate::dates::operations());
     operations.extend(crate::federation::operations(Some("m"), 300));
@@ -601,6 +603,7 @@ pub(crate) fn rejections() -> Vec<Rejection> {
     all.extend([Rejection::ProviderRequired, Rejection::IdentityHeld]);
     all.push(Rejection::AlreadyPublished);
     all.extend([Rejection::FederationOff, Rejection::HandlePermanent]);
+    all.push(Rejection::NameChangedRecently { retry_ms: 300 });
     all
 }
 

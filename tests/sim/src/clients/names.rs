@@ -1,5 +1,6 @@
-//! Concurrent registrations of one user name: exactly one client must succeed.
+//! Concurrent registrations of one user name: exactly one client must succeed, even if it then gives the name up.
 use checkers::history::{Action, Grant};
+use checkers::visibility::requests::Request;
 use http::Method;
 
 use super::{Client, Freshness, Reply};
@@ -27,6 +28,16 @@ impl Client {
             Reply::Done(body) => {
                 let granted = Grant::To(body["user_id"].to_string());
                 self.context.record.ok_with(begun, claim(Some(granted)));
+                if self.rng.below(2) == 0 {
+                    let change = Request {
+                        method: "PUT",
+                        path: "/v1/me/name".to_owned(),
+                        token: body["token"].as_str().map(str::to_owned),
+                        body: format!(r#"{{"name":"was-{name}","password":"{password}"}}"#),
+                    };
+                    // With any outcome, later claims must be rejected.
+                    self.send(node, &change).await;
+                }
             }
             Reply::No(TAKEN) => {
                 let granted = Some(Grant::Rejected);

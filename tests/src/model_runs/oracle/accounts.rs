@@ -25,6 +25,7 @@ pub(in super::super) struct Account {
     pub(in super::super) pending: Option<(String, CodeHash, u64)>,
     verification_mails: Vec<u64>,
     pub(super) methods: Methods,
+    pub(super) names: super::names::Names,
 }
 
 impl Oracle {

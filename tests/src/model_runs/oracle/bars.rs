@@ -79,8 +79,9 @@ impl Oracle {
             (measure, subject)
         else {
             let lifts = matches!(measure, M::Suspend(_)) || (measure == M::Unsuspend && is_appeal);
-            let applies =
-                is_deleted && is_pending && (lifts || matches!(measure, M::TakeDown | M::ResetBio));
+            let applies = is_deleted
+                && is_pending
+                && (lifts || matches!(measure, M::TakeDown | M::ResetBio | M::ResetName));
             if applies && lifts {
                 self.lift(Subject::User(user), false);
             }

@@ -175,6 +175,7 @@ impl Oracle {
 
     /// Returns the measure that undoes `old`; `None` if there is nothing to undo, or an earlier action takes its place.
     fn reverse(&mut self, old: Action, now: u64) -> Option<M> {
+        self.overturn_reset(old.user, old.id);
         if let M::Label(set) = old.measure {
             let mut labels = self.video_of(old.subject)?.access.labels;
             let before = old.prior.0;
@@ -302,6 +303,9 @@ impl Oracle {
             old.is_overturned |= reverses && Some(old.id) == it.appeal;
         }
         let id = self.next_moderation_id(now);
+        if it.measure == M::ResetName {
+            self.reset_name(user, id, stamp);
+        }
         let has_notice = !matches!(it.measure, M::Dismiss | M::LiftBar) || appealed.is_some();
         let can_appeal = is_adverse && appealed.is_none();
         self.moderation.actions.push(Action {
@@ -326,15 +330,16 @@ impl Oracle {
             M::Label(labels) => labels != Labels::default(),
             measure => matches!(
                 measure,
-                M::TakeDown | M::Hold | M::Suspend(_) | M::ResetBio | M::Warn
+                M::TakeDown | M::Hold | M::Suspend(_) | M::ResetBio | M::ResetName | M::Warn
             ),
         };
         let stays_open = it.measure == M::Hold
             || (self.is_service(by) && it.measure != M::TakeDown)
             || (self.has_v0_10()
                 && subject != Subject::User(user)
-                && (it.measure == M::ResetBio || self.standing(user).state != UserState::Deleted)
-                && matches!(it.measure, M::Suspend(Some(_)) | M::ResetBio));
+                && (matches!(it.measure, M::ResetBio | M::ResetName)
+                    || self.standing(user).state != UserState::Deleted)
+                && matches!(it.measure, M::Suspend(Some(_)) | M::ResetBio | M::ResetName));
         if it.appeal.is_none() && (is_adverse || it.measure == M::Dismiss) && !stays_open {
             self.moderation.reports.retain(|it| it.0 != subject);
             self.release_avatars(user);
@@ -393,6 +398,7 @@ impl Oracle {
                 owner.standing.state = UserState::Active;
             }
             (M::ResetBio, ..) => (owner.account.bio, about) = (String::new(), None),
+            (M::ResetName, ..) => about = None,
             (M::SetRole(role), ..) => (owner.standing.role, about) = (role, None),
             _ => return Err(ActionNotApplicable),
         }

@@ -41,8 +41,9 @@ impl Oracle {
         {
             return Err(Rejection::HandlePermanent);
         }
-        let mut others = self.users.iter().filter(|it| it.id != user);
-        if others.any(|it| fold_name(&it.name) == handle)
+        let is_own =
+            fold_name(&self.user(user)?.name) == handle || self.handles.get(handle) == Some(&user);
+        if (self.was_name(handle) && !is_own)
             || *self.handles.entry(handle.to_owned()).or_insert(user) != user
         {
             return Err(Rejection::NameTaken);

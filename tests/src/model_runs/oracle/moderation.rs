@@ -247,9 +247,7 @@ impl Oracle {
             user
         } else {
             let folded = fold_name(&it.name);
-            if self.users.iter().any(|it| fold_name(&it.name) == folded)
-                || self.handles.contains_key(&folded)
-            {
+            if self.was_name(&folded) || self.handles.contains_key(&folded) {
                 return Err(Rejection::NameTaken);
             }
             let id = UserId(numbered(self.users.len() + 1, slot::of_name(&folded)));

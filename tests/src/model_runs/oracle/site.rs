@@ -21,7 +21,7 @@ pub(in super::super) struct Site {
     pub(super) invitations: Vec<Invitation>,
     /// The action, the creator and the user of each reset link.
     pub(super) reset_links: Vec<(u64, UserId, UserId)>,
-    forms: BTreeSet<u64>,
+    pub(super) forms: BTreeSet<u64>,
     pub(super) icon: Option<[Vec<u8>; 2]>,
     /// Each counted action: its user, its day, and the setting or the comment text that limits it.
     pub(super) actions: Vec<(UserId, u64, String)>,

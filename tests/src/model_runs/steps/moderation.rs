@@ -35,7 +35,7 @@ impl Steps {
         let measures = [
             M::TakeDown, M::Restore, M::Restore, M::Hold, M::Approve, M::Approve, M::Label(labels), M::Suspend(duration),
             M::Unsuspend, M::Unsuspend, M::ResetBio, M::Dismiss, M::SetRole(Role::ALL[rng.index(3)]),
-            M::TakeDownPost, M::LiftBar, M::Warn,
+            M::TakeDownPost, M::LiftBar, M::Warn, M::ResetName,
         ];
         match rng.below(32) {
             30 => rare_operation(rng, oracle, subject),

@@ -35,6 +35,7 @@ async fn slow_a_secured_account_and_a_private_video_stay_so_after_a_restore() {
     old.call(&anna.token, &format!("DELETE /videos/{deleted}"), Value::Null, 204).await;
     let body = json!({"old_password": "secret-1", "new_password": "secret-2"});
     old.call(&anna.token, "POST /me/security-reset", body, 201).await;
+    old.call(&ben.token, "PUT /me/name", json!({"name": "zeno", "password": "secret-1"}), 200).await;
     run(&backup).await.expect("a second backup");
 
     for (flags, visible) in [(&[][..], 0), (&["--undelete"], 1), (&["--exact"], 2)] {
@@ -48,6 +49,11 @@ async fn slow_a_secured_account_and_a_private_video_stay_so_after_a_restore() {
             let (status, body) = node.v1(&ben.token, "POST /sessions", json!({"name": "anna", "password": password})).await;
             assert_eq!(status == 201, works, "{flags:?}, {password}: {body}");
         }
+        let me = node.call(&ben.token, "GET /me", Value::Null, 200).await;
+        assert_eq!(me["name"], if is_exact { "ben" } else { "zeno" });
+        let found = node.call(&ben.token, "GET /users?name=ben", Value::Null, 200).await;
+        assert_eq!(found["items"] != json!([]), is_exact, "{found}");
+        node.call(&ben.token, "POST /users", json!({"name": "ben", "password": "secret-3"}), 409).await;
         let videos = node.call(&ben.token, &list, Value::Null, 200).await;
         assert_eq!(videos["items"].as_array().map(Vec::len), Some(visible), "{videos}");
         for line in ["Repeated: ended sessions and tokens: 2", "Not known: "] {

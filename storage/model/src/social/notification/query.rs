@@ -3,6 +3,7 @@ use std::cmp::Reverse;
 
 use super::{Actor, Kind, Notification, Summary, Topic};
 use crate::account::alert::Alert;
+use crate::account::rename;
 use crate::account::user::{self, Profile};
 use crate::engine::key::{self, Newest};
 use crate::engine::level;
@@ -228,7 +229,7 @@ fn still_mentions(
         },
     };
     for name in user::mentions(view, &current)? {
-        if user::named(view, user::mentioned_name(view, name)?)? == Some(user) {
+        if rename::owner(view, user::mentioned_name(view, name)?)? == Some(user) {
             return Ok(true);
         }
     }

@@ -38,7 +38,7 @@ pub(super) fn operation(word: &str, args: &Args, named: Named) -> Option<Operati
         if has("post") { M::TakeDownPost } else { M::TakeDown },
         M::Restore, M::Hold, M::Approve, M::Label(labels), M::Suspend(args.number("ms")), M::Unsuspend,
         M::RemoveComments, M::ResetAvatar, M::ResetBio, M::ResetDisplayName, M::LegalHold, M::ReleaseHold, M::Dismiss,
-        M::SetRole(role.unwrap_or_default()), M::LiftBar, M::Warn,
+        M::SetRole(role.unwrap_or_default()), M::LiftBar, M::Warn, M::ResetName,
     ];
     Some(match word {
         "file_report" => FileReport {
@@ -49,7 +49,7 @@ pub(super) fn operation(word: &str, args: &Args, named: Named) -> Option<Operati
             is_guest: has("guest"),
         }
         .into(),
-        "decide" | "decide_extended" => Decide {
+        "decide" | "decide_extended" | "decide_name" => Decide {
             subject,
             appeal: args.number("appeal"),
             measure: measures.into_iter().find(|it| has(it.name()))?,
