@@ -294,10 +294,8 @@ impl Steps {
             .into(),
             4 => {
                 let token = rng.choose(&oracle.tokens()).copied();
-                EndSession {
-                    session: token.unwrap_or_else(|| self.token()).into(),
-                }
-                .into()
+                let session = token.unwrap_or_else(|| self.token()).into();
+                EndSession { session }.into()
             }
             5 => EditProfile {
                 display_name: optional,
