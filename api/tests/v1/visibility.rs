@@ -298,13 +298,13 @@ async fn check_lists(scene: &Scene, viewer: &Api, letter: char) {
             assert_eq!(shown(&spoken), shown(&got), "{letter} {kind}");
         }
         let place = match route {
-            "/v1/feeds/latest" | "/douyin/feed/" => Some("feed"),
+            "/v1/feeds/latest" | "/douyin/feed" => Some("feed"),
             _ if is_xml => Some("feed"),
             "/v1/feeds/trending" => Some("feed"),
             "/v1/me/bookmarks" | "/v1/me/reposts" if "FB".contains(letter) => Some("list"),
             "/v1/feeds/following" => Some("following"),
             "/v1/search/videos" | "/v1/tags/{tag}/videos" => Some("feed"),
-            "/v1/users/{id}/videos" | "/douyin/publish/list/" => Some("list"),
+            "/v1/users/{id}/videos" | "/douyin/publish/list" => Some("list"),
             _ => is_liked.then_some("list"),
         };
         for case in &scene.cases {
