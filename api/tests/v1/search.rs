@@ -4,6 +4,7 @@ use serde_json::json;
 
 use super::discovery::settle;
 use super::{Api, start};
+use crate::support::node::Cluster;
 
 #[tokio::test]
 async fn an_author_finds_a_new_video_at_once_on_every_node() {
@@ -55,11 +56,8 @@ async fn an_author_finds_a_new_video_at_once_on_every_node() {
     }
 }
 
-#[tokio::test]
-async fn suggestions_omit_what_the_feed_hides_and_who_is_followed() {
-    let (cluster, guest) = start(1).await;
-    let viewer = guest.register("viewer").await;
-    guest.register("silent").await;
+/// Registers authors whose names say how they are related to `viewer`. Each name is also the hashtag of a video.
+async fn add_authors(cluster: &Cluster, guest: &Api, viewer: &Api) {
     let names = [
         "popular",
         "followed",
@@ -83,7 +81,7 @@ async fn suggestions_omit_what_the_feed_hides_and_who_is_followed() {
             "blocking" => {
                 author
                     .run(format!("PUT /users/{}/block", viewer.id()))
-                    .await
+                    .await;
             }
             "muted" => viewer.run(relation("mute")).await,
             "word" => {
@@ -104,7 +102,7 @@ async fn suggestions_omit_what_the_feed_hides_and_who_is_followed() {
                     true
                 );
             }
-            "suspended" => author.decide(&cluster, Measure::Suspend(None)).await,
+            "suspended" => author.decide(cluster, Measure::Suspend(None)).await,
             "unlisted" => {
                 author
                     .send(&format!("PATCH {video}"), json!({"audience": "unlisted"}))
@@ -114,6 +112,14 @@ async fn suggestions_omit_what_the_feed_hides_and_who_is_followed() {
             _ => drop(author.publish("a second video").await),
         }
     }
+}
+
+#[tokio::test]
+async fn suggestions_omit_what_the_feed_hides_and_who_is_followed() {
+    let (cluster, guest) = start(1).await;
+    let viewer = guest.register("viewer").await;
+    guest.register("silent").await;
+    add_authors(&cluster, &guest, &viewer).await;
     viewer.publish("#viewer").await;
     settle(&cluster).await;
     assert_eq!(
