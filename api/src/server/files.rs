@@ -84,6 +84,9 @@ pub(crate) async fn media(
         "avatar" => locate_avatar(view, UserId(id), tag),
         _ => Err(Code::FileNotFound.into()),
     };
+    if grant.is_some() {
+        catch_up(&app).await;
+    }
     // Staleness is bounded, so that a node that is cut off does not serve a removed video indefinitely. The node
     // catches up before it responds with 404: its view may lack a new file, or name one that has since been
     // replaced and deleted from the bucket.
@@ -129,6 +132,17 @@ pub(crate) async fn media(
         }
     }
     Err(Code::FileNotFound.into())
+}
+
+/// Waits until this node has applied all acknowledged writes, so that a signed URL ends with its viewer's access.
+///
+/// Gives up after a fifth of the read timeout, because videos must keep playing through a failover.
+async fn catch_up(app: &App) {
+    let timeout = app.options().read_timeout() / 5;
+    let read = app.parts.replica.read(Consistency::Session(None), timeout);
+    if let Err(error) = read.await {
+        tracing::debug!(%error, "checking a signed URL without the leader");
+    }
 }
 
 enum Located<'a> {

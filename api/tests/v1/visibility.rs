@@ -518,8 +518,10 @@ async fn links_and_signed_urls_work_on_every_node_until_access_ends() {
     );
 }
 
-/// Returns whether `node`, once it is up to date, shows `video` to `viewer`. All routes must agree.
+/// Returns whether `node` shows `video` to `viewer`. All routes must agree.
 async fn is_shown_at(node: &Api, viewer: &Api, video: &Value) -> bool {
+    // First, because the other requests bring the node up to date.
+    let is_played = node.gets_files(video).await;
     let author = id(&video["author"]);
     let cover = format!("/media/cover/{}-", id(video));
     let mut results = Vec::new();
@@ -538,7 +540,6 @@ async fn is_shown_at(node: &Api, viewer: &Api, video: &Value) -> bool {
             .header("X-Yin-Consistency", "linearizable");
         results.push((path, node.client.send(request).await.text.contains(&cover)));
     }
-    let is_played = node.gets_files(video).await;
     assert!(results.iter().all(|it| it.1 == is_played), "{results:?}");
     is_played
 }
