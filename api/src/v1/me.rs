@@ -116,7 +116,8 @@ fn respond(call: &V1Call, reader: &Reader, caller: Caller) -> HandlerResult {
     let federation_enabled = member.as_ref().is_some_and(|it| it.is_on);
     let is_staff = profile.standing.role > Role::User;
     let names = account::rename::history(&reader.view, caller.user)?;
-    let must_wait = names.next_change > call.now(&reader.view)?;
+    let has_changed = names.next_change.0 > 0;
+    let must_wait = has_changed && names.next_change > call.now(&reader.view)?;
     Ok(ok(&Me {
         settings: OwnSettings {
             role: ROLES.name(profile.standing.role),

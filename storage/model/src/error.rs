@@ -2,6 +2,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::account::quota::Daily;
+use crate::video::statistics::DAY_MS;
 
 /// Why the rules reject a command. All replicas agree on it, so it is a reply, not a fault.
 ///
@@ -112,7 +113,7 @@ pub enum Rejection {
     StorageQuota { limit: u64, used: u64 },
     #[error(
         "you have reached the quota of {limit} {} per day: retry in {}",
-        .quota.noun(), hours_and_minutes(*.retry_ms)
+        .quota.noun(), wait_time(*.retry_ms)
     )]
     DailyQuota {
         quota: Daily,
@@ -122,7 +123,7 @@ pub enum Rejection {
     #[error(
         "identical comments count as spam, and are limited to {limit} per day: write another text, or \
          retry in {}",
-        hours_and_minutes(*.retry_ms)
+        wait_time(*.retry_ms)
     )]
     RepeatedComment { limit: u64, retry_ms: u64 },
     // Notifications.
@@ -181,7 +182,7 @@ pub enum Rejection {
     #[error("this account already has another handle, which cannot be changed")]
     HandlePermanent,
 
-    #[error("a user name can be changed once in 30 days: retry in {}", hours_and_minutes(*.retry_ms))]
+    #[error("a user name can be changed once in 30 days: retry in {}", wait_time(*.retry_ms))]
     NameChangedRecently { retry_ms: u64 },
 }
 
@@ -200,7 +201,10 @@ pub enum Error {
     Fault(#[from] Fault),
 }
 
-fn hours_and_minutes(ms: u64) -> String {
+fn wait_time(ms: u64) -> String {
+    if ms > 2 * DAY_MS {
+        return format!("{} days", ms.div_ceil(DAY_MS));
+    }
     let minutes = ms.div_ceil(60_000);
     format!("{} h {} min", minutes / 60, minutes % 60)
 }
