@@ -38,7 +38,8 @@ export async function discoveryStory({ browser, home, out, step }) {
     const row = gil.page.getByRole("feed").getByRole("listitem").filter({ hasText: "Lin Xiaoyu" });
     await row.getByRole("button", { name: "Follow" }).click();
     await gil.button("Watch their videos").waitFor();
-    await gil.link("noa").waitFor();
+    await gil.link("noa").click();
+    await gil.button("Back").click();
     await gil.button("Watch their videos").click();
     await gil.video.getByText("The lake festival").waitFor();
   });

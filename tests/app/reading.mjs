@@ -99,6 +99,15 @@ export async function readingStory({ browser, home, out, sample, step }) {
       assert.deepEqual(await page.evaluate(layoutFaults), [], route);
     }
   });
+
+  await step("in a low window, no control beside a wide video covers another", async () => {
+    const wide = await sample.maya.publish("A wide video", new URL("clips/dunes.mp4", import.meta.url));
+    await page.evaluate(() => document.documentElement.style.removeProperty("font-size"));
+    await page.setViewportSize({ width: 844, height: 390 });
+    await noa.open(`#/video/${wide.id}`);
+    await noa.reads("A wide video");
+    assert.deepEqual(await page.evaluate(layoutFaults), []);
+  });
   noa.hasNoErrors(404);
   await noa.context.close();
 }

@@ -125,8 +125,8 @@ async function faultsOf(page) {
 
 /** Runs in the page. Returns what is too wide, the names without room, and the feed's controls that overlap. */
 export function layoutFaults() {
-  const all = (selector) =>
-    [...document.querySelectorAll(selector)].filter((it) => it.clientHeight && !it.closest("[inert]"));
+  const isShown = (it) => it.clientHeight && !it.closest("[inert]") && it.checkVisibility({ opacityProperty: true });
+  const all = (selector) => [...document.querySelectorAll(selector)].filter(isShown);
   const isCut = (it) => it.scrollWidth > it.clientWidth + 1;
   const overlap = (...pair) => {
     const [one, other] = pair.map((it) => it.getBoundingClientRect());

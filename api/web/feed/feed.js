@@ -17,6 +17,7 @@ import { closePanel, openPanel, panel } from "../lib/route.js";
 import { useStore } from "../lib/store.js";
 import { explain, t } from "../lib/texts.js";
 import { isVeiled } from "../lib/video.js";
+import { useKeptState } from "../lib/visits.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Later, showDialog } from "../ui/later.js";
@@ -43,7 +44,7 @@ export function Feed({ list, onWatch, linked, children }) {
   const opened = useStore(panel);
   const isTalking = opened === "comments";
   // The suggestions of an empty feed stay after the first follow, so that the viewer can choose more people.
-  const [isChoosing, setChoosing] = useState(false);
+  const [isChoosing, setChoosing] = useKeptState("choosing", false);
   const videos = isChoosing ? NO_VIDEOS : list.items;
   const video = videos[place];
   const isAwaited = videos.length === 0 && !list.failure && !list.isComplete;

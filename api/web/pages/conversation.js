@@ -182,7 +182,7 @@ function Head({ user, items }) {
         html`
         <a href="#/user/${user.id}">
           <${Avatar} user=${user} />
-          <span><${UserLine} as="b" text=${nameOf(user)} /><small>@${user.name}</small></span>
+          <span><${UserLine} as="b" text=${nameOf(user)} /><${UserLine} as="small" text="@${user.name}" /></span>
         </a>
         <button class="plain last" aria-label=${t("moreActions")} onClick=${openMenu}><${Icon} name="dots" /></button>
       `

@@ -99,7 +99,7 @@ function Recipient({ user, video }) {
       <${Avatar} user=${user} />
       <span>
         <${UserLine} as="b" text=${nameOf(user)} />
-        ${failure ? html`<small role="alert">${explain(failure, "conversations")}</small>` : html`<small>@${user.name}</small>`}
+        ${failure ? html`<small role="alert">${explain(failure, "conversations")}</small>` : html`<${UserLine} as="small" text="@${user.name}" />`}
       </span>
       <button class="button small ${step === "send" ? "main" : ""}" aria-label="${label} @${user.name}"
         aria-disabled=${step !== "send"} aria-live="polite" onClick=${send}>${label}</button>

@@ -8,8 +8,11 @@ import { t } from "../lib/texts.js";
 
 const DOUBLE_TAP_MS = 600;
 
-/** `isSticky`: a click outside does not close it. `isSheet`: on a phone, it rises from the bottom edge. */
-export function Dialog({ title, icon, onClose = closeModal, isSticky, isSheet, children }) {
+/**
+ * `isSticky`: a click outside does not close it. `isSheet`: on a phone, it rises from the bottom edge.
+ * `heading` is the markup of `title`, if it needs any.
+ */
+export function Dialog({ title, heading, icon, onClose = closeModal, isSticky, isSheet, children }) {
   const dialog = useRef(null);
   const pressed = useRef(null);
   const opened = useRef(performance.now());
@@ -37,7 +40,7 @@ export function Dialog({ title, icon, onClose = closeModal, isSticky, isSheet, c
       <div class="stack">
         <button class="plain close" aria-label=${t("close")} onClick=${onClose}><${Icon} name="close" /></button>
         ${icon && html`<span class="sign"><${Icon} name=${icon} /></span>`}
-        <h1 dir="auto">${title}</h1>
+        <h1 dir="auto">${heading ?? title}</h1>
         ${children}
       </div>
     </dialog>

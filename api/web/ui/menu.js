@@ -5,10 +5,12 @@ import { html } from "./html.js";
 import { Icon } from "./icon.js";
 import { closeModal, modal } from "./modal.js";
 import { showNotice } from "./notice.js";
+import { UserLine } from "./text.js";
 import { explain, t } from "../lib/texts.js";
 
 export function Menu({ title, items, children }) {
-  return html`<${Dialog} title=${title} isSheet>${children}<${Options} items=${items} /><//>`;
+  const heading = html`<${UserLine} as="span" dir=${null} text=${title} />`;
+  return html`<${Dialog} title=${title} heading=${heading} isSheet>${children}<${Options} items=${items} /><//>`;
 }
 
 /** Each of the `items` is `{ icon, text, run, isGrave }`; falsy ones are skipped. A failure of `run` becomes a notice. */

@@ -15,7 +15,7 @@ export function PersonRow({ user, to = `user/${user.id}`, detail, children }) {
         ${user.name ? html`<${Avatar} user=${user} />` : html`<i class="avatar"></i>`}
         <span>
           <${UserLine} as="b" text=${nameOf(user) || t("deletedAccount")} />
-          <small>${[user.name && `@${isolated(user.remote_url ? user.name.split("@")[0] : user.name)}`, detail].filter(Boolean).join(" · ")}<${RemoteTag} user=${user} /></small>
+          <small>${[user.name && isolated(`@${user.remote_url ? user.name.split("@")[0] : user.name}`), detail].filter(Boolean).join(" · ")}<${RemoteTag} user=${user} /></small>
         </span>
       </a>
       ${children}
