@@ -103,7 +103,11 @@ export async function accountStory({ browser, home, out, sample, step }) {
     await fay.page.getByRole("button", { name: "Log out: node" }).click();
     await fay.seesNotice("The device was logged out.");
     await assert.rejects(other.call("GET", "me"), { status: 401 });
-    await fay.button("Back").dblclick();
+    // A person's double click is slow enough for the previous page to get its second half.
+    await fay.button("Back").click();
+    await fay.link("Change password").waitFor();
+    await fay.page.mouse.down({ clickCount: 2 });
+    await fay.page.mouse.up({ clickCount: 2 });
     await fay.link("Change password").click();
     await fay.submit({ "Current password": "not this one", "New password": SECOND });
     await fay.sees("This isn’t your current password.");

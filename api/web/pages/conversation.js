@@ -20,6 +20,7 @@ import { html } from "../ui/html.js";
 import { Icon, Spinner } from "../ui/icon.js";
 import { ListEnd, useKeptList } from "../ui/lists.js";
 import { attempt, confirmFirst, showMenu } from "../ui/menu.js";
+import { BackButton } from "../ui/subpage.js";
 import { UserLine, UserText } from "../ui/text.js";
 
 const RETRY_MS = 2_000;
@@ -174,9 +175,7 @@ function Head({ user, items }) {
   const openMenu = () => showMenu(nameOf(user), [...userItems(user), ...items]);
   return html`
     <header class="bar">
-      <button class="plain back" aria-label=${t("back")} onClick=${() => goBack("/messages")}>
-        <${Icon} name="back" />
-      </button>
+      <${BackButton} parent="/messages" variant="plain back" />
       ${
         user &&
         html`

@@ -5,7 +5,7 @@ import { Feed } from "../feed/feed.js";
 import { playerAt } from "../feed/players.js";
 import { onChanges } from "../lib/changes.js";
 import { nameOf, useRecords } from "../lib/records.js";
-import { goBack, rename } from "../lib/route.js";
+import { rename } from "../lib/route.js";
 import { short, t } from "../lib/texts.js";
 import { clock } from "../lib/times.js";
 import { AUDIENCES, isVeiled, statusOf, viewsOf } from "../lib/video.js";
@@ -15,6 +15,7 @@ import { Cover } from "../ui/cover.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Empty, ListEnd, useSharedList } from "../ui/lists.js";
+import { BackButton } from "../ui/subpage.js";
 import { UserLine } from "../ui/text.js";
 
 /** `to(id)` is the route that plays a video. `hasTitles` adds titles and authors. `children` replace an empty grid. */
@@ -76,7 +77,7 @@ export function Playlist({ list, start, to, parent }) {
   if (place === null) return null;
   if (place < 0 && !list.failure) return html`<div class="page"><${Empty} title=${t("videoGone")} /></div>`;
   return html`
-    <button class="leave round" aria-label=${t("back")} onClick=${() => goBack(parent)}><${Icon} name="back" /></button>
+    <${BackButton} parent=${parent} variant="leave round" />
     <${Feed} list=${list} onWatch=${onWatch} />
   `;
 }

@@ -7,7 +7,6 @@ import { account } from "../lib/account.js";
 import { REQUESTS, inbox } from "../lib/inbox.js";
 import { notices, refreshNotices } from "../lib/notices.js";
 import { nameOf } from "../lib/records.js";
-import { goBack } from "../lib/route.js";
 import { useFeature } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { short, t } from "../lib/texts.js";
@@ -19,6 +18,7 @@ import { Invitation } from "../ui/invitation.js";
 import { Empty, ListEnd, useSharedList } from "../ui/lists.js";
 import { LinkRow } from "../ui/menu.js";
 import { unread } from "../ui/navigation.js";
+import { BackButton } from "../ui/subpage.js";
 import { UserLine } from "../ui/text.js";
 
 export function Messages({ id }) {
@@ -88,9 +88,7 @@ function Requests({ name }) {
   return html`
     <section class="conversation folder" aria-label=${title}>
       <header class="bar">
-        <button class="plain ${name === "requests" ? "back" : ""}" aria-label=${t("back")} onClick=${() => goBack("/messages")}>
-          <${Icon} name="back" />
-        </button>
+        <${BackButton} parent="/messages" variant=${name === "requests" ? "plain back" : "plain"} />
         <h2>${title}</h2>
         ${name === "requests" && html`<a class="button small last" href="#/messages/declined">${t("declined")}</a>`}
       </header>

@@ -5,7 +5,6 @@ import { call } from "../lib/account.js";
 import { activity, routeOf, timeOf } from "../lib/activity.js";
 import { pushEndpoint, pushObstacle, setPush } from "../lib/push.js";
 import { nameOf, useRecords } from "../lib/records.js";
-import { goBack } from "../lib/route.js";
 import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { explain, locale, short, t, term } from "../lib/texts.js";
@@ -22,6 +21,7 @@ import { Empty, ListEnd, useKeptList } from "../ui/lists.js";
 import { showNotice } from "../ui/notice.js";
 import { RemoteTag } from "../ui/person.js";
 import { Preferences } from "../ui/preferences.js";
+import { BackButton } from "../ui/subpage.js";
 import { UserLine } from "../ui/text.js";
 
 /** The icon of each kind. Kinds that only a newer release knows are not shown. */
@@ -42,9 +42,7 @@ export function Activity() {
   return html`
     <section class="conversation activity" aria-labelledby="activity-title">
       <header class="bar">
-        <button class="plain back" aria-label=${t("back")} onClick=${() => goBack("/messages")}>
-          <${Icon} name="back" />
-        </button>
+        <${BackButton} parent="/messages" variant="plain back" />
         <h2 id="activity-title">${t("activity")}</h2>
         <a class="plain last" href="#/settings/notifications" aria-label=${t("notificationSettings")}>
           <${Icon} name="settings" />
