@@ -116,7 +116,7 @@ impl Cluster {
         cluster.launch().await
     }
 
-    /// Creates the cluster, and starts its nodes one after the other.
+    /// Creates the cluster, and starts its nodes one after the other. The first three become the voters.
     async fn launch(mut self) -> Self {
         let count = self.nodes.len();
         let data = path(&self.nodes[0].data).to_owned();
@@ -125,6 +125,10 @@ impl Cluster {
         assert!(status.success(), "yin init: {errors}");
         output.trim().clone_into(&mut self.token);
         for n in 0..count {
+            if n == 3 {
+                // Otherwise, this node could be promoted before the third.
+                self.voters(3).await;
+            }
             self.run(n);
             self.nodes[n].ready().await;
         }
