@@ -9,7 +9,7 @@ make bench NAME=… [OPTION=VALUE …]; see docs/guides/benchmarks.md
 
   suite         the default: requests against etcd, MariaDB and Redis; without ONLY, also the next two
                   ONLY=like,feed ROUNDS= SECONDS= SCALE= NODES= CONNECTIONS= DEPTH= LASTING= RATES=
-                  BEFORE=COMMIT MEMORY_BYTES= MIXED_OBJECTS= DEPTH_WARM_UP=
+                  BEFORE=COMMIT MEMORY_BYTES= MIXED_OBJECTS= DEPTH_WARM_UP= ETCD=PATH
   delivery      video delivery against nginx's cache
                   ROUNDS= SECONDS=
   discovery     the "for you" feed, search and views with 100,000 videos
@@ -19,8 +19,8 @@ make bench NAME=… [OPTION=VALUE …]; see docs/guides/benchmarks.md
                   CLIPS="FILE …" ONLY=cpu|bytes BINARY=
   playback      playback on slow and lossy links against 0.10.0; needs root
                   ONLY=transfer,0.8,2,10,lossy,first,memory TRACES="FILE:RTT_MS …" VISITS= SEED= KEEP=1 BINARY=
-  availability  outages under faults against 0.10.0 and etcd; needs root and strace
-                  ONLY="FAULT …" ROUNDS= BINARY=
+  availability  outages under faults against 0.11.0 and etcd; needs root and strace
+                  ONLY="FAULT …" ROUNDS= BINARY= ETCD=PATH
   soak          whether memory, threads and open files stop growing under mixed load
                   MINUTES=60 BINARY=
 END
@@ -125,8 +125,8 @@ playback)
     ;;
 availability)
     pass_yin release release
-    pass_before a1bf339d
-    pass ROUNDS
+    pass_before 043d6863
+    pass ROUNDS ETCD
     pass_words "${ONLY:+--only $ONLY}"
     exec unshare --net tests/bench/availability.py "${flags[@]}"
     ;;
