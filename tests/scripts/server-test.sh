@@ -5,7 +5,7 @@
 #   tests/scripts/server-test.sh YIN
 #
 # systemd runs as the first process of its own namespaces. The root file system there is a copy in memory, so the
-# machine stays as it is.
+# machine's files stay as they are. /dev and the kernel's settings are shared with the machine.
 # shellcheck disable=SC2016  # the shell inside reads the variables
 set -euo pipefail
 

@@ -96,7 +96,7 @@ pub(crate) async fn welcome(
         if let Some(code) = code.context("setting up the site")? {
             text += &format!(
                 "Create its first admin with this link. It works once, within {LINK_LIFETIME_H} hours; \
-                 a restart renews it:\n\n    {}&admin\n",
+                 a restart extends that time:\n\n    {}&admin\n",
                 codes::invitation_link(&url, &code)
             );
         }
