@@ -13,14 +13,13 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 # Runs inside the root.
 quick_start() {
-    SECONDS=0
-    make demo DETACH=1
-    local summary="make demo: $SECONDS s"
+    local TIMEFORMAT='fresh-debian: make demo took %0R s (CPU time: %0U s user, %0S s system)'
+    time make demo DETACH=1
     check_phone_video
     make stop
-    SECONDS=0
-    make test
-    echo "fresh-debian: passed on Debian $(cat /etc/debian_version). $summary; make test: $SECONDS s"
+    TIMEFORMAT=${TIMEFORMAT/demo/test}
+    time make test
+    echo "fresh-debian: passed on Debian $(cat /etc/debian_version)"
 }
 
 # field NAME: prints the first string with that name in the JSON on standard input.
