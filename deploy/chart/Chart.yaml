@@ -5,5 +5,5 @@ type: application
 # Raise it with each change of the chart.
 version: 0.2.3
 # The default tag of the image.
-appVersion: "0.11.0"
+appVersion: "0.12.0"
 kubeVersion: ">=1.27.0-0"

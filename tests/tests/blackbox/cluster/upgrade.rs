@@ -174,6 +174,11 @@ async fn slow_a_site_of_0_11_opens_and_its_backup_and_log_replay_to_the_same_byt
     open_and_replay("0.11.0").await;
 }
 
+#[tokio::test]
+async fn slow_a_site_of_0_12_opens_and_its_backup_and_log_replay_to_the_same_bytes() {
+    open_and_replay("0.12.0").await;
+}
+
 async fn open_and_replay(version: &str) {
     let sites = [old_site(version), old_site(version)];
     let [data, repaired] = sites.each_ref().map(|it| it.path().join("data"));
