@@ -4,7 +4,7 @@
 #   deploy/rocksdb.sh          the shared library that the RocksDB team publishes for Java, which has
 #                              the C interface too: a download of 32 MB. Where none fits this
 #                              machine, or Maven cannot fetch it, as `static`
-#   deploy/rocksdb.sh static   an archive compiled here, for releases: 5 to 10 minutes on two cores
+#   deploy/rocksdb.sh static   an archive compiled here, for releases: 5 to 12 minutes on two cores
 #
 # Does nothing if the library exists. YIN_ROCKSDB=static does the same as the argument.
 set -euo pipefail
@@ -103,7 +103,7 @@ compile_static() {
     FLAGS="$(compiler_flags) -I$sources/rocksdb -I$sources/rocksdb/include -I$sources"
     FLAGS+=" -I$(crate lz4-sys)/liblz4/lib -I$(crate zstd-sys)/zstd/lib"
     export FLAGS sources work
-    log_step "compiling $version in $GROUPS_OF_FILES parts: 5 to 10 minutes on two cores"
+    log_step "compiling $version in $GROUPS_OF_FILES parts: 5 to 12 minutes on two cores"
     (cd "$sources/rocksdb" && grep -v '^util/build_version.cc$' "$sources/rocksdb_lib_sources.txt" |
         sort | xargs stat --format '%s %n') |
         awk -v groups="$GROUPS_OF_FILES" -v work="$work" '
