@@ -25,8 +25,10 @@ pub const V0_10: u32 = 11;
 pub const V0_11: u32 = 12;
 /// The level of release 0.12.0.
 pub const V0_12: u32 = 13;
+/// The level of release 0.13.0.
+pub const V0_13: u32 = 14;
 /// The highest level that this build supports.
-pub const LATEST: u32 = V0_12;
+pub const LATEST: u32 = V0_13;
 
 /// Raises the level to `to`. The leader proposes it when every member's build supports that level.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
