@@ -209,14 +209,31 @@ impl Config {
         Ok(config)
     }
 
-    /// Returns the timing of elections: from the profile, unless the file sets other times.
+    /// Returns the timing of elections. A time that the file does not set comes from the profile, adjusted to fit those
+    /// that it does set. So a change of the defaults cannot invalidate a file.
     pub(crate) fn timing(&self) -> Timing {
         let usual = Timing::for_round_trip(self.cluster.profile.round_trip_ms());
         let raft = &self.raft;
+        let below_max_ms = raft
+            .election_max_ms
+            .map_or(u64::MAX, |it| it.saturating_sub(1));
+        let heartbeat_ms = raft.heartbeat_ms.unwrap_or_else(|| {
+            let election_min_ms = raft.election_min_ms.unwrap_or(below_max_ms);
+            usual.heartbeat_ms.min(election_min_ms / 2)
+        });
+        let election_min_ms = raft.election_min_ms.unwrap_or_else(|| {
+            let fitting_ms = usual.election_min_ms.min(below_max_ms);
+            fitting_ms.max(heartbeat_ms.saturating_mul(2))
+        });
+        let election_max_ms = raft.election_max_ms.unwrap_or_else(|| {
+            // The proportions of `Timing::for_round_trip`.
+            let fitting_ms = election_min_ms.saturating_mul(5) / 2;
+            usual.election_max_ms.max(fitting_ms)
+        });
         Timing {
-            heartbeat_ms: raft.heartbeat_ms.unwrap_or(usual.heartbeat_ms),
-            election_min_ms: raft.election_min_ms.unwrap_or(usual.election_min_ms),
-            election_max_ms: raft.election_max_ms.unwrap_or(usual.election_max_ms),
+            heartbeat_ms,
+            election_min_ms,
+            election_max_ms,
             ..usual
         }
     }
@@ -345,7 +362,7 @@ impl Config {
         {
             bail!(
                 "invalid raft timing: required are heartbeat_ms > 0, election_min_ms >= 2 x heartbeat_ms, and \
-                 election_max_ms > election_min_ms"
+                 election_max_ms > election_min_ms; remove all but one from [raft], and yin derives the others"
             );
         }
         if self.raft.snapshot_entries == 0 {
@@ -438,8 +455,36 @@ mod tests {
 
     #[test]
     fn timing_that_cannot_elect_is_rejected() {
-        assert!(parse("data = \"x\"\n[raft]\nheartbeat_ms = 500").is_err());
-        assert!(parse("data = \"x\"\n[raft]\nheartbeat_ms = 50").is_ok());
+        for times in [
+            "heartbeat_ms = 0",
+            "heartbeat_ms = 500\nelection_min_ms = 900",
+            "heartbeat_ms = 500\nelection_max_ms = 1000",
+            "election_min_ms = 700\nelection_max_ms = 700",
+        ] {
+            let text = format!("data = \"x\"\n[raft]\n{times}");
+            assert!(parse(&text).is_err(), "{times}");
+        }
+    }
+
+    #[test]
+    fn times_that_are_not_set_fit_those_that_are() {
+        for (times, expected) in [
+            ("heartbeat_ms = 50", [50, 200, 700]),
+            ("heartbeat_ms = 150", [150, 300, 750]),
+            ("election_min_ms = 100", [50, 100, 700]),
+            ("election_min_ms = 1000", [100, 1_000, 2_500]),
+            ("election_max_ms = 200", [99, 199, 200]),
+            ("heartbeat_ms = 150\nelection_max_ms = 400", [150, 300, 400]),
+        ] {
+            let config = parse(&format!("data = \"x\"\n[raft]\n{times}"));
+            let timing = config.unwrap().timing();
+            let derived = [
+                timing.heartbeat_ms,
+                timing.election_min_ms,
+                timing.election_max_ms,
+            ];
+            assert_eq!(derived, expected, "{times}");
+        }
     }
 
     #[test]
