@@ -58,6 +58,11 @@ pub(crate) async fn connect(data: &Path) -> Result<UnixStream> {
     })
 }
 
+/// Returns whether `data` has a socket that this user can find. One that a killed node has left counts too.
+pub(crate) fn is_present(data: &Path) -> bool {
+    socket_path(data).is_ok_and(|path| path.try_exists().is_ok_and(|is_there| is_there))
+}
+
 fn socket_path(data: &Path) -> Result<PathBuf> {
     let pointer = data.join(POINTER);
     match std::fs::read_to_string(&pointer) {

@@ -15,6 +15,7 @@ mod init;
 mod invite;
 mod jobs;
 mod limits;
+mod local_site;
 mod log_level;
 mod logs;
 mod members;
@@ -198,7 +199,8 @@ pub(crate) enum Next {
 impl Cli {
     /// Parses the arguments of this process. The error may also be the requested help.
     pub(crate) fn from_arguments() -> Result<Self, clap::Error> {
-        Self::from_arg_matches(&help::grouped(Self::command()).try_get_matches()?)
+        let yin = local_site::as_default(Self::command());
+        Self::from_arg_matches(&help::grouped(yin).try_get_matches()?)
     }
 }
 

@@ -6,7 +6,8 @@ use clap::{Args, Subcommand};
 
 use crate::admin::tokens::{JoinTokenInfo, TokenRequest, TokenResponse};
 use crate::cli::client::{self, AdminArgs};
-use crate::cli::output::{self, table};
+use crate::cli::local_site;
+use crate::cli::output::{self, Output, table};
 
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
@@ -61,7 +62,16 @@ struct TokenLimits {
 
 pub(crate) async fn run(flags: TokenArgs) -> Result<()> {
     let (admin, withdraw) = match flags.command {
-        None => return create(&flags.admin.context("specify --data")?, &flags.limits).await,
+        None => {
+            // clap omits a group of flags that has only defaults.
+            let local = || {
+                let data = local_site::running()?;
+                let output = Output::Table;
+                Some(AdminArgs { data, output })
+            };
+            let admin = flags.admin.or_else(local).context("specify --data")?;
+            return create(&admin, &flags.limits).await;
+        }
         Some(TokenCommand::Create { admin, limits }) => return create(&admin, &limits).await,
         Some(TokenCommand::List(admin)) => (admin, Vec::new()),
         Some(TokenCommand::Withdraw { admin, ids }) => (admin, ids),

@@ -1,10 +1,10 @@
 //! `yin up`: runs a site on one machine, from an empty directory.
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
-use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 
+use crate::cli::local_site;
 use crate::config::flags::ServeArgs;
 use crate::config::settings::{Config, HttpConfig};
 use crate::serve::site;
@@ -40,7 +40,7 @@ pub(crate) fn prepare(
     let is_local = domain.is_none() && behind_proxy.is_empty() && serve.join.is_empty();
     // A server's operator chooses the directory. Otherwise a forgotten flag would start an empty site.
     if is_local && serve.data.is_none() && serve.config.is_none() {
-        serve.data = Some(local_data()?);
+        serve.data = Some(local_site::data()?);
     }
     match domain {
         Some(domain) if behind_proxy.is_empty() => serve_domain(domain, &mut serve)?,
@@ -65,18 +65,6 @@ pub(crate) fn prepare(
     );
     site::initialise(&config)?;
     Ok(config)
-}
-
-/// Returns the data directory of a local site: `yin` in `$XDG_DATA_HOME`, or else in `~/.local/share`.
-fn local_data() -> Result<PathBuf> {
-    let absolute = |name| {
-        let path = PathBuf::from(std::env::var_os(name)?);
-        path.is_absolute().then_some(path)
-    };
-    let parent = absolute("XDG_DATA_HOME").or_else(|| Some(absolute("HOME")?.join(".local/share")));
-    let parent = parent
-        .context("no data directory, and HOME is not an absolute path: specify --data DIR")?;
-    Ok(parent.join("yin"))
 }
 
 /// Adds the flags that `--domain` implies, unless other flags or the configuration file set those values.

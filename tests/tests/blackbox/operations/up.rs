@@ -139,19 +139,25 @@ async fn without_a_data_directory_a_local_site_is_kept_in_the_home_directory() {
     let home = tempfile::tempdir().unwrap();
     let data = home.path().join(".local/share/yin");
     let mut node = Node::new(data.clone(), home.path().join("log")).unwrap();
-    let bare_up = || {
-        let mut up = Command::new(yin());
-        hide_settings(&mut up);
-        up.arg("up").env("HOME", home.path());
-        up.env_remove("XDG_DATA_HOME");
-        up
+    let bare = |words: &str| {
+        let mut command = Command::new(yin());
+        hide_settings(&mut command);
+        command.args(words.split(' ')).env("HOME", home.path());
+        command.env_remove("XDG_DATA_HOME");
+        command
     };
-    let public = bare_up().arg("--behind-proxy").output().unwrap();
+    let asks_for_data = |words| {
+        let output = bare(words).output().unwrap();
+        output.status.code() == Some(2)
+            && String::from_utf8_lossy(&output.stderr).contains("--data")
+    };
+    assert!(asks_for_data("status"));
+    let public = bare("up --behind-proxy").output().unwrap();
     let errors = String::from_utf8_lossy(&public.stderr);
     assert!(errors.contains("specify --data"), "{errors}");
 
     // The default ports may be in use.
-    let mut up = bare_up();
+    let mut up = bare("up");
     up.args(["--http-listen", &node.http.to_string()]);
     up.args(["--cluster-listen", &node.cluster.to_string()]);
     node.start(up).unwrap();
@@ -159,6 +165,15 @@ async fn without_a_data_directory_a_local_site_is_kept_in_the_home_directory() {
     node.wait_for_log(&format!("--data {}\n", path(&data)))
         .await;
     assert_eq!(node.query("status").unwrap()["role"], "leader");
+
+    let backup = format!("backup --to {}", path(&home.path().join("backups")));
+    for words in ["members", "config set site.name Home", "token", &backup] {
+        let output = bare(words).output().unwrap();
+        assert!(output.status.success(), "{words}: {output:?}");
+    }
+    for words in ["init", "repair", "recover", "restore"] {
+        assert!(asks_for_data(words), "{words}");
+    }
 }
 
 #[tokio::test]
