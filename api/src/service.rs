@@ -38,3 +38,4 @@ pub(crate) mod text;
 pub(crate) mod user;
 pub(crate) mod video;
 pub mod views;
+pub(crate) mod withdrawal;

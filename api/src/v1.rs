@@ -49,9 +49,9 @@ use api_common::http::route::{
     MODERATE, PUBLIC, READ, RECENT, Row, SESSION, Tag, UPLOAD, WRITE, row,
 };
 use api_common::limits::fair_share::Pool;
+use api_common::limits::keyed_limit::KeyedLimit;
 use api_common::limits::rate_limit::LimitKey;
 use api_common::limits::rejections::REPORTS;
-use api_common::limits::slow_limit::SlowLimit;
 use http::Method;
 use utoipa_axum::routes;
 
@@ -70,7 +70,7 @@ pub(crate) struct V1State {
     downloads: Pool<IpAddr>,
     streams: Pool<IpAddr>,
     push_key: OnceLock<String>,
-    reporters: SlowLimit<LimitKey>,
+    reporters: KeyedLimit<LimitKey>,
     site_counts: moderation::LatestCensus,
 }
 
@@ -247,7 +247,7 @@ pub(crate) fn state(app: App) -> V1 {
         downloads: Pool::new(export::DOWNLOADS_MAX),
         streams: Pool::new(event::STREAMS_MAX),
         push_key: OnceLock::new(),
-        reporters: SlowLimit::new(REPORTS, report::RATE),
+        reporters: KeyedLimit::new(REPORTS, report::RATE),
         site_counts: moderation::LatestCensus::default(),
     })
 }

@@ -1,10 +1,10 @@
 //! Rate limits, concurrency limits and overload protection.
 pub mod connections;
 pub mod fair_share;
+pub mod keyed_limit;
 pub mod keyed_semaphore;
 pub mod overload;
 pub mod queue;
 pub mod rate_limit;
 pub mod rejections;
 pub mod scheduler;
-pub mod slow_limit;

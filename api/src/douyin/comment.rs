@@ -19,7 +19,7 @@ const COMMENT: &str = "comment";
 
 /// `POST /douyin/comment/action/`: 1 adds, 2 deletes.
 pub(crate) async fn action(call: DouyinCall) -> HandlerResult {
-    let caller = call.authenticate_writer().await?;
+    let caller = call.authenticate_for_withdrawal().await?;
     let video = call.params.id("video_id", VideoId)?;
     if call.params.is_first_action()? {
         add(&call, caller, video).await

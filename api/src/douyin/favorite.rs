@@ -13,7 +13,7 @@ use crate::douyin::list::{self, Listing};
 
 /// `POST /douyin/favorite/action/`: 1 likes, 2 unlikes; either may be repeated.
 pub(crate) async fn action(call: DouyinCall) -> HandlerResult {
-    let caller = call.authenticate_writer().await?;
+    let caller = call.authenticate_for_withdrawal().await?;
     let video = call.params.id("video_id", VideoId)?;
     if !call.params.is_first_action()? {
         return call

@@ -15,14 +15,13 @@ use crate::douyin::list::{self, Listing};
 
 /// `POST /douyin/relation/action/`: 1 follows, 2 unfollows; either may be repeated.
 pub(crate) async fn action(call: DouyinCall) -> HandlerResult {
-    let caller = call.authenticate().await?;
+    let caller = call.authenticate_for_withdrawal().await?;
     let user = call.params.id("to_user_id", UserId)?;
     let operation = if call.params.is_first_action()? {
         Operation::Follow(Follow { user })
     } else {
         Operation::Unfollow(Unfollow { user })
     };
-    call.limit_write(caller, &operation).await?;
     call.write_and_respond(caller, operation).await
 }
 

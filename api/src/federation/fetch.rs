@@ -13,9 +13,9 @@ use activitypub::key::PrivateKey;
 use activitypub::{is_media_type, signature};
 use api_common::http::error::{ApiError, Code};
 use api_common::limits::fair_share::{Pool, Share};
+use api_common::limits::keyed_limit::KeyedLimit;
 use api_common::limits::keyed_semaphore::KeyedSemaphore;
 use api_common::limits::rejections::FEDERATION_FETCHES;
-use api_common::limits::slow_limit::SlowLimit;
 use api_common::runtime::GivenUp;
 use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
@@ -66,7 +66,7 @@ pub(super) enum Lookup {
 
 /// The limits of fetches, and the cache of actors.
 pub(super) struct Fetches {
-    rate: SlowLimit<Option<IpAddr>>,
+    rate: KeyedLimit<Option<IpAddr>>,
     queues: KeyedSemaphore<(Option<IpAddr>, Server)>,
     by_client: Pool<IpAddr>,
     by_server: Pool<Server>,
@@ -165,7 +165,7 @@ impl From<activitypub::Error> for Failure {
 impl Default for Fetches {
     fn default() -> Self {
         Self {
-            rate: SlowLimit::new(FEDERATION_FETCHES, RATE),
+            rate: KeyedLimit::new(FEDERATION_FETCHES, RATE),
             queues: KeyedSemaphore::new(SLOTS_PER_QUEUE),
             by_client: Pool::new(SLOTS),
             by_server: Pool::new(SLOTS),

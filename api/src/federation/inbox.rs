@@ -12,11 +12,11 @@ use activitypub::key::PublicKey;
 use activitypub::signature::{self, Signature};
 use api_common::http::error::{ApiError, Code};
 use api_common::limits::fair_share::Pool;
+use api_common::limits::keyed_limit::KeyedLimit;
 use api_common::limits::keyed_semaphore::KeyedSemaphore;
 use api_common::limits::rejections::{
     FEDERATION_ACCOUNTS, FEDERATION_INBOX, FEDERATION_WRITES, REPORTS,
 };
-use api_common::limits::slow_limit::SlowLimit;
 use axum::extract::{Request, State};
 use http::StatusCode;
 use http::request::Parts;
@@ -50,12 +50,12 @@ pub(super) struct Limits {
     arrivals: KeyedSemaphore<(Option<IpAddr>, Url)>,
     /// Serializes the writes of an actor, so that a concurrent repeat sees the effect of the first.
     writers: KeyedSemaphore<Url>,
-    writes_per_actor: SlowLimit<Url>,
-    writes_per_domain: SlowLimit<String>,
-    writes: SlowLimit<()>,
-    accounts_per_domain: SlowLimit<String>,
-    accounts: SlowLimit<()>,
-    reports_per_domain: SlowLimit<String>,
+    writes_per_actor: KeyedLimit<Url>,
+    writes_per_domain: KeyedLimit<String>,
+    writes: KeyedLimit<()>,
+    accounts_per_domain: KeyedLimit<String>,
+    accounts: KeyedLimit<()>,
+    reports_per_domain: KeyedLimit<String>,
 }
 
 /// What became of an activity that got 202.
@@ -342,12 +342,12 @@ impl Default for Limits {
             requests: Pool::new(REQUESTS_MAX),
             arrivals: KeyedSemaphore::new(1),
             writers: KeyedSemaphore::new(1),
-            writes_per_actor: SlowLimit::new(FEDERATION_WRITES, WRITES_PER_ACTOR),
-            writes_per_domain: SlowLimit::new(FEDERATION_WRITES, WRITES_PER_DOMAIN),
-            writes: SlowLimit::new(FEDERATION_WRITES, WRITES),
-            accounts_per_domain: SlowLimit::new(FEDERATION_ACCOUNTS, ACCOUNTS_PER_DOMAIN),
-            accounts: SlowLimit::new(FEDERATION_ACCOUNTS, ACCOUNTS),
-            reports_per_domain: SlowLimit::new(REPORTS, REPORTS_PER_DOMAIN),
+            writes_per_actor: KeyedLimit::new(FEDERATION_WRITES, WRITES_PER_ACTOR),
+            writes_per_domain: KeyedLimit::new(FEDERATION_WRITES, WRITES_PER_DOMAIN),
+            writes: KeyedLimit::new(FEDERATION_WRITES, WRITES),
+            accounts_per_domain: KeyedLimit::new(FEDERATION_ACCOUNTS, ACCOUNTS_PER_DOMAIN),
+            accounts: KeyedLimit::new(FEDERATION_ACCOUNTS, ACCOUNTS),
+            reports_per_domain: KeyedLimit::new(REPORTS, REPORTS_PER_DOMAIN),
         }
     }
 }

@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use api_common::http::address::subnet;
 use api_common::http::error::{ApiError, Code};
+use api_common::limits::keyed_limit::KeyedLimit;
 use api_common::limits::rejections::MAILS;
-use api_common::limits::slow_limit::SlowLimit;
 use api_common::options::InvalidSetting;
 use lettre::message::Mailbox;
 use lettre::message::header::ContentType;
@@ -75,8 +75,8 @@ pub struct Mailer {
     from: Mailbox,
     public_url: String,
     slots: Arc<Semaphore>,
-    clients: Arc<SlowLimit<IpAddr>>,
-    recipients: Arc<SlowLimit<String>>,
+    clients: Arc<KeyedLimit<IpAddr>>,
+    recipients: Arc<KeyedLimit<String>>,
 }
 
 impl Mailer {
@@ -136,8 +136,8 @@ impl Mailer {
             from,
             public_url: public_url.to_owned(),
             slots: Arc::new(Semaphore::new(SENDING_MAX)),
-            clients: Arc::new(SlowLimit::new(MAILS, PER_CLIENT)),
-            recipients: Arc::new(SlowLimit::new(MAILS, PER_RECIPIENT)),
+            clients: Arc::new(KeyedLimit::new(MAILS, PER_CLIENT)),
+            recipients: Arc::new(KeyedLimit::new(MAILS, PER_RECIPIENT)),
         }))
     }
 

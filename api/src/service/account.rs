@@ -8,11 +8,13 @@ use model::account::{
     self, ChangePassword, CodeHash, IssueResetCode, Recovery, ResetPassword, SecureAccount,
     SetEmail, SetRecoveryCodes, VerifyEmail, profile, provider, user,
 };
+use model::engine::apply;
 use model::engine::command::Reply;
+use model::error::Error;
 use model::federation::member;
 use model::id::UserId;
 use model::privacy::deletion::DeleteAccount;
-use model::time::Timestamp;
+use model::time::{Timestamp, log_time};
 use raft::interface::{Consistency, Written};
 
 use crate::notify::mail::texts::Language;
@@ -169,6 +171,7 @@ pub(crate) async fn set_email(
     if text.is_empty() {
         return set(confirm_password(call, caller, password).await?, None).await;
     }
+    call.check_write_limit()?;
     let address = text.parse::<Address>().ok();
     let address = address
         .filter(|_| text.len() <= EMAIL_BYTES_MAX)
@@ -281,7 +284,13 @@ async fn mail_reset_code(
         code: codes::hash(&code),
         mailed_to,
     };
-    if let Reply::Rejected(rejection) = replica.propose(issue.into(), timeout).await? {
+    // Anybody can repeat this request, so one that exceeds the account's number of codes must not enter the log.
+    let reply = match apply::dry_run(&view, log_time(&view)?, None, issue.clone().into()) {
+        Ok(()) => replica.propose(issue.into(), timeout).await?,
+        Err(Error::Rejected(rejection)) => Reply::Rejected(rejection),
+        Err(Error::Fault(fault)) => return Err(fault.into()),
+    };
+    if let Reply::Rejected(rejection) = reply {
         tracing::debug!(user = user.0, %rejection, "no password reset mail is sent");
     } else {
         mailer
@@ -351,7 +360,7 @@ async fn check_code(
 ) -> Result<(UserId, CodeHash), ApiError> {
     let view = call.read_behind_barrier().await?.view;
     let hash = codes::hash(code.value);
-    let now = model::time::log_time(&view)?;
+    let now = log_time(&view)?;
     match owner_of(&view, name)? {
         Some(user) if accepts(&account::recovery(&view, user)?, hash, now) => Ok((user, hash)),
         _ => Err(ApiError::invalid(

@@ -1,13 +1,13 @@
 //! Admission control: checks the node's load first, then the rate limits.
 use api_common::http::address::subnet;
 use api_common::http::error::{ApiError, Code};
-use api_common::http::route::{Route, RouteClass, Tag};
+use api_common::http::route::{Route, RouteClass, SESSION, Tag};
 use api_common::limits::rate_limit::{Allowance, Cost, LimitKey, LimitScope, UNIT_BYTES};
 use api_common::limits::rejections::OVERLOAD;
 use model::account::token::TokenHash;
 use model::engine::command::Operation;
 use model::id::UserId;
-use model::privacy::revocation::is_revocation;
+use tokio::sync::OwnedSemaphorePermit;
 
 use crate::service::call::Call;
 use crate::service::session::Caller;
@@ -60,26 +60,44 @@ impl Call {
         self.limit(scope, LimitKey::User(caller.user), Cost::Request)
     }
 
-    /// Counts `operation` against the write limit. A [revocation](is_revocation) that would succeed may exceed that
-    /// limit, because a large write or somebody with a stolen token may have used it up.
+    /// Counts this request against the limit of its user's reads. The lists of sessions, tokens and passkeys are
+    /// exempt, because the owner needs them to lock out a thief.
     ///
     /// # Errors
-    /// [`Code::RateLimited`] when the limit is reached and the operation revokes nothing.
-    pub(crate) async fn limit_write(
-        &self,
-        caller: Caller,
-        operation: &Operation,
-    ) -> Result<(), ApiError> {
-        let Err(limited) = self.limit_user(LimitScope::WritePerUser, caller) else {
+    /// [`Code::RateLimited`] when the user has to wait.
+    pub(super) fn limit_reader(&self, caller: Caller) -> Result<(), ApiError> {
+        let route = self.trace.steps().route;
+        if route.is_some_and(|it| it.class == RouteClass::Read && it.access == SESSION) {
             return Ok(());
-        };
-        let view = self.read_locally().await?.view;
-        if !is_revocation(&view, caller.user, operation)? {
-            return Err(limited);
         }
-        let tried = self.dry_run(Some(caller.token), operation).await;
-        tried.map_err(|_| limited)?;
-        self.charge(caller.user, Cost::WrittenBytes(UNIT_BYTES))
+        self.limit_user(LimitScope::ReadPerUser, caller)
+    }
+
+    /// As [`Call::authenticate`], and counts against the limit of the user's writes.
+    pub(crate) async fn authenticate_writer(&self) -> Result<Caller, ApiError> {
+        let caller = self.authenticate().await?;
+        self.limit_user(LimitScope::WritePerUser, caller)?;
+        Ok(caller)
+    }
+
+    /// As [`Call::authenticate_writer`], for a request that may be a [withdrawal](crate::service::withdrawal). Beyond
+    /// the limit, only [`Call::write`] rejects it, so the handler must do nothing expensive before that.
+    pub(crate) async fn authenticate_for_withdrawal(&self) -> Result<Caller, ApiError> {
+        let caller = self.authenticate().await?;
+        if let Err(limited) = self.limit_user(LimitScope::WritePerUser, caller) {
+            self.exceeded_limit.get_or_init(|| Box::new(limited));
+        }
+        Ok(caller)
+    }
+
+    /// Fails if this request has exceeded the write limit in [`Call::authenticate_for_withdrawal`].
+    ///
+    /// # Errors
+    /// [`Code::RateLimited`].
+    pub(crate) fn check_write_limit(&self) -> Result<(), ApiError> {
+        self.exceeded_limit
+            .get()
+            .map_or(Ok(()), |it| Err(ApiError::clone(it)))
     }
 
     /// Counts `cost` against the write limit of `user`, in addition to the request itself.
@@ -90,7 +108,8 @@ impl Call {
         self.limit(LimitScope::WritePerUser, LimitKey::User(user), cost)
     }
 
-    /// Decides whether `operation` may enter the log. A large one is tried on this node's state, and counts by its size.
+    /// Decides whether `operation` may enter the log, exactly as it will be proposed. If it passes only as a
+    /// withdrawal, the result is a permit to hold until the write has ended.
     ///
     /// # Errors
     /// The operation's rejection, or [`Code::RateLimited`].
@@ -98,7 +117,26 @@ impl Call {
         &self,
         actor: Option<TokenHash>,
         operation: &Operation,
+    ) -> Result<Option<OwnedSemaphorePermit>, ApiError> {
+        let limited = match self.count_write(actor, operation).await {
+            Err(error) if error.code == Code::RateLimited => error,
+            counted => return counted.map(|()| None),
+        };
+        let Some((user, actor)) = self.trace.steps().user.zip(actor) else {
+            return Err(limited);
+        };
+        let permit = Box::pin(self.admit_withdrawal(user, actor, operation)).await?;
+        permit.map(Some).ok_or(limited)
+    }
+
+    /// Counts `operation` against the limits of its user. A large one is tried on this node's state first, and counts
+    /// by its size.
+    async fn count_write(
+        &self,
+        actor: Option<TokenHash>,
+        operation: &Operation,
     ) -> Result<(), ApiError> {
+        self.check_write_limit()?;
         let bytes = operation.encoded_bytes();
         if bytes >= UNIT_BYTES {
             // Boxed, so that the future of a small write stays small.

@@ -53,6 +53,7 @@ use crate::service::password::Hasher;
 use crate::service::profile::AVATAR_BYTES_MAX;
 use crate::service::search::Searcher;
 use crate::service::views::Views;
+use crate::service::withdrawal::{Withdrawals, refund_recovered_accounts};
 
 /// The parts of the node that the API uses.
 #[derive(Clone)]
@@ -204,10 +205,18 @@ pub struct AppState {
     pub(crate) meters: Meters,
     pub health: Health,
     pub(crate) listeners: Listeners,
+    pub(crate) withdrawals: Withdrawals,
     pub(crate) failures: LogThrottle,
     /// Weak, because it refers to this API.
     pub(crate) operator: OnceLock<Weak<dyn Operator>>,
     proxy_hints: ProxyHints,
+}
+
+impl AppState {
+    /// Returns the current options. Do not keep them over an `.await`: take the value out first.
+    pub(crate) fn options(&self) -> Guard<Arc<LiveOptions>> {
+        self.live.load()
+    }
 }
 
 impl App {
@@ -244,7 +253,7 @@ impl App {
         );
         // One client gets half of a pool.
         let bodies_bytes_min = 2 * options.body_bytes_max.max(AVATAR_BYTES_MAX);
-        Ok(Self(Arc::new(AppState {
+        let state = Arc::new(AppState {
             routes,
             parsed,
             node_header: parts.node.0.into(),
@@ -272,17 +281,16 @@ impl App {
             meters: Meters::default(),
             health: Health::new(&options, &parts),
             listeners: Listeners::default(),
+            withdrawals: Withdrawals::default(),
             failures: LogThrottle::default(),
             operator: OnceLock::new(),
             proxy_hints: ProxyHints::default(),
             live: ArcSwap::from_pointee(LiveOptions::new(options, cdn, routes)?),
             parts,
-        })))
-    }
-
-    /// Returns the current options. Do not keep them over an `.await`: take the value out first.
-    pub(crate) fn options(&self) -> Guard<Arc<LiveOptions>> {
-        self.live.load()
+        });
+        let updates = state.parts.replica.subscribe();
+        tokio::spawn(refund_recovered_accounts(Arc::downgrade(&state), updates));
+        Ok(Self(state))
     }
 
     /// Enables the admin area for as long as the caller keeps `operator`. Only the first call has an effect.

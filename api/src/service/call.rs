@@ -1,5 +1,6 @@
 //! A request as all APIs see it: authentication, consistent reads, and writes through the log.
 use std::net::IpAddr;
+use std::sync::OnceLock;
 use std::time::Instant;
 
 use api_common::http::address::{ConnectionInfo, Origin};
@@ -8,7 +9,6 @@ use api_common::http::error::{ApiError, Code};
 use api_common::http::route::RouteClass;
 use api_common::http::trace::{RequestTrace, WriteStatus};
 use api_common::limits::fair_share::Share;
-use api_common::limits::rate_limit::LimitScope;
 use api_common::runtime;
 use api_common::traces::{TimedStep, WrittenEntry};
 use http::request::Parts;
@@ -48,6 +48,8 @@ pub(crate) struct Call {
     /// The memory that the body occupies, counted against the client's address.
     pub(crate) body_memory: Share<IpAddr>,
     slot: Option<RequestSlot>,
+    /// The rejection by the write limit, which only a withdrawal escapes.
+    pub(super) exceeded_limit: OnceLock<Box<ApiError>>,
 }
 
 /// The token of a request, not yet verified.
@@ -104,6 +106,7 @@ impl Call {
             user_agent: head.headers.get(http::header::USER_AGENT).cloned(),
             body_memory: app.bodies.share(origin.client),
             slot: None,
+            exceeded_limit: OnceLock::new(),
             app: app.clone(),
         };
         call.admit()?;
@@ -125,7 +128,7 @@ impl Call {
             Credential::Unreadable(error) => Err(ApiError::clone(error)),
         }?;
         if let Some(caller) = reader.caller {
-            self.limit_user(LimitScope::ReadPerUser, caller)?;
+            self.limit_reader(caller)?;
         }
         Ok(reader)
     }
@@ -134,7 +137,7 @@ impl Call {
     pub(crate) async fn read_as_caller(&self) -> Result<(Reader, Caller), ApiError> {
         let reader = self.read_with(self.token()?).await?;
         let caller = reader.caller.ok_or(Code::TokenInvalid)?;
-        self.limit_user(LimitScope::ReadPerUser, caller)?;
+        self.limit_reader(caller)?;
         Ok((reader, caller))
     }
 
@@ -145,13 +148,6 @@ impl Call {
         let reader = self.reader(Consistency::Local).await?;
         let reader = self.identify(reader, token).await?;
         reader.caller.ok_or_else(|| Code::TokenInvalid.into())
-    }
-
-    /// As [`Call::authenticate`], and counts against the limit of the user's writes.
-    pub(crate) async fn authenticate_writer(&self) -> Result<Caller, ApiError> {
-        let caller = self.authenticate().await?;
-        self.limit_user(LimitScope::WritePerUser, caller)?;
-        Ok(caller)
     }
 
     /// Returns a view of what this node has applied.
@@ -263,7 +259,7 @@ impl Call {
         // An older leader could not even decode a newer command.
         self.require_level(operation.level()).await?;
         let operation = self.with_key(actor, sent, operation).await?;
-        self.admit_write(actor, &operation).await?;
+        let _permit = self.admit_write(actor, &operation).await?;
         let parts = &self.app.parts;
         let proposal = Proposal {
             request: RequestId(runtime::id(&*parts.random)),

@@ -224,7 +224,7 @@ pub(super) async fn create_recovery_codes(call: V1Call) -> HandlerResult {
     responses((status = 202, description = "The account is deleted"))
 )]
 pub(super) async fn delete_account(call: V1Call) -> HandlerResult {
-    let caller = call.authenticate_writer().await?;
+    let caller = call.authenticate_for_withdrawal().await?;
     let PasswordConfirmation { password } = call.json()?;
     account::delete(&call, caller, Input::new("password", &password)).await?;
     Ok(StatusCode::ACCEPTED.into_response())
@@ -238,7 +238,7 @@ pub(super) async fn delete_account(call: V1Call) -> HandlerResult {
     responses((status = 200, description = "Your profile", body = super::me::Me))
 )]
 pub(super) async fn set_email(headers: HeaderMap, call: V1Call) -> HandlerResult {
-    let caller = call.authenticate_writer().await?;
+    let caller = call.authenticate_for_withdrawal().await?;
     let change: EmailChange = call.json()?;
     let email = Input::new("email", &change.email);
     let password = Input::new("password", &change.password);

@@ -119,7 +119,7 @@ pub(super) async fn list_tokens(call: V1Call) -> HandlerResult {
     responses((status = 204, description = "The token is invalid, on all nodes"))
 )]
 pub(super) async fn delete_token(call: V1Call) -> HandlerResult {
-    session::end(&call, call.authenticate().await?).await
+    session::end(&call, call.authenticate_for_withdrawal().await?).await
 }
 
 impl ApiToken {

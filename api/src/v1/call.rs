@@ -163,9 +163,8 @@ impl V1Call {
         &self,
         operation: fn(UserId) -> O,
     ) -> HandlerResult {
-        let caller = self.authenticate().await?;
-        let operation = operation(self.id("id", UserId)?).into();
-        self.limit_write(caller, &operation).await?;
+        let caller = self.authenticate_for_withdrawal().await?;
+        let operation = operation(self.id("id", UserId)?);
         self.write_and_respond(caller, operation).await
     }
 }

@@ -82,7 +82,7 @@ pub(super) async fn set_captions(State(api): State<V1>, request: Request) -> Han
     responses((status = 204, description = "The video has no captions in this language"))
 )]
 pub(super) async fn delete_captions(call: V1Call) -> HandlerResult {
-    let caller = call.authenticate_writer().await?;
+    let caller = call.authenticate_for_withdrawal().await?;
     let (video, language) = target(&call)?;
     let cues = Cues::default();
     let captions = Captions { language, cues };

@@ -234,7 +234,7 @@ pub(super) async fn create_comment(call: V1Call) -> HandlerResult {
     responses((status = 204, description = "The comment was deleted"))
 )]
 pub(super) async fn delete_comment(call: V1Call) -> HandlerResult {
-    let caller = call.authenticate_writer().await?;
+    let caller = call.authenticate_for_withdrawal().await?;
     let video = call.id("id", VideoId)?;
     let comment = call.id("comment_id", CommentId)?;
     call.write_and_respond(caller, DeleteComment { video, comment })
@@ -328,7 +328,7 @@ async fn change<O: Into<Operation>>(
     call: V1Call,
     operation: fn(VideoId, CommentId) -> O,
 ) -> HandlerResult {
-    let caller = call.authenticate_writer().await?;
+    let caller = call.authenticate_for_withdrawal().await?;
     let VideoRef { id, link } = call.video()?;
     let comment = call.id("comment_id", CommentId)?;
     call.write_and_respond(caller, with_link(link, operation(id, comment)))

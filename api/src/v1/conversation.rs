@@ -264,7 +264,7 @@ pub(super) async fn mark_read(call: V1Call) -> HandlerResult {
     responses((status = 204, description = "The message is deleted"))
 )]
 pub(super) async fn delete_message(call: V1Call) -> HandlerResult {
-    let caller = call.authenticate_writer().await?;
+    let caller = call.authenticate_for_withdrawal().await?;
     let to = call.id("user_id", UserId)?;
     let message = call.id("id", MessageId)?;
     call.write_and_respond(caller, DeleteMessage { to, message })

@@ -342,7 +342,7 @@ pub(super) async fn list_history(call: V1Call) -> HandlerResult {
     responses((status = 204, description = "The history is empty"))
 )]
 pub(super) async fn clear_history(call: V1Call) -> HandlerResult {
-    let caller = call.authenticate_writer().await?;
+    let caller = call.authenticate_for_withdrawal().await?;
     call.write_and_respond(caller, TuneFeed::ClearHistory).await
 }
 
@@ -386,7 +386,7 @@ pub(super) async fn get_feed_preferences(call: V1Call) -> HandlerResult {
     responses((status = 200, description = "The new preferences", body = FeedPreferences))
 )]
 pub(super) async fn update_feed_preferences(call: V1Call) -> HandlerResult {
-    let caller = call.authenticate_writer().await?;
+    let caller = call.authenticate_for_withdrawal().await?;
     let FeedPreferencesUpdate {
         personalized,
         muted_words,

@@ -91,7 +91,7 @@ pub(super) async fn enable_federation(call: V1Call) -> HandlerResult {
 /// They are asked to delete your videos and comments. You keep your handle.
 #[utoipa::path(delete, path = "/v1/me/federation", tag = "privacy", responses((status = 204, description = "You have opted out")))]
 pub(super) async fn disable_federation(call: V1Call) -> HandlerResult {
-    let caller = call.authenticate_writer().await?;
+    let caller = call.authenticate_for_withdrawal().await?;
     let handle = None;
     let forms = NameForms::default();
     call.write_and_respond(caller, Federate { handle, forms })

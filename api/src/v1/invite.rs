@@ -120,7 +120,8 @@ pub(super) async fn list_invites(call: V1Call) -> HandlerResult {
     responses((status = 204, description = "Its code is no longer valid"))
 )]
 pub(super) async fn delete_invite(call: V1Call) -> HandlerResult {
-    let caller = call.authenticate_as(Role::Moderator).await?;
+    let caller = call.authenticate_for_withdrawal().await?;
+    call.authorize(caller, Role::Moderator).await?;
     let withdraw = call.id("id", |id| WithdrawInvitation { id })?;
     call.write_and_respond(caller, withdraw).await
 }

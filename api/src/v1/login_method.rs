@@ -145,7 +145,7 @@ pub(super) async fn activate_totp(call: V1Call) -> HandlerResult {
 pub(super) async fn delete_totp(call: V1Call) -> HandlerResult {
     remove(
         &call,
-        call.authenticate_writer().await?,
+        call.authenticate_for_withdrawal().await?,
         MethodChange::RemoveTotp,
     )
     .await
@@ -203,7 +203,7 @@ pub(super) async fn list_passkeys(call: V1Call) -> HandlerResult {
     responses((status = 204, description = "The account does not have this passkey"))
 )]
 pub(super) async fn delete_passkey(call: V1Call) -> HandlerResult {
-    let caller = call.authenticate_writer().await?;
+    let caller = call.authenticate_for_withdrawal().await?;
     let id = u64::from_str_radix(call.path("id")?, 16);
     let id = id.map_err(|_| ApiError::from(Code::PasskeyUnknown))?;
     remove(&call, caller, MethodChange::RemovePasskey(id)).await

@@ -170,7 +170,7 @@ pub(super) async fn get_me(call: V1Call) -> HandlerResult {
     responses((status = 200, description = "Your profile", body = Me))
 )]
 pub(super) async fn update_me(call: V1Call) -> HandlerResult {
-    let caller = call.authenticate_writer().await?;
+    let caller = call.authenticate_for_withdrawal().await?;
     let ProfileUpdate { display_name, bio } = call.json()?;
     let display_name = display_name
         .as_deref()
@@ -220,7 +220,7 @@ pub(super) async fn set_avatar(State(api): State<V1>, request: Request) -> Handl
     responses((status = 204, description = "You have the generated avatar again"))
 )]
 pub(super) async fn delete_avatar(call: V1Call) -> HandlerResult {
-    let caller = call.authenticate_writer().await?;
+    let caller = call.authenticate_for_withdrawal().await?;
     call.write_and_respond(caller, SetAvatar { image: None })
         .await
 }

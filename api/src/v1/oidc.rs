@@ -164,7 +164,7 @@ pub(super) async fn link_identity(call: V1Call) -> HandlerResult {
 pub(super) async fn unlink_identity(call: V1Call) -> HandlerResult {
     login_method::remove(
         &call,
-        call.authenticate_writer().await?,
+        call.authenticate_for_withdrawal().await?,
         MethodChange::Unlink,
     )
     .await

@@ -85,7 +85,7 @@ impl From<visibility::Privacy> for Privacy {
     responses((status = 200, description = "Your settings", body = Privacy))
 )]
 pub(super) async fn update_privacy(call: V1Call) -> HandlerResult {
-    let caller = call.authenticate().await?;
+    let caller = call.authenticate_for_withdrawal().await?;
     let update: PrivacyUpdate = call.json()?;
     let change = SetPrivacy {
         is_private: update.private,
@@ -97,7 +97,6 @@ pub(super) async fn update_privacy(call: V1Call) -> HandlerResult {
         hides_ai_generated: update.hide_ai_generated,
     };
     let operation = change.into();
-    call.limit_write(caller, &operation).await?;
     let written = call.write(Some(caller.token), operation).await?;
     let view = call.read_on(caller, &written).await?.view;
     let standing = visibility::standing(&view, caller.user)?;
@@ -110,7 +109,7 @@ pub(super) async fn update_privacy(call: V1Call) -> HandlerResult {
 /// Links to them still work.
 #[utoipa::path(put, path = "/v1/me/reach-limit", tag = "privacy", responses((status = 204, description = "Your reach is limited")))]
 pub(super) async fn limit_reach(call: V1Call) -> HandlerResult {
-    let caller = call.authenticate_writer().await?;
+    let caller = call.authenticate_for_withdrawal().await?;
     call.write_and_respond(caller, LimitReach { is_on: true })
         .await
 }

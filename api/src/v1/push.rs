@@ -80,7 +80,7 @@ pub(super) async fn subscribe_to_push(call: V1Call) -> HandlerResult {
     responses((status = 204, description = "You have no subscription with this endpoint"))
 )]
 pub(super) async fn unsubscribe_from_push(call: V1Call) -> HandlerResult {
-    let caller = call.authenticate_writer().await?;
+    let caller = call.authenticate_for_withdrawal().await?;
     let endpoint = call.query("endpoint")?;
     let endpoint = endpoint.ok_or_else(|| ApiError::missing("endpoint"))?;
     if endpoint.len() > ENDPOINT_BYTES_MAX {

@@ -67,7 +67,7 @@ pub(super) async fn list_reposts(call: V1Call) -> HandlerResult {
 }
 
 async fn set(call: V1Call, collection: Collection, is_on: bool) -> HandlerResult {
-    let caller = call.authenticate_writer().await?;
+    let caller = call.authenticate_for_withdrawal().await?;
     let VideoRef { id: video, link } = call.video()?;
     call.write_and_respond(
         caller,

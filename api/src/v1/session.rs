@@ -154,10 +154,9 @@ pub(super) async fn list_sessions(call: V1Call) -> HandlerResult {
     responses((status = 204, description = "The session has ended, on all nodes"))
 )]
 pub(super) async fn delete_session(call: V1Call) -> HandlerResult {
-    let caller = call.authenticate().await?;
+    let caller = call.authenticate_for_withdrawal().await?;
     if call.path("id")? == "current" {
-        let logout = Logout { everywhere: false }.into();
-        call.limit_write(caller, &logout).await?;
+        let logout = Logout { everywhere: false };
         return call.write_and_respond(caller, logout).await;
     }
     end(&call, caller).await
@@ -167,7 +166,5 @@ pub(super) async fn delete_session(call: V1Call) -> HandlerResult {
 pub(super) async fn end(call: &V1Call, caller: Caller) -> HandlerResult {
     let session = u64::from_str_radix(call.path("id")?, 16).map(SessionId);
     let session = session.map_err(|_| ApiError::from(Code::SessionNotFound))?;
-    let operation = EndSession { session }.into();
-    call.limit_write(caller, &operation).await?;
-    call.write_and_respond(caller, operation).await
+    call.write_and_respond(caller, EndSession { session }).await
 }

@@ -21,7 +21,6 @@ use tokio::time;
 use crate::service::app::App;
 use crate::service::call::Call;
 use crate::service::resumable::Resumable;
-use crate::service::session::Caller;
 use crate::v1::V1;
 use crate::v1::call::V1Call;
 use crate::v1::scalar::parse_id;
@@ -70,7 +69,9 @@ async fn create(State(api): State<V1>, request: Request) -> HandlerResult {
     let headers = request.headers().clone();
     let has_slash = request.uri().path().ends_with('/');
     let call = V1Call::receive(&api, request, 0).await?;
-    let caller = authenticate(&call, &headers, LimitScope::UploadPerUser).await?;
+    let caller = call.authenticate().await?;
+    call.limit_user(LimitScope::UploadPerUser, caller)?;
+    check_version(&headers)?;
     let length = number(&headers, "Upload-Length")?;
     if text(&headers, "Upload-Defer-Length")? != length.is_none().then_some("1") {
         let message = "send either Upload-Length or `Upload-Defer-Length: 1`";
@@ -148,7 +149,11 @@ async fn handle(call: &mut Call, head: &request::Parts, body: UploadBody) -> Han
     if method != "PATCH" {
         call.take_slot()?;
     }
-    let caller = authenticate(call, headers, LimitScope::WritePerUser).await?;
+    let caller = match method {
+        "DELETE" => call.authenticate_for_withdrawal().await?,
+        _ => call.authenticate_writer().await?,
+    };
+    check_version(headers)?;
     let id = head.uri.path().trim_end_matches('/').rsplit('/').next();
     let id = parse_id("id", id.unwrap_or_default()).map_err(|_| Code::UploadNotFound)?;
     let mut upload = Resumable::find(call, caller, id).await?;
@@ -173,17 +178,11 @@ async fn handle(call: &mut Call, head: &request::Parts, body: UploadBody) -> Han
     Ok(respond(StatusCode::NO_CONTENT, &upload.state))
 }
 
-async fn authenticate(
-    call: &Call,
-    headers: &HeaderMap,
-    limit: LimitScope,
-) -> Result<Caller, ApiError> {
-    let caller = call.authenticate().await?;
-    call.limit_user(limit, caller)?;
+fn check_version(headers: &HeaderMap) -> Result<(), ApiError> {
     if text(headers, "Tus-Resumable")? != Some(VERSION) {
         return Err(Code::TusVersion.into());
     }
-    Ok(caller)
+    Ok(())
 }
 
 fn respond(status: StatusCode, upload: &Upload) -> Response {

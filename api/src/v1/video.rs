@@ -456,7 +456,7 @@ pub(super) async fn like_video(call: V1Call) -> HandlerResult {
     responses((status = 204, description = "You do not like the video"))
 )]
 pub(super) async fn unlike_video(call: V1Call) -> HandlerResult {
-    let caller = call.authenticate_writer().await?;
+    let caller = call.authenticate_for_withdrawal().await?;
     let VideoRef { id: video, link } = call.video()?;
     call.write_and_respond(caller, with_link(link, Unlike { video }))
         .await

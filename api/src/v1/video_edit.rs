@@ -78,7 +78,7 @@ struct CoverChoice {
     responses((status = 200, description = "The edited video", body = Video))
 )]
 pub(super) async fn update_video(call: V1Call) -> HandlerResult {
-    let caller = call.authenticate().await?;
+    let caller = call.authenticate_for_withdrawal().await?;
     let video = call.id("id", VideoId)?;
     let update: VideoUpdate = call.json()?;
     let sharing = Sharing {
@@ -114,7 +114,6 @@ pub(super) async fn update_video(call: V1Call) -> HandlerResult {
     };
     let title = update.title.as_deref().map(str::trim);
     let requested = operation(title.map(str::to_owned), changes.clone());
-    call.limit_write(caller, &requested).await?;
     let sent = fingerprint(&requested);
     let title = title
         .map(|title| checked_title(&call.app, title))
@@ -141,7 +140,7 @@ pub(super) async fn update_video(call: V1Call) -> HandlerResult {
     responses((status = 204, description = "The video is deleted"))
 )]
 pub(super) async fn delete_video(call: V1Call) -> HandlerResult {
-    let caller = call.authenticate_writer().await?;
+    let caller = call.authenticate_for_withdrawal().await?;
     let video = call.id("id", VideoId)?;
     let error = match call.write_and_respond(caller, DeleteVideo { video }).await {
         Err(error)

@@ -107,6 +107,12 @@ async fn reads_routes_and_the_whole_node_can_be_limited() {
     let rest = rejected.header("ratelimit");
     assert_eq!(rest, Some("\"read_per_user\";r=0;t=1"));
     client.get(&profile(&berta)).await.ok();
+    // A thief may have used up the limit, and the owner must find its session.
+    for _ in 0..4 {
+        let sessions = client.request(Method::GET, "/v1/me/sessions");
+        let sessions = client.send(sessions.bearer_auth(&anna.token)).await;
+        assert_eq!(sessions.status, 200);
+    }
 
     let carla = client.register("carla").await;
     let video = client.publish(&carla, "one").await;

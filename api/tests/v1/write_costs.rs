@@ -27,6 +27,18 @@ const COUNTED_BYTES_MAX: u64 = UNIT_BYTES + 128;
 /// The same for a login or an upload, which have limits of their own.
 const OTHER_BYTES_MAX: u64 = 1_500;
 const BURST: u32 = 4;
+/// The routes that count against the limit of logins, registrations or uploads, and not against the write limit.
+const OTHERWISE_LIMITED: [&str; 9] = [
+    "/douyin/publish/action",
+    "/douyin/user/login",
+    "/douyin/user/register",
+    "/v1/me/password",
+    "/v1/me/security-reset",
+    "/v1/sessions",
+    "/v1/uploads",
+    "/v1/users",
+    "/v1/videos",
+];
 
 /// An admin with a video, a comment, an upload and a decision to appeal against, who has not used any limit.
 struct Member {
@@ -130,6 +142,21 @@ impl Member {
     async fn put(&self, path: &str, body: impl Into<reqwest::Body>) -> TestResponse {
         let request = self.api.request(&format!("PUT {path}")).body(body);
         self.api.client.send(request).await
+    }
+
+    /// Writes captions with the key `used`, which leaves this member in debt for about four minutes.
+    async fn run_into_debt(&self) {
+        let request = self.request("PUT", "/v1/videos/{id}/captions/{language}");
+        let request = request.header("Idempotency-Key", "used").body(captions(63));
+        self.api.client.send(request).await.is(204);
+    }
+
+    /// Returns the seconds for which the write limit rejects a like.
+    async fn wait_s(&self) -> u64 {
+        let like = self.request("PUT", "/v1/videos/{id}/like");
+        let rejected = self.api.client.send(like).await;
+        rejected.is(429);
+        rejected.header("retry-after").unwrap().parse().unwrap()
     }
 
     /// Returns a request without a body, whose path names this member's objects.
@@ -252,6 +279,40 @@ struct Site {
 }
 
 impl Site {
+    /// Sends the largest request of a route from a new address. Returns the response, and the bytes that it logged.
+    async fn send(
+        &mut self,
+        member: &Member,
+        route: (&str, &str),
+        number: u64,
+        key: &str,
+    ) -> (TestResponse, u64) {
+        self.addresses += 1;
+        let address = std::net::Ipv4Addr::from(10 << 24 | self.addresses);
+        let request = member
+            .largest(self, route, number)
+            .header("X-Forwarded-For", address.to_string())
+            .header("Idempotency-Key", key)
+            .header("User-Agent", "a".repeat(1_000));
+        let before = log_bytes(&self.cluster);
+        let got = member.api.client.send(request).await;
+        api::views::flush(&self.cluster.first().app).await.unwrap();
+        (got, log_bytes(&self.cluster) - before)
+    }
+
+    /// Repeats a request with a used key, beyond the write limit. Returns the number of repeats that entered the log.
+    async fn logged_beyond_the_limit(&mut self, member: &Member, route: (&str, &str)) -> u64 {
+        member.run_into_debt().await;
+        let mut logged = 0;
+        for _ in 0..3 * BURST {
+            match self.send(member, route, 0, "used").await {
+                (_, 0) => break,
+                _ => logged += 1,
+            }
+        }
+        logged
+    }
+
     /// Repeats a request, each time from another address, and checks its log bytes against the limits. Returns the
     /// bytes of the largest one.
     async fn measure(&mut self, member: &Member, route: (&str, &str)) -> u64 {
@@ -264,17 +325,7 @@ impl Site {
             _ => COUNTED_BYTES_MAX,
         };
         for number in 0..3 * u64::from(BURST) {
-            self.addresses += 1;
-            let address = std::net::Ipv4Addr::from(10 << 24 | self.addresses);
-            let request = member
-                .largest(self, route, number)
-                .header("X-Forwarded-For", address.to_string())
-                .header("Idempotency-Key", number)
-                .header("User-Agent", "a".repeat(1_000));
-            let before = log_bytes(&self.cluster);
-            let got = member.api.client.send(request).await;
-            api::views::flush(&self.cluster.first().app).await.unwrap();
-            let bytes = log_bytes(&self.cluster) - before;
+            let (got, bytes) = self.send(member, route, number, &number.to_string()).await;
             if bytes == 0 {
                 assert_ne!(got.status, 431, "{route:?} has not reached its handler");
                 println!(
@@ -289,7 +340,9 @@ impl Site {
             );
             sizes.push(bytes);
         }
-        let allowed = u64::from(BURST) + started.elapsed().as_secs();
+        // Each of these requests changes the state, so one is a withdrawal.
+        let withdrawals = u64::from(route == ("DELETE", "/v1/me/history"));
+        let allowed = u64::from(BURST) + started.elapsed().as_secs() + withdrawals;
         assert!(
             sizes.len() as u64 <= allowed,
             "{route:?} is not limited: {sizes:?}"
@@ -317,6 +370,7 @@ async fn slow_no_write_route_logs_more_than_it_is_charged_for() {
     };
     let mut largest = 0;
     let mut unmeasured = Vec::new();
+    let mut unlimited = Vec::new();
     let writes = api::route_scopes().filter(|it| !["GET", "HEAD"].contains(&it.0));
     for (number, (method, path, _)) in writes.enumerate() {
         let member = Member::new(&site.cluster, &guest, &format!("member{number}")).await;
@@ -324,7 +378,23 @@ async fn slow_no_write_route_logs_more_than_it_is_charged_for() {
             0 => unmeasured.push(format!("{method} {path}\n")),
             bytes => largest = largest.max(bytes),
         }
+
+        let debtor = Member::new(&site.cluster, &guest, &format!("debtor{number}")).await;
+        let started = Instant::now();
+        let logged = site.logged_beyond_the_limit(&debtor, (method, path)).await;
+        let allowed = match OTHERWISE_LIMITED.contains(&path) {
+            true => u64::from(BURST) + started.elapsed().as_secs(),
+            // These withdrawals ignore the key, and succeed once.
+            false => u64::from(matches!(
+                (method, path),
+                ("POST", "/v1/me/deletion") | ("DELETE", "/v1/uploads/{id}")
+            )),
+        };
+        if logged > allowed {
+            unlimited.push((method, path, logged));
+        }
     }
+    assert_eq!(unlimited, [], "logged beyond the limit, with a used key");
     // These need mail, a provider or an authenticator, for example. For a new route, extend `Member::largest` instead.
     expect_file!["unmeasured_writes.txt"].assert_eq(&unmeasured.concat());
 
@@ -421,6 +491,106 @@ async fn beyond_the_limit_a_user_can_end_each_access_once() {
         anna.call(&route).await.is(status);
         anna.call(&route).await.is(429);
     }
+}
+
+#[tokio::test]
+async fn beyond_the_limit_a_user_can_remove_each_thing_once_and_owes_no_more() {
+    let (cluster, guest) = start(100).await;
+    let member = Member::new(&cluster, &guest, "anna").await;
+    let anna = &member.api;
+    let video = format!("/videos/{}", member.video);
+    let comment = format!("{video}/comments/{}", member.comment);
+    let messages = format!("/conversations/{}/messages", member.peer);
+    let sent = anna
+        .send(&format!("POST {messages}"), json!({"text": "hi"}))
+        .await;
+    let message = format!("{messages}/{}", id(&sent.is(201)));
+    let undone = [
+        format!("{video}/like"),
+        format!("{video}/bookmark"),
+        format!("{comment}/like"),
+        format!("{comment}/pin"),
+    ];
+    for path in &undone {
+        anna.run(format!("PUT {path}")).await;
+    }
+    member.put("/me/avatar", IMAGE).await.is(200);
+    anna.send("PATCH /me", json!({"bio": "b"})).await.is(200);
+    let edit = format!("PATCH {video}");
+    anna.send(&edit, json!({"description": "d"})).await.is(200);
+    member.run_into_debt().await;
+    let wait_s = member.wait_s().await;
+
+    let mut withdrawals = vec![
+        ("PATCH /me".to_owned(), json!({"bio": ""})),
+        ("PATCH /me/privacy".to_owned(), json!({"hide_likes": true})),
+        (
+            "PATCH /me/privacy".to_owned(),
+            json!({"messages_from": "nobody"}),
+        ),
+        (
+            "PATCH /me/feed-preferences".to_owned(),
+            json!({"personalized": false}),
+        ),
+        ("PUT /me/reach-limit".to_owned(), json!({})),
+        (edit.clone(), json!({"description": ""})),
+    ];
+    let deleted = undone.into_iter().chain([
+        "/me/avatar".to_owned(),
+        "/me/history".to_owned(),
+        "/uploads/1".to_owned(),
+        format!("{video}/captions/en"),
+        message,
+        comment,
+    ]);
+    withdrawals.extend(deleted.map(|path| (format!("DELETE {path}"), json!({}))));
+    withdrawals.extend([
+        (format!("PUT /users/{}/block", member.peer), json!({})),
+        (edit, json!({"comments_enabled": false})),
+        (format!("DELETE {video}"), json!({})),
+    ]);
+    let log = &cluster.first().log;
+    for (route, body) in withdrawals {
+        let first = log.status().last.unwrap();
+        let requests = (0..4).map(|number| {
+            let request = anna.request(&route).header("Tus-Resumable", "1.0.0");
+            let request = request.header("Idempotency-Key", format!("{route} {body} {number}"));
+            anna.client.send(request.body(body.to_string()))
+        });
+        let responses = futures_util::future::join_all(requests).await;
+        let statuses = Vec::from_iter(responses.iter().map(|it| it.status));
+        let successes = statuses.iter().filter(|it| it.is_success()).count();
+        assert_eq!(successes, 1, "{route} {body}: {statuses:?}");
+        assert_eq!(log.status().last.unwrap(), first + 1, "{route} {body}");
+    }
+    assert!(member.wait_s().await <= wait_s);
+
+    // The last admin could not leave.
+    guest.register_as(&cluster, "bert", Role::Admin).await;
+    let password = json!({"password": "secret-anna"});
+    assert_eq!(anna.send("POST /me/deletion", password).await.status, 202);
+}
+
+#[tokio::test]
+async fn a_new_password_restores_the_allowance_but_does_not_lift_the_limit() {
+    let (cluster, guest) = start(40).await;
+    let mut member = Member::new(&cluster, &guest, "anna").await;
+    let mut password = "secret-anna".to_owned();
+    for round in 0..6 {
+        let request = member.request("PUT", "/v1/videos/{id}/captions/{language}");
+        guest.client.send(request.body(captions(63))).await.is(204);
+        member.wait_s().await;
+
+        let old_password = std::mem::replace(&mut password, format!("password {round}"));
+        let reset = json!({"old_password": old_password, "new_password": password});
+        let secured = member.api.send("POST /me/security-reset", reset).await;
+        secured.is(201);
+        let login = json!({"name": "anna", "password": password});
+        let session = guest.send("POST /sessions", login).await.is(201);
+        let user = member.api.user.as_mut().unwrap();
+        user.token = session["token"].as_str().unwrap().to_owned();
+    }
+    assert!(member.wait_s().await > 60);
 }
 
 #[tokio::test]

@@ -22,6 +22,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::account::alert::Alert;
 use crate::engine::command::Reply;
+use crate::engine::event::Event;
 use crate::engine::key;
 use crate::engine::read::Read;
 use crate::engine::record::Account;
@@ -361,6 +362,7 @@ fn set_password(
         ..of(&tx.db, user)?
     };
     tx.db.put(&key::AccountOf { user }, &account);
+    tx.emit(Event::PasswordReplaced { user });
     recovery.cancel_pending();
     store(tx, user, &recovery)?;
     let mut methods = methods::of(&tx.db, user)?;

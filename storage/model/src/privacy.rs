@@ -7,8 +7,8 @@ pub mod erasure;
 pub mod journal;
 pub mod purge;
 pub mod reach;
-pub mod revocation;
 pub mod visibility;
+pub mod withdrawal;
 
 use serde::{Deserialize, Serialize};
 

@@ -3,25 +3,21 @@
 //! Each node counts independently. With `limits.cluster_wide`, each node allows only its share of a limit: with
 //! three live nodes, a request counts three times. Nodes therefore need no coordination.
 //!
-//! A request also counts for its bytes. These may exceed what the client has left, or even its burst: the client is then
-//! in debt, and waits for that much longer. So any size is possible with any limit, and the sustained rate is exact.
+//! A request also counts for its bytes. The client must have those left, up to about half of its burst. The rest may put
+//! it in debt, and it then waits for that much longer. So any size is possible with any limit, and the sustained rate
+//! is exact.
 use std::fmt;
 use std::net::IpAddr;
 use std::num::NonZeroU32;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use dashmap::DashMap;
 use http::{HeaderName, HeaderValue, Method};
 use model::id::UserId;
-use parking_lot::Mutex;
 
 use crate::http::route::Route;
+use crate::limits::keyed_limit::KeyedLimit;
 use crate::options::{Rate, RateLimits};
-
-/// How often the limiter forgets keys that have their full burst again. Otherwise memory would grow
-/// with every client that ever came.
-const FORGET_EVERY: Duration = Duration::from_secs(30);
 
 /// This many bytes count as one request.
 pub const UNIT_BYTES: u64 = 256;
@@ -61,7 +57,7 @@ pub enum LimitKey {
 pub enum Cost {
     /// Rejected unless the client has one left.
     Request,
-    /// Bytes that a request is about to write. Rejected if the client is already in debt.
+    /// Bytes that a request is about to write. Rejected unless the client has them left, or half of its burst.
     Bytes(u64),
     /// Bytes that a request has written. Never rejected.
     WrittenBytes(u64),
@@ -70,19 +66,18 @@ pub enum Cost {
 /// All rate limits of this node.
 pub struct Limiter {
     /// In the order of [`LimitScope::ALL`].
-    scopes: Vec<KeyedLimit>,
+    scopes: Vec<ConfiguredLimit>,
     /// By path.
-    routes: Vec<KeyedLimit>,
+    routes: Vec<ConfiguredLimit>,
     is_cluster_wide: bool,
-    forgot: Mutex<Instant>,
 }
 
-/// One limit.
-struct KeyedLimit {
+/// One limit of `api.limits`.
+struct ConfiguredLimit {
     name: &'static str,
     rate: Rate,
-    /// When each key has its full burst again. This is the generic cell rate algorithm.
-    full_at: Arc<DashMap<LimitKey, Instant>>,
+    /// `None` if the rate is zero, which disables the limit.
+    counts: Option<Arc<KeyedLimit<LimitKey>>>,
 }
 
 /// What a limit still allows to a client.
@@ -180,16 +175,15 @@ pub fn route_limits(
 impl Limiter {
     pub fn new(limits: &RateLimits, routes: &[Route]) -> Self {
         let scopes = LimitScope::ALL.into_iter();
-        let scopes = scopes.map(|scope| KeyedLimit::new(scope.name(), scope.rate(limits)));
+        let scopes = scopes.map(|scope| ConfiguredLimit::new(scope.name(), scope.rate(limits)));
         // The options were checked before.
         let routes = route_limits(limits, routes).unwrap_or_default().into_iter();
         Self {
             scopes: scopes.collect(),
             routes: routes
-                .map(|(path, rate)| KeyedLimit::new(path, rate))
+                .map(|(path, rate)| ConfiguredLimit::new(path, rate))
                 .collect(),
             is_cluster_wide: limits.cluster_wide,
-            forgot: Mutex::new(Instant::now()),
         }
     }
 
@@ -200,7 +194,7 @@ impl Limiter {
             let mut own = self.scopes.iter().chain(&self.routes);
             let same = own.find(|own| own.name == limit.name && own.rate == limit.rate);
             if let Some(same) = same {
-                limit.full_at.clone_from(&same.full_at);
+                limit.counts.clone_from(&same.counts);
             }
         }
         changed
@@ -239,85 +233,76 @@ impl Limiter {
         }
     }
 
+    /// Cancels the debt of `user` under the write limit, and leaves it at least `writes`, or the full burst.
+    pub fn refund_writes(&self, user: UserId, writes: u32) {
+        if let Some(counts) = &self.scopes[LimitScope::WritePerUser as usize].counts {
+            counts.refund(&LimitKey::User(user), writes);
+        }
+    }
+
     fn count_in(
         &self,
-        limit: &KeyedLimit,
+        limit: &ConfiguredLimit,
         key: LimitKey,
         cost: Cost,
         nodes: NonZeroU32,
     ) -> Result<Option<Allowance>, Allowance> {
-        if limit.rate.per_second == 0 {
-            return Ok(None);
-        }
-        let now = Instant::now();
-        self.forget(now);
-        let nodes = if self.is_cluster_wide {
+        let weight = if self.is_cluster_wide {
             nodes
         } else {
             NonZeroU32::MIN
         };
-        limit.count(key, cost, nodes, now).map(Some)
-    }
-
-    fn forget(&self, now: Instant) {
-        // If the lock is taken, another request is doing this already.
-        let Some(mut forgot) = self.forgot.try_lock() else {
-            return;
-        };
-        if now.duration_since(*forgot) < FORGET_EVERY {
-            return;
-        }
-        *forgot = now;
-        for limit in self.scopes.iter().chain(&self.routes) {
-            limit.full_at.retain(|_, full_at| *full_at > now);
-        }
+        limit.count(key, cost, weight)
     }
 }
 
-impl KeyedLimit {
+impl ConfiguredLimit {
     fn new(name: &'static str, rate: Rate) -> Self {
+        let counts = interval(rate).map(|it| KeyedLimit::new(name, (rate.burst.max(1), it)));
         Self {
             name,
             rate,
-            full_at: Arc::default(),
+            counts: counts.map(Arc::new),
         }
     }
 
-    /// Counts `cost` as often as `nodes` says. The rate must not be zero.
+    /// Counts `cost` as often as `weight` says.
     fn count(
         &self,
         key: LimitKey,
         cost: Cost,
-        nodes: NonZeroU32,
-        now: Instant,
-    ) -> Result<Allowance, Allowance> {
+        weight: NonZeroU32,
+    ) -> Result<Option<Allowance>, Allowance> {
+        let Some(counts) = &self.counts else {
+            return Ok(None);
+        };
+        let per_request = weight.get();
         // However many nodes share the limit, each allows one request at once.
-        let burst = self.rate.burst.max(nodes.get());
-        let interval = (Duration::from_secs(1) / self.rate.per_second).max(Duration::from_nanos(1));
-        let window = interval * burst;
-        let per_request = interval * nodes.get();
+        let burst = self.rate.burst.max(per_request);
+        let units_of = |bytes: u64| {
+            let requests = u32::try_from(bytes / UNIT_BYTES).unwrap_or(u32::MAX);
+            requests.saturating_mul(per_request)
+        };
+        let taken = match cost {
+            Cost::Request => counts.take(&key, per_request, per_request),
+            Cost::Bytes(bytes) => {
+                let taken = counts.take(&key, units_of(bytes), (burst - per_request) / 2);
+                // The retry is a request too.
+                taken.map_err(|wait| wait + interval(self.rate).unwrap_or_default() * per_request)
+            }
+            Cost::WrittenBytes(bytes) => counts.take(&key, units_of(bytes), 0),
+        };
         let allowance = |left: u32, wait: Duration| Allowance {
             limit: self.name,
-            burst: burst / nodes,
+            burst: burst / weight,
             window_s: burst.div_ceil(self.rate.per_second),
-            left,
+            left: left / weight,
             wait,
         };
-        let mut full_at = self.full_at.entry(key).or_insert(now);
-        let used = full_at.saturating_duration_since(now);
-        let (requests, is_allowed) = match cost {
-            Cost::Request => (1, used + per_request <= window),
-            Cost::Bytes(bytes) => (bytes / UNIT_BYTES, used <= window),
-            Cost::WrittenBytes(bytes) => (bytes / UNIT_BYTES, true),
-        };
-        if !is_allowed {
-            return Err(allowance(0, (used + per_request).saturating_sub(window)));
+        match taken {
+            Ok(left) => Ok(Some(allowance(left, Duration::ZERO))),
+            Err(wait) => Err(allowance(0, wait)),
         }
-        let used = used + per_request * u32::try_from(requests).unwrap_or(u32::MAX);
-        *full_at = now + used;
-        let left = window.saturating_sub(used).as_nanos() / per_request.as_nanos();
-        let left = u32::try_from(left).expect("at most the burst");
-        Ok(allowance(left, Duration::ZERO))
     }
 }
 
@@ -349,6 +334,12 @@ impl Allowance {
             (ALLOWANCE_HEADER, value(allowance)),
         ]
     }
+}
+
+/// Returns the time in which `rate` allows one request; `None` if it disables its limit.
+fn interval(rate: Rate) -> Option<Duration> {
+    let interval = Duration::from_secs(1).checked_div(rate.per_second)?;
+    Some(interval.max(Duration::from_nanos(1)))
 }
 
 #[cfg(test)]
@@ -423,23 +414,31 @@ mod tests {
     }
 
     #[test]
-    fn bytes_beyond_the_burst_are_allowed_once_and_counted_in_full() {
-        let limit = KeyedLimit::new("test", rate(4));
-        let start = Instant::now();
-        let wait_s = |second, cost| {
-            let now = start + Duration::from_secs(second);
-            let counted = limit.count(LimitKey::AllClients, cost, ALONE, now);
-            counted.err().map(|it| it.wait.as_secs())
+    fn only_bytes_beyond_half_of_the_burst_cause_debt() {
+        let limit = ConfiguredLimit::new("test", rate(1_001));
+        let count = |user, units| {
+            let cost = Cost::Bytes(units * UNIT_BYTES);
+            limit.count(LimitKey::User(UserId(user)), cost, ALONE)
         };
-        let large = Cost::Bytes(10 * UNIT_BYTES);
-        assert_eq!(wait_s(0, Cost::Request), None);
-        assert_eq!(wait_s(0, large), None);
-        assert_eq!(wait_s(0, large), Some(8));
-        assert_eq!(wait_s(7, Cost::Request), Some(1));
-        assert_eq!(wait_s(8, Cost::Request), None);
-        assert_eq!(wait_s(8, large), None);
-        assert_eq!(wait_s(8, Cost::WrittenBytes(5 * UNIT_BYTES)), None);
-        assert_eq!(wait_s(8, Cost::Request), Some(16));
+        for is_allowed in [true, true, false] {
+            assert_eq!(count(1, 400).is_ok(), is_allowed);
+        }
+        assert!(count(1, 100).is_ok());
+
+        assert!(count(2, 5_000).is_ok());
+        assert!(count(2, 1).unwrap_err().wait > Duration::from_secs(3_900));
+    }
+
+    #[test]
+    fn any_size_passes_with_any_burst_and_any_number_of_nodes() {
+        for (burst, nodes) in [(0, 1), (1, 1), (2, 1), (3, 1), (4, 3), (2, 60)] {
+            let limit = ConfiguredLimit::new("test", rate(burst));
+            let nodes = NonZeroU32::new(nodes).unwrap();
+            for cost in [Cost::Request, Cost::Bytes(1 << 20)] {
+                let counted = limit.count(LimitKey::AllClients, cost, nodes);
+                assert!(counted.is_ok(), "{burst} {nodes} {cost:?}");
+            }
+        }
     }
 
     #[test]

@@ -88,10 +88,39 @@ pub fn dry_run(
     actor: Option<TokenHash>,
     operation: Operation,
 ) -> Result<(), Error> {
-    let totals = view.read(&key::Watermarks {})?.unwrap_or_default();
-    let mut transaction = Transaction::new(Overlay::new(view), totals, stamp, actor);
+    let mut transaction = begin_trial(view, stamp, actor)?;
     let issued = transaction.request_time;
     run(&mut transaction, issued, operation).map(drop)
+}
+
+/// Returns whether the rule of `operation`, run as in [`dry_run`], would succeed and change a stored value.
+pub(crate) fn has_effect(
+    view: &impl View,
+    stamp: Timestamp,
+    actor: Option<TokenHash>,
+    operation: Operation,
+) -> Result<bool, Fault> {
+    let mut transaction = begin_trial(view, stamp, actor)?;
+    match operation.dispatch(&mut transaction) {
+        Ok(_) => {}
+        Err(Error::Rejected(_)) => return Ok(false),
+        Err(Error::Fault(fault)) => return Err(fault),
+    }
+    for (key, value) in transaction.db.into_changes() {
+        if view.get(&key)? != value {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+fn begin_trial<V: View>(
+    view: &V,
+    stamp: Timestamp,
+    actor: Option<TokenHash>,
+) -> Result<Transaction<'_, V>, Fault> {
+    let totals = view.read(&key::Watermarks {})?.unwrap_or_default();
+    Ok(Transaction::new(Overlay::new(view), totals, stamp, actor))
 }
 
 /// Adds the changes of `command` to `db`, and its events to `events`.

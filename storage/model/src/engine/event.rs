@@ -15,6 +15,10 @@ pub enum Event {
     ProfileEdited {
         user: UserId,
     },
+    /// The password was changed or reset, which has ended the user's other sessions.
+    PasswordReplaced {
+        user: UserId,
+    },
     VideoEdited {
         video: VideoId,
     },

@@ -1,0 +1,105 @@
+//! Keeps the write limit from blocking self-protection: a large write, or a thief, may have used it up.
+//!
+//! A [withdrawal](model::privacy::withdrawal) passes beyond the limit, and adds no debt. An account whose password is
+//! replaced gets part of its allowance back.
+use std::sync::Weak;
+use std::time::Duration;
+
+use api_common::http::error::ApiError;
+use api_common::limits::keyed_limit::KeyedLimit;
+use api_common::limits::keyed_semaphore::KeyedSemaphore;
+use api_common::limits::rate_limit::LimitScope;
+use model::account::token::TokenHash;
+use model::engine::command::Operation;
+use model::engine::event::Event;
+use model::id::UserId;
+use model::privacy::withdrawal::{ends_sessions, is_withdrawal};
+use model::video::viewing::TuneFeed;
+use raft::subscriber::{Subscriber, Update};
+use storage::state::SharedView;
+use tokio::sync::OwnedSemaphorePermit;
+
+use crate::service::app::AppState;
+use crate::service::call::Call;
+
+/// The delay of each withdrawal beyond the limit. A user with a million likes can thus remove only 600 a minute.
+const DELAY: Duration = Duration::from_millis(100);
+/// Clearing the watch history always changes the state, so it exceeds the limit only at this rate.
+const HISTORY_CLEARINGS: (u32, Duration) = (1, Duration::from_secs(60));
+/// The number of writes that an account has at least after its password was replaced.
+const REFUNDED_WRITES: u32 = 50;
+/// How often an account gets those. Otherwise a change of the password would lift the limit.
+const REFUNDS: (u32, Duration) = (5, Duration::from_secs(600));
+
+/// The withdrawals that exceed a limit on this node.
+pub(crate) struct Withdrawals {
+    /// One passes at a time, so that each is checked against the result of the previous one. Those that
+    /// [end sessions](ends_sessions) have their own queue, so that the owner does not wait behind a thief.
+    queues: KeyedSemaphore<(UserId, bool)>,
+    history_clearings: KeyedLimit<UserId>,
+}
+
+impl Default for Withdrawals {
+    fn default() -> Self {
+        Self {
+            queues: KeyedSemaphore::new(1),
+            history_clearings: KeyedLimit::new(LimitScope::WritePerUser.name(), HISTORY_CLEARINGS),
+        }
+    }
+}
+
+impl Call {
+    /// Admits `operation` beyond a limit if it is a withdrawal. Hold the permit until the write has ended. Returns
+    /// `None` if it is no withdrawal, or if too many others of this user are ahead of it.
+    pub(super) async fn admit_withdrawal(
+        &self,
+        user: UserId,
+        actor: TokenHash,
+        operation: &Operation,
+    ) -> Result<Option<OwnedSemaphorePermit>, ApiError> {
+        let withdraws = |view: &SharedView| is_withdrawal(view, self.now(view)?, actor, operation);
+        // On a stale view, a repeat would look like the first attempt.
+        if !withdraws(&self.read_behind_barrier().await?.view)? {
+            return Ok(None);
+        }
+        let withdrawals = &self.app.withdrawals;
+        let turn = withdrawals.queues.acquire((user, ends_sessions(operation)));
+        let timeout = self.app.options().write_timeout();
+        let Ok(Some(permit)) = tokio::time::timeout(timeout, turn).await else {
+            return Ok(None);
+        };
+        // This node has applied the previous holder's write.
+        if !withdraws(&self.read_locally().await?.view)? {
+            return Ok(None);
+        }
+        let clears_history = matches!(
+            operation.inner().unwrap_or(operation),
+            Operation::TuneFeed(TuneFeed::ClearHistory)
+        );
+        if clears_history && withdrawals.history_clearings.count(&user).is_err() {
+            return Ok(None);
+        }
+        tokio::time::sleep(DELAY).await;
+        Ok(Some(permit))
+    }
+}
+
+/// Refunds writes to each account whose password is replaced, through any node. Ends with the API or the replica.
+pub(super) async fn refund_recovered_accounts(app: Weak<AppState>, mut updates: Subscriber) {
+    let refunds = KeyedLimit::new(LimitScope::WritePerUser.name(), REFUNDS);
+    while let Ok(update) = updates.next().await {
+        let Update::Events(events) = update else {
+            continue;
+        };
+        let Some(app) = app.upgrade() else {
+            return;
+        };
+        for event in events.iter() {
+            if let Event::PasswordReplaced { user } = *event
+                && refunds.count(&user).is_ok()
+            {
+                app.options().limiter.refund_writes(user, REFUNDED_WRITES);
+            }
+        }
+    }
+}
