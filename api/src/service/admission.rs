@@ -60,14 +60,16 @@ impl Call {
         self.limit(scope, LimitKey::User(caller.user), Cost::Request)
     }
 
-    /// Counts this request against the limit of its user's reads. The lists of sessions, tokens and passkeys are
-    /// exempt, because the owner needs them to lock out a thief.
+    /// Counts this request against the limit of its user's reads. The account itself, and the lists of its sessions,
+    /// tokens and passkeys are exempt, because the owner needs them to lock out a thief.
     ///
     /// # Errors
     /// [`Code::RateLimited`] when the user has to wait.
     pub(super) fn limit_reader(&self, caller: Caller) -> Result<(), ApiError> {
-        let route = self.trace.steps().route;
-        if route.is_some_and(|it| it.class == RouteClass::Read && it.access == SESSION) {
+        let is_exempt = |route: &Route| {
+            route.class == RouteClass::Read && (route.access == SESSION || route.path == "/v1/me")
+        };
+        if caller.scopes.is_session() && self.trace.steps().route.is_some_and(is_exempt) {
             return Ok(());
         }
         self.limit_user(LimitScope::ReadPerUser, caller)
@@ -153,7 +155,9 @@ impl Call {
         let user = || self.trace.steps().user;
         let charged = match operation.inner().unwrap_or(operation) {
             Operation::Login(login) => return count_login(login.user),
-            Operation::ChangePassword(_) | Operation::SecureAccount(_) => {
+            Operation::ChangePassword(_)
+            | Operation::SecureAccount(_)
+            | Operation::SetRecoveryCodes(_) => {
                 return user().map_or(Ok(()), count_login);
             }
             Operation::Publish(_) => bytes.saturating_sub(PUBLISH_BYTES_INCLUDED),

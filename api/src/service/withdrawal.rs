@@ -58,8 +58,8 @@ impl Call {
         operation: &Operation,
     ) -> Result<Option<OwnedSemaphorePermit>, ApiError> {
         let withdraws = |view: &SharedView| is_withdrawal(view, self.now(view)?, actor, operation);
-        // On a stale view, a repeat would look like the first attempt.
-        if !withdraws(&self.read_behind_barrier().await?.view)? {
+        // The first check needs no leader. On a stale view, a repeat would look like the first attempt.
+        if !operation.is_essential() || !withdraws(&self.read_behind_barrier().await?.view)? {
             return Ok(None);
         }
         let withdrawals = &self.app.withdrawals;
@@ -98,7 +98,10 @@ pub(super) async fn refund_recovered_accounts(app: Weak<AppState>, mut updates: 
             if let Event::PasswordReplaced { user } = *event
                 && refunds.count(&user).is_ok()
             {
-                app.options().limiter.refund_writes(user, REFUNDED_WRITES);
+                let nodes = app.parts.edge.living();
+                app.options()
+                    .limiter
+                    .refund_writes(user, REFUNDED_WRITES, nodes);
             }
         }
     }

@@ -207,7 +207,7 @@ pub(super) async fn secure_account(call: V1Call) -> HandlerResult {
     responses((status = 201, description = "The new codes", body = RecoveryCodes))
 )]
 pub(super) async fn create_recovery_codes(call: V1Call) -> HandlerResult {
-    let caller = call.authenticate_writer().await?;
+    let caller = call.authenticate().await?;
     let PasswordConfirmation { password } = call.json()?;
     let password = Input::new("password", &password);
     let recovery_codes = account::replace_recovery_codes(&call, caller, password).await?;

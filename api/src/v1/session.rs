@@ -99,7 +99,7 @@ pub(super) async fn respond(call: &V1Call, session: NewSession) -> HandlerResult
     responses((status = 204, description = "This session has a recent login"))
 )]
 pub(super) async fn confirm_session(call: V1Call) -> HandlerResult {
-    let caller = call.authenticate_writer().await?;
+    let caller = call.authenticate_for_withdrawal().await?;
     let SessionConfirmation { token } = call.json()?;
     let token = UnverifiedToken::parse(&token)
         .ok_or(Code::SessionNotFound)?

@@ -108,10 +108,9 @@ async fn reads_routes_and_the_whole_node_can_be_limited() {
     assert_eq!(rest, Some("\"read_per_user\";r=0;t=1"));
     client.get(&profile(&berta)).await.ok();
     // A thief may have used up the limit, and the owner must find its session.
-    for _ in 0..4 {
-        let sessions = client.request(Method::GET, "/v1/me/sessions");
-        let sessions = client.send(sessions.bearer_auth(&anna.token)).await;
-        assert_eq!(sessions.status, 200);
+    for path in ["/v1/me", "/v1/me/sessions"].repeat(3) {
+        let request = client.request(Method::GET, path).bearer_auth(&anna.token);
+        assert_eq!(client.send(request).await.status, 200, "{path}");
     }
 
     let carla = client.register("carla").await;

@@ -28,11 +28,12 @@ const COUNTED_BYTES_MAX: u64 = UNIT_BYTES + 128;
 const OTHER_BYTES_MAX: u64 = 1_500;
 const BURST: u32 = 4;
 /// The routes that count against the limit of logins, registrations or uploads, and not against the write limit.
-const OTHERWISE_LIMITED: [&str; 9] = [
+const OTHERWISE_LIMITED: [&str; 10] = [
     "/douyin/publish/action",
     "/douyin/user/login",
     "/douyin/user/register",
     "/v1/me/password",
+    "/v1/me/recovery-codes",
     "/v1/me/security-reset",
     "/v1/sessions",
     "/v1/uploads",
@@ -319,9 +320,11 @@ impl Site {
         let started = Instant::now();
         let mut sizes = Vec::new();
         let unit_bytes = match route.1 {
-            "/v1/sessions" | "/douyin/user/login" | "/v1/videos" | "/douyin/publish/action" => {
-                OTHER_BYTES_MAX
-            }
+            "/v1/sessions"
+            | "/v1/me/recovery-codes"
+            | "/douyin/user/login"
+            | "/v1/videos"
+            | "/douyin/publish/action" => OTHER_BYTES_MAX,
             _ => COUNTED_BYTES_MAX,
         };
         for number in 0..3 * u64::from(BURST) {
@@ -436,6 +439,14 @@ async fn rejected_captions_are_not_logged_and_concurrent_ones_exceed_the_limit_o
     let end = format!("DELETE /me/sessions/{}", other["id"].as_str().unwrap());
     anna.api.call(&end).await.is(204);
     anna.api.call(&end).await.is(429);
+    let login = json!({"name": "anna", "password": "secret-anna"});
+    let session = guest.send("POST /sessions", login).await.is(201);
+    let token = json!({"token": session["token"]});
+    let confirmed = anna.api.send("POST /me/session-confirmations", token);
+    confirmed.await.is(204);
+    let password = json!({"password": "secret-anna"});
+    let replaced = anna.api.send("POST /me/recovery-codes", password);
+    replaced.await.is(201);
     let reset = json!({"old_password": "secret-anna", "new_password": "another password"});
     anna.api
         .send("POST /me/security-reset", reset)

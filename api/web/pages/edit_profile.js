@@ -33,8 +33,11 @@ export function EditProfile({ me }) {
     const avatar = await chosen.current;
     if (avatar === REMOVED) await call("DELETE", "me/avatar", { key: newKey() });
     else if (avatar) await call("PUT", "me/avatar", { body: avatar.blob, key: newKey(), ...SLOW });
-    const body = { display_name: display_name.trim(), bio: bio.trim() };
-    cacheMe(await call("PATCH", "me", { body, key: newKey() }));
+    // Only what has changed: a request that merely empties a field passes even beyond the write limit.
+    const fields = Object.entries({ display_name: display_name.trim(), bio: bio.trim() });
+    const body = Object.fromEntries(fields.filter(([name, value]) => value !== (me[name] ?? "")));
+    const isEdited = Object.keys(body).length > 0;
+    cacheMe(await (isEdited ? call("PATCH", "me", { body, key: newKey() }) : call("GET", "me")));
     showNotice(t("saved"));
     goBack(`/user/${me.id}`);
   };

@@ -215,7 +215,7 @@ impl Limiter {
             LimitScope::Requests => NonZeroU32::MIN,
             _ => nodes,
         };
-        self.count_in(&self.scopes[scope as usize], key, cost, nodes)
+        self.scopes[scope as usize].count(key, cost, self.weight(nodes))
     }
 
     /// Counts a request for the route with this path.
@@ -228,31 +228,26 @@ impl Limiter {
         nodes: NonZeroU32,
     ) -> Result<Option<Allowance>, Allowance> {
         match self.routes.iter().find(|limit| limit.name == path) {
-            Some(limit) => self.count_in(limit, LimitKey::AllClients, Cost::Request, nodes),
+            Some(limit) => limit.count(LimitKey::AllClients, Cost::Request, self.weight(nodes)),
             None => Ok(None),
         }
     }
 
     /// Cancels the debt of `user` under the write limit, and leaves it at least `writes`, or the full burst.
-    pub fn refund_writes(&self, user: UserId, writes: u32) {
+    pub fn refund_writes(&self, user: UserId, writes: u32, nodes: NonZeroU32) {
         if let Some(counts) = &self.scopes[LimitScope::WritePerUser as usize].counts {
-            counts.refund(&LimitKey::User(user), writes);
+            let units = writes.saturating_mul(self.weight(nodes).get());
+            counts.refund(&LimitKey::User(user), units);
         }
     }
 
-    fn count_in(
-        &self,
-        limit: &ConfiguredLimit,
-        key: LimitKey,
-        cost: Cost,
-        nodes: NonZeroU32,
-    ) -> Result<Option<Allowance>, Allowance> {
-        let weight = if self.is_cluster_wide {
+    /// Returns how many times a request counts.
+    fn weight(&self, nodes: NonZeroU32) -> NonZeroU32 {
+        if self.is_cluster_wide {
             nodes
         } else {
             NonZeroU32::MIN
-        };
-        limit.count(key, cost, weight)
+        }
     }
 }
 

@@ -382,6 +382,7 @@ impl Operation {
             O::CreateInvitation(it) => it.is_operator,
             O::Administer(it) => !matches!(it, Administer::Icon(Some(_)) | Administer::RetryJobs(_)),
             O::SetAvatar(it) => it.image.is_none(),
+            O::SetEmail(it) => it.pending.is_none(),
             O::Federate(it) => it.handle.is_none(),
             O::Receive(it) => it.activity.is_withdrawal() || it.is_suspension(),
             O::SetSaved(it) => !it.is_on,

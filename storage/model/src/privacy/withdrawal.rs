@@ -1,5 +1,6 @@
 //! Recognises *withdrawals*: the commands by which users delete or hide what is theirs, or end somebody's access.
-//! These may exceed a user's write limit.
+//! These may exceed a user's write limit. Each is also [essential](Operation::is_essential), so a full disk does not
+//! stop it either.
 //!
 //! A command is a withdrawal only if it changes the state. So it is none a second time, until an ordinary write has
 //! added that content or access again. The exception is the clearing of the watch history, which is never a no-op.
@@ -48,6 +49,7 @@ pub fn ends_sessions(operation: &Operation) -> bool {
         operation.inner().unwrap_or(operation),
         Operation::Logout(_)
             | Operation::EndSession(_)
+            | Operation::ConfirmSession(_)
             | Operation::ChangePassword(_)
             | Operation::SecureAccount(_)
             | Operation::DeleteAccount(_)
@@ -61,6 +63,8 @@ fn only_removes(view: &impl View, user: UserId, operation: &Operation) -> Result
 
         // Access to the account.
         O::Logout(_) | O::EndSession(_) | O::SecureAccount(_) | O::WithdrawInvitation(_) => true,
+        // It ends a session, and the other changes of credentials may require it.
+        O::ConfirmSession(_) => true,
         O::ChangePassword(_) => crate::account::of(view, user)?.tokens > 1,
         O::ChangeLoginMethod(it) => matches!(
             it.change,
@@ -79,7 +83,11 @@ fn only_removes(view: &impl View, user: UserId, operation: &Operation) -> Result
         O::LikeComment(it) => !it.is_on,
         O::PinComment(it) => !it.is_on,
         O::SetSaved(it) => !it.is_on,
-        O::SetAvatar(it) => it.image.is_none(),
+        O::SetAvatar(it) => {
+            // Each repeat would queue an event for a former avatar that a report has retained.
+            let record = view.read(&key::UserById { user })?;
+            it.image.is_none() && record.is_some_and(|it| it.avatar.is_some())
+        }
         O::SetCaptions(it) => it.captions.cues.0.is_empty(),
         O::EditProfile(it) => is_blank(it.display_name.as_deref()) && is_blank(it.bio.as_deref()),
 
