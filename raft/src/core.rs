@@ -89,6 +89,8 @@ pub(crate) struct Core {
     /// True once this node has applied everything that was committed before it started.
     pub(crate) is_recovered: watch::Sender<bool>,
     pub(crate) leader_contact: LeaderContact,
+    /// When this node first asked for a read index since it last got one.
+    pub(crate) unanswered_since: Mutex<Option<Instant>>,
     pub(crate) leader_breaker: LeaderBreaker,
     pub(crate) election_timer: Mutex<ElectionTimer>,
     /// False while this node leaves elections to voters with more disk space.
@@ -184,6 +186,7 @@ impl Core {
             status: watch::Sender::new(Status::before_start()),
             is_recovered: watch::Sender::default(),
             leader_contact: LeaderContact::begin(),
+            unanswered_since: Mutex::default(),
             leader_breaker: LeaderBreaker::new(),
             is_disk_low: AtomicBool::default(),
             is_quorum_low: AtomicBool::default(),

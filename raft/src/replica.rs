@@ -215,6 +215,22 @@ impl Replica {
         ))
     }
 
+    /// Returns whether this node has asked for a leader in vain, and has heard from none for an election timeout.
+    #[must_use]
+    pub fn lacks_leader(&self) -> bool {
+        read_index::lacks_leader(&self.shared.core)
+    }
+
+    /// Returns the timeout for a read that its caller can do without: `timeout`, or zero while this node knows that it
+    /// has no leader.
+    #[must_use]
+    pub fn optional_wait(&self, timeout: Duration) -> Duration {
+        if self.lacks_leader() {
+            return Duration::ZERO;
+        }
+        timeout
+    }
+
     /// As [`Replica::read`] with [`Consistency::Token`], but without waiting. Returns `None` when this node
     /// has to query the leader first, as it does for tokens that do not exist.
     ///

@@ -32,6 +32,7 @@ use crate::codec;
 use crate::core::{Core, Raft};
 use crate::election;
 use crate::interface::Error;
+use crate::members::pacing;
 use crate::message::{ReadIndex, service};
 use crate::queued::QueuedRead;
 use crate::read::pacer::Pacer;
@@ -69,6 +70,19 @@ pub(crate) async fn fetch(core: &Core, deadline: Instant) -> Result<u64, Error> 
     }
 }
 
+/// Returns whether this node knows that no leader with a quorum is within reach: none has responded to its requests,
+/// and none has sent a heartbeat for an election timeout. Either a response or a heartbeat ends this at once.
+pub(crate) fn lacks_leader(core: &Core) -> bool {
+    let Some(since) = *core.unanswered_since.lock() else {
+        return false;
+    };
+    let leader = core.leader().leader;
+    let slack = leader.map_or(Duration::ZERO, |it| core.slack(it));
+    let silence_max = core.election() / 2 + pacing::heartbeat_interval(core, core.me()) + slack;
+    since.elapsed() > core.heartbeat() * 2 + slack
+        && core.leader_contact.last().elapsed() > silence_max
+}
+
 fn no_quorum(core: &Core) -> Error {
     core.unavailable("no leader with a quorum responded in time")
 }
@@ -100,8 +114,12 @@ pub(crate) async fn run(core: Arc<Core>, mut queue: mpsc::Receiver<QueuedRead>) 
 async fn share(core: &Core, reads: Vec<QueuedRead>) {
     metrics::counter!("yin_raft_barrier_rounds_total").increment(1);
     let requested = core.clock.since_boot();
+    core.unanswered_since
+        .lock()
+        .get_or_insert_with(Instant::now);
     let index = round(core).await;
     if let Some(index) = index {
+        *core.unanswered_since.lock() = None;
         let applied = core.applied.progress.applied();
         core.proofs.note(requested, index, applied);
     }
