@@ -86,7 +86,7 @@ fn processor(app: App) -> MediaProcessor {
         cover_worker: app.parts.cover_worker.clone(),
         options: app.current(|it| it.upload.clone()),
         is_ready: Arc::new(move || health.has_settings() && is_bucket_usable()),
-        on_bad_blob: app.parts.on_bad_blob.clone(),
+        faults: app.parts.faults.clone(),
         mask: Box::new(move |captions| details::masked(&app, captions)),
     }
 }

@@ -31,6 +31,10 @@ pub struct NodeReport {
     pub is_disk_stalled: bool,
     /// This node is configured never to vote.
     pub is_voteless: bool,
+    /// Whether it stores no videos, because its bucket may not be the site's.
+    pub lacks_bucket: bool,
+    /// A digest of the keys of the corrupt files that it knows; 0 if there are none.
+    pub corrupt_files: u64,
     /// Smoothed round-trip times from this node to others, at most [`ROUND_TRIPS_MAX`].
     pub round_trips: BTreeMap<PeerId, Duration>,
     /// The peers to which this node's link is broken, each with the voter that relays; at most [`RELAYS_MAX`].
@@ -63,7 +67,7 @@ pub(crate) fn slowdown(nodes: usize) -> u32 {
 /// because nodes of other releases read them, too.
 impl NodeReport {
     /// Returns the keys and values for gossip. Texts longer than [`TEXT_BYTES_MAX`] are cut.
-    pub(crate) fn keys(&self) -> [(&'static str, String); 13] {
+    pub(crate) fn keys(&self) -> [(&'static str, String); 15] {
         [
             ("http_url", cut(&self.http_url)),
             ("http_url_source", cut(&self.http_url_source)),
@@ -76,6 +80,8 @@ impl NodeReport {
             ("disk_free_bytes", self.disk_free_bytes.to_string()),
             ("is_disk_stalled", self.is_disk_stalled.to_string()),
             ("is_voteless", self.is_voteless.to_string()),
+            ("lacks_bucket", self.lacks_bucket.to_string()),
+            ("corrupt_files", self.corrupt_files.to_string()),
             ("round_trips", write_round_trips(&self.round_trips)),
             ("relays", write_relays(&self.relays)),
         ]
@@ -99,6 +105,8 @@ impl NodeReport {
             disk_free_bytes: number(get("disk_free_bytes")),
             is_disk_stalled: get("is_disk_stalled") == Some("true"),
             is_voteless: get("is_voteless") == Some("true"),
+            lacks_bucket: get("lacks_bucket") == Some("true"),
+            corrupt_files: number(get("corrupt_files")),
             round_trips: get("round_trips").map(read_round_trips).unwrap_or_default(),
             relays: get("relays").map(read_relays).unwrap_or_default(),
         }
@@ -189,6 +197,8 @@ mod tests {
             is_disk_stalled: true,
             disk_free_bytes: 1 << 40,
             is_voteless: true,
+            lacks_bucket: true,
+            corrupt_files: 9,
             relays: [(PeerId(1), PeerId(2)), (PeerId(4), PeerId(5))].into(),
             round_trips: [
                 (PeerId(2), Duration::from_micros(410)),

@@ -113,6 +113,14 @@ pub trait Blobs: Send + Sync + 'static {
     fn delete<'a>(&'a self, key: &'a str) -> BoxFuture<'a, Result<(), Error>>;
     /// Lists all keys with a prefix, with their age in seconds.
     fn list(&self, prefix: &str) -> BoxStream<'static, Result<(String, u64), Error>>;
+    /// Checks that this node may write and delete here, so that an upload can be rejected before its bytes arrive.
+    /// It sends no request, but may wait some seconds after a start.
+    ///
+    /// # Errors
+    /// If the store is not known to be the site's.
+    fn check_writable(&self) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(async { Ok(()) })
+    }
     /// Returns the directory that holds all blobs, if they are on this node's disk and are not moving to a bucket.
     fn on_disk(&self) -> Option<&local::LocalBlobs> {
         None

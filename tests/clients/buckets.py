@@ -155,20 +155,19 @@ def wrong_buckets(site):
     site.restart([0], other)
     site.reports("an empty bucket", 0, OUTDATED)
     assert f'"other" at {site.new.endpoint}' in site.admin("status", 0)
+    assert site.upload(0, CLIP) is None
+    site.warning(1, "accepts no uploads")
     site.rclone("sync OLD:yin NEW:other")
-    until("the warning to end", lambda: OUTDATED not in site.admin("status", 0))
 
     video = site.upload(1, CLIP)
     v1(site.urls[1], site.login, "PATCH", f"/videos/{video}", {"audience": "private"})
     site.restart([0], other)
     site.reports("a copy without the latest, private video", 0, OUTDATED)
 
-    # The next leader writes its mark after the copy.
     site.rclone("sync OLD:yin NEW:other")
-    site.shut_down([0])
-    site.restart([1, 2], site.old.settings())
     site.restart([0], other)
-    site.reports("a complete copy on only one node", 0, "lacks the leader's latest mark")
+    site.reports("a complete copy on only one node", 0, "lacks the site's latest mark")
+    assert site.upload(0, CLIP) is None
 
     for name, value, words in [("REGION", "us-east-1", 'set s3.region = "garage"'),
                                ("ACCESS_KEY", "GK" + "0" * 24, "does not know the access key"),

@@ -159,7 +159,8 @@ pub(crate) fn wants_object(headers: &HeaderMap) -> bool {
 
 /// Returns the object of a share page, if the request asks for it and it may leave the site.
 pub(crate) async fn negotiate(app: &App, head: &Parts) -> Option<Response> {
-    if !wants_object(&head.headers) {
+    // The object needs a current view. The page does not, so it must not wait for a leader.
+    if !wants_object(&head.headers) || app.parts.replica.lacks_leader() {
         return None;
     }
     let object = serve(app, head, |site| {

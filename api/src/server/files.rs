@@ -84,8 +84,9 @@ pub(crate) async fn media(
         "avatar" => locate_avatar(view, UserId(id), tag),
         _ => Err(Code::FileNotFound.into()),
     };
+    // A signed URL ends with its viewer's access, but videos must keep playing without a leader.
     if grant.is_some() {
-        catch_up(&app).await;
+        app.try_catch_up().await;
     }
     // Staleness is bounded, so that a node that is cut off does not serve a removed video indefinitely. The node
     // catches up before it responds with 404: its view may lack a new file, or name one that has since been
@@ -132,17 +133,6 @@ pub(crate) async fn media(
         }
     }
     Err(Code::FileNotFound.into())
-}
-
-/// Waits until this node has applied all acknowledged writes, so that a signed URL ends with its viewer's access.
-///
-/// Gives up after a fifth of the read timeout, because videos must keep playing through a failover.
-async fn catch_up(app: &App) {
-    let timeout = app.options().read_timeout() / 5;
-    let read = app.parts.replica.read(Consistency::Session(None), timeout);
-    if let Err(error) = read.await {
-        tracing::debug!(%error, "checking a signed URL without the leader");
-    }
 }
 
 enum Located<'a> {
@@ -335,6 +325,7 @@ async fn serve(
         ..
     } = request;
     let blob = &file.blob;
+    app.check_intact(blob)?;
     let keep = keep.clone();
     // With the hash alone, a browser or a CDN could revalidate altered bytes indefinitely.
     let etag = etag(&file.version());
@@ -346,12 +337,12 @@ async fn serve(
     if !range.is_empty() && *method == Method::GET {
         let key = blob.key.clone();
         let bytes = blob.bytes;
-        let on_bad_blob = app.parts.on_bad_blob.clone();
+        let faults = app.parts.faults.clone();
         let is_local = app.parts.blobs.on_disk().is_some();
         let report = move |error: &blob::Error| {
             log_if_missing(error, bytes);
             if is_local || matches!(error, blob::Error::NotFound { .. }) {
-                on_bad_blob(&key);
+                faults.suspect(&key);
             }
         };
         let player = Player::new(&app.fetcher, file, range, permit.viewer.clone());

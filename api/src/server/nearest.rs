@@ -66,10 +66,9 @@ pub(crate) async fn nearest(State(app): State<App>, request: Request) -> Handler
         limit => usize::try_from(limit.unwrap_or(LIMIT)).unwrap_or(usize::MAX),
     };
     let timeout = Duration::from_millis(app.options().ready_timeout_ms);
-    let recent = app
-        .parts
-        .replica
-        .read(Consistency::Bounded(STALENESS_MAX), timeout);
+    let replica = &app.parts.replica;
+    let timeout = replica.optional_wait(timeout);
+    let recent = replica.read(Consistency::Bounded(STALENESS_MAX), timeout);
     let cut_off = recent.await.is_err();
     let edge = &app.parts.edge;
     let me = app.parts.node;

@@ -22,6 +22,7 @@ use api_common::options::{Current, InvalidSetting, Options, WordAction, WordOpti
 use api_common::runtime::{BlockingExecutor, Random};
 use api_common::traces::Traces;
 use api_video::delivery::cache::MediaCache;
+use api_video::delivery::faults::FileFaults;
 use api_video::delivery::fetch::Fetcher;
 use api_video::delivery::playlist::SegmentCache;
 use api_video::upload::picture::Pictures;
@@ -32,7 +33,9 @@ use http::HeaderValue;
 use index::Coverage;
 use media::worker::CoverWorker;
 use model::id::NodeId;
+use model::video::BlobRef;
 use raft::clock::Clock;
+use raft::interface::Consistency;
 use raft::replica::Replica;
 use storage::blob::Blobs;
 use tokio::sync::watch;
@@ -86,10 +89,10 @@ pub struct NodeParts {
     pub spool: PathBuf,
     /// Measures the disk of the spool, and of local videos.
     pub space: Arc<dyn Fn() -> UploadSpace + Send + Sync>,
-    /// Called with the key of a blob that turned out to be missing, truncated or corrupt.
-    pub on_bad_blob: Arc<dyn Fn(&str) + Send + Sync>,
-    /// False while the bucket is known to be unusable. [`Health`] reports this, but the node stays
-    /// ready.
+    /// Checks blobs that seem to be missing or corrupt, and knows which must not be served.
+    pub faults: Arc<dyn FileFaults>,
+    /// False while the bucket is known to be unusable, or is not confirmed as the site's. [`Health`] reports this,
+    /// but the node stays ready.
     pub is_bucket_usable: Arc<dyn Fn() -> bool + Send + Sync>,
     /// The nodes and their latencies, for clients that look for a closer node or fail over.
     pub edge: Edge,
@@ -248,6 +251,7 @@ impl App {
         };
         let fetcher = Fetcher::new(
             Arc::clone(&parts.blobs),
+            Arc::clone(&parts.faults),
             parts.cache.clone(),
             parts.memory.fetch_bytes,
         );
@@ -374,6 +378,25 @@ impl App {
             }),
             _ => Err(ApiError::from(Code::Overloaded).by(REQUESTS_MAX)),
         }
+    }
+
+    /// Tries to apply all acknowledged writes, for a request that can do without. Returns whether it did. Waits for at
+    /// most a fifth of the read timeout, and not at all if the node knows that it has no leader.
+    pub(crate) async fn try_catch_up(&self) -> bool {
+        let replica = &self.parts.replica;
+        let timeout = replica.optional_wait(self.options().read_timeout() / 5);
+        let read = replica.read(Consistency::Session(None), timeout).await;
+        read.inspect_err(|error| tracing::debug!(%error, "continuing without the leader"))
+            .is_ok()
+    }
+
+    /// Fails with [`Code::FileNotFound`] if the stored file is corrupt.
+    pub(crate) fn check_intact(&self, blob: &BlobRef) -> Result<(), ApiError> {
+        if self.parts.faults.is_corrupt(&blob.key) {
+            let reason = "the stored file is corrupt: ask the operator to restore it";
+            return Err(ApiError::new(Code::FileNotFound, reason));
+        }
+        Ok(())
     }
 
     /// Waits until this node drains.

@@ -38,7 +38,7 @@ pub(crate) struct Call {
     base: BaseUrl,
     /// The URL at which the client reached this node.
     own: Option<BaseUrl>,
-    level: Option<ConsistencyLevel>,
+    pub(super) level: Option<ConsistencyLevel>,
     /// The position that the client sent.
     sent: Option<Position>,
     /// The client's key for this request, which [`Call::write`] adds to the command.
@@ -447,7 +447,7 @@ impl Call {
         Ok(reader)
     }
 
-    async fn reader(&self, consistency: Consistency) -> Result<Reader, ApiError> {
+    pub(super) async fn reader(&self, consistency: Consistency) -> Result<Reader, ApiError> {
         let timeout = self.app.options().read_timeout();
         let replica = &self.app.parts.replica;
         // A local read never waits.

@@ -1,4 +1,6 @@
 //! Authorisation by role, scope and the age of the login, and tokens for service accounts.
+use std::time::Duration;
+
 use api_common::http::error::{ApiError, Code};
 use api_common::http::route::{Access, MODERATE, RECENT, SESSION};
 use api_common::limits::rate_limit::LimitScope;
@@ -8,10 +10,11 @@ use model::account::login;
 use model::engine::level;
 use model::moderation::{IssueServiceToken, role};
 use model::privacy::visibility::{self, Role, VideoRef};
+use raft::interface::Consistency;
 use storage::state::SharedView;
 
 use crate::service::call::Call;
-use crate::service::session::{Caller, NewToken, Reader};
+use crate::service::session::{Caller, ConsistencyLevel, NewToken, Reader};
 use crate::service::user::unusable_hash;
 
 impl Call {
@@ -21,6 +24,35 @@ impl Call {
         let caller = self.authenticate().await?;
         self.limit_user(LimitScope::ReadPerUser, caller)?;
         self.authorize(caller, needed).await
+    }
+
+    /// Like [`Call::read_as`], for a response about the nodes, which is needed most when they have no leader. It must
+    /// contain replicated data only if the reader `covers_session`. Without a leader, the role is checked on a view as
+    /// old as that of public media may be.
+    pub(crate) async fn inspect_as(&self, needed: Role) -> Result<Reader, ApiError> {
+        let caller = self.authenticate().await?;
+        self.limit_user(LimitScope::ReadPerUser, caller)?;
+        let replica = &self.app.parts.replica;
+        let stale_max = Duration::from_secs(self.app.options().media_stale_s_max);
+        let age = match self.level {
+            None | Some(ConsistencyLevel::Local) => stale_max,
+            Some(ConsistencyLevel::Bounded(age)) => age.min(stale_max),
+            Some(ConsistencyLevel::Session | ConsistencyLevel::Linearizable) => {
+                return self.authorize(caller, needed).await;
+            }
+        };
+        let reader = if self.app.try_catch_up().await {
+            Reader {
+                covers_session: true,
+                ..self.read_locally().await?
+            }
+        } else if replica.lacks_leader() {
+            self.reader(Consistency::Bounded(age)).await?
+        } else {
+            // A leader that is only slow must still be asked.
+            self.read_behind_barrier().await?
+        };
+        self.check_role(reader, caller, needed)
     }
 
     /// Like [`Call::authenticate_writer`], for a caller who has at least the role `needed`. The command must check
@@ -33,7 +65,15 @@ impl Call {
 
     /// Checks the role, and what its use requires: the scope, a second factor, and on some routes a recent login.
     pub(crate) async fn authorize(&self, caller: Caller, needed: Role) -> Result<Reader, ApiError> {
-        let mut reader = self.read_behind_barrier().await?;
+        self.check_role(self.read_behind_barrier().await?, caller, needed)
+    }
+
+    fn check_role(
+        &self,
+        mut reader: Reader,
+        caller: Caller,
+        needed: Role,
+    ) -> Result<Reader, ApiError> {
         model::account::token::user(&reader.view, caller.token)?.ok_or(Code::TokenInvalid)?;
         if role::effective(&reader.view, caller.user)? < needed {
             let message = format!("this requires the role {}: ask an admin", needed.name());

@@ -143,6 +143,7 @@ pub(crate) async fn publish<F: UploadForm>(
         bucket_wait.max(OUTAGE_AFTER),
     )
     .await?;
+    app.parts.blobs.check_writable().await?;
     let slot = app.uploads.enter(upload.form.call().origin.client).await?;
     let received = upload.receive(Multipart::new(body, &boundary));
     time::timeout(Duration::from_millis(options.timeout_ms), received)
@@ -161,6 +162,7 @@ pub(crate) async fn publish_resumable<F: UploadForm>(
     let app = form.call().app.clone();
     let caller = call.authenticate().await?;
     call.limit_user(LimitScope::UploadPerUser, caller)?;
+    app.parts.blobs.check_writable().await?;
     let user_slot = Some(app.uploads.enter_as(caller.user).await?);
     let slot = app.uploads.enter(call.origin.client).await?;
     let upload = Upload {

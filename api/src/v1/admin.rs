@@ -21,6 +21,7 @@ use crate::service::codes;
 use crate::service::login::settings::LoginSupport;
 use crate::service::operator::CommunitySetting;
 use crate::service::profile::AVATAR_BYTES_MAX;
+use crate::service::session::Reader;
 use crate::v1::V1;
 use crate::v1::call::{V1Call, created, ok};
 use crate::v1::me::Image;
@@ -43,7 +44,7 @@ struct Health {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>, format = DateTime, nullable = false)]
     last_backup_at: Option<Time>,
-    /// At most 100.
+    /// At most 100. Empty while the node cannot reach a leader.
     failed_jobs: Vec<FailedJob>,
     /// Why videos are not transcoded, and what to do. Absent if a node transcodes, or that is turned off.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -193,8 +194,14 @@ impl Setting {
 /// Get the warnings and failures that need attention
 #[utoipa::path(get, path = "/v1/admin/health", tag = "admin", responses((status = 200, description = "The health", body = Health)))]
 pub(super) async fn get_health(call: V1Call) -> HandlerResult {
-    let view = call.read_as(Role::Admin).await?.view;
-    let failures = ladder::failures(&view).take(FAILED_JOBS_MAX).map(|entry| {
+    let Reader {
+        view,
+        covers_session,
+        ..
+    } = call.inspect_as(Role::Admin).await?;
+    // A stale view may list jobs that the caller has repeated.
+    let limit = if covers_session { FAILED_JOBS_MAX } else { 0 };
+    let failures = ladder::failures(&view).take(limit).map(|entry| {
         entry.map(|(key, reason)| FailedJob {
             video_id: Id(key.video.0),
             task: key.task.name(),
@@ -224,7 +231,7 @@ pub(super) async fn get_health(call: V1Call) -> HandlerResult {
 /// List the nodes of the cluster
 #[utoipa::path(get, path = "/v1/admin/nodes", tag = "admin", responses((status = 200, description = "All of them", body = ClusterNodeList)))]
 pub(super) async fn list_nodes(call: V1Call) -> HandlerResult {
-    call.read_as(Role::Admin).await?;
+    call.inspect_as(Role::Admin).await?;
     let nodes = call.app.operator()?.nodes().await;
     let items = nodes.into_iter().map(|it| ClusterNode {
         id: Id(it.id),

@@ -261,6 +261,12 @@ impl Download {
             .add_text(&format!("{folder}{name}"), format!("{json:#}\n"))
             .await?;
         for (name, blob) in files {
+            // One such file must not cost the user the whole export.
+            if let Err(error) = self.app.check_intact(&blob) {
+                let note = format!("{folder}{name}.missing.txt");
+                archive.add_text(&note, error.message + "\n").await?;
+                continue;
+            }
             // Without a video, the file bypasses the media cache.
             let range = 0..blob.bytes;
             let file = MediaFile {

@@ -310,6 +310,7 @@ pub(super) async fn get_reported_avatar(call: V1Call) -> HandlerResult {
         .read(&key::AvatarOf { user, tag })?
         .filter(|_| is_evidence)
         .ok_or(Code::ReportNotFound)?;
+    call.app.check_intact(&image)?;
     let chunks: Vec<_> = call
         .app
         .parts

@@ -104,6 +104,7 @@ async fn create(State(api): State<V1>, request: Request) -> HandlerResult {
 /// Checks a new upload against the size limit, and against the disk space that other uploads leave.
 async fn admit(call: &Call, headers: &HeaderMap) -> Result<(), ApiError> {
     let length = length(call, headers)?.unwrap_or(0);
+    call.app.parts.blobs.check_writable().await?;
     let mut piece_bytes = length;
     if call.app.parts.blobs.on_disk().is_some() {
         let view = call.read_locally().await?.view;
@@ -168,6 +169,7 @@ async fn handle(call: &mut Call, head: &request::Parts, body: UploadBody) -> Han
     }
     let offset = number(headers, "Upload-Offset")?.ok_or(ApiError::missing("Upload-Offset"))?;
     let size = declared(headers).unwrap_or(0);
+    call.app.parts.blobs.check_writable().await?;
     upload.begin(offset, length(call, headers)?, size).await?;
     let _user_slot = call.app.uploads.enter_as(caller.user).await?;
     let _slot = call.app.uploads.enter(call.origin.client).await?;

@@ -250,7 +250,7 @@ impl Node {
                     is_short: true,
                 },
             }),
-            on_bad_blob: Arc::new(|_| {}),
+            faults: Arc::new(api_video::delivery::faults::Unchecked),
             is_bucket_usable: Arc::new(move || is_usable.load(Ordering::Relaxed)),
             edge: edge.clone(),
             on_feed: Arc::new(|_| {}),

@@ -5,6 +5,7 @@
 //! nothing here decides who may see a file.
 pub mod cache;
 mod eviction;
+pub mod faults;
 pub mod fetch;
 pub mod generation;
 mod hot;

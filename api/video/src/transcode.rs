@@ -33,6 +33,7 @@ use tempfile::TempPath;
 
 pub use self::error::ProcessError;
 use crate::captions::{self, speech};
+use crate::delivery::faults::FileFaults;
 use crate::delivery::fetch::Fetcher;
 use crate::delivery::generation::Generation;
 use crate::delivery::slice::{MediaFile, Owner};
@@ -117,8 +118,7 @@ pub struct MediaProcessor {
     pub options: Current<UploadOptions>,
     /// Whether the node has read the cluster's settings, and the bucket is usable.
     pub is_ready: Current<bool>,
-    /// Called with the key of a blob that is missing or corrupt.
-    pub on_bad_blob: Arc<dyn Fn(&str) + Send + Sync>,
+    pub faults: Arc<dyn FileFaults>,
     /// Masks the sensitive words in automatic captions.
     pub mask: Box<dyn Fn(Captions) -> Result<Captions, ApiError> + Send + Sync>,
 }
@@ -175,7 +175,7 @@ impl MediaProcessor {
             .blobs
             .read(&blob.key, ByteRange::Whole)
             .await
-            .inspect_err(|_| (self.on_bad_blob)(&blob.key))?
+            .inspect_err(|_| self.faults.suspect(&blob.key))?
             .stream;
         while file.bytes() <= blob.bytes
             && let Some(chunk) = chunks.try_next().await?
@@ -184,7 +184,7 @@ impl MediaProcessor {
         }
         let file = file.finish().await?;
         if file.sha256 != blob.sha256 {
-            (self.on_bad_blob)(&blob.key);
+            self.faults.suspect(&blob.key);
             return Err(ProcessError::Transient(format!(
                 "blob {} is corrupt: checksum mismatch",
                 blob.key

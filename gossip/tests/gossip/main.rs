@@ -123,6 +123,8 @@ fn member(members: &MemberList, peer: u64) -> &MemberView {
 fn report(applied: u64) -> NodeReport {
     NodeReport {
         is_voteless: false,
+        lacks_bucket: false,
+        corrupt_files: 0,
         http_url: "http://127.0.0.1:8080".into(),
         http_url_source: "listening".into(),
         cluster_name: String::new(),

@@ -10,7 +10,8 @@
 //! - Reading: `plan` chooses a backup and log segments, `new_cluster` builds a new cluster from them, and `restore`
 //!   combines the two. `latest` repeats later revocations. `drill` is a test restore.
 //!   `repair` rebuilds a single node in place.
-//! - Videos: `video_archive` copies new ones between backups, and `scrub` checks both copies.
+//! - Videos: `video_archive` copies new ones between backups, and `scrub` checks both copies. `site_bucket` checks
+//!   that the node's bucket is the site's.
 pub mod archive;
 pub mod catalog;
 pub mod config;
@@ -37,6 +38,7 @@ pub mod restore;
 pub mod retention;
 pub mod scrub;
 mod secrets;
+pub mod site_bucket;
 pub mod source;
 pub mod store;
 mod stored_file;

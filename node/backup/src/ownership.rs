@@ -225,6 +225,13 @@ pub fn verified_index(view: &SharedView, location: &BackupLocation) -> Result<u6
 }
 
 async fn open(source: &BackupSource, location: &BackupLocation) -> Result<(BackupStore, Catalog)> {
+    // Such a location follows `s3.endpoint`, so it is on the wrong server if that is wrong.
+    if matches!(location, BackupLocation::Bucket { .. }) && source.access.backup.s3.is_none() {
+        let is_authoritative = source.integrity.standing.borrow().is_authoritative();
+        if !is_authoritative {
+            source.blobs.check_writable().await?;
+        }
+    }
     let store = source
         .access
         .open_for_writing(location)?

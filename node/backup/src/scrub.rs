@@ -2,16 +2,21 @@
 //!
 //! Local files are checked by size at startup and every hour, and by checksum every 30 days, together with their copies
 //! in the backup. A bucket checks itself, so its blobs are examined only after a read has failed, or on request.
-//! [`bucket_contents`] checks that it is the right bucket.
+//! [`bucket_contents`] checks that none is missing.
 mod bucket_contents;
 mod bucket_rules;
+pub mod corrupt;
 mod lost;
 
 use std::time::Duration;
 
 use anyhow::Result;
+use api_video::delivery::cache::MediaCache;
+use api_video::delivery::faults::FileFaults as _;
+use api_video::delivery::slice::Owner;
 use api_video::upload::sweeper::Sweeper;
 use jobs::{Job, Spec};
+use model::cluster::bucket::BlobOwner;
 use model::cluster::{backup, bucket, timeline};
 use yin_data::backup_location::BackupLocation;
 use yin_data::bucket::integrity::{UnknownFiles, insert};
@@ -40,6 +45,7 @@ const SPARE_BYTES: u64 = 16 << 20;
 pub struct Scrub {
     pub source: BackupSource,
     pub sweeper: Sweeper,
+    pub cache: Option<MediaCache>,
 }
 
 impl Scrub {
@@ -108,7 +114,11 @@ impl Scrub {
                 keys.push(key.clone());
             }
         }
-        self.check_keys(keys).await?;
+        let checked = self.check_keys(keys).await;
+        // Another bucket than the site's may lack any file, and has its own warning.
+        if !integrity.lacks_bucket() {
+            checked?;
+        }
         integrity
             .suspects
             .lock()
@@ -173,15 +183,14 @@ impl Scrub {
             blobs, integrity, ..
         } = &self.source;
         let Some(file) = videos::named(&self.source.read_local().await?.view, key)? else {
-            let mut record = integrity.record.lock();
-            record.lost.remove(key);
-            record.corrupt_copies.remove(key);
+            integrity.end_loss(key);
+            integrity.record.lock().corrupt_copies.remove(key);
             return Ok(None);
         };
         if videos::is_intact(&file, &**blobs, throttle).await? {
             // The right size does not clear an earlier checksum mismatch.
             if throttle.is_some() {
-                integrity.record.lock().lost.remove(key);
+                self.end_loss(key).await?;
             }
             return Ok(Some(file));
         }
@@ -189,19 +198,19 @@ impl Scrub {
         if !bucket::is_used(&self.source.read().await?.0.view, key)? {
             return Ok(None);
         }
+        let is_corrupt = blobs.size(key).await.is_ok();
         let restored = self.restore(&file).await;
-        let mut record = integrity.record.lock();
         match restored {
             Ok(()) => {
                 tracing::warn!(
                     key,
                     "a missing or corrupt file was restored from the backup"
                 );
-                record.lost.remove(key);
-                record.repaired += 1;
+                self.end_loss(key).await?;
+                integrity.record.lock().repaired += 1;
                 return Ok(Some(file));
             }
-            Err(error) if insert(&mut record.lost, key) => {
+            Err(error) if integrity.record.lock().add_loss(key, is_corrupt) => {
                 tracing::error!(
                     key,
                     error = format!("{error:#}"),
@@ -211,6 +220,24 @@ impl Scrub {
             Err(_) => {}
         }
         Ok(None)
+    }
+
+    /// Serves an intact blob again. What was cached while it was corrupt is discarded first.
+    async fn end_loss(&self, key: &str) -> Result<()> {
+        let integrity = &self.source.integrity;
+        if let Some(cache) = self.cache.as_ref().filter(|_| integrity.is_corrupt(key)) {
+            match bucket::owner(&self.source.read_local().await?.view, key)? {
+                Some(BlobOwner::Video(video)) => cache.discard(Owner::Video(video)),
+                Some(BlobOwner::Avatar(avatar)) => cache.discard(Owner::User(avatar.user)),
+                None => {}
+            }
+        }
+        integrity.end_loss(key);
+        Ok(())
+    }
+
+    fn is_authoritative(&self) -> bool {
+        self.source.integrity.standing.borrow().is_authoritative()
     }
 
     async fn restore(&self, file: &StoredFile) -> Result<()> {

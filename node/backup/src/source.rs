@@ -59,11 +59,8 @@ impl BackupSource {
 
     /// Returns the latest state that this node can get, and whether a quorum confirmed that it is current.
     pub async fn read(&self) -> Result<(Reading, bool)> {
-        if let Ok(reading) = self
-            .replica
-            .read(Consistency::Linearizable, QUORUM_TIMEOUT)
-            .await
-        {
+        let timeout = self.replica.optional_wait(QUORUM_TIMEOUT);
+        if let Ok(reading) = self.replica.read(Consistency::Linearizable, timeout).await {
             return Ok((reading, true));
         }
         Ok((self.read_local().await?, false))

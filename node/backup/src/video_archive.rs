@@ -7,6 +7,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use api_video::delivery::faults::FileFaults as _;
 use model::cluster::bucket;
 use model::cluster::timeline::TimelineId;
 use tokio::time::Instant;

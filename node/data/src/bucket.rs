@@ -9,6 +9,7 @@ pub mod integrity;
 mod keys;
 pub mod local;
 mod reclaim;
+pub mod standing;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -33,6 +34,7 @@ use tokio::sync::watch;
 
 use self::integrity::Integrity;
 use self::local::{Destination, LocalVideos, VideoPlace};
+use self::standing::GuardedBlobs;
 use crate::config::{S3Config, SavedKeys};
 use crate::directory::DataDirectory;
 use crate::random;
@@ -54,7 +56,10 @@ pub type BucketSlot = Arc<OnceLock<(S3Config, S3Bucket)>>;
 /// Where this node stores videos: the bucket from the settings, or what [`local`] records.
 #[derive(Clone)]
 pub struct MonitoredBucket {
+    /// Acts on the bucket's [`standing`].
     pub blobs: Arc<dyn Blobs>,
+    /// The same store regardless of its standing, only for the check that determines it.
+    pub unguarded: Arc<dyn Blobs>,
     pub bucket: BucketSlot,
     /// `None` unless the site began with its videos on this node's disk.
     pub local: Option<Arc<LocalVideos>>,
@@ -73,12 +78,22 @@ impl MonitoredBucket {
         bucket: Option<(S3Config, S3Bucket)>,
         is: BucketStatus,
     ) -> Self {
+        let integrity = Arc::<Integrity>::default();
+        let guarded = Arc::new(GuardedBlobs {
+            inner: blobs.clone(),
+            standing: integrity.standing.subscribe(),
+        });
         Self {
-            blobs,
+            // Without a client, every request fails at once, with a better reason.
+            blobs: match (&bucket, &is) {
+                (None, BucketStatus::Unusable(_)) => blobs.clone(),
+                _ => guarded,
+            },
+            unguarded: blobs,
             bucket: Arc::new(bucket.map(OnceLock::from).unwrap_or_default()),
             local: None,
             configured: Arc::new(configured.clone()),
-            integrity: Arc::default(),
+            integrity,
             status: Arc::new(watch::Sender::new(is)),
             is_shared: Arc::default(),
         }
@@ -169,6 +184,8 @@ impl MonitoredBucket {
             local.set_destination(&to)?;
             let s3 = to.settings(local.keys.clone());
             let bucket = build(&s3)?;
+            self.integrity.record.lock().bucket = Some(s3.location());
+            self.integrity.save(&local.directory)?;
             self.bucket.get_or_init(|| (s3, bucket));
         }
         let (_, bucket) = (self.bucket.get())
@@ -224,9 +241,9 @@ impl MonitoredBucket {
         }
     }
 
-    /// Returns the client, if the latest check could list and delete blobs.
+    /// Returns the client, if the bucket is the site's, and the latest check could list and delete blobs.
     pub fn accessible(&self) -> Option<&S3Bucket> {
-        let (_, bucket) = self.bucket.get()?;
+        let (_, bucket) = self.bucket.get().filter(|_| self.is_confirmed())?;
         self.status.borrow().is_accessible().then_some(bucket)
     }
 

@@ -27,6 +27,7 @@ use tokio::sync::{Mutex, RwLock, watch};
 use transport::network::{Network, PeerId};
 use yin_backup::job::Backups;
 use yin_backup::scrub::Scrub;
+use yin_backup::site_bucket::SiteBucket;
 use yin_data::bucket::MonitoredBucket;
 use yin_data::directory::DataDirectory;
 use yin_data::disk_space::UploadDisks;
@@ -69,6 +70,7 @@ pub(crate) struct AdminContext {
     pub(crate) bucket: MonitoredBucket,
     pub(crate) sweeper: Sweeper,
     pub(crate) scrub: Scrub,
+    pub(crate) site_bucket: SiteBucket,
     pub(crate) budget: MemoryBudget,
     pub(crate) disks: UploadDisks,
     /// `None` if it could not be opened.

@@ -437,9 +437,8 @@ pub(crate) async fn as_of(
 
 /// Returns a view with all committed changes. Without a quorum, falls back to this node's local state.
 async fn newest_view(admin: &AdminContext) -> Result<SharedView, Response> {
-    let newest = admin
-        .replica
-        .read(Consistency::Linearizable, NEWEST_TIMEOUT);
+    let timeout = admin.replica.optional_wait(NEWEST_TIMEOUT);
+    let newest = admin.replica.read(Consistency::Linearizable, timeout);
     if let Ok(reading) = newest.await {
         return Ok(reading.view);
     }

@@ -176,6 +176,7 @@ fn warning_of_stall(node: u64) -> String {
 fn warnings_of_cluster(status: &StatusResponse, members: &MemberList) -> Vec<String> {
     let others = stalled(members).into_iter().filter(|it| *it != status.node);
     let mut warnings = Vec::from_iter(others.map(warning_of_stall));
+    warnings.extend(warnings_of_buckets(status.node, members));
     if status.voters_alive == 0 && status.learners.contains(&status.node) {
         warnings.push(
             "this learner reaches no voter, so it has no quorum: check its own network connection, and that outgoing \
@@ -221,6 +222,19 @@ fn warnings_of_cluster(status: &StatusResponse, members: &MemberList) -> Vec<Str
     }
     warnings.extend(warnings_of_links(members));
     warnings
+}
+
+/// Names the other running nodes that lack the site's bucket. This node has its own warning, with the cause.
+fn warnings_of_buckets(me: u64, members: &MemberList) -> impl Iterator<Item = String> {
+    let others = members.values().filter(move |it| it.peer.0 != me);
+    let lacking = others.filter(|it| it.is_alive && it.report.lacks_bucket);
+    lacking.map(|it| {
+        format!(
+            "node {} accepts no uploads or media jobs, because its bucket is not confirmed as the site's: run `yin \
+             status` there",
+            it.peer
+        )
+    })
 }
 
 fn warnings_of_replication(admin: &AdminContext) -> impl Iterator<Item = String> {

@@ -31,7 +31,8 @@ pub(crate) enum BucketCommand {
     Claim {
         #[command(flatten)]
         admin: AdminArgs,
-        /// Claims the bucket even if the copy used it in the last 20 minutes.
+        /// Claims the bucket even if the copy used it in the last 20 minutes. After a change of the bucket, also
+        /// makes it the site's although nodes are down or files are missing.
         #[arg(long)]
         force: bool,
     },

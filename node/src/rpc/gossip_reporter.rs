@@ -11,6 +11,7 @@ use storage::free_space::Reserve;
 use tokio::sync::watch;
 use transport::network::PeerId;
 use transport::relay::RelayNetwork;
+use yin_data::bucket::integrity::Integrity;
 use yin_data::disk_space;
 
 use crate::membership::observer::role_name;
@@ -25,6 +26,7 @@ pub(crate) struct GossipReporter {
     pub(crate) replica: Replica,
     pub(crate) network: Arc<RelayNetwork>,
     pub(crate) reserve: Arc<Reserve>,
+    pub(crate) integrity: Arc<Integrity>,
     pub(crate) load: api::Load,
     pub(crate) http_url: String,
     pub(crate) url_source: UrlSource,
@@ -69,6 +71,8 @@ impl GossipReporter {
             disk_free_bytes: disk_space::check(&self.reserve).free_bytes >> 20 << 20,
             is_disk_stalled: self.replica.disk().stall().is_some(),
             is_voteless: self.is_voteless,
+            lacks_bucket: self.integrity.lacks_bucket(),
+            corrupt_files: self.integrity.digest_of_corrupt(),
             round_trips,
             relays: self.network.relays(),
         }

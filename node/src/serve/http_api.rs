@@ -91,7 +91,6 @@ impl Job for UpdateReadiness {
 pub(crate) fn build(parts: ApiDependencies) -> Result<HttpApi> {
     let load = Load::default();
     let disks = UploadDisks::new(&parts.data, &parts.config.storage);
-    let integrity = parts.bucket.integrity.clone();
     let options = parts.config.api.clone();
     let cities = CityData::find(parts.config.admin.city_data.as_deref());
     let feeds = Arc::new(FeedCounter::new(cities, hour_of(parts.clock.now())));
@@ -116,8 +115,10 @@ pub(crate) fn build(parts: ApiDependencies) -> Result<HttpApi> {
         federation: Arc::new(api::federation::client::PublicClient::default()),
         spool: parts.data.join("spool"),
         space: Arc::new(move || disks.space()),
-        on_bad_blob: Arc::new(move |key| integrity.suspect(key)),
-        is_bucket_usable: Arc::new(move || parts.bucket.problem().is_none()),
+        faults: parts.bucket.integrity.clone(),
+        is_bucket_usable: Arc::new(move || {
+            parts.bucket.problem().is_none() && parts.bucket.is_confirmed()
+        }),
         edge: parts.edge,
         on_feed: Arc::new(move |client| counter.count(client)),
         follows: Arc::new(move |node| {

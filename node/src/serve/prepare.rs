@@ -63,7 +63,7 @@ pub(crate) async fn node(
     if !identity.is_established && !salvage::read(&directory.log())?.entries.is_empty() {
         identity = directory.change_identity(|it| it.is_established = true)?;
     }
-    bucket.integrity.load(directory);
+    bucket.load_findings(directory, &identity);
     if bucket.is_local() {
         // Version 0.9.0 cached local videos too.
         media_cache::delete(directory.path());

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use anyhow::Result;
 use transport::endpoint::Endpoint;
 use transport::network::Handlers;
+use yin_backup::scrub::corrupt;
+use yin_backup::site_bucket::SiteBucket;
 use yin_data::bucket::MonitoredBucket;
 
 use crate::acme::{HTTPS_KEY, KeyHandler};
@@ -31,6 +33,7 @@ pub(crate) struct ClusterServices {
     pub(crate) slices: Arc<SliceHandler>,
     pub(crate) traces: ClusterTraces,
     pub(crate) settings: ClusterSettings,
+    pub(crate) site_bucket: SiteBucket,
 }
 
 impl ClusterServices {
@@ -48,6 +51,13 @@ impl ClusterServices {
         let edge = ClusterEdge::new(network);
         let traces = ClusterTraces::add(handlers, &config.trace, replica, network)?;
         let settings = ClusterSettings::new(&config.api, bucket, replica, network);
+        let site_bucket = SiteBucket::new(
+            &admission.cluster_id,
+            replica,
+            bucket,
+            admission.directory.clone(),
+            network.clone(),
+        );
         let search = Arc::<SearchHandler>::default();
         let slices = Arc::<SliceHandler>::default();
         let reachability = Reachability {
@@ -76,8 +86,10 @@ impl ClusterServices {
             SLICES.handler(slices.clone()),
             LOGS.handler(Arc::new(logs)),
             settings.service(),
+            corrupt::service(bucket.integrity.clone()),
         ];
         handlers.requests.extend(services);
+        handlers.requests.extend(site_bucket.clone().services());
         Ok(Self {
             admission,
             logins,
@@ -86,6 +98,7 @@ impl ClusterServices {
             slices,
             traces,
             settings,
+            site_bucket,
         })
     }
 }

@@ -388,7 +388,7 @@ fn router(replica: &Replica, dir: &std::path::Path) -> Router {
         federation: Arc::new(api::federation::client::PublicClient::default()),
         spool: dir.join("spool"),
         space: Arc::new(|| UploadSpace::UNLIMITED),
-        on_bad_blob: Arc::new(|_| {}),
+        faults: Arc::new(api_video::delivery::faults::Unchecked),
         is_bucket_usable: Arc::new(|| true),
         edge: api::edge::Edge::default(),
         on_feed: Arc::new(|_| {}),

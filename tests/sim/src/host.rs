@@ -421,7 +421,7 @@ impl Boot {
                 },
                 spool: environment.spool.clone(),
                 space: Arc::new(|| UploadSpace::UNLIMITED),
-                on_bad_blob: Arc::new(|_| {}),
+                faults: Arc::new(api_video::delivery::faults::Unchecked),
                 is_bucket_usable: Arc::new(|| true),
                 edge: api::edge::Edge::default(),
                 on_feed: Arc::new(|_| {}),

@@ -94,4 +94,5 @@ mod video {
     pub(crate) mod schedule;
     pub(crate) mod shared_bucket;
     pub(crate) mod stores;
+    pub(crate) mod wrong_bucket;
 }

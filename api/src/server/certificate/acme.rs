@@ -94,8 +94,12 @@ impl AcmeCertificate {
     async fn thumbprint(&self) -> Option<String> {
         let replica = self.replica.get()?;
         // The leader may have created the account a moment ago.
-        for consistency in [Consistency::Linearizable, Consistency::Local] {
-            if let Ok(reading) = replica.read(consistency, READ_TIMEOUT).await {
+        let newest = (
+            Consistency::Linearizable,
+            replica.optional_wait(READ_TIMEOUT),
+        );
+        for (consistency, timeout) in [newest, (Consistency::Local, READ_TIMEOUT)] {
+            if let Ok(reading) = replica.read(consistency, timeout).await {
                 let state = model::cluster::acme::state(&reading.view).ok()?;
                 return Some(state.thumbprint).filter(|it| !it.is_empty());
             }

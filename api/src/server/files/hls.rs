@@ -153,7 +153,8 @@ async fn read_variant<'a>(
         })
     };
     let file = request.file(Some(Owner::Video(video)), rendition.file.clone());
-    if let Some(segments) = app.segments.get(&file) {
+    app.check_intact(&file.blob)?;
+    if let Some(segments) = app.segments.get(&file, app.parts.faults.repairs()) {
         return Ok(variant(segments));
     }
     let method = &Method::GET;
@@ -180,6 +181,7 @@ async fn read_variant<'a>(
         api_common::runtime::run(&app.parts.blocking, move || media::segments(&head, start));
     let segments: Arc<[_]> = Arc::from(parsed.await?.map_err(|error| {
         tracing::error!(%error, key = rendition.file.key, "a rendition's index is corrupt");
+        app.parts.faults.suspect(&rendition.file.key);
         Code::Internal
     })?);
     app.segments.insert(&file, &segments);

@@ -24,7 +24,7 @@ use tokio::sync::Semaphore;
 use crate::delivery::eviction::Index;
 use crate::delivery::generation::Generation;
 use crate::delivery::hot::{BLOCK_BYTES, HotBlocks};
-use crate::delivery::slice::{COPY_BYTES, MediaFile, SliceKey, first};
+use crate::delivery::slice::{COPY_BYTES, MediaFile, Owner, SliceKey, first};
 use crate::delivery::slice_file::{Loaded, Plan, SliceFile};
 
 /// The concurrency limit for disk operations, and so for the threads that a hanging disk can block.
@@ -61,6 +61,15 @@ pub struct CacheStats {
     pub hit_bytes: u64,
     /// Bytes of responses that did.
     pub miss_bytes: u64,
+}
+
+/// What became of a slice.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Stored {
+    Kept,
+    Skipped,
+    /// It completed a file with the wrong hash, so all slices of that file were discarded.
+    Mismatched,
 }
 
 /// A node's cache of videos, covers and avatars. Clones share it. A [`CacheKeeper`](crate::delivery::maintenance::CacheKeeper) must run for it.
@@ -133,6 +142,11 @@ impl MediaCache {
             hit_bytes: self.0.hit_bytes.load(Relaxed),
             miss_bytes: self.0.miss_bytes.load(Relaxed),
         }
+    }
+
+    /// Discards all slices of `owner`.
+    pub fn discard(&self, owner: Owner) {
+        self.0.retain(owner.number(), |_| false);
     }
 
     pub(super) fn options(&self) -> &CacheOptions {
@@ -247,11 +261,11 @@ impl MediaCache {
         self.on_disk(load).await.inspect_err(report).ok()
     }
 
-    /// Stores a complete slice of `file`, if there is space. Returns whether it did.
-    pub(super) async fn store(&self, file: &MediaFile, index: u64, data: Vec<u8>) -> bool {
+    /// Stores a complete slice of `file`, if there is space.
+    pub(super) async fn store(&self, file: &MediaFile, index: u64, data: Vec<u8>) -> Stored {
         let file = file.clone();
         let stored = self.on_disk(move |shared| shared.store(&file, index, &data));
-        stored.await.inspect_err(report).unwrap_or(false)
+        stored.await.inspect_err(report).unwrap_or(Stored::Skipped)
     }
 
     /// Shrinks the cache to its current limit, closes its files, and deletes those that have left the index.
@@ -344,7 +358,7 @@ impl Shared {
         Ok(limit)
     }
 
-    fn store(&self, of: &MediaFile, index: u64, data: &[u8]) -> io::Result<bool> {
+    fn store(&self, of: &MediaFile, index: u64, data: &[u8]) -> io::Result<Stored> {
         let key = of.key(index);
         let file = SliceFile {
             serial: self.next_serial.fetch_add(1, Relaxed),
@@ -353,7 +367,7 @@ impl Shared {
             is_verified: true,
         };
         let Some(for_others) = self.update_limit()?.checked_sub(file.allocated_bytes()) else {
-            return Ok(false);
+            return Ok(Stored::Skipped);
         };
         let path = self.path(key, file);
         let mut output = File::create_new(path)?;
@@ -367,18 +381,18 @@ impl Shared {
         }
         drop(state);
         written?;
-        self.verify_if_complete(of)?;
-        self.delete_discarded().map(|()| true)
+        let stored = self.verify_if_complete(of);
+        self.delete_discarded().map(|()| stored)
     }
 
     /// The state has only the hash of a whole file, so it can be checked only when all slices are cached.
-    fn verify_if_complete(&self, of: &MediaFile) -> io::Result<()> {
+    fn verify_if_complete(&self, of: &MediaFile) -> Stored {
         let state = self.state.lock();
         let slices = state.slices.range(of.key(0)..of.key(of.slices()));
         let slices: Vec<_> = slices.map(|(key, file)| (*key, *file)).collect();
         drop(state);
         if (slices.len() as u64) < of.slices() {
-            return Ok(());
+            return Stored::Kept;
         }
         let mut hash = Sha256::new();
         for (key, file) in slices {
@@ -390,12 +404,12 @@ impl Shared {
                     if error.kind() != ErrorKind::NotFound {
                         report(&error);
                     }
-                    return Ok(());
+                    return Stored::Kept;
                 }
             }
         }
         if hash.finalize()[..] == of.blob.sha256 {
-            return Ok(());
+            return Stored::Kept;
         }
         let key = of.key(0);
         let mut state = self.state.lock();
@@ -403,8 +417,9 @@ impl Shared {
         state.mismatched.truncate(MISMATCHED_MAX);
         drop(state);
         self.retain(key.owner, |content| content != key.content);
-        let reason = format!("the copy of blob {} does not match its hash", of.blob.key);
-        Err(io::Error::new(ErrorKind::InvalidData, reason))
+        metrics::counter!("yin_media_cache_errors_total").increment(1);
+        tracing::warn!(key = of.blob.key, "a fetched file has the wrong hash");
+        Stored::Mismatched
     }
 
     fn retain(&self, owner: u64, is_current: impl Fn(u128) -> bool) {

@@ -24,8 +24,9 @@ use storage::breaker::OUTAGE_AFTER;
 use tokio::sync::watch;
 use tokio::time;
 
-use crate::delivery::cache::MediaCache;
+use crate::delivery::cache::{MediaCache, Stored};
 use crate::delivery::eviction::PROBATION_SHARE;
+use crate::delivery::faults::FileFaults;
 use crate::delivery::slice::{COPY_BYTES, MediaFile, Owner, SLICE_BYTES, SliceKey, first};
 use crate::delivery::warming::{self, Demand, Queue};
 use crate::delivery::zone::Zone;
@@ -41,6 +42,7 @@ pub struct Fetcher(Arc<Shared>);
 
 struct Shared {
     blobs: Arc<dyn Blobs>,
+    faults: Arc<dyn FileFaults>,
     cache: Option<MediaCache>,
     zone: OnceLock<Zone>,
     fetches: Mutex<HashMap<SliceKey, watch::Sender<Buffer>>>,
@@ -77,9 +79,15 @@ pub(super) struct RunningFetch {
 
 impl Fetcher {
     /// `memory_bytes` limits all buffers together. Each takes 512 KiB.
-    pub fn new(blobs: Arc<dyn Blobs>, cache: Option<MediaCache>, memory_bytes: usize) -> Self {
+    pub fn new(
+        blobs: Arc<dyn Blobs>,
+        faults: Arc<dyn FileFaults>,
+        cache: Option<MediaCache>,
+        memory_bytes: usize,
+    ) -> Self {
         Self(Arc::new(Shared {
             blobs,
+            faults,
             cache,
             zone: OnceLock::new(),
             fetches: Mutex::default(),
@@ -87,6 +95,15 @@ impl Fetcher {
             demand: Demand::default(),
             buffers: Pool::new((memory_bytes / SLICE_BYTES) as u64),
         }))
+    }
+
+    /// Treats a corrupt file as missing, even if it is cached.
+    pub(super) fn check_intact(&self, file: &MediaFile) -> Result<(), Error> {
+        let key = &file.blob.key;
+        if self.0.faults.is_corrupt(key) {
+            return Err(Error::NotFound { key: key.clone() });
+        }
+        Ok(())
     }
 
     /// Returns the cache, if it may have this file.
@@ -381,9 +398,11 @@ impl RunningFetch {
         let cache = self.fetcher.cache(&self.file);
         if let Some(cache) = cache.filter(|cache| cache.limit_bytes() > 0) {
             let data = self.buffer.borrow().data.as_deref().map(<[u8]>::to_vec);
-            let is_stored = cache.store(&self.file, self.index, data.unwrap_or_default());
-            if is_stored.await && !self.fetcher.0.buffers.has_plenty() {
-                return;
+            let stored = cache.store(&self.file, self.index, data.unwrap_or_default());
+            match stored.await {
+                Stored::Kept if !self.fetcher.0.buffers.has_plenty() => return,
+                Stored::Mismatched => self.fetcher.0.faults.suspect(&self.file.blob.key),
+                Stored::Kept | Stored::Skipped => {}
             }
         }
         while time::timeout(PAUSE, self.buffer.closed()).await.is_err()
@@ -393,6 +412,7 @@ impl RunningFetch {
 
     /// Fills the buffer. An interrupted response is resumed as long as each attempt makes progress.
     async fn download(&self) -> Result<(), Error> {
+        self.fetcher.check_intact(&self.file)?;
         if let Some(zone) = self.fetcher.zone(&self.file) {
             zone.read_from_owner(self).await;
             let is_bucket_down = !self.fetcher.0.blobs.silence().is_zero();

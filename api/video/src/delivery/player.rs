@@ -78,7 +78,7 @@ impl Player {
     /// and waits for it: browsers treat a 503 as final, but retry after a broken connection.
     ///
     /// # Errors
-    /// When the bucket has no such blob or a shorter one, or rejects the request. Later errors end the stream.
+    /// When the bucket has no such blob or a corrupt one, or rejects the request. Later errors end the stream.
     pub async fn play(
         mut self,
     ) -> Result<impl Stream<Item = Result<Bytes, Error>> + Send + 'static, Error> {
@@ -109,6 +109,7 @@ impl Player {
 
     /// Returns the next frame. Cancel safe.
     async fn next(&mut self) -> Result<Bytes, Error> {
+        self.fetcher.check_intact(&self.file)?;
         self.follow_rotation();
         let (index, wanted) = locate(&self.range);
         self.fetches.retain(|slice, _| *slice >= index);

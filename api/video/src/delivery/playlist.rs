@@ -62,6 +62,7 @@ pub struct SegmentCache(Mutex<Cached>);
 struct Cached {
     by_version: BTreeMap<[u8; 32], Arc<[Segment]>>,
     segments: usize,
+    repairs: u64,
 }
 
 /// Returns the renditions that HLS offers, the largest first. Chromium rejects a playlist with both AV1 and H.264.
@@ -223,14 +224,23 @@ impl Playlists<'_> {
 }
 
 impl SegmentCache {
-    pub fn get(&self, file: &MediaFile) -> Option<Arc<[Segment]>> {
-        self.0.lock().by_version.get(&file.version()).cloned()
+    /// `repairs` is the node's current count of repaired files. What was read before a repair may be wrong.
+    pub fn get(&self, file: &MediaFile, repairs: u64) -> Option<Arc<[Segment]>> {
+        let mut cached = self.0.lock();
+        if cached.repairs != repairs {
+            *cached = Cached {
+                repairs,
+                ..Cached::default()
+            };
+        }
+        cached.by_version.get(&file.version()).cloned()
     }
 
     pub fn insert(&self, file: &MediaFile, segments: &Arc<[Segment]>) {
         let mut cached = self.0.lock();
         if cached.segments > CACHED_SEGMENTS_MAX {
-            *cached = Cached::default();
+            cached.by_version.clear();
+            cached.segments = 0;
         }
         cached.segments += segments.len();
         cached

@@ -93,7 +93,7 @@ async fn read(fetcher: &Fetcher, file: &MediaFile, request: Request) -> Result<B
     let is_valid = key.index < file.slices() && offset < file.slice_bytes(key.index);
     let cache = fetcher
         .cache(file)
-        .filter(|_| is_valid)
+        .filter(|_| is_valid && fetcher.check_intact(file).is_ok())
         .ok_or(Status::Declined)?;
     if action == Action::Probe {
         return cache.contains(key).then(Bytes::new).ok_or(Status::Declined);

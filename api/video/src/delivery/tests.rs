@@ -25,6 +25,7 @@ use storage::blob::{Blobs, ByteRange, Download, Error, Writer};
 use tokio::time;
 
 use super::cache::{CacheOptions, MediaCache};
+use super::faults::Unchecked;
 use super::fetch::{Fetcher, PAUSE};
 use super::generation::Generation;
 use super::player::{Player, TIMEOUT, Viewer};
@@ -107,7 +108,7 @@ impl Node {
             chunks_max: 99.into(),
             line: OnceLock::new(),
         });
-        let fetcher = Fetcher::new(bucket.clone(), None, FETCH_BYTES);
+        let fetcher = Fetcher::new(bucket.clone(), Arc::new(Unchecked), None, FETCH_BYTES);
         let cache = None;
         Self {
             bucket,
@@ -126,7 +127,12 @@ impl Node {
         };
         let cache = MediaCache::open(options).unwrap();
         self.cache = Some(cache.clone());
-        self.fetcher = Fetcher::new(self.bucket.clone(), self.cache.clone(), FETCH_BYTES);
+        self.fetcher = Fetcher::new(
+            self.bucket.clone(),
+            Arc::new(Unchecked),
+            self.cache.clone(),
+            FETCH_BYTES,
+        );
         cache
     }
 

@@ -5,7 +5,7 @@ use model::id::VideoId;
 use tokio::io::AsyncReadExt as _;
 use tokio::time;
 
-use crate::delivery::cache::{MediaCache, report};
+use crate::delivery::cache::{MediaCache, Stored, report};
 use crate::delivery::fetch::{Fetcher, unused_slices_max};
 use crate::delivery::slice::{MediaFile, Owner};
 use crate::upload::video::StoredVideo;
@@ -50,7 +50,7 @@ async fn keep(
     for index in 0..slices.min(unused_slices_max(cache)) {
         let mut data = vec![0; file.slice_bytes(index)];
         source.read_exact(&mut data).await?;
-        if !cache.store(file, index, data).await {
+        if cache.store(file, index, data).await != Stored::Kept {
             break;
         }
     }

@@ -101,7 +101,7 @@ impl Sweeper {
             self.report_erasure().await?;
             return Ok(swept);
         }
-        let is_marked = self.mark().await?;
+        let is_marked = self.mark().await?.is_some();
         self.check_marks().await?;
         let swept = self.delete_unused(scope, is_marked).await?;
         // Only a listing finds a retired blob whose deletion has failed.

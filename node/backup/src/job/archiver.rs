@@ -26,6 +26,7 @@ impl BackupJob {
 
     /// Returns the first living node of: `backup.node`, the previous archiver if it votes, the voters that do
     /// not lead, and the leader. A directory may exist on one node only, so the choice should seldom change.
+    /// A node without the site's bucket is chosen only if no other is left.
     fn archiver(&self, options: &BackupOptions, previous: Option<NodeId>) -> Option<NodeId> {
         let status = self.source.replica.status();
         let members = self.members.borrow();
@@ -44,11 +45,16 @@ impl BackupJob {
             .iter()
             .copied()
             .filter(|node| status.leader.is_some_and(|it| it != *node));
+        let lacks_bucket = |node: &NodeId| {
+            let member = members.get(&PeerId(node.0));
+            member.is_some_and(|it| it.report.lacks_bucket)
+        };
         named
             .into_iter()
             .chain(previous)
             .chain(followers)
             .chain(status.leader)
-            .find(is_alive)
+            .filter(is_alive)
+            .min_by_key(lacks_bucket)
     }
 }

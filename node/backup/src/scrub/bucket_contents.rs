@@ -1,17 +1,12 @@
-//! Checks that this node's bucket is the site's, and not an empty one or a copy.
+//! Checks that the site's bucket has all files.
 //!
-//! - At each start, a sample of the files finds an empty or outdated bucket within seconds.
+//! - At each start, a sample of the files finds an outdated bucket within seconds.
 //! - If the sample lacks a file, or the settings name another bucket than before, an audit looks for all files.
-//! - Each new mark of the leader must appear in the bucket. That reveals a complete copy which only some nodes use.
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::Result;
 use futures_util::future::{BoxFuture, try_join_all};
 use jobs::{Job, Progress, Spec};
-use model::cluster::bucket::{self, Mark};
-use raft::interface::Role;
-use tokio::time::Instant;
 use yin_data::bucket::MonitoredBucket;
 
 use super::Scrub;
@@ -19,17 +14,11 @@ use crate::videos;
 
 /// The number of files that are checked concurrently.
 const PARALLEL: usize = 8;
-/// The time that the leader has to write a mark after logging it.
-const MARK_DELAY_MAX: Duration = Duration::from_secs(10);
 
 pub(super) struct CheckContents {
     scrub: Scrub,
     bucket: MonitoredBucket,
     is_sampled: bool,
-    /// The latest mark in the log when the bucket last had all marks that it should.
-    found_mark: Option<Mark>,
-    /// Since when the latest mark has been missing.
-    missing_since: Option<Instant>,
 }
 
 impl Job for CheckContents {
@@ -46,7 +35,7 @@ impl Job for CheckContents {
                 self.is_sampled = self.check_sample().await?;
             }
             if self.is_sampled {
-                self.check_marks().await?;
+                self.check_shared().await?;
                 self.audit().await?;
             }
             Ok(Progress::Done)
@@ -60,8 +49,6 @@ impl CheckContents {
             scrub,
             bucket,
             is_sampled: false,
-            found_mark: None,
-            missing_since: None,
         })
     }
 
@@ -74,11 +61,8 @@ impl CheckContents {
         let keys = Vec::from_iter(videos::sample_keys(&reading.view)?);
         drop(reading);
         self.check_sizes(&keys).await?;
-        let location = self.bucket.location();
         let mut record = self.bucket.integrity.record.lock();
-        let has_changed = record.bucket.as_ref().is_some_and(|it| *it != location);
-        record.needs_audit |= has_changed || !record.lost.is_empty();
-        record.bucket = Some(location);
+        record.needs_audit |= !record.lost.is_empty();
         Ok(true)
     }
 
@@ -104,29 +88,11 @@ impl CheckContents {
         Ok(())
     }
 
-    async fn check_marks(&mut self) -> Result<()> {
-        let Scrub { source, sweeper } = &self.scrub;
-        // The operator may have claimed the bucket at another node.
-        if self.bucket.is_shared() && sweeper.foreign_mark_age().await?.is_none() {
+    /// The operator may have claimed the bucket at another node.
+    async fn check_shared(&self) -> Result<()> {
+        if self.bucket.is_shared() && self.scrub.sweeper.foreign_mark_age().await?.is_none() {
             self.bucket.set_shared(false);
         }
-        let known = bucket::known(&source.read_local().await?.view)?;
-        let latest = known.marks.last().copied();
-        if latest == self.found_mark || source.replica.status().role == Role::Leader {
-            self.missing_since = None;
-        } else if sweeper.missing_mark().await?.is_some() {
-            self.missing_since.get_or_insert_with(Instant::now);
-        } else {
-            self.found_mark = latest;
-            self.missing_since = None;
-        }
-        let lacks_mark = self
-            .missing_since
-            .is_some_and(|it| it.elapsed() >= MARK_DELAY_MAX);
-        source
-            .integrity
-            .lacks_mark
-            .store(lacks_mark, Ordering::Relaxed);
         Ok(())
     }
 }

@@ -1,12 +1,16 @@
 //! What this node knows about missing, corrupt and unknown video files. `yin_backup::scrub` maintains it.
 use std::collections::BTreeSet;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use anyhow::Result;
+use api_video::delivery::faults::FileFaults;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
 
+use super::standing::Standing;
 use crate::directory::DataDirectory;
 
 const FILE: &str = "scrub.json";
@@ -19,8 +23,9 @@ pub struct Integrity {
     /// Blobs that a request or a backup failed to read, until the scrub checks them.
     pub suspects: Mutex<BTreeSet<String>>,
     pub unknown: Mutex<UnknownFiles>,
-    /// Whether this node's bucket lacks the leader's latest mark.
-    pub lacks_mark: AtomicBool,
+    pub standing: watch::Sender<Standing>,
+    /// See [`FileFaults::repairs`].
+    repairs: AtomicU64,
     /// The contents of [`FILE`].
     saved: Mutex<ScrubRecord>,
 }
@@ -31,6 +36,8 @@ pub struct Integrity {
 pub struct ScrubRecord {
     /// Blobs that are missing or corrupt, and could not be repaired.
     pub lost: BTreeSet<String>,
+    /// Those of them that exist with another size or checksum. They are not served.
+    pub corrupt: BTreeSet<String>,
     /// Blobs whose copy in the backup is corrupt, until a round of archiving replaces it.
     pub corrupt_copies: BTreeSet<String>,
     /// The number of files that were ever repaired from the backup.
@@ -39,7 +46,7 @@ pub struct ScrubRecord {
     pub cursor: Option<String>,
     /// When the latest pass ended, in milliseconds since the Unix epoch.
     pub completed_ms: u64,
-    /// The location of the bucket at the latest start.
+    /// The location of the bucket that was last confirmed as the site's; empty if that was disproved since.
     pub bucket: Option<String>,
     /// Whether the bucket has changed or lacked a file, and has not been found complete since.
     pub needs_audit: bool,
@@ -54,9 +61,76 @@ pub struct UnknownFiles {
     pub keys: Vec<String>,
 }
 
-impl Integrity {
-    pub fn suspect(&self, key: &str) {
+impl ScrubRecord {
+    /// Records a blob that is missing or `is_corrupt`. Returns whether it was not lost before.
+    pub fn add_loss(&mut self, key: &str, is_corrupt: bool) -> bool {
+        let is_new = insert(&mut self.lost, key);
+        if is_corrupt && self.lost.contains(key) {
+            insert(&mut self.corrupt, key);
+        }
+        is_new
+    }
+
+    fn warnings_of_bucket(&self, bucket: &str) -> impl Iterator<Item = String> {
+        let missing = self.lost.difference(&self.corrupt).count();
+        let of_missing = (missing > 0).then(|| {
+            format!(
+                "files of videos or images are missing or corrupt (at least {missing}) in {bucket}. It may be the \
+                 wrong bucket or an outdated copy: check s3.endpoint and s3.bucket on all nodes, and keep the \
+                 previous bucket. `yin verify --blobs` lists the files: add them with `rclone copy`. Only if no copy \
+                 exists, delete their videos with `yin video delete`"
+            )
+        });
+        let of_corrupt = self.corrupt.first().map(|key| {
+            format!(
+                "files of videos or images are corrupt ({}): in {bucket}, they do not match their SHA-256 hash, so \
+                 they are not served. One is {key}, and `yin verify --blobs` lists all. Put the right files back, or \
+                 delete their videos with `yin video delete`",
+                self.corrupt.len()
+            )
+        });
+        of_missing.into_iter().chain(of_corrupt)
+    }
+}
+
+impl FileFaults for Integrity {
+    fn suspect(&self, key: &str) {
         insert(&mut self.suspects.lock(), key);
+    }
+
+    fn is_corrupt(&self, key: &str) -> bool {
+        self.record.lock().corrupt.contains(key)
+    }
+
+    fn repairs(&self) -> u64 {
+        self.repairs.load(Ordering::Relaxed)
+    }
+}
+
+impl Integrity {
+    /// Records that a blob is intact, or no longer used.
+    pub fn end_loss(&self, key: &str) {
+        let mut record = self.record.lock();
+        record.lost.remove(key);
+        if record.corrupt.remove(key) {
+            self.repairs.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    /// Returns whether this node's bucket is in doubt, so that it stores nothing.
+    pub fn lacks_bucket(&self) -> bool {
+        matches!(*self.standing.borrow(), Standing::Doubted(_))
+    }
+
+    /// Returns a number that changes with the corrupt files of the site's bucket; 0 if this node knows none.
+    pub fn digest_of_corrupt(&self) -> u64 {
+        let record = self.record.lock();
+        if record.corrupt.is_empty() || self.lacks_bucket() {
+            return 0;
+        }
+        let mut hasher = DefaultHasher::new();
+        record.corrupt.hash(&mut hasher);
+        hasher.finish().max(1)
     }
 
     /// Reads the results of earlier runs. If they are unreadable, a new pass finds them again.
@@ -88,20 +162,10 @@ impl Integrity {
             count => count.to_string(),
         };
         let mut warnings = Vec::new();
-        if let Some(bucket) = bucket.filter(|_| self.lacks_mark.load(Ordering::Relaxed)) {
-            warnings.push(format!(
-                "{bucket} lacks the leader's latest mark, so the leader uses another bucket or cannot write to it. \
-                 Compare `yin status` there: s3.endpoint and s3.bucket must lead to the same bucket on all nodes"
-            ));
-        }
-        if let Some(bucket) = bucket.filter(|_| !record.lost.is_empty()) {
-            warnings.push(format!(
-                "files of videos or images are missing or corrupt (at least {}) in {bucket}. It may be the wrong \
-                 bucket or an outdated copy: check s3.endpoint and s3.bucket on all nodes, and keep the previous \
-                 bucket. `yin verify --blobs` lists the files: add them with `rclone copy`. Only if no copy exists, \
-                 delete their videos with `yin video delete`",
-                record.lost.len()
-            ));
+        if let Standing::Doubted(warning) = &*self.standing.borrow() {
+            warnings.push(warning.clone());
+        } else if let Some(bucket) = bucket {
+            warnings.extend(record.warnings_of_bucket(bucket));
         } else if !record.lost.is_empty() {
             warnings.push(format!(
                 "files of videos or images are missing or corrupt ({}), and were not restored from a backup. `yin \

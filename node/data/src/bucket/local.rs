@@ -61,7 +61,7 @@ pub struct MoveProgress {
 
 /// The videos of a node that has a [`FILE`].
 pub struct LocalVideos {
-    directory: Arc<DataDirectory>,
+    pub(super) directory: Arc<DataDirectory>,
     /// `None` if they had all moved before this start.
     pub(super) blobs: Option<Arc<LocalBlobs>>,
     place: Mutex<VideoPlace>,

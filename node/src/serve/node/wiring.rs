@@ -14,7 +14,7 @@ use model::id::NodeId;
 use raft::leader_placement::LeaderPlacement;
 use yin_backup::erasure::EraseFiles;
 use yin_backup::job::BackupJob;
-use yin_backup::scrub::Scrub;
+use yin_backup::scrub::{Scrub, corrupt};
 use yin_backup::source::BackupSource;
 use yin_data::disk_space::UploadDisks;
 
@@ -89,6 +89,7 @@ impl RunningNode {
         Scrub {
             source: self.backup_job().source,
             sweeper: self.sweeper.clone(),
+            cache: self.cache.clone(),
         }
     }
 
@@ -104,6 +105,7 @@ impl RunningNode {
             sweeper: self.sweeper.clone(),
             cache: self.cache.clone(),
             scrub: self.scrub(),
+            site_bucket: self.services.site_bucket.clone(),
             budget: config.budget.clone(),
             disks: UploadDisks::new(self.directory.path(), &config.storage),
             public_url: config.api.public_url.clone(),
@@ -203,17 +205,26 @@ impl RunningNode {
         let members = self.gossip.members();
         let directory = self.directory.clone();
         jobs.extend(self.services.edge.jobs(members, replica(), directory));
-        jobs.extend(self.bucket.check_job());
-        let disks = UploadDisks::new(self.directory.path(), &config.storage);
-        jobs.push(disks.clone().probe_job(replica().disk().clone()));
-        jobs.push(self.bucket.reclaim_job(self.sweeper.clone(), disks));
-        jobs.extend(self.scrub().jobs(&self.bucket));
-        jobs.extend(self.bucket.local.as_ref().and_then(|it| it.job()));
+        jobs.extend(self.storage_jobs(config));
         jobs.push(community::metrics_job(replica()));
         let acme = self.tasks.acme.iter();
         jobs.extend(acme.flat_map(|it| it.jobs(&self.services.admission)));
         let moved = self.tasks.moved.clone();
         jobs.extend(FollowOwnName::job(&config.cluster, endpoint(), moved));
+        jobs
+    }
+
+    fn storage_jobs(&self, config: &Config) -> Vec<Box<dyn Job>> {
+        let members = || self.gossip.members();
+        let integrity = self.bucket.integrity.clone();
+        let disks = UploadDisks::new(self.directory.path(), &config.storage);
+        let mut jobs = Vec::from_iter(self.bucket.check_job());
+        jobs.push(self.services.site_bucket.clone().job(members()));
+        jobs.push(disks.clone().probe_job(self.replica.disk().clone()));
+        jobs.push(self.bucket.reclaim_job(self.sweeper.clone(), disks));
+        jobs.extend(self.scrub().jobs(&self.bucket));
+        jobs.push(corrupt::job(integrity, self.network.clone(), members()));
+        jobs.extend(self.bucket.local.as_ref().and_then(|it| it.job()));
         jobs
     }
 
@@ -267,6 +278,7 @@ impl RunningNode {
             gossip: self.gossip.clone(),
             replica: self.replica.clone(),
             reserve: self.reserve.clone(),
+            integrity: self.bucket.integrity.clone(),
             load: http_api.load.clone(),
             http_url,
             url_source,

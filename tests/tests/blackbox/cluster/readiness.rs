@@ -1,8 +1,12 @@
 //! What a node reports to load balancers, health checks and scripts.
-use harness::client::{Outcome, clip};
+use std::time::{Duration, Instant};
+
+use harness::client::{Outcome, clip, expect_response};
 use harness::cluster::Node;
 use harness::process::{path, words};
 use harness::wait::{self, TIMEOUT};
+use reqwest::Method;
+use serde_json::{Value, json};
 use tests::cluster::Cluster;
 use tests::process::run;
 
@@ -114,4 +118,43 @@ async fn a_stopping_node_serves_until_balancers_have_noticed() {
         cluster.nodes[0].ready().await;
     }
     panic!("it closes its port at once");
+}
+
+#[tokio::test]
+async fn slow_without_a_leader_only_requests_that_need_one_wait() {
+    let mut cluster = Cluster::start_configured(2, "[media]\njobs_max = 0\n").await;
+    let leader = cluster.leader().await;
+    let node = &cluster.nodes[1 - leader];
+    let client = node.client();
+    let admin = client.register("ada").await;
+    let other = client.register("ben").await;
+    node.yin(&["user", "role", "ada", "admin"]).await;
+    expect_response("publish", client.publish(&admin, "a", clip()).await);
+    let feed = client.get_newest("/douyin/feed/", &[]).await;
+    let edit = format!("PATCH /videos/{}", feed["video_list"][0]["id"]);
+    let private = json!({"audience": "private"});
+    let video = node.call(&admin.token, &edit, private, 200).await;
+    let signed = video["play_url"].as_str().expect("a URL");
+    let signed = signed.strip_prefix(&node.url()).expect("of this node");
+    cluster.kill(leader);
+
+    let get = |path: &str, token: &str| client.raw(Method::GET, path).bearer_auth(token);
+    // Each of them would wait for 5 s or more.
+    for path in [signed, "/edge/nearest", "/v1/admin/nodes"] {
+        wait::until(&format!("{path} to respond at once"), TIMEOUT, || async {
+            let began = Instant::now();
+            let response = get(path, &admin.token).send().await.ok()?;
+            let is_prompt = began.elapsed() < Duration::from_secs(3);
+            (is_prompt && response.status() == 200).then_some(())
+        })
+        .await;
+    }
+    let health = get("/v1/admin/health", &admin.token).send().await.unwrap();
+    let health: Value = health.json().await.unwrap();
+    assert!(health["warnings"].is_array(), "{health}");
+    let forbidden = get("/v1/admin/nodes", &other.token).send().await.unwrap();
+    assert_eq!(forbidden.status(), 403);
+    let strict = get("/v1/admin/nodes", &admin.token).header("X-Yin-Consistency", "linearizable");
+    let pending = tokio::time::timeout(Duration::from_secs(1), strict.send()).await;
+    assert!(!pending.is_ok_and(|it| it.unwrap().status() == 200));
 }

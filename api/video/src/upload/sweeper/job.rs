@@ -13,7 +13,9 @@ use crate::upload::sweeper::{self, SweepScope, Sweeper, Swept};
 
 /// How often the blob sweep looks for a changed erasure deadline.
 const DEADLINE_POLL: Duration = Duration::from_secs(2);
-/// How soon a sweep is repeated if the bucket has rejected its mark. Other nodes warn until it is written.
+/// How often a sweep that waits for the site's bucket looks again.
+const WRITABLE_POLL: Duration = Duration::from_secs(1);
+/// How soon a sweep is repeated if the bucket has rejected its mark.
 const MARK_AGAIN_AFTER: Duration = Duration::from_secs(15);
 
 /// The result of the latest check of the bucket.
@@ -64,6 +66,10 @@ impl Job for BlobSweep {
         Box::pin(async move {
             let usable = self.bucket.wait_for(BucketStatus::is_accessible);
             usable.await.map(drop).context("waiting for the bucket")?;
+            // `yin status` gives the reason.
+            while self.sweeper.blobs.check_writable().await.is_err() {
+                sleep(WRITABLE_POLL).await;
+            }
             let began = Instant::now();
             let interval = self
                 .sweeper

@@ -30,18 +30,43 @@ use super::{Error, Sweeper};
 use crate::upload::blob_key::{self, BlobKind};
 
 impl Sweeper {
-    /// Leaves a new mark. Returns false if the bucket rejects it.
-    pub(super) async fn mark(&self) -> Result<bool, Error> {
+    /// Leaves a new mark, and deletes the earlier ones. Returns `None` if the bucket rejects it.
+    ///
+    /// # Errors
+    /// [`Error`] when the log or the bucket does not respond.
+    pub async fn renew_mark(&self) -> Result<Option<Mark>, Error> {
+        let mark = self.mark().await?;
+        match self.check_marks().await {
+            // The leader's sweep reports a foreign mark.
+            Ok(()) | Err(Error::Shared) => Ok(mark),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Returns whether the bucket has `mark`.
+    ///
+    /// # Errors
+    /// [`Error`] when the bucket does not respond.
+    pub async fn has_mark(&self, mark: Mark) -> Result<bool, Error> {
+        match self.blobs.size(&(self.folder() + &name(mark))).await {
+            Ok(_) => Ok(true),
+            Err(blob::Error::NotFound { .. }) => Ok(false),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Leaves a new mark. Returns `None` if the bucket rejects it.
+    pub(super) async fn mark(&self) -> Result<Option<Mark>, Error> {
         // The state remembers only the latest marks. Unwritten ones must not displace the one in the bucket.
         if let Some(unwritten) = self.missing_mark().await?
             && !self.put_mark(unwritten).await?
         {
-            return Ok(false);
+            return Ok(None);
         }
         let mark = Mark(runtime::random(&*self.random));
         self.write(Operation::MarkBucket(MarkBucket { mark }))
             .await?;
-        self.put_mark(mark).await
+        Ok(self.put_mark(mark).await?.then_some(mark))
     }
 
     async fn put_mark(&self, mark: Mark) -> Result<bool, Error> {
@@ -53,8 +78,8 @@ impl Sweeper {
         }
     }
 
-    /// Returns the latest mark in the log, if the bucket lacks it. Then the leader has not written it yet, or uses
-    /// another bucket than this node.
+    /// Returns the latest mark in the log, if the bucket lacks it. Then it is not written yet, or it is in
+    /// another bucket.
     ///
     /// # Errors
     /// [`Error`] when the log or the bucket does not respond.
