@@ -9,6 +9,7 @@ export function adviceFor(nodes) {
   const working = voters.filter((it) => it.is_alive).length;
   const count = working - Math.floor(voters.length / 2) - 1;
   if (nodes.length === 1) return { text: "cluster.single", count };
+  if (count < 0) return { text: "cluster.noQuorum", count };
   // Its role does not say whether such a node still votes.
   if (nodes.some((it) => it.role === "draining")) return { text: "cluster.draining", count };
   if (count > 0) return { text: "cluster.tolerant", count };

@@ -9,6 +9,7 @@ import { short, t, term } from "../lib/texts.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { ListEnd, useResource } from "../ui/lists.js";
+import { Subpage } from "../ui/subpage.js";
 
 /** A failure is not in the log, so there is no event for it. */
 const POLL_MS = 2_000;
@@ -33,7 +34,7 @@ export function useNodes() {
     return () => clearInterval(timer);
   }, [nodes.refresh]);
   const isOutdated = isLate || Boolean(nodes.failure);
-  // Without a quorum, only a guest's request finds a running node, whose response shows that it is cut off.
+  // After a long time without a quorum, only a guest's request finds a running node, whose response shows that it is cut off.
   useEffect(() => {
     if (isOutdated) loadSite();
   }, [isOutdated]);
@@ -44,7 +45,7 @@ export function Cluster({ nodes }) {
   const lacksQuorum = useStore(isCutOff);
   if (!nodes.value && !lacksQuorum) return html`<${ListEnd} ...${nodes} />`;
   const items = nodes.value?.items ?? [];
-  const isKnown = !lacksQuorum && !nodes.isOutdated;
+  const isKnown = items.length > 0 && !nodes.isOutdated;
   const zones = [...new Set(items.map((it) => it.zone))].sort();
   const drawZone = (zone) => html`
     <div class="zone" key=${zone}>
@@ -55,7 +56,7 @@ export function Cluster({ nodes }) {
     </div>
   `;
   const summary = isKnown
-    ? summaryOf(items)
+    ? summaryOf(items, lacksQuorum)
     : { title: t("cluster.unknown"), hint: t(lacksQuorum ? "cluster.noQuorum" : "cluster.noResponse"), isWell: false };
   return html`
     <div class="cluster">
@@ -68,10 +69,22 @@ export function Cluster({ nodes }) {
   `;
 }
 
-function summaryOf(nodes) {
+/** The picture alone, for an admin whose account cannot be loaded, because there is no quorum. */
+export function Outage() {
+  const nodes = useNodes();
+  return html`
+    <${Subpage} title=${t("administration")} parent="/moderation/manage">
+      <div class="admin"><h2>${t("cluster")}</h2><${Cluster} nodes=${nodes} /></div>
+    <//>
+  `;
+}
+
+function summaryOf(nodes, lacksQuorum) {
   const down = nodes.filter((it) => !it.is_alive).length;
   const { text, count } = adviceFor(nodes);
   const total = nodes.length;
+  // A node may not have noticed yet which of the others are down.
+  if (lacksQuorum && !down) return { title: t("cluster.unknown"), hint: t("cluster.noQuorum"), isWell: false };
   const title = down ? t("cluster.down", { count: down, total }) : t("cluster.working", { count: total });
   return { title, hint: t(text, { count }), isWell: down === 0 };
 }

@@ -57,7 +57,8 @@ function Overview({ me }) {
   const tile = (text, name) => html`<li><b>${text}</b>${t(`count.${name}`)}</li>`;
   const failed = [health, stats].find((it) => it.failure);
   const warnings =
-    value && counts
+    // Without a quorum, there are warnings but no counts.
+    value && (counts || stats.failure)
       ? html`<${Health} health=${value} counts=${counts} hasCopies=${nodes.value?.items.length > 1} />`
       : html`<${ListEnd} ...${failed ?? health} />`;
   // Without waiting for all nodes, so that the tools stay reachable while one is down.
@@ -95,7 +96,7 @@ function Health({ health: { warnings, transcoding_problem, last_backup_at }, cou
   const titleOf = ({ text, node_ids }) =>
     [
       node_ids.length > 0 && t("onNodes", { ids: node_ids.join(", ") }),
-      text.includes("low on disk space") && t(counts.disk === "full" ? "disk.full" : "disk.low"),
+      text.includes("low on disk space") && t(counts?.disk === "full" ? "disk.full" : "disk.low"),
     ]
       .filter(Boolean)
       .join(" ");
@@ -105,9 +106,10 @@ function Health({ health: { warnings, transcoding_problem, last_backup_at }, cou
     ${warnings.map((it) => html`<div class="warning"><${Icon} name="warning" /><p><b>${titleOf(it)}</b>${remedy(it.text)}</p></div>`)}
     ${transcoding_problem && note(html`${t("noTranscoding")} ${remedy(transcoding_problem)}`)}
     ${
-      counts.has_backups
+      counts?.has_backups || last_backup_at
         ? note(last_backup_at ? t("lastBackup", { time: moment(last_backup_at) }) : t("noBackupYet"))
-        : note(
+        : counts &&
+          note(
             html`${t(hasCopies ? "noBackupsOfCluster" : "noBackups")} <code>yin config set backup.to LOCATION --data DIR</code>`,
           )
     }

@@ -33,6 +33,8 @@ const ANNOUNCED = /^(conversations|notifications|me)\b/;
 const LAG_MAX_MS = 10_000;
 /** What a guest can read. At a node that is cut off, it is read without the token: the node may have missed a logout. */
 const PUBLIC = /^(feeds\/(?!following)|videos\/(?!.*stats)|users|tags|search)/;
+/** What a node that is cut off still tells an admin. */
+const OF_NODES = /^admin\/(nodes|health)$/;
 /** The stored values that belong to the browser. All others belong to the account. */
 const OF_BROWSER = [
   "account",
@@ -156,7 +158,7 @@ export function inOrder(name, send) {
 }
 
 async function get(path, options) {
-  if (account.value && isCutOff.value) return getAsGuest(path, options);
+  if (account.value && isCutOff.value) return (OF_NODES.test(path) ? getWhileCutOff : getAsGuest)(path, options);
   const isFresh = ANNOUNCED.test(path) && performance.now() - announcedAt < LAG_MAX_MS;
   if (!account.value) return exchange("GET", path, options);
   return watchingNode((cutOff) => {
@@ -165,6 +167,10 @@ async function get(path, options) {
       cutOff.aborted && !options.signal.aborted ? get(path, options) : Promise.reject(failure);
     return exchange("GET", path, { ...options, signal, isFresh }).catch(retry);
   });
+}
+
+function getWhileCutOff(path, options) {
+  return exchange("GET", path, { ...options, isSlow: true });
 }
 
 async function getAsGuest(path, options) {

@@ -21,15 +21,20 @@ export function Moderation({ id = "reports", tab }) {
 
 export function Admin({ id, tab }) {
   if (!useStore(account)) return html`<${Invitation} icon="shield" text=${t("logInToAdminister")} />`;
-  return html`<${Restricted} page="admin/overview#Area" roles=${["admin"]} refusal="adminsOnly" id=${id} tab=${tab} />`;
+  return html`
+    <${Restricted} page="admin/overview#Area" outage="admin/cluster#Outage" roles=${["admin"]} refusal="adminsOnly"
+      id=${id} tab=${tab} />
+  `;
 }
 
-function Restricted({ roles, refusal, ...page }) {
+/** `outage` is the page for a cluster without a quorum, in which the account cannot be loaded. */
+function Restricted({ roles, refusal, outage, ...page }) {
   const { me, failure, reload } = useMe();
   const lacksQuorum = useStore(isCutOff);
   useEffect(() => {
     if (failure && !lacksQuorum) reload();
   }, [lacksQuorum]);
+  if (!me && lacksQuorum && outage) return html`<${Later} page=${outage} />`;
   if (!me && lacksQuorum)
     return html`<div class="page"><${Empty} icon="warning" title=${t("cluster.unknown")} hint=${t("cluster.noQuorum")} /></div>`;
   if (!me) return html`<div class="page"><${ListEnd} failure=${failure} more=${reload} /></div>`;

@@ -14,6 +14,7 @@ test("the advice counts working voters, not nodes", () => {
     [[up("learner"), up("learner")], "fewVoters", 0],
     [[up("voter"), up("voter"), down("learner")], "tolerant", 1],
     [[up("voter"), down("voter"), up("learner")], "atRisk", 0],
+    [[down("voter"), down("voter")], "noQuorum", -1],
     [[up("voter"), up("draining")], "draining", 0],
     [Array(4).fill(up("voter")), "tolerant", 2],
   ];

@@ -17,6 +17,7 @@ const FAULTS = {
   "refuses the connection": [refusal, 0],
   "is silent": [silence, 2_000],
   "is unavailable": [() => reply(503, { code: 5001 }), 0],
+  "lacks the site's bucket": [() => reply(503, { code: 5005 }), 0],
   "lacks the route": [() => reply(404, { code: 4001 }), 0],
   "is replaced by a proxy's error": [() => reply(502), 0],
 };
@@ -103,10 +104,10 @@ const SIZE = 20 << 20;
 const TUS = { "Tus-Resumable": "1.0.0" };
 
 /** Uploads a file whose chunks are their own ranges. `fault(upload, request)` may respond in place of the server. */
-async function upload(fault, { id, offset = 0, signal = new AbortController().signal } = {}) {
+async function upload(fault, { id, offset = 0, onCreate, signal = new AbortController().signal } = {}) {
   const state = { offset, patches: 0 };
   const requests = serve((it) => {
-    if (it.method === "POST") return reply(201, null, { Location: "uploads/new" });
+    if (it.method === "POST") return onCreate?.(it) || reply(201, null, { Location: "uploads/new" });
     if (it.method === "PATCH") state.patches += 1;
     const response = fault(state, it);
     if (response) return response;
@@ -135,6 +136,19 @@ for (const [name, fault] of Object.entries({
       (state, { body }) => body && state.patches === 2 && Object.assign(state, { offset: 13 << 20 }) && fault(),
     );
     assert.equal(methods, "POST PATCH PATCH HEAD PATCH");
+  });
+}
+
+for (const [step, expected] of Object.entries({
+  POST: "POST POST PATCH PATCH PATCH",
+  PATCH: "POST PATCH HEAD PATCH PATCH PATCH",
+})) {
+  test(`if a node without the site's bucket rejects a ${step}, the upload continues at the next one`, async () => {
+    app.currentNode.value = app.home;
+    const status = step === "POST" ? 503 : 423;
+    const reject = ({ node, method }) => node === app.home && method === step && reply(status, { code: 5005 }, TUS);
+    assert.equal(await upload((_, request) => reject(request), { onCreate: reject }), expected);
+    assert.equal(app.currentNode.value, NODES[1]);
   });
 }
 
