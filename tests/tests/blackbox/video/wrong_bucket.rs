@@ -201,7 +201,9 @@ async fn slow_the_bucket_changes_only_when_all_nodes_have_changed_it() {
     site.copy_bucket("yin", "new");
     let is_cover = |it: &PathBuf| path(it).contains("/c/");
     let cover = files(&site.bucket("new")).into_iter().find(is_cover);
-    std::fs::remove_file(cover.unwrap()).unwrap();
+    let cover = cover.unwrap();
+    let aside = site.cluster.dir.path().join("cover");
+    std::fs::rename(&cover, &aside).unwrap();
     site.run(LEADER, "new");
     site.run(FOLLOWER, "new");
     site.cluster.nodes[LEADER].ready().await;
@@ -211,6 +213,8 @@ async fn slow_the_bucket_changes_only_when_all_nodes_have_changed_it() {
         site.cluster.nodes[n].ready().await;
         site.publish(n, clip()).await;
     }
+    std::fs::rename(&aside, &cover).unwrap();
+    site.until_healthy().await;
 
     // The operator gives up a node that is down.
     for n in [LEADER, FOLLOWER, joined] {
