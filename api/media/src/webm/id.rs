@@ -6,6 +6,7 @@ pub(super) const SEGMENT: u32 = 0x1853_8067;
 pub(super) const CLUSTER: u32 = 0x1F43_B675;
 pub(super) const BLOCK_GROUP: u32 = 0xA0;
 pub(super) const BLOCK: u32 = 0xA1;
+pub(super) const BLOCK_ADDITIONS: u32 = 0x75A1;
 pub(super) const REFERENCE: u32 = 0xFB;
 pub(super) const SIMPLE_BLOCK: u32 = 0xA3;
 pub(super) const CLUSTER_TIME: u32 = 0xE7;

@@ -9,8 +9,8 @@ use std::io::Write;
 use super::allowlist::{KeptTrack, filtered, kept_tracks};
 use super::ebml::{Block, Elements, element, element_header, number, uint};
 use super::id::{
-    BLOCK, BLOCK_GROUP, CLUSTER, CLUSTER_TIME, DOC_TYPE, DURATION, HEADER, INFO, REFERENCE,
-    SEGMENT, SIMPLE_BLOCK, TICK_NS, TRACKS,
+    BLOCK, BLOCK_ADDITIONS, BLOCK_GROUP, CLUSTER, CLUSTER_TIME, DOC_TYPE, DURATION, HEADER, INFO,
+    REFERENCE, SEGMENT, SIMPLE_BLOCK, TICK_NS, TRACKS,
 };
 use super::scan::SegmentScan;
 use crate::clip::VideoLimits;
@@ -24,7 +24,6 @@ const MUXING_APP: u32 = 0x4D80;
 const WRITING_APP: u32 = 0x5741;
 const BLOCK_DURATION: u32 = 0x9B;
 const DISCARD_PADDING: u32 = 0x75A2;
-const BLOCK_ADDITIONS: u32 = 0x75A1;
 const CUES: u32 = 0x1C53_BB6B;
 const CUE: u32 = 0xBB;
 const CUE_TIME: u32 = 0xB3;

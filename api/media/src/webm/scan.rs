@@ -58,7 +58,8 @@ pub(crate) fn read(
         duration_ms,
         is_faststart: true,
         plays_everywhere: false,
-        has_hidden_content: track.has_alpha,
+        // Chromium's recorder declares an alpha channel even if no frame has one.
+        has_hidden_content: track.has_alpha && scan.has_additions,
     };
     check(&clip, limits)?;
     Ok(Movie {
@@ -114,6 +115,8 @@ pub(super) struct SegmentScan {
     pub(super) pictures: u64,
     /// Some blocks hold more than one picture.
     pub(super) is_laced: bool,
+    /// Some blocks have additions, where VP8 and VP9 store an alpha channel.
+    has_additions: bool,
     /// The first pictures and their times in ticks.
     opening: Vec<(u64, Block)>,
 }
@@ -168,7 +171,7 @@ impl SegmentScan {
                 }
             }
             id::BLOCK_GROUP => {
-                if let Some(block) = group(elements, size)? {
+                if let Some(block) = self.group(elements, size)? {
                     self.block(block);
                 }
             }
@@ -206,6 +209,34 @@ impl SegmentScan {
             }
         }
         Ok(())
+    }
+
+    /// Returns the block of a group. It is a keyframe if the group refers to no other block.
+    fn group(
+        &mut self,
+        elements: &mut Elements<'_>,
+        size: Option<u64>,
+    ) -> Result<Option<Block>, InvalidVideo> {
+        let end = elements.end(size)?;
+        let mut block = None;
+        let mut is_key = true;
+        while elements.at < end
+            && let Some((id, size)) = elements.next()?
+        {
+            match id {
+                id::BLOCK => block = elements.block(size)?,
+                id::REFERENCE => {
+                    is_key = false;
+                    elements.skip(size)?;
+                }
+                id::BLOCK_ADDITIONS => {
+                    self.has_additions = true;
+                    elements.skip(size)?;
+                }
+                _ => elements.skip(size)?,
+            }
+        }
+        Ok(block.map(|block| Block { is_key, ..block }))
     }
 
     fn block(&mut self, block: Block) {
@@ -254,24 +285,4 @@ impl SegmentScan {
         };
         self.opening.iter().map(coded).collect()
     }
-}
-
-/// Returns the block of a group. It is a keyframe if the group refers to no other block.
-fn group(elements: &mut Elements<'_>, size: Option<u64>) -> Result<Option<Block>, InvalidVideo> {
-    let end = elements.end(size)?;
-    let mut block = None;
-    let mut is_key = true;
-    while elements.at < end
-        && let Some((id, size)) = elements.next()?
-    {
-        match id {
-            id::BLOCK => block = elements.block(size)?,
-            id::REFERENCE => {
-                is_key = false;
-                elements.skip(size)?;
-            }
-            _ => elements.skip(size)?,
-        }
-    }
-    Ok(block.map(|block| Block { is_key, ..block }))
 }

@@ -369,6 +369,21 @@ fn cleaned(segments: &[u8]) -> Result<Vec<u8>, InvalidVideo> {
 }
 
 #[test]
+fn a_recording_is_transparent_only_if_a_frame_has_an_alpha_channel() {
+    let alpha_mode = element(&[0x53, 0xC0], &[1]);
+    let video = parent(VIDEO, &[pixels(320, 180), alpha_mode]);
+    let track = track(&[codec(b"V_VP8"), video]);
+    let alpha = parent(&[0xA6], &[element(&[0xA5], b"alpha")]);
+    let additions = parent(&[0x75, 0xA1], &[alpha]);
+    let frame = block(&[0xA1], 40, 0, b"frame");
+    for (group, is_hidden) in [(vec![frame.clone()], false), (vec![frame, additions], true)] {
+        let blocks = [picture(0, b"x"), parent(&[0xA0], &group)];
+        let file = recorded(track.clone(), &[cluster(0, &blocks)]);
+        assert_eq!(movie(&file).unwrap().clip.has_hidden_content, is_hidden);
+    }
+}
+
+#[test]
 fn cleaning_keeps_alpha_and_drops_names_and_audio_comments() {
     let name = element(&[0x53, 0x6E], b"HOME");
     let vorbis = [&[2, 30, 4][..], &[1; 30], b"HOME", b"setup"].concat();
