@@ -35,6 +35,8 @@ pub struct NodeReport {
     pub lacks_bucket: bool,
     /// A digest of the keys of the corrupt files that it knows; 0 if there are none.
     pub corrupt_files: u64,
+    /// Why this node does not transcode, and the remedy; empty if it does, or if its operator has turned that off.
+    pub transcoding_problem: String,
     /// Smoothed round-trip times from this node to others, at most [`ROUND_TRIPS_MAX`].
     pub round_trips: BTreeMap<PeerId, Duration>,
     /// The peers to which this node's link is broken, each with the voter that relays; at most [`RELAYS_MAX`].
@@ -67,7 +69,7 @@ pub(crate) fn slowdown(nodes: usize) -> u32 {
 /// because nodes of other releases read them, too.
 impl NodeReport {
     /// Returns the keys and values for gossip. Texts longer than [`TEXT_BYTES_MAX`] are cut.
-    pub(crate) fn keys(&self) -> [(&'static str, String); 15] {
+    pub(crate) fn keys(&self) -> [(&'static str, String); 16] {
         [
             ("http_url", cut(&self.http_url)),
             ("http_url_source", cut(&self.http_url_source)),
@@ -82,6 +84,7 @@ impl NodeReport {
             ("is_voteless", self.is_voteless.to_string()),
             ("lacks_bucket", self.lacks_bucket.to_string()),
             ("corrupt_files", self.corrupt_files.to_string()),
+            ("transcoding_problem", cut(&self.transcoding_problem)),
             ("round_trips", write_round_trips(&self.round_trips)),
             ("relays", write_relays(&self.relays)),
         ]
@@ -107,6 +110,7 @@ impl NodeReport {
             is_voteless: get("is_voteless") == Some("true"),
             lacks_bucket: get("lacks_bucket") == Some("true"),
             corrupt_files: number(get("corrupt_files")),
+            transcoding_problem: text("transcoding_problem"),
             round_trips: get("round_trips").map(read_round_trips).unwrap_or_default(),
             relays: get("relays").map(read_relays).unwrap_or_default(),
         }
@@ -172,7 +176,7 @@ fn read_round_trips(text: &str) -> BTreeMap<PeerId, Duration> {
     pairs.collect()
 }
 
-/// Longest text that a node sends or accepts. Six such texts and the numbers stay below 2 kB, without the round
+/// Longest text that a node sends or accepts. Seven such texts and the numbers stay below 2.3 kB, without the round
 /// trips.
 const TEXT_BYTES_MAX: usize = 256;
 
@@ -199,6 +203,7 @@ mod tests {
             is_voteless: true,
             lacks_bucket: true,
             corrupt_files: 9,
+            transcoding_problem: "no ffmpeg".into(),
             relays: [(PeerId(1), PeerId(2)), (PeerId(4), PeerId(5))].into(),
             round_trips: [
                 (PeerId(2), Duration::from_micros(410)),
@@ -247,6 +252,6 @@ mod tests {
             .iter()
             .map(|(key, value)| key.len() + value.len())
             .sum();
-        assert!(size + 6 * TEXT_BYTES_MAX < 2000, "{size}");
+        assert!(size + 7 * TEXT_BYTES_MAX < 2300, "{size}");
     }
 }

@@ -125,6 +125,7 @@ fn report(applied: u64) -> NodeReport {
         is_voteless: false,
         lacks_bucket: false,
         corrupt_files: 0,
+        transcoding_problem: String::new(),
         http_url: "http://127.0.0.1:8080".into(),
         http_url_source: "listening".into(),
         cluster_name: String::new(),

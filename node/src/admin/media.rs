@@ -1,11 +1,12 @@
-//! The cluster's media jobs: `yin jobs --backlog` and `yin backup forget`.
+//! The cluster's media jobs: `yin jobs --backlog`, `yin backup forget`, and their warning in `yin status`.
 use std::time::Duration;
 
 use anyhow::Result;
-use api_video::transcode::backlog::{Queue, queue};
+use api_video::transcode::backlog::{Queue, lacks_transcoder, queue};
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::Response;
+use gossip::members::{MemberList, MemberView};
 use model::engine::command::Reply;
 use model::engine::key;
 use model::engine::read::Read as _;
@@ -66,6 +67,23 @@ pub(crate) async fn backlog(ReadyNode(admin): ReadyNode) -> Result<Json<Backlog>
         .await
         .map(Json)
         .map_err(unavailable)
+}
+
+/// Warns while videos need a conversion that no node can do, unless the operator has turned it off on all running nodes.
+pub(crate) async fn warning(replica: &Replica, members: &MemberList) -> Result<Option<String>> {
+    let is_unable = |it: &&MemberView| it.is_alive && !it.report.transcoding_problem.is_empty();
+    let Some(member) = members.values().find(is_unable) else {
+        return Ok(None);
+    };
+    let is_lacking = query(replica, lacks_transcoder).await?;
+    Ok(is_lacking.then(|| {
+        format!(
+            "videos need a conversion that no node can do: some do not play on every device, and those with trimmed \
+             parts stay unpublished unless their uploaders agree to publish those parts. Node {} cannot use ffmpeg: \
+             {}. Or add a node that transcodes, or set `media.jobs_max` to 0 to run without conversions",
+            member.peer, member.report.transcoding_problem
+        )
+    }))
 }
 
 /// Queues the failed jobs of a video again, and returns their number.

@@ -113,6 +113,8 @@ pub(crate) async fn show(
     shape.warnings.extend(backups.warnings);
     let of_erasure = if_readable(erasure::warnings(&admin.replica, &admin.settings)).await;
     shape.warnings.extend(of_erasure);
+    let of_media = if_readable(super::media::warning(&admin.replica, &members)).await;
+    shape.warnings.extend(of_media);
     shape.warnings.extend(clocks::warnings(&survey));
     let of_node = warnings_of_node(&admin, shape.bucket_problem.clone());
     shape.warnings.extend(of_node);

@@ -53,7 +53,7 @@ fn backlog_text(backlog: &Backlog) -> String {
     });
     let nodes: Vec<_> = backlog.transcoders.iter().map(u64::to_string).collect();
     let nodes = if nodes.is_empty() {
-        "none, so videos are published as uploaded".to_owned()
+        "none, so videos are published as uploaded, unless they are withheld".to_owned()
     } else {
         nodes.join(", ")
     };

@@ -54,7 +54,7 @@ impl MemoryBudget {
         let media_jobs = media_jobs_max.min(bytes.saturating_sub(beside_jobs) / MEDIA_JOB_BYTES);
         let media_problem = (media_jobs < media_jobs_max).then(|| {
             format!(
-                "the memory budget allows {media_jobs} of {media_jobs_max} media jobs: raise `memory_bytes` to {}",
+                "the memory budget allows {media_jobs} of {media_jobs_max} media jobs: on a machine with enough memory, raise `memory_bytes` to {}",
                 beside_jobs + media_jobs_max * MEDIA_JOB_BYTES
             )
         });

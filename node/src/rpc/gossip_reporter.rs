@@ -34,6 +34,8 @@ pub(crate) struct GossipReporter {
     pub(crate) cluster_name: String,
     pub(crate) zone: String,
     pub(crate) is_voteless: bool,
+    /// See [`NodeReport::transcoding_problem`].
+    pub(crate) transcoding_problem: String,
     pub(crate) draining: watch::Receiver<bool>,
 }
 
@@ -73,6 +75,7 @@ impl GossipReporter {
             is_voteless: self.is_voteless,
             lacks_bucket: self.integrity.lacks_bucket(),
             corrupt_files: self.integrity.digest_of_corrupt(),
+            transcoding_problem: self.transcoding_problem.clone(),
             round_trips,
             relays: self.network.relays(),
         }

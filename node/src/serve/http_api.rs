@@ -168,6 +168,26 @@ pub(crate) fn own_url(
     (url, UrlSource::Listening)
 }
 
+/// Returns why this node does not transcode, with the remedy. It is empty if the node does, or is not meant to.
+pub(crate) fn transcoding_problem(config: &Config, worker: &CoverWorker) -> String {
+    let program = config.media.ffmpeg.as_deref();
+    if config.media.jobs_max == Some(0) || program.is_some_and(|it| it.as_os_str().is_empty()) {
+        return String::new();
+    }
+    let of_budget = config
+        .budget
+        .media_problem
+        .as_deref()
+        .filter(|_| config.budget.media_jobs == 0);
+    let mut problems = Vec::from_iter(
+        of_budget
+            .into_iter()
+            .chain(worker.ffmpeg_problem.as_deref()),
+    );
+    problems.dedup();
+    problems.join("; also, ")
+}
+
 /// Returns the worker that reads uploaded videos: this program again, as a sandboxed process. Looks for ffmpeg
 /// and whisper.cpp.
 pub(crate) async fn cover_worker(config: &Config) -> Result<CoverWorker> {

@@ -1,13 +1,15 @@
-//! Measures the cluster's unfinished media jobs, for `yin jobs` and the metrics.
+//! Measures the cluster's unfinished media jobs, for `yin jobs`, `yin status` and the metrics.
 use std::time::Duration;
 
 use jobs::{Job, Spec};
 use metrics::gauge;
 use model::error::Fault;
 use model::id::UserId;
-use model::time;
+use model::privacy::visibility::VideoState;
 use model::video::import::is_import;
 use model::video::job::{self, Task};
+use model::video::media::Need;
+use model::{time, video};
 use raft::interface::Consistency;
 use raft::replica::Replica;
 use serde::{Deserialize, Serialize};
@@ -58,6 +60,29 @@ pub fn queue(view: &SharedView, task: Task, limit: usize) -> Result<Queue, Fault
         }
     }
     Ok(queue)
+}
+
+/// Returns whether no node transcodes although a video needs that to play everywhere, or to lose its hidden parts.
+/// Videos that lack only smaller renditions do not count. Blocks.
+pub fn lacks_transcoder(view: &SharedView) -> Result<bool, Fault> {
+    if job::has_transcoder(view, time::request_time(view)?)? {
+        return Ok(false);
+    }
+    for task in [Task::Transcode, Task::Backfill] {
+        for entry in job::list(view, task, UserId(0)) {
+            let record = video::record(view, entry?.0.video)?;
+            let media = record
+                .filter(|it| it.access.state != VideoState::TakenDown)
+                .and_then(|it| it.media);
+            let lacks_rendition = media.filter(|it| it.renditions.is_empty());
+            if lacks_rendition
+                .is_some_and(|it| !matches!(it.original.need, Need::Nothing | Need::Smaller))
+            {
+                return Ok(true);
+            }
+        }
+    }
+    Ok(false)
 }
 
 fn measure(view: &SharedView) -> Result<(), Fault> {

@@ -285,6 +285,7 @@ impl RunningNode {
             cluster_name: config.cluster.own_name(),
             zone: config.cluster.zone_or(&self.identity.zone),
             is_voteless: !config.cluster.may_vote,
+            transcoding_problem: http_api::transcoding_problem(config, &self.cover_worker),
             draining: self.draining.subscribe(),
         }
     }

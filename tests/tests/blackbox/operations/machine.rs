@@ -3,15 +3,19 @@
 use std::path::Path;
 use std::time::Instant;
 
-use harness::client::expect_response;
+use harness::client::{clip, expect_response};
 use harness::clock::Clock;
+use harness::cluster::Node;
 use harness::preload;
 use harness::process::{path, words};
 use harness::wait::{self, TIMEOUT};
 use rustix::process::Signal;
+use serde_json::Value;
 use tests::cluster::Cluster;
 use tests::process::run;
 use tokio::net::TcpStream;
+
+use crate::video::renditions::{HEVC, publish};
 
 #[tokio::test]
 async fn a_hangup_ends_nothing() {
@@ -32,12 +36,21 @@ async fn a_hangup_ends_nothing() {
     cluster.nodes[0].ready().await;
 }
 
+/// Returns the warning about conversions in the status of `node`, if it has one.
+fn conversion_warning(node: &Node) -> Option<String> {
+    let status = node.query("status").expect("a status");
+    let warnings = status["warnings"].as_array().expect("warnings").iter();
+    warnings
+        .map(Value::to_string)
+        .find(|it| it.contains("need a conversion"))
+}
+
 #[tokio::test]
 async fn a_small_node_serves_and_says_that_it_does_not_transcode() {
     let budget = words(&["--memory-bytes", "256000000"]);
-    let cluster = Cluster::start_with(1, |_, node| node.extra.clone_from(&budget)).await;
+    let mut cluster = Cluster::start_with(1, |_, node| node.extra.clone_from(&budget)).await;
     let node = &cluster.nodes[0];
-    node.client().register("ada").await;
+    let ada = node.client().register("ada").await;
     let status = node.query("status").expect("a status");
     assert_eq!(status["memory"]["budget_bytes"], 256_000_000);
     assert!(status["memory"]["users"][0]["bytes"].as_u64() > Some(0));
@@ -47,6 +60,24 @@ async fn a_small_node_serves_and_says_that_it_does_not_transcode() {
     let pid = node.process.as_ref().expect("it runs").pid();
     let process = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("a process");
     assert!(!process.contains("THP_enabled:\t1"), "{process}");
+
+    publish(node, &ada, clip()).await;
+    assert_eq!(conversion_warning(node), None, "the clip plays everywhere");
+    publish(node, &ada, HEVC.to_vec()).await;
+    let warning = wait::until("a warning", TIMEOUT, || async { conversion_warning(node) }).await;
+    assert!(warning.contains("raise `memory_bytes` to"), "{warning}");
+
+    cluster.stop(0).await;
+    cluster.configure("[media]\nffmpeg = ''\n");
+    cluster.run(0);
+    let node = &cluster.nodes[0];
+    node.ready().await;
+    wait::until("its report", TIMEOUT, || async {
+        let members = node.query("members").ok()?;
+        (members[0]["version"] != "").then_some(())
+    })
+    .await;
+    assert_eq!(conversion_warning(node), None, "ffmpeg is turned off");
 }
 
 /// The node may open fewer files than clients hold connections. Snapshots must still be taken.
