@@ -150,6 +150,7 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Write,  Required,  WRITE,    || handler!(video_edit::update_video)),
     endpoint(Write,  Required,  WRITE,    || handler!(video_edit::delete_video)),
     endpoint(Write,  Required,  UPLOAD,   || handler!(video_edit::choose_cover)),
+    endpoint(Write,  Required,  UPLOAD,   || handler!(video_edit::give_consent)),
     endpoint(Write,  Required,  UPLOAD,   || routes!(caption::set_captions)),
     endpoint(Write,  Required,  UPLOAD,   || handler!(caption::delete_captions)),
     endpoint(Write,  Required,  WRITE,    || handler!(video::like_video)),

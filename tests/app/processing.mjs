@@ -1,10 +1,11 @@
-// The story about transcoding: an upload that Chromium cannot play, its cover, and trimming.
+// The story about transcoding: an upload that Chromium cannot play, its cover, and trimming. Its part about hidden
+// footage is also played on a node that cannot transcode.
 import { strict as assert } from "node:assert";
 import { execFileSync } from "node:child_process";
 
 import { PHONE, Person, loggedIn } from "./people.mjs";
 import { register, until } from "./sample.mjs";
-import { lookAt } from "./screens.mjs";
+import { glanceAt, lookAt } from "./screens.mjs";
 
 const HEVC = new URL("../fixtures/hevc.mp4", import.meta.url).pathname;
 
@@ -13,6 +14,21 @@ function showsWhite(video) {
   const canvas = document.createElement("canvas").getContext("2d");
   canvas.drawImage(video, 0, 0);
   return video.seeking ? null : canvas.getImageData(8, 8, 1, 1).data[0] > 128;
+}
+
+/**
+ * Writes `whole.mp4`, whose top left corner is white before 1 s and from 3 s on, and `edited.mp4`, which hides those
+ * parts. Returns functions that run ffmpeg in `out`, and that tell for each frame of an input whether its corner is white.
+ */
+function filmAndEdit(out) {
+  const ffmpeg = (line) => execFileSync("ffmpeg", ["-v", "error", "-y", ...line.split(" ")], { cwd: out });
+  ffmpeg(
+    "-f lavfi -i testsrc2=180x320:r=25:d=4,drawbox=w=32:h=32:c=black:t=fill,drawbox=w=32:h=32:c=white:t=fill:enable=lt(t\\,1)+gte(t\\,3) -bf 0 whole.mp4",
+  );
+  ffmpeg("-ss 1 -i whole.mp4 -t 2 -c copy edited.mp4");
+  const corners = (input) =>
+    [...ffmpeg(`${input} -vf format=gray,crop=1:1:8:8 -fps_mode passthrough -f rawvideo -`)].map((it) => it > 128);
+  return { ffmpeg, corners };
 }
 
 export async function processingStory({ browser, home, out, sample, step }) {
@@ -48,12 +64,7 @@ export async function processingStory({ browser, home, out, sample, step }) {
   });
 
   await step("nobody can fetch what she trims away in the app, or what an editor has hidden", async () => {
-    const ffmpeg = (line) => execFileSync("ffmpeg", ["-v", "error", "-y", ...line.split(" ")], { cwd: out });
-    // The top left corner is white before 1 s and from 3 s on.
-    ffmpeg(
-      "-f lavfi -i testsrc2=180x320:r=25:d=4,drawbox=w=32:h=32:c=black:t=fill,drawbox=w=32:h=32:c=white:t=fill:enable=lt(t\\,1)+gte(t\\,3) -bf 0 whole.mp4",
-    );
-    ffmpeg("-ss 1 -i whole.mp4 -t 2 -c copy edited.mp4");
+    const { ffmpeg, corners } = filmAndEdit(out);
     // As in a part of a live stream, its times do not begin at 0.
     const late = "-output_ts_offset 2 -movflags frag_keyframe+frag_discont+delay_moov+use_metadata_tags";
     ffmpeg(`-i whole.mp4 -c copy ${late} -metadata aigc_info={"aigc_label_type":1} late.mp4`);
@@ -79,8 +90,6 @@ export async function processingStory({ browser, home, out, sample, step }) {
       async () => (await newest()).filter((it) => it.title === "Trimmed" && it.status === "ready"),
       (it) => it.length === 2,
     );
-    const corners = (input) =>
-      [...ffmpeg(`${input} -vf format=gray,crop=1:1:8:8 -fps_mode passthrough -f rawvideo -`)].map((it) => it > 128);
     for (const { play_url, sources, cover_url } of [early, ...videos]) {
       for (const url of new Set([play_url, ...sources.map((it) => it.url)]))
         assert.deepEqual(corners(`-ignore_editlist 1 -i ${url}`), Array(50).fill(false));
@@ -94,5 +103,72 @@ export async function processingStory({ browser, home, out, sample, step }) {
     await ada.page.getByRole("link", { name: "Trimmed AI-generated" }).waitFor();
   });
   ada.hasNoErrors(400, 404);
+  await ada.context.close();
+}
+
+/** The node has too little memory to transcode. Chromium needs `FAKE_CAMERAS`. */
+export async function consentStory({ browser, home, out, sample, step }) {
+  const client = await register(home.url, "ada");
+  const ada = await Person.arrive(browser, `${home.url}/#/upload`, PHONE, loggedIn(client));
+  const { ffmpeg, corners } = filmAndEdit(out);
+  const find = async (viewer, title) =>
+    (await viewer.call("GET", `users/${client.id}/videos`)).items.find((it) => it.title === title);
+  const post = async (title) => {
+    await ada.page.getByLabel("Title").fill(title);
+    await ada.button("Post").click();
+  };
+  const postEdited = async (title) => {
+    await ada.page.locator("input[type=file]").setInputFiles(`${out}/edited.mp4`);
+    await post(title);
+    await ada.sees("Your video isn’t published yet.");
+  };
+
+  await step("ada's own recording, and a file from ffmpeg with sound and B-frames, do not wait", async () => {
+    await ada.link("Record a video").click();
+    await ada.button("Start recording").click();
+    await ada.page.getByRole("timer").getByText(":02").waitFor();
+    await ada.button("Finish recording").click();
+    await ada.button("Use video").click();
+    await post("Recorded");
+    await ada.sees("Your video is published.");
+    assert.equal(await ada.page.getByText("trimmed away").count(), 0);
+    ffmpeg("-f lavfi -i testsrc2=180x320:d=2 -f lavfi -i sine=d=2 ordinary.mp4");
+    const ordinary = await client.publish("Ordinary", `${out}/ordinary.mp4`);
+    assert.deepEqual([ordinary.status, ordinary.warning], ["ready", undefined]);
+  });
+
+  await step("nobody can fetch what an editor has hidden, and she deletes that video", async () => {
+    await ada.button("Post another one").click();
+    await postEdited("Private ending");
+    await lookAt(ada, "consent", out);
+    const { play_url, cover_url } = await find(client, "Private ending");
+    assert.equal(await find(sample.lin, "Private ending"), undefined);
+    assert.equal((await fetch(play_url)).status, 404);
+    assert.deepEqual(corners(`-f jpeg_pipe -i ${cover_url}`), [false]);
+    await ada.button("Delete video").click();
+    await ada.press("Delete");
+    await ada.seesNotice("deleted");
+    assert.equal(await find(client, "Private ending"), undefined);
+  });
+
+  await step("she returns to another one later, and publishes it as it is", async () => {
+    await postEdited("Harmless ending");
+    await ada.open("#/inbox");
+    await ada.reads("Your video needs your decision");
+    await ada.menu("Profile").click();
+    await ada.sees("Needs your decision");
+    await glanceAt(ada, "consent-profile", out);
+    await ada.link("Harmless ending").click();
+    await ada.button("Decide").waitFor();
+    await glanceAt(ada, "consent-feed", out);
+    await ada.button("Decide").click();
+    await ada.page.getByRole("dialog").getByText("trimmed away").waitFor();
+    await glanceAt(ada, "consent-dialog", out);
+    await ada.press("Publish anyway");
+    await ada.watches();
+    const { play_url } = await find(sample.lin, "Harmless ending");
+    assert.ok(corners(`-ignore_editlist 1 -i ${play_url}`).includes(true));
+  });
+  ada.hasNoErrors(404);
   await ada.context.close();
 }

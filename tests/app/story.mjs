@@ -22,7 +22,7 @@ import { meetingStory } from "./meeting.mjs";
 import { outageStory } from "./outage.mjs";
 import { openBrowser, traceFailures } from "./people.mjs";
 import { playbackStory } from "./playback.mjs";
-import { processingStory } from "./processing.mjs";
+import { consentStory, processingStory } from "./processing.mjs";
 import { readingStory } from "./reading.mjs";
 import { addSample } from "./sample.mjs";
 import { composeReadmeImages, screensStory } from "./screens.mjs";
@@ -34,6 +34,7 @@ const STORIES = {
   accounts: [accountStory],
   captions: [captionsStory],
   community: [communityStory],
+  consent: [consentStory],
   conversations: [conversationsStory, readingStory],
   creators: [creatorsStory],
   discovery: [discoveryStory],

@@ -83,15 +83,13 @@ impl Importer {
             })?;
             video.write(chunk).await?;
         }
+        // The job that cleans imported videos withholds a file with hidden parts.
+        let can_consent = true;
+        let trace = RequestTrace::default();
         let stored = video
             .end()
             .await?
-            .store(
-                &app.uploads,
-                &RequestTrace::default(),
-                &options,
-                Trim::default(),
-            )
+            .store(&app.uploads, &trace, &options, Trim::default(), can_consent)
             .await?;
         Ok((stored.video, stored.cover))
     }

@@ -186,7 +186,9 @@ impl<'a> Grant<'a> {
             return Ok(None);
         }
         let video = VideoRef { id, link };
-        Ok(visibility::video(view, self.viewer, video, Context::Media)?)
+        let record = visibility::video(view, self.viewer, video, Context::Media)?;
+        // Not even a moderator gets a cover or captions that may come from hidden parts.
+        Ok(record.filter(|it| !it.is_undecided() || self.viewer == Some(it.author)))
     }
 }
 

@@ -25,7 +25,7 @@ use http::request;
 use model::engine::command::{Operation, Reply};
 use model::engine::level;
 use model::id::UserId;
-use model::privacy::visibility::{Audience, Labels};
+use model::privacy::visibility::Labels;
 use model::privacy::{Sharing, WithLink};
 use model::video::details::Changes;
 use model::video::media::Need;
@@ -426,15 +426,13 @@ impl<F: UploadForm> Upload<F> {
         check_bar(call, video.sha256()).await?;
         let captions = details::embedded(&call.app, &video, trim, &details).await?;
         let options = call.app.options().upload.clone();
+        let has_consent = call.has_level(level::V0_13).await?;
+        let can_consent = F::CAN_CONSENT && has_consent;
         let stored = video
-            .store(&call.app.uploads, &call.trace, &options, trim)
+            .store(&call.app.uploads, &call.trace, &options, trim, can_consent)
             .await?;
         labels.is_ai_generated |= stored.declares_ai;
         sharing.link = new_link(&call.app);
-        // The site that it comes from may have withheld the parts which this one cannot remove.
-        if source.is_some() && stored.properties.need == Need::Exposed {
-            sharing.audience = Some(Audience::Private);
-        }
         let mut video = Publish {
             title,
             video: stored.video.clone(),
@@ -451,8 +449,8 @@ impl<F: UploadForm> Upload<F> {
             import: dates.import,
             publish_at: dates.publish_at,
         };
-        if !is_upgraded && video.properties.need == Need::Exposed {
-            video.properties.need = Need::Playable;
+        if !has_consent && video.properties.need == Need::Undecided {
+            video.properties.need = Need::Withheld;
         }
         Ok((video.into(), stored))
     }

@@ -138,6 +138,7 @@ impl UploadForm for Form {
         "publish_at",
     ];
     const ALTERNATIVE: &'static str = ", or upload_id and title as application/json";
+    const CAN_CONSENT: bool = true;
 
     fn call(&self) -> &Call {
         &self.call
@@ -220,7 +221,8 @@ impl UploadForm for Form {
 
 /// Upload and publish a video
 ///
-/// Up to three subtitle tracks in the file become captions.
+/// Up to three subtitle tracks in the file become captions. If the response has the `status` `needs_consent`, the
+/// video is not published until the uploader agrees.
 ///
 /// With the feature `resumable_uploads`, the file can instead be sent to `/v1/uploads` with a tus 1.0 client. The body
 /// is then `application/json`, with `upload_id` (the last segment of the upload's URL) in place of `file`. A repeat

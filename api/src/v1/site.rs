@@ -20,6 +20,7 @@ const FEATURES: &[(&str, u32)] = &[
     ("admin", level::V0_10),
     ("bars", level::V0_11),
     ("captions", level::V0_10),
+    ("consent", level::V0_13),
     ("conversations", level::UNSET),
     ("deletion", level::UNSET),
     ("discovery", level::UNSET),

@@ -10,10 +10,11 @@ use model::privacy::visibility::{Labels, VideoRef, VideoState};
 use model::social::favorite::{self, Like, Unlike};
 use model::social::marks;
 use model::social::saved::{self, Saved};
+use model::time;
 use model::video::details::{self, Track};
-use model::video::job::{self, JobId, Task};
+use model::video::job::{self, Task};
 use model::video::media::{Need, Status};
-use model::video::{self, VideoItem};
+use model::video::{self, VideoItem, consent};
 use raft::interface::Written;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -30,6 +31,8 @@ use crate::v1::privacy::AUDIENCES;
 use crate::v1::scalar::{Id, Time};
 use crate::v1::source::{Source, sources};
 use crate::v1::user::User;
+
+const NEEDS_CONSENT: &str = "needs_consent";
 
 /// A published video.
 // The feeds' caches rely on the order of the members from `author` on, and on those after it being absent for guests.
@@ -84,8 +87,8 @@ pub(super) struct Video {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     height: Option<u64>,
-    /// Known values: `processing`, `ready`, `failed`, `held` (for review), `taken_down`. Lists show a video to other
-    /// users only if it is `ready`.
+    /// Known values: `processing`, `ready`, `failed`, `held` (for review), `taken_down`, `needs_consent` (the file has
+    /// hidden parts that the site cannot remove; see `give_consent`). Lists show a video to other users only if it is `ready`.
     status: &'static str,
     /// Known values: `public`, `unlisted` (users with its `share_url`), `followers`, `friends` (followers whom the author
     /// follows; requires the feature `friends`), `private`.
@@ -102,7 +105,7 @@ pub(super) struct Video {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     progress_percent: Option<u64>,
-    /// Why processing has `failed`.
+    /// Why processing has failed, with the status `failed` or `needs_consent`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     failure_reason: Option<String>,
@@ -224,7 +227,7 @@ impl Video {
             .map(|media| media.original)
             .filter(|it| it.width > 0);
         let thumbnail = item.media.as_ref().and_then(|it| it.thumbnail.as_ref());
-        let (status, failure_reason) = status(&item);
+        let (status, failure_reason) = status(view, &item)?;
         let details = details::get(view, item.id)?;
         let track = |it: &Track| CaptionTrack {
             language: it.language.clone(),
@@ -290,28 +293,13 @@ impl Video {
         let marks = Marks::of(reader, std::slice::from_ref(&item))?
             .next()
             .flatten();
-        let mut progress_percent = None;
-        if *item.status() == Status::Processing {
-            let task = Task::Transcode;
-            let author = item.author.id;
-            let video = item.id;
-            let job = job::get(
-                &reader.view,
-                JobId {
-                    task,
-                    author,
-                    video,
-                },
-            )?;
-            progress_percent = Some(
-                job.and_then(|it| it.lease)
-                    .map_or(0, |it| it.percent.into()),
-            );
+        let transcode = Task::Transcode.of(item.author.id, item.id);
+        let mut video = Self::new(call, &reader.view, &urls, item, marks)?;
+        if video.status == "processing" {
+            let lease = job::get(&reader.view, transcode)?.and_then(|it| it.lease);
+            video.progress_percent = Some(lease.map_or(0, |it| it.percent.into()));
         }
-        Ok(Self {
-            progress_percent,
-            ..Self::new(call, &reader.view, &urls, item, marks)?
-        })
+        Ok(video)
     }
 
     /// Explains the label of a new video whose uploader has asked only for `requested`.
@@ -332,26 +320,32 @@ impl Video {
     ) -> Result<Self, ApiError> {
         let reader = call.read_on(caller, written).await?;
         let item = video::item(&reader.view, Some(caller.user), id)?.ok_or(Code::VideoNotFound)?;
-        let is_exposed = item
-            .media
-            .as_ref()
-            .is_some_and(|it| it.original.need == Need::Exposed);
+        let need = item.media.as_ref().map(|it| it.original.need);
+        let video = Self::of(call, &reader, item)?;
+        let has_hidden_parts =
+            video.status == NEEDS_CONSENT || matches!(need, Some(Need::Exposed | Need::Agreed));
         Ok(Self {
-            warning: is_exposed.then_some("hidden_content"),
-            ..Self::of(call, &reader, item)?
+            warning: has_hidden_parts.then_some("hidden_content"),
+            ..video
         })
     }
 }
 
 /// Returns `status` and `failure_reason`.
-fn status(item: &VideoItem) -> (&'static str, Option<String>) {
-    match item.status() {
+fn status(view: &impl View, item: &VideoItem) -> Result<(&'static str, Option<String>), Fault> {
+    let (status, reason) = match item.status() {
         _ if item.access.state == VideoState::TakenDown => ("taken_down", None),
         Status::Ready if item.access.state == VideoState::Held => ("held", None),
         Status::Ready => ("ready", None),
         Status::Processing => ("processing", None),
         Status::Failed(cause) => ("failed", Some(cause.clone())),
+    };
+    if let Some(media) = item.media.as_ref().filter(|it| it.is_undecided())
+        && consent::is_needed(view, &item.access, media, time::request_time(view)?)?
+    {
+        return Ok((NEEDS_CONSENT, reason));
     }
+    Ok((status, reason))
 }
 
 pub(super) fn owned(texts: Vec<&str>) -> Vec<String> {

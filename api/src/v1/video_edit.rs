@@ -13,6 +13,7 @@ use model::privacy::Sharing;
 use model::privacy::deletion::{DeleteVideo, ForceDelete};
 use model::privacy::visibility::{self, Context, Labels, Role, VideoState};
 use model::video::EditVideo;
+use model::video::consent::GiveConsent;
 use model::video::details::Changes;
 use model::video::media::ChooseCover;
 use model::video::schedule::PublishAt;
@@ -201,6 +202,24 @@ pub(super) async fn choose_cover(call: V1Call) -> HandlerResult {
     call.write(Some(caller.token), ChooseCover { video, time_ms }.into())
         .await?;
     Ok(StatusCode::ACCEPTED.into_response())
+}
+
+/// Publish one of your videos with its hidden parts
+///
+/// The file of a video with the `status` `needs_consent` has parts that an editor has only hidden, such as trimmed
+/// footage, and the site cannot remove them. After this request, everybody in the video's audience can recover them, so
+/// send it only if the user has agreed to that. With any other status, it changes nothing. Requires the feature `consent`.
+#[utoipa::path(
+    put, path = "/v1/videos/{id}/consent", tag = "videos",
+    responses((status = 200, description = "The video", body = Video))
+)]
+pub(super) async fn give_consent(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let video = call.id("id", VideoId)?;
+    let written = call
+        .write(Some(caller.token), GiveConsent { video }.into())
+        .await?;
+    Ok(ok(&Video::written(&call, caller, &written, video).await?))
 }
 
 /// Ignoring `null` would publish a video whose author meant to cancel that.

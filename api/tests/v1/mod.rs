@@ -3,6 +3,7 @@ mod accounts;
 mod admin;
 mod captions;
 mod comments;
+mod consent;
 mod conventions;
 mod cursors;
 mod dates;

@@ -16,7 +16,7 @@ use crate::support::node::{Cluster, options};
 
 const NODE: NodeId = NodeId(1);
 
-async fn done(cluster: &Cluster, operation: impl Into<Operation>) {
+pub(super) async fn done(cluster: &Cluster, operation: impl Into<Operation>) {
     assert_eq!(cluster.propose(operation.into()).await.reply, Reply::Done);
 }
 
@@ -33,7 +33,7 @@ fn form(file: &'static [u8]) -> Form {
 }
 
 /// Claims a job of `video`, with the lease 1.
-async fn claim(cluster: &Cluster, video: &Value, task: Task) -> JobId {
+pub(super) async fn claim(cluster: &Cluster, video: &Value, task: Task) -> JobId {
     let author = UserId(id(&video["author"]).parse().unwrap());
     let job = JobId {
         task,
@@ -54,7 +54,7 @@ async fn claim(cluster: &Cluster, video: &Value, task: Task) -> JobId {
 }
 
 /// Stores a file whose content is its key.
-async fn store(cluster: &Cluster, key: &'static str, content_type: &str) -> BlobRef {
+pub(super) async fn store(cluster: &Cluster, key: &'static str, content_type: &str) -> BlobRef {
     cluster
         .blobs
         .put(key, content_type, key.into())
@@ -68,7 +68,7 @@ async fn store(cluster: &Cluster, key: &'static str, content_type: &str) -> Blob
     }
 }
 
-async fn fetch(url: &Value) -> Vec<u8> {
+pub(super) async fn fetch(url: &Value) -> Vec<u8> {
     let response = reqwest::get(url.as_str().unwrap()).await.unwrap();
     response
         .error_for_status()
@@ -301,24 +301,4 @@ async fn a_trimmed_upload_is_never_served() {
     }]);
     done(&cluster, FinishJob { job, lease, result }).await;
     assert_eq!(fetch(&video["play_url"]).await, b"rendition");
-}
-
-#[tokio::test]
-async fn without_a_transcoder_the_uploader_is_warned_of_hidden_content() {
-    let (cluster, anonymous) = start(1).await;
-    let anna = anonymous.register("anna").await;
-    let mut file = include_bytes!("../../../tests/fixtures/clip4.mp4").to_vec();
-    let duration = file.windows(4).position(|it| it == b"elst").unwrap() + 12;
-    file[duration..][..4].copy_from_slice(&500_u32.to_be_bytes());
-    let file = &*file.leak();
-    assert_eq!(
-        anna.upload(form(file)).await.is(201)["warning"],
-        "hidden_content"
-    );
-    announce(&cluster).await;
-    let video = anna.upload(form(file)).await.is(201);
-    assert_eq!(
-        (&video["warning"], &video["sources"]),
-        (&Value::Null, &json!([]))
-    );
 }

@@ -62,7 +62,7 @@ fn describe_media() {
     describe_gauge!(
         "yin_media_transcoders",
         Unit::Count,
-        "Nodes of the cluster that transcode. With 0, videos are published as uploaded"
+        "Nodes of the cluster that transcode. With 0, videos are published as uploaded, unless they are withheld"
     );
     describe_gauge!(
         "yin_media_jobs",

@@ -184,6 +184,7 @@ function State({ name, video, player }) {
       </div>
     `;
   }
+  if (video.status === "needs_consent" && isOwn(video)) return html`<${Undecided} video=${video} player=${player} />`;
   if (name === "playing") return null;
   if (name === "loading") return html`<div class="spinner" aria-hidden="true"></div>`;
   if (name === "paused") {
@@ -204,6 +205,25 @@ function State({ name, video, player }) {
         </a>
       `
       }
+    </div>
+  `;
+}
+
+/**
+ * Replaces a video that has no file to play until its author has agreed.
+ * @param {Props} props
+ */
+function Undecided({ video, player }) {
+  useEffect(
+    () => () => {
+      if (video.status !== "needs_consent" && player.video === video) player.retry();
+    },
+    [video, player],
+  );
+  return html`
+    <div class="failure">
+      <p>${t("consent.waiting")}</p>
+      <button class="button" onClick=${() => showDialog("pages/consent#ConsentDialog", { video })}>${t("consent.decide")}</button>
     </div>
   `;
 }

@@ -118,7 +118,7 @@ async function sendItem(item, context) {
     const body = JSON.stringify({ ...fieldsOf(video, job.value.choices), upload_id });
     const { response } = await request("POST", "v1/videos", { "Content-Type": "application/json" }, body);
     Object.assign(item, { id: response.id, audience: response.audience, status: response.status });
-    if (response.warning === "hidden_content") item.warning = "upload.hiddenContent";
+    if (response.status === "needs_consent") item.warning = "consent.imported";
     item.declaresAi = response.label_reason === "file_metadata";
     keep(PENDING, null);
   }

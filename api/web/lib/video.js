@@ -8,6 +8,7 @@ export const AUDIENCES = { public: "globe", unlisted: "link", followers: "people
 export const STATUSES = {
   processing: ["clock", "processing"],
   failed: ["warning", "notPublished"],
+  needs_consent: ["warning", "consent.needed"],
   held: ["clock", "inReview"],
   taken_down: ["ban", "takenDown"],
 };

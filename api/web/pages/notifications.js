@@ -118,6 +118,7 @@ function Row({ item, isFresh }) {
  */
 function Sentence({ kind, action_kind, role, alert, actor, actor_count, video }) {
   if (alert) return term("pushed", alert);
+  if (kind === "upload" && video?.status === "needs_consent") return t("notified.needs_consent");
   if (kind === "upload") return t(video?.status === "failed" ? "notified.failed" : "notified.upload");
   if (kind === "moderation") {
     const names = [

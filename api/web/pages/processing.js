@@ -1,6 +1,7 @@
 // What happens to one's own video after its upload: the progress of transcoding, and the choice of its cover.
 import { useEffect, useRef, useState } from "preact/hooks";
 
+import { Consent } from "./consent.js";
 import { asUser, call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { useRecords } from "../lib/records.js";
@@ -28,10 +29,11 @@ export function useProcessing(video) {
 }
 
 /**
- * Shows the progress of a video that is processing, or why it has failed.
+ * Shows the progress of a video that is processing, why it has failed, or what its author must decide.
  * @param {Props} props
  */
-export function Processing({ video }) {
+export function Processing({ video, onDeleted }) {
+  if (video.status === "needs_consent") return html`<${Consent} video=${video} onDeleted=${onDeleted} />`;
   if (video.status === "failed") {
     return html`<p class="problem" role="alert">${t("processingFailed")}<br />${video.failure_reason}</p>`;
   }

@@ -26,6 +26,7 @@ import { share } from "../ui/share.js";
 const OUTCOMES = {
   processing: ["film", "uploaded"],
   failed: ["film", "notPublished"],
+  needs_consent: ["eyeOff", "consent.waiting"],
   held: ["clock", "waitingForReview", "waitingForReviewHint"],
   taken_down: ["ban", "takenDown"],
 };
@@ -263,7 +264,7 @@ function MoreOptions({ access, children }) {
 /** @param {Props} props */
 function Done({ video }) {
   useProcessing(video);
-  const isReady = !["processing", "failed"].includes(video.status);
+  const isReady = !["processing", "failed", "needs_consent"].includes(video.status);
   // Once the user has seen the outcome, the next visit begins with an empty form.
   useEffect(
     () => () => {
@@ -281,9 +282,8 @@ function Done({ video }) {
       <h2 aria-live="polite">${t(title)}</h2>
       ${hint && hint !== "audienceHint.public" && html`<p>${t(hint)}</p>`}
       ${video.publish_at && html`<p>${t("schedule.until", { time: moment(video.publish_at) })}</p>`}
-      ${video.warning === "hidden_content" && html`<p class="warning" role="alert">${t("upload.hiddenContent")}</p>`}
       ${video.label_reason === "file_metadata" && html`<div class="note" role="status"><${Icon} name="sparkle" />${t("upload.aiDeclared")}</div>`}
-      <${Processing} video=${video} />
+      <${Processing} video=${video} onDeleted=${resetUpload} />
       <div class="buttons">
         ${isReady && html`<a class="button main" href="#/video/${video.id}" onClick=${resetUpload}>${t("watchIt")}</a>`}
         ${
@@ -295,6 +295,7 @@ function Done({ video }) {
         }
         ${
           video.audience === "unlisted" &&
+          video.status !== "needs_consent" &&
           html`
           <button class="button" onClick=${() => share(video.title, video.share_url)}>${t("shareLink")}</button>
         `

@@ -1,23 +1,20 @@
 // The menu of a video: playback, editing and deletion for its author, reporting and blocking for others.
+import { confirmDelete } from "./delete_video.js";
 import { embedItem } from "./reach.js";
 import { recommendationItems } from "./recommendations.js";
 import { blockItem, muteItem } from "./relations.js";
 import { showReport } from "./report.js";
 import { canFillScreen, isFullscreen, toggleFullscreen } from "../feed/fullscreen.js";
 import { SPEEDS, speed } from "../feed/speed.js";
-import { asUser, call } from "../lib/account.js";
-import { announce } from "../lib/changes.js";
-import { newKey } from "../lib/keys.js";
-import { go, goBack, route } from "../lib/route.js";
+import { go } from "../lib/route.js";
 import { hasFeature, site } from "../lib/site.js";
 import { t } from "../lib/texts.js";
 import { isOwn } from "../lib/video.js";
 import { Choice } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { showDialog } from "../ui/later.js";
-import { Menu, confirmFirst } from "../ui/menu.js";
+import { Menu } from "../ui/menu.js";
 import { isModerator } from "../ui/navigation.js";
-import { showNotice } from "../ui/notice.js";
 
 /**
  * `reason` reports why the video is recommended, if it is.
@@ -75,21 +72,4 @@ function otherItems(video, reason) {
     { icon: "flag", text: t("report.video"), run: () => showReport("video", target), isGrave: true },
     isModerator.value && { icon: "shield", text: t("moderate"), run: moderate },
   ];
-}
-
-function confirmDelete(video) {
-  const run = async () => {
-    try {
-      if (!(await asUser(() => call("DELETE", `videos/${video.id}`, { key: newKey() })))) return;
-    } catch (failure) {
-      if (!failure.isNotFound) throw failure;
-      announce({ kind: `DELETE videos/${video.id}` });
-    }
-    // These routes name the video.
-    const profile = `/user/${video.author.id}`;
-    if (route.value[0] === "user") goBack(profile);
-    else if (route.value[0] === "video") go(profile, { isReplacing: true });
-    showNotice(t("videoDeleted"));
-  };
-  confirmFirst({ title: t("confirmDeleteVideo"), text: t("deleteVideoHint"), action: t("delete"), run });
 }

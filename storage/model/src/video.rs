@@ -1,4 +1,5 @@
 //! Published videos and their authors' lists.
+pub mod consent;
 pub mod dates;
 pub mod details;
 mod edit;
@@ -134,7 +135,8 @@ impl VideoItem {
     /// Returns whether guests may fetch its files. If not, their URLs must be signed.
     #[must_use]
     pub fn has_public_media(&self) -> bool {
-        Viewpoint::default().sees_video(&self.access, &self.author.standing, Context::Media)
+        let access = consent::restrict(self.access, self.media.as_ref());
+        Viewpoint::default().sees_video(&access, &self.author.standing, Context::Media)
     }
 
     /// Returns whether a list shows it in `context` to `viewer`, for whom it was read.
@@ -150,7 +152,8 @@ impl VideoItem {
             ..self.author.viewpoint(viewer)
         };
         let is_unavailable = self.media.as_ref().is_some_and(Media::is_unavailable);
-        from.sees_video(&self.access, &self.author.standing, context)
+        let access = consent::restrict(self.access, self.media.as_ref());
+        from.sees_video(&access, &self.author.standing, context)
             && !(is_unavailable && matches!(context, Context::Feed(_)))
     }
 
@@ -377,8 +380,10 @@ impl Publish {
             Need::Playable if job::has_transcoder(&tx.db, tx.request_time)? => {
                 (Status::Processing, Some(Task::Transcode))
             }
-            Need::Withheld => (Status::Processing, Some(Task::Transcode)),
-            Need::Playable | Need::Smaller | Need::Exposed => (Status::Ready, Some(Task::Backfill)),
+            Need::Withheld | Need::Undecided => (Status::Processing, Some(Task::Transcode)),
+            Need::Playable | Need::Smaller | Need::Exposed | Need::Agreed => {
+                (Status::Ready, Some(Task::Backfill))
+            }
         };
         let media = Media::new(self.properties, status);
         let tasks = [task, self.needs_cover.then_some(Task::Cover)];

@@ -119,6 +119,7 @@ codes! {
     3021 CommentsOff           200 403 "comments are turned off for this video";
     3022 MessagesRestricted    200 403 "this user does not accept messages from you";
     3023 CannotBlockSelf       200 400 "you cannot block or mute yourself";
+    3024 HiddenContent         200 400 "the file still contains trimmed or transparent parts, which this site cannot remove: export the video again with re-encoding, and upload that file";
     3040 MessageNotFound       200 404 "no such message";
     3041 ReportNotFound        200 404 "no such report";
     3042 ActionNotFound        200 404 "no such action";

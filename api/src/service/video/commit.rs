@@ -7,7 +7,6 @@ use api_video::upload::video::StoredVideo;
 use model::engine::command::{Operation, Reply};
 use model::video;
 use model::video::import::{self, Source};
-use model::video::media::Need;
 use raft::interface::Written;
 
 use crate::service::bar::check_bar;
@@ -89,7 +88,7 @@ pub(super) async fn write(
     } else if let Ok(Reply::Published { video, .. }) = written.as_ref().map(|it| &it.reply) {
         call.app.uploads.confirm(&stored.video).await;
         call.app.uploads.confirm(&stored.cover).await;
-        if stored.properties.need != Need::Withheld {
+        if !stored.properties.need.is_withheld() {
             call.app.fetcher.keep_upload(*video, &stored).await;
         }
     }

@@ -24,6 +24,8 @@ pub(crate) trait UploadForm: Send + Sync + 'static {
     const OPTIONAL: &'static [&'static str] = &[];
     /// What else the route accepts, as the end of the error message for a body that is not a form.
     const ALTERNATIVE: &'static str = "";
+    /// Whether the API's clients can agree to publish a file with hidden parts.
+    const CAN_CONSENT: bool = false;
 
     fn call(&self) -> &Call;
     /// Records a text field. If it is a token, this sets the call's credential.

@@ -22,7 +22,7 @@ use model::video::details::{self, AnnounceTranscriber};
 use model::video::job::{
     self, AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
 };
-use model::video::media::RecordCleaning;
+use model::video::media::{Need, RecordCleaning};
 use model::{time, video};
 use raft::interface::{Consistency, Reading};
 use raft::replica::Replica;
@@ -74,6 +74,7 @@ impl MediaJobs {
                 spec: spec(Spec::leader("clean-videos")),
                 shared: self.clone(),
                 after: VideoId(0),
+                level: level::UNSET,
                 retry: None,
             }),
         ];
@@ -159,7 +160,7 @@ impl MediaJobs {
         {
             tracing::warn!(
                 videos,
-                "no node transcodes: videos are published as uploaded"
+                "no node transcodes: videos are published as uploaded, unless they are withheld"
             );
         }
         Ok(())
@@ -378,7 +379,8 @@ impl Worker {
     }
 }
 
-/// Removes private metadata from imported videos, one at a time.
+/// Removes private metadata from imported videos, one at a time. It withholds those with hidden parts, and the uploads
+/// that an earlier release has published with such parts.
 ///
 /// It needs no lease: the log accepts only the first result for a video.
 struct CleanVideos {
@@ -386,6 +388,8 @@ struct CleanVideos {
     shared: MediaJobs,
     /// Videos up to this one have been examined.
     after: VideoId,
+    /// The feature level at which they were examined.
+    level: u32,
     /// When to start again from the first video, because some were skipped.
     retry: Option<Instant>,
 }
@@ -401,9 +405,16 @@ impl Job for CleanVideos {
                 return Ok(Progress::Done);
             }
             let view = self.shared.read().await?.view;
+            let level = level::of(&view)?;
+            if level != self.level {
+                self.level = level;
+                self.after = VideoId(0);
+            }
+            let is_due =
+                |it: &Video| it.needs_cleaning() || (level >= level::V0_13 && it.is_exposed());
             let mut last = None;
             for entry in video::records(&view, self.after).take(SCANNED_MAX) {
-                if last.insert(entry?).1.needs_cleaning() {
+                if is_due(&last.insert(entry?).1) {
                     break;
                 }
             }
@@ -415,9 +426,15 @@ impl Job for CleanVideos {
                 return Ok(Progress::Done);
             };
             let mut progress = Progress::More;
-            if record.needs_cleaning() {
+            if is_due(&record) {
                 match self.shared.processor.clean(&record).await {
-                    Ok((cleaned, properties)) => {
+                    Ok((cleaned, mut properties)) => {
+                        // Older nodes must understand the need. An exposed video is examined again after the upgrade.
+                        properties.need = match properties.need {
+                            Need::Undecided if level < level::V0_10 => Need::Playable,
+                            Need::Undecided if level < level::V0_13 => Need::Exposed,
+                            need => need,
+                        };
                         let cleaning = RecordCleaning {
                             video,
                             cleaned,

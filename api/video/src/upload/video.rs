@@ -19,6 +19,7 @@ use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
 use media::{Clip, Input};
 use model::video::BlobRef;
+use model::video::consent::TOO_LONG;
 use model::video::details::Captions;
 use model::video::media::{Need, Properties, Trim};
 use sha2::{Digest, Sha256};
@@ -165,12 +166,16 @@ impl ReceivedVideo {
     }
 
     /// Stores the cleaned video and its cover in the bucket, or leaves nothing there.
+    ///
+    /// A file with hidden parts is [`Need::Undecided`]. If no node can remove them, it is rejected, unless its uploader
+    /// `can_consent`.
     pub async fn store(
         self,
         uploads: &Uploads,
         trace: &RequestTrace,
         options: &UploadOptions,
         trim: Trim,
+        can_consent: bool,
     ) -> Result<StoredVideo, ApiError> {
         uploads.check_space(tokio::fs::metadata(&self.file.path).await?.len())?;
         let pictures = &uploads.parts.pictures;
@@ -188,19 +193,16 @@ impl ReceivedVideo {
             let clip = clip.insert(pictures.inspect(&cleaned).await?);
             let bytes = tokio::fs::metadata(&cleaned).await?.len();
             properties = self::properties(clip, bytes, options.rendition_height_max);
-            if clip.has_hidden_content {
-                properties.need = if self.can_convert {
-                    Need::Withheld
-                } else {
-                    Need::Exposed
-                };
+            if clip.has_hidden_content && !self.can_convert && !can_consent {
+                return Err(Code::HiddenContent.into());
             }
         }
         let properties = trimmed(properties, trim, options.duration_s_max, self.can_convert)?;
         let [a, b, c, d, e, f, g, h, ..] = self.file.sha256;
         let seed = u64::from_be_bytes([a, b, c, d, e, f, g, h]);
         let cover = trace.time("cover", async {
-            match clip.filter(|_| properties.need != Need::Withheld) {
+            // Without a transcoder, no better cover will follow. Until consent, only the author gets this one.
+            match clip.filter(|_| !(properties.need.is_withheld() && self.can_convert)) {
                 Some(clip) => pictures.make_cover(&cleaned, &clip, &scratch, seed).await,
                 // A frame of the upload might be one that its author has removed.
                 None => Ok((
@@ -226,7 +228,7 @@ impl ReceivedVideo {
                 video,
                 cover,
                 properties,
-                needs_cover,
+                needs_cover: needs_cover && !properties.need.is_withheld(),
                 declares_ai,
                 video_file: cleaned,
                 cover_bytes,
@@ -254,7 +256,7 @@ fn withheld(dimensions: media::Dimensions) -> Properties {
     }
 }
 
-/// Returns what the state records about a cleaned file of `bytes` bytes that may be served.
+/// Returns what the state records about a cleaned file of `bytes` bytes.
 pub(crate) fn properties(clip: &Clip, bytes: u64, height_max: u32) -> Properties {
     let Clip {
         width,
@@ -262,7 +264,9 @@ pub(crate) fn properties(clip: &Clip, bytes: u64, height_max: u32) -> Properties
         duration_ms,
         ..
     } = *clip;
-    let need = if clip.needs_transcoding(bytes, height_max) {
+    let need = if clip.has_hidden_content {
+        Need::Undecided
+    } else if clip.needs_transcoding(bytes, height_max) {
         Need::Playable
     } else if media::smaller_heights((width, height), bytes, duration_ms).is_empty() {
         Need::Nothing
@@ -325,8 +329,7 @@ pub(crate) fn published_ms(
     // Whole seconds, because a recording that was cut at the limit is often some milliseconds longer.
     let seconds = part_ms / 1_000;
     if duration_s_max > 0 && seconds > duration_s_max {
-        let message =
-            format!("the video lasts {seconds} s: shorten it to {duration_s_max} s or less");
+        let message = format!("{TOO_LONG} {seconds} s: shorten it to {duration_s_max} s or less");
         return Err(ApiError::new(Code::VideoTooLong, message));
     }
     Ok(part_ms)

@@ -295,6 +295,8 @@ commands! {
     161 CheckNotes in federation::note [since V0_11],
     162 AddHost in federation::delivery [since V0_12],
 
+    170 GiveConsent in video::consent [since V0_13],
+
     forms:
     82 SendVideo of SendMessage,
     89 PublishUpload of Publish,

@@ -84,7 +84,12 @@ impl Operation {
             Self::SetPrivacy(it) => it.default_audience,
             _ => None,
         };
-        level.max(audience.unwrap_or_default().level())
+        let need = match operation {
+            Self::Publish(it) => it.properties.need.level(),
+            Self::RecordCleaning(it) => it.properties.need.level(),
+            _ => UNSET,
+        };
+        level.max(audience.unwrap_or_default().level()).max(need)
     }
 }
 

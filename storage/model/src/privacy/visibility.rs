@@ -17,6 +17,7 @@ use crate::id::{UserId, VideoId};
 use crate::moderation::queue::Queue;
 use crate::moderation::{Subject, role};
 use crate::privacy::block::{self, Barrier};
+use crate::video::consent;
 
 /// Whom the author wants to see a video.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -394,7 +395,7 @@ pub fn video(
     let Some(record) = view.read(&key::VideoById { video })? else {
         return Ok(None);
     };
-    let access = &record.access;
+    let access = &consent::restrict(record.access, record.media.as_ref());
     let author = standing(view, record.author)?;
     let mut from = Viewpoint::of_video(view, viewer, link, &record, &author)?;
     // Most requests need no further reads.
@@ -432,7 +433,8 @@ pub fn needs_role(view: &impl View, viewer: UserId, video: VideoRef) -> Result<b
     };
     let author = standing(view, record.author)?;
     let from = Viewpoint::of_video(view, Some(viewer), video.link, &record, &author)?;
-    Ok(!from.sees_video(&record.access, &author, Context::Direct))
+    let access = consent::restrict(record.access, record.media.as_ref());
+    Ok(!from.sees_video(&access, &author, Context::Direct))
 }
 
 /// Returns whether the role of moderator alone gives access to a video: its author has made it public or submitted

@@ -14,6 +14,7 @@ use crate::privacy::visibility::{self, Access, Audience, Labels, Privacy, Standi
 use crate::social::relation;
 use crate::social::saved::{self, Collection};
 use crate::video::job::{self, Task};
+use crate::video::media::{Media, RecordCleaning};
 use crate::video::schedule::{self, Schedule};
 use crate::video::{self, ladder, viewing};
 
@@ -154,6 +155,7 @@ pub(super) fn video<V: View>(
     latest: &V,
     key: key::VideoById,
 ) -> Result<(), Error> {
+    withhold(tx, latest, key.video)?;
     let Some((mut record, new)) = both_videos(tx, latest, key.video)? else {
         return Ok(());
     };
@@ -189,6 +191,22 @@ pub(super) fn video<V: View>(
     let is_private = visibility::standing(latest, author)?.privacy.is_private;
     let access = narrower(record.access, access, is_private);
     Ok(video::set_access(tx, key.video, &mut record, access)?)
+}
+
+/// Withholds a file again in which hidden parts were found after the restored moment.
+fn withhold<V: View>(tx: &mut Transaction<'_, V>, latest: &V, video: VideoId) -> Result<(), Error> {
+    if let Some((old, new)) = both_videos(tx, latest, video)?
+        && (old.needs_cleaning() || old.is_exposed())
+        && let Some(media) = new.media.filter(Media::is_undecided)
+    {
+        let cleaning = RecordCleaning {
+            video,
+            cleaned: Some(new.video).filter(|it| *it != old.video),
+            properties: media.original,
+        };
+        cleaning.apply(tx)?;
+    }
+    Ok(())
 }
 
 pub(super) fn details<V: View>(

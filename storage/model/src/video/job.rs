@@ -21,10 +21,10 @@ use crate::moderation;
 use crate::moderation::copies::{self, Fingerprint};
 use crate::social::notification::{self, Kind};
 use crate::time::{self, Timestamp};
-use crate::video::BlobRef;
 use crate::video::details::{self, Captions};
 use crate::video::ladder::{self, Transcoded};
 use crate::video::media::{self, Rendition, Status};
+use crate::video::{self, BlobRef, consent};
 
 /// A job is given up after this many claims.
 pub const ATTEMPTS_MAX: u32 = 5;
@@ -245,26 +245,8 @@ pub fn list(
     from: UserId,
 ) -> impl Iterator<Item = Result<(JobId, Job), Fault>> {
     let listed = view.list_from(task, key::QueuedJob::prefix((task, from)));
-    listed.map(|entry| {
-        entry.map(
-            |(
-                key::QueuedJob {
-                    task,
-                    author,
-                    video,
-                },
-                job,
-            )| {
-                (
-                    JobId {
-                        task,
-                        author,
-                        video,
-                    },
-                    job,
-                )
-            },
-        )
+    listed.map(|entry: Result<(key::QueuedJob, Job), Fault>| {
+        entry.map(|(key, job)| (key.task.of(key.author, key.video), job))
     })
 }
 
@@ -416,7 +398,8 @@ fn postpone(tx: &mut Transaction<'_, impl View>, id: JobId) -> Result<(), Error>
     }
     let task = Task::Backfill;
     enqueue(tx, JobId { task, ..id }, None);
-    Ok(())
+    let record = video::named(&tx.db, id.video)?;
+    Ok(consent::ask(tx, id.video, &record)?)
 }
 
 impl AnnounceTranscoder {

@@ -9,7 +9,7 @@ use crate::engine::event::Event;
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
-use crate::engine::{key, record};
+use crate::engine::{key, level, record};
 use crate::error::{Error, Fault, Rejection};
 use crate::id::VideoId;
 use crate::moderation;
@@ -17,7 +17,7 @@ use crate::moderation::outbox::{self, Hook};
 use crate::privacy::visibility::VideoState;
 use crate::video::job::{self, JobId, Task};
 use crate::video::replaced;
-use crate::video::{self, BlobRef};
+use crate::video::{self, BlobRef, consent};
 
 /// The number of hash bytes in a file's [`tag`].
 pub const TAG_BYTES: usize = 6;
@@ -40,10 +40,15 @@ pub enum Need {
     Smaller,
     /// Some clients cannot play it.
     Playable,
-    /// It has content that its author removed. It is served, because no node could transcode when it was uploaded.
+    /// It has hidden parts, and was published before feature level 14, when no node could transcode. It is served
+    /// until [`RecordCleaning`] has examined it again.
     Exposed,
     /// It is never served: it has content that its author removed, or could not be cleaned.
     Withheld,
+    /// It is clean and playable, but has hidden parts. It is withheld unless its author [agrees](consent).
+    Undecided,
+    /// It has hidden parts, and its author has agreed that it is served until it has a rendition.
+    Agreed,
 }
 
 /// The part of an upload that its author publishes, in milliseconds from its start.
@@ -99,6 +104,24 @@ pub struct Media {
     pub is_current: bool,
 }
 
+impl Need {
+    /// Returns whether nobody may fetch the uploaded file. Only its author's export has it.
+    #[must_use]
+    pub fn is_withheld(self) -> bool {
+        matches!(self, Self::Withheld | Self::Undecided)
+    }
+
+    /// Returns the feature level from which a command may contain it.
+    pub(crate) fn level(self) -> u32 {
+        match self {
+            Self::Undecided | Self::Agreed => level::V0_13,
+            Self::Nothing | Self::Smaller | Self::Playable | Self::Exposed | Self::Withheld => {
+                level::UNSET
+            }
+        }
+    }
+}
+
 impl Rendition {
     #[must_use]
     pub fn is_av1(&self) -> bool {
@@ -122,10 +145,16 @@ impl Media {
         }
     }
 
-    /// Returns whether nobody may fetch the uploaded file. Only its author's export has it.
+    /// See [`Need::is_withheld`].
     #[must_use]
     pub fn is_withheld(&self) -> bool {
-        self.original.need == Need::Withheld
+        self.original.need.is_withheld()
+    }
+
+    /// Returns whether the video waits for a rendition without its hidden parts, or for its author's [`consent`].
+    #[must_use]
+    pub fn is_undecided(&self) -> bool {
+        self.original.need == Need::Undecided && self.renditions.is_empty()
     }
 
     /// Returns whether there is no file to serve yet.
@@ -142,7 +171,10 @@ impl Media {
 }
 
 /// Records that the file of a video without [`Media`] is clean, and queues the jobs that it needs.
-/// The video stays ready meanwhile.
+/// The video stays ready meanwhile, unless it is [`Need::Undecided`].
+///
+/// From feature level 14, it also accepts a [`Need::Exposed`] video. Release 0.12.0 gave that need to some files
+/// without hidden parts, so each one is examined again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordCleaning {
     pub video: VideoId,
@@ -254,7 +286,7 @@ impl RecordCleaning {
             .read(&key)?
             .filter(|it| it.access.state != VideoState::Deleted);
         let mut record = record.ok_or(Rejection::VideoNotFound)?;
-        if record.media.is_some() {
+        if record.media.is_some() && !(tx.has_v0_13() && record.is_exposed()) {
             return Err(Rejection::JobTaken.into());
         }
         let author = record.author;
@@ -275,6 +307,7 @@ impl RecordCleaning {
         if properties.need == Need::Playable && !is_cover_chosen {
             job::enqueue(tx, id(Task::Cover), None);
         }
+        job::cancel(tx, id(Task::Backfill))?;
         if properties.need != Need::Nothing {
             job::enqueue(tx, id(Task::Backfill), None);
         }
@@ -286,8 +319,14 @@ impl RecordCleaning {
             }
             replace(tx, video, &mut record.video, cleaned)?;
         }
-        record.media = Some(Media::new(properties, Status::Ready));
+        let mut status = Status::Ready;
+        if properties.need == Need::Undecided {
+            status = Status::Processing;
+            outbox::push(tx, Hook::Cdn, outbox::Subject::VideoHidden(video))?;
+        }
+        record.media = Some(Media::new(properties, status));
         tx.db.put(&key, &record);
+        consent::ask(tx, video, &record)?;
         moderation::track(tx, video, &record)?;
         tx.emit(Event::VideoEdited { video });
         Ok(Reply::Done)

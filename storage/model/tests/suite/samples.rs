@@ -35,6 +35,7 @@ use model::social::favorite::{Like, Unlike};
 use model::social::message::SendMessage;
 use model::social::relation::{Follow, Unfollow};
 use model::time::{AdvanceClock, Timestamp};
+use model::video::consent::GiveConsent;
 use model::video::job::{
     AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
 };
@@ -224,6 +225,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.extend(crate::federation::operations(Some("m"), 300));
     operations.extend(crate::remote::operations());
     operations.push(crate::upload::extend(5, 6, 9, 3).into());
+    operations.push(GiveConsent { video: VideoId(2) }.into());
     operations
 }
 

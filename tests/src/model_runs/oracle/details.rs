@@ -120,7 +120,12 @@ impl Oracle {
         self.processing.failed.retain(|it| *it != job);
     }
 
-    fn review_text(&mut self, author: UserId, id: VideoId, is_new: bool) -> Result<(), Rejection> {
+    pub(super) fn review_text(
+        &mut self,
+        author: UserId,
+        id: VideoId,
+        is_new: bool,
+    ) -> Result<(), Rejection> {
         if is_new && self.is_reviewed(author) && self.video(id)?.access.state == VideoState::Live {
             self.video(id)?.access.state = VideoState::Held;
         }

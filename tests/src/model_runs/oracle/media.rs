@@ -25,6 +25,14 @@ pub(super) struct Processing {
     pub(super) holds: BTreeMap<String, u64>,
 }
 
+impl Video {
+    /// Returns whether its upload has this need, and no rendition yet.
+    pub(in super::super) fn has_file_with(&self, need: Need) -> bool {
+        let media = self.media.as_ref();
+        media.is_some_and(|it| it.original.need == need && it.renditions.is_empty())
+    }
+}
+
 impl Oracle {
     /// `now` is log time, and `time` is request time. Returns `None` for other operations.
     pub(super) fn act_on_media(
@@ -43,6 +51,9 @@ impl Oracle {
                 self.owns(actor, it.video)?;
                 self.enqueue(Task::Cover, it.video)
             }),
+            Operation::GiveConsent(it) => {
+                actor.and_then(|actor| self.consent(actor, it.video, time))
+            }
             Operation::AnnounceTranscoder(it) => {
                 let until = if it.is_available {
                     time + 3 * MINUTE_MS
@@ -119,7 +130,7 @@ impl Oracle {
         let reply = self.publish(author, it, stamp)?;
         if let Reply::Published { video, .. } = reply {
             let waits = it.properties.need == Need::Playable && self.has_transcoder(time)
-                || it.properties.need == Need::Withheld;
+                || [Need::Withheld, Need::Undecided].contains(&it.properties.need);
             let status = if waits {
                 Status::Processing
             } else {
@@ -139,7 +150,8 @@ impl Oracle {
     }
 
     fn record_cleaning(&mut self, it: &RecordCleaning, now: u64) -> Result<(), Rejection> {
-        if self.video(it.video)?.media.is_some() {
+        let is_repeated = self.level >= 14 && self.video(it.video)?.has_file_with(Need::Exposed);
+        if self.video(it.video)?.media.is_some() && !is_repeated {
             return Err(Rejection::JobTaken);
         }
         if let Some(cleaned) = &it.cleaned {
@@ -154,7 +166,42 @@ impl Oracle {
         if it.properties.need == Need::Playable && !is_chosen {
             self.enqueue(Task::Cover, it.video)?;
         }
-        self.describe(it.video, it.properties, Status::Ready)
+        self.forget_conversion(it.video);
+        self.describe(it.video, it.properties, Status::Ready)?;
+        if it.properties.need == Need::Undecided {
+            self.media(it.video)?.status = Status::Processing;
+        }
+        Ok(())
+    }
+
+    fn forget_conversion(&mut self, video: VideoId) {
+        let is_other = |job: &JobId| {
+            job.video != video || ![Task::Transcode, Task::Backfill].contains(&job.task)
+        };
+        self.processing.jobs.retain(|job, _| is_other(job));
+        self.processing.failed.retain(is_other);
+    }
+
+    fn consent(&mut self, actor: UserId, id: VideoId, time: u64) -> Result<(), Rejection> {
+        self.owns(actor, id)?;
+        let video = self.video(id)?;
+        if !video.has_file_with(Need::Undecided) || video.access.state == VideoState::TakenDown {
+            return Ok(());
+        }
+        if self.media(id)?.status == Status::Processing && self.has_transcoder(time) {
+            return Ok(());
+        }
+        let agreed = Properties {
+            need: Need::Agreed,
+            ..self.media(id)?.original
+        };
+        self.forget_conversion(id);
+        self.describe(id, agreed, Status::Ready)?;
+        self.processing
+            .jobs
+            .entry(Task::Cover.of(actor, id))
+            .or_default();
+        self.review_text(actor, id, true)
     }
 
     /// Covers are small and views are few in histories, so only a backfill or a transcript can be missing.
@@ -268,8 +315,9 @@ impl Oracle {
                 let media = self.media(job.video)?;
                 let old =
                     std::mem::replace(&mut media.renditions, Vec::from_iter(it.largest.clone()));
-                if !media.is_withheld() {
-                    media.original = it.properties;
+                match media.is_withheld() {
+                    true => media.original.need = Need::Withheld,
+                    false => media.original = it.properties,
                 }
                 (media.status, media.is_current) = (Status::Ready, true);
                 self.processing

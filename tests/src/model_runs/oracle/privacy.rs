@@ -5,6 +5,7 @@ use model::id::{UserId, VideoId};
 use model::moderation::Subject;
 use model::privacy::visibility::{Access, Audience, Labels, Role, Standing, UserState, VideoState};
 use model::privacy::{SetPrivacy, Sharing};
+use model::video::media::Need;
 
 use super::{Expected, Oracle, Video, set};
 
@@ -190,6 +191,7 @@ impl Oracle {
             ..
         } = video.access;
         let is_own = viewer == Some(video.author);
+        let waits = video.has_file_with(Need::Undecided);
         let is_invited = match audience {
             Audience::Public => self.is_inside(viewer, video.author),
             Audience::Followers => viewer.is_some_and(|me| self.is_follower(me, video.author)),
@@ -205,7 +207,7 @@ impl Oracle {
         };
         state != VideoState::Deleted
             && self.lists(viewer, video.author)
-            && (is_own || state == VideoState::Live && is_invited)
+            && (is_own || state == VideoState::Live && is_invited && !waits)
     }
 
     /// Returns the video if `viewer` finds it by id.

@@ -9,6 +9,7 @@ use model::id::{NodeId, UserId, VideoId};
 use model::privacy::erasure::{Place, ReportErasure};
 use model::time::Timestamp;
 use model::video::BlobRef;
+use model::video::consent::GiveConsent;
 use model::video::details::{AnnounceTranscriber, Captions, Changes, Cue, Cues, SetCaptions};
 use model::video::job::{
     AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
@@ -73,7 +74,10 @@ impl Steps {
             return details_operation(rng, video, node);
         }
         if oracle.has_v0_10() && rng.in_thousand(150) {
-            let need = [need, Need::Exposed, Need::Withheld][rng.index(3)];
+            return consent_operation(rng, oracle, video, properties);
+        }
+        if oracle.has_v0_10() && rng.in_thousand(200) {
+            let need = [need, Need::Exposed, Need::Withheld, Need::Undecided][rng.index(4)];
             let publish = Publish {
                 properties: Properties { need, ..properties },
                 ..self.publish(rng)
@@ -164,6 +168,29 @@ impl Steps {
             .into(),
         }
     }
+}
+
+/// Prefers the videos with hidden parts to `other`.
+fn consent_operation(
+    rng: &mut Rng,
+    oracle: &Oracle,
+    other: VideoId,
+    properties: Properties,
+) -> Operation {
+    let need = [Need::Exposed, Need::Undecided][rng.index(2)];
+    let videos = oracle.videos().iter().filter(|it| it.has_file_with(need));
+    let videos = Vec::from_iter(videos.map(|it| it.id));
+    let video = rng.choose(&videos).copied().unwrap_or(other);
+    if need == Need::Undecided {
+        return GiveConsent { video }.into();
+    }
+    let need = [properties.need, Need::Undecided][rng.index(2)];
+    RecordCleaning {
+        video,
+        cleaned: None,
+        properties: Properties { need, ..properties },
+    }
+    .into()
 }
 
 fn details_operation(rng: &mut Rng, video: VideoId, node: NodeId) -> Operation {

@@ -17,6 +17,8 @@ use crate::http::accounts::start_mail_server;
 
 /// Time limit for a story, also on an overloaded machine, and for the npm registry.
 const TIMEOUT: Duration = Duration::from_secs(600);
+/// 128 MiB, which allows no media job.
+const SMALLEST_BUDGET: &str = "134217728";
 
 /// Defines a test for each story of `tests/app/story.mjs`, in both browsers, with its number of nodes.
 macro_rules! stories {
@@ -62,6 +64,12 @@ stories! {
 #[tokio::test]
 async fn slow_creators() {
     play("story.mjs", "creators", 1, "chromium").await;
+}
+
+/// The privacy story of `slow_processing`, with the smallest memory budget. Only in Chromium, for its cameras.
+#[tokio::test]
+async fn slow_consent() {
+    play("story.mjs", "consent", 1, "chromium").await;
 }
 
 /// Only in Chromium, which reports the bodies of requests.
@@ -202,7 +210,13 @@ async fn play(script: &str, test: &str, nodes: usize, program: &str) -> Option<P
     };
     let settings = settings.unwrap_or_default();
     // Each node is its own public URL, so that the browser can fail over.
-    let equip = |_: &Path, node: &mut Node| node.extra = words(&["--public-url", &node.url()]);
+    let equip = |_: &Path, node: &mut Node| {
+        node.extra = words(&["--public-url", &node.url()]);
+        if story == "consent" {
+            node.extra
+                .extend(words(&["--memory-bytes", SMALLEST_BUDGET]));
+        }
+    };
     let place = |dir: &Path, n| dir.join(format!("n{n}"));
     // The app's own timeouts assume those of the product for a failover.
     let cluster = match nodes {

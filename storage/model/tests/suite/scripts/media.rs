@@ -4,6 +4,7 @@ use model::id::{NodeId, UserId, VideoId};
 use model::moderation::copies::Fingerprint;
 use model::time::Timestamp;
 use model::video::Publish;
+use model::video::consent::GiveConsent;
 use model::video::details::Changes;
 use model::video::job::{
     AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
@@ -48,6 +49,7 @@ pub(super) fn operation(
             time_ms: args.number("time")?,
         }
         .into(),
+        "give_consent" => GiveConsent { video }.into(),
         "announce_transcoder" => AnnounceTranscoder {
             node,
             is_available: args.word(0) == "yes",
@@ -128,6 +130,8 @@ fn need(args: &Args) -> Need {
     match args.option("need") {
         Some("playable") => Need::Playable,
         Some("smaller") => Need::Smaller,
+        Some("exposed") => Need::Exposed,
+        Some("undecided") => Need::Undecided,
         _ => Need::Nothing,
     }
 }

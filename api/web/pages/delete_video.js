@@ -1,0 +1,27 @@
+// The deletion of one's own video.
+import { asUser, call } from "../lib/account.js";
+import { announce } from "../lib/changes.js";
+import { newKey } from "../lib/keys.js";
+import { go, goBack, route } from "../lib/route.js";
+import { t } from "../lib/texts.js";
+import { confirmFirst } from "../ui/menu.js";
+import { showNotice } from "../ui/notice.js";
+
+/** Asks before deleting `video`, and then calls `onDeleted`. */
+export function confirmDelete(video, onDeleted = () => {}) {
+  const run = async () => {
+    try {
+      if (!(await asUser(() => call("DELETE", `videos/${video.id}`, { key: newKey() })))) return;
+    } catch (failure) {
+      if (!failure.isNotFound) throw failure;
+      announce({ kind: `DELETE videos/${video.id}` });
+    }
+    // These routes name the video.
+    const profile = `/user/${video.author.id}`;
+    if (route.value[0] === "user") goBack(profile);
+    else if (route.value[0] === "video") go(profile, { isReplacing: true });
+    onDeleted();
+    showNotice(t("videoDeleted"));
+  };
+  confirmFirst({ title: t("confirmDeleteVideo"), text: t("deleteVideoHint"), action: t("delete"), run });
+}
