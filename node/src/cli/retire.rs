@@ -9,6 +9,7 @@ use crate::admin::retire::{QuorumInfo, RetireRequest, RetireResponse};
 use crate::admin::socket;
 use crate::cli::client::{self, AdminArgs};
 use crate::cli::output;
+use crate::cli::status::failures_tolerated;
 
 /// How often, and for how long, the command checks whether the node is gone.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
@@ -82,7 +83,7 @@ fn text(shape: &RetireResponse) -> String {
             voters.join(", "),
             quorum.voters_alive,
             quorum.voters.len(),
-            quorum.failures_left
+            failures_tolerated(quorum.failures_left)
         )
     };
     let repeated = if shape.is_repeated {

@@ -30,6 +30,14 @@ pub(crate) async fn run(flags: &StatusArgs) -> Result<ExitCode> {
     Ok(output::exit_code(response.warnings.is_empty()))
 }
 
+/// Describes how many more voters may fail; `left` is negative without a quorum.
+pub(super) fn failures_tolerated(left: i64) -> String {
+    match left {
+        ..0 => "none: no quorum".to_owned(),
+        0.. => left.to_string(),
+    }
+}
+
 fn staleness(status: &StatusResponse) -> String {
     match status.staleness_ms {
         Some(ms) => format!("at most {} s", ms / 1_000 + 1),
@@ -56,7 +64,10 @@ fn status(status: &StatusResponse) -> String {
         ("leader", format!("{leader}, term {}", status.term)),
         ("voters", voters),
         ("learners", ids(&status.learners)),
-        ("failures tolerated", status.failures_left.to_string()),
+        (
+            "failures tolerated",
+            failures_tolerated(status.failures_left),
+        ),
         (
             "log",
             format!(
