@@ -1,6 +1,7 @@
 //! The nodes that clients can choose from: their URLs, replication progress and load, and the latencies between
 //! them.
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use api_common::http::base_url::BaseUrl;
@@ -135,7 +136,7 @@ impl NodeMap {
 
     /// Returns a test for whether a node's URL is open to a client that reached this node at `own`.
     ///
-    /// These are the advertised URLs, those with the same source as `own`, and those on loopback if `own` is. All
+    /// These are the advertised URLs, those with the same source as `own`, and those on loopback only if `own` is. All
     /// others stay private. For example, a client behind a balancer never learns where the nodes listen, also while
     /// only some of them have an advertised address.
     pub(crate) fn usable_from(&self, own: &str) -> impl Fn(&EdgeNode) -> bool + use<> {
@@ -144,8 +145,10 @@ impl NodeMap {
         let is_local = !sources.is_empty() && is_loopback(own);
         move |node| {
             node.url_source == UrlSource::Advertised
-                || sources.contains(&node.url_source)
-                || is_local && is_loopback(&node.url)
+                || match is_loopback(&node.url) {
+                    true => is_local,
+                    false => sources.contains(&node.url_source),
+                }
         }
     }
 
@@ -187,7 +190,7 @@ impl NodeMap {
 fn canonical(url: &str) -> Option<Url> {
     let mut url = Url::parse(url.trim_end_matches('/')).ok()?;
     let host = match url.host_str()?.trim_end_matches('.') {
-        "127.0.0.1" | "[::1]" | "0.0.0.0" => LOCALHOST,
+        "127.0.0.1" | "[::1]" | "0.0.0.0" | "[::]" => LOCALHOST,
         host => host,
     };
     let host = host.to_owned();
@@ -195,8 +198,13 @@ fn canonical(url: &str) -> Option<Url> {
     Some(url)
 }
 
-fn is_loopback(url: &str) -> bool {
-    canonical(url).is_some_and(|url| url.host_str() == Some(LOCALHOST))
+/// Returns whether `url` leads to the machine on which it is used.
+#[must_use]
+pub fn is_loopback(url: &str) -> bool {
+    canonical(url).is_some_and(|url| {
+        let host = url.host_str().unwrap_or_default();
+        host == LOCALHOST || host.parse().is_ok_and(|it: Ipv4Addr| it.is_loopback())
+    })
 }
 
 #[cfg(test)]
@@ -338,6 +346,7 @@ pub(crate) mod tests {
         map.nodes.get_mut(&NodeId(3)).unwrap().url = "http://10.0.0.3:3".to_owned();
         assert_eq!(map.others("http://localhost:1"), ["http://127.0.0.1:2"]);
         assert!(map.others("http://localhost:9").is_empty(), "a proxy");
+        assert!(map.others("http://10.0.0.3:3").is_empty(), "elsewhere");
     }
 
     #[test]

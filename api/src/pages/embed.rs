@@ -1,5 +1,6 @@
 //! `/embed/{id}` and `/oembed`: a player without scripts for other sites' frames, and its [oEmbed](https://oembed.com)
 //! description.
+use api_common::http::base_url::BaseUrl;
 use api_common::http::error::{ApiError, Code};
 use api_common::http::form::parameter;
 use api_common::http::response::escape_html;
@@ -14,7 +15,7 @@ use model::video::{VideoItem, details};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::json;
 
-use crate::pages::page::Content;
+use crate::pages::page::{Content, policy_sources};
 use crate::pages::share::{author_name, document, find_video, label, measures};
 use crate::service::app::App;
 use crate::service::call::{Call, admit};
@@ -31,7 +32,10 @@ pub(crate) async fn page(State(app): State<App>, head: Parts) -> Response {
     let player = async {
         let call = admit(&app, &head)?;
         let (reader, item) = find_embeddable(&call, &head.uri.to_string()).await?;
-        let hosts = format!("'self' {}/ {}/", call.base().as_str(), call.site().as_str());
+        let urls = [call.base().as_str(), call.site().as_str()];
+        let reached = BaseUrl::of_request(&head.uri, &head.headers, &call.origin);
+        let reached = reached.as_ref().map_or("", BaseUrl::as_str);
+        let hosts = format!("'self'{}", policy_sources(urls.into_iter(), reached));
         Ok::<_, ApiError>((
             hosts,
             escape_html(&labelled_title(&item)),

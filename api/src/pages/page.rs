@@ -193,7 +193,7 @@ pub(crate) fn render(
     let own_url = me.map_or("", |me| &me.url);
     let mut nodes = own.as_ref().map_or_else(Vec::new, |_| map.others(reached));
     nodes.retain(|url| url != own_url);
-    let mut policy = policy(&page.scripts, &nodes, &app.media_base(own));
+    let mut policy = policy(&page.scripts, reached, &nodes, &app.media_base(own.clone()));
     let html = page.html.replacen("{ownUrl}", &escape_html(own_url), 1);
     let mut html = html.replace("{nodes}", &nodes.join(" "));
     if let Some(root) = root {
@@ -273,15 +273,26 @@ fn complete_translation(english: &[u8], translation: &[u8]) -> serde_json::Resul
 
 /// The page may run only its own scripts, and talk only to this cluster. `lib/code.js` imports modules as blobs.
 /// `lib/push.js` needs the Trusted Types policy `worker` to register the service worker.
-fn policy(scripts: &str, nodes: &[String], media: &BaseUrl) -> String {
-    // With a slash at the end, a URL stands for all that begins with it.
+fn policy(scripts: &str, reached: &str, nodes: &[String], media: &BaseUrl) -> String {
     let hosts = nodes.iter().map(String::as_str).chain([media.as_str()]);
-    let hosts: String = hosts.map(|host| format!(" {host}/")).collect();
+    let hosts = policy_sources(hosts, reached);
     format!(
         "default-src 'none'; script-src 'self' blob: {scripts}; style-src 'self'; connect-src 'self'{hosts}; \
          img-src 'self'{hosts}; media-src 'self' blob:{hosts}; manifest-src 'self'; base-uri 'none'; \
          form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types worker"
     )
+}
+
+/// Returns the sources of a policy that allow all below `urls`, each after a space, for a page at `reached`.
+///
+/// A source cannot contain an IPv6 address. Unless `'self'` covers it, any host is allowed at that port and path.
+pub(super) fn policy_sources<'a>(urls: impl Iterator<Item = &'a str>, reached: &str) -> String {
+    let source = |url: &str| match url.split_once("://[").zip(url.split_once(']')) {
+        Some(_) if url == reached => String::new(),
+        Some(((scheme, _), (_, rest))) => format!(" {scheme}://*{rest}/"),
+        None => format!(" {url}/"),
+    };
+    urls.map(source).collect()
 }
 
 pub(super) fn file_response(
@@ -355,7 +366,14 @@ mod tests {
     #[test]
     fn the_policy_names_whole_nodes() {
         let media = BaseUrl::parse("https://cdn.example").unwrap();
-        let policy = policy("", &["http://a:1".to_owned()], &media);
+        let policy = policy("", "", &["http://a:1".to_owned()], &media);
         assert!(policy.contains("connect-src 'self' http://a:1/ https://cdn.example/;"));
+    }
+
+    #[test]
+    fn the_policy_has_no_ipv6_address() {
+        let own = "http://[fd00::1]:1";
+        let sources = policy_sources([own, "http://[fd00::2]:2/yin"].into_iter(), own);
+        assert_eq!(sources, " http://*:2/yin/");
     }
 }

@@ -107,6 +107,15 @@ pub struct Server {
 impl Server {
     /// Opens the directory, removes leftovers of an earlier run, creates the buckets and listens.
     pub async fn start(options: Options) -> Result<Self, Error> {
+        let listen = options.listen;
+        let listener = TcpListener::bind(listen)
+            .await
+            .map_err(|reason| Error::Listen { listen, reason })?;
+        Self::start_on(listener, options).await
+    }
+
+    /// Like [`Self::start`], with a `listener` that the caller has opened for `options.listen`.
+    pub async fn start_on(listener: TcpListener, options: Options) -> Result<Self, Error> {
         if options.access_key.is_empty() || options.secret_key.is_empty() {
             return Err(Error::NoKeys);
         }
@@ -140,9 +149,6 @@ impl Server {
         let service = builder.build();
 
         let listen = options.listen;
-        let listener = TcpListener::bind(listen)
-            .await
-            .map_err(|reason| Error::Listen { listen, reason })?;
         let addr = listener
             .local_addr()
             .map_err(|reason| Error::Listen { listen, reason })?;

@@ -29,7 +29,8 @@ const HEAD_BYTES: usize = 64;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Node {
-    address: SocketAddr,
+    /// Tried in this order.
+    addresses: Vec<SocketAddr>,
     host: HeaderValue,
 }
 
@@ -53,18 +54,18 @@ impl Node {
         } else {
             format!("{authority}:80")
         };
-        let address = place
+        let addresses = place
             .to_socket_addrs()
             .map_err(|error| format!("`{url}`: {error}"))?
-            .next()
-            .ok_or_else(|| format!("`{url}`: the host name does not resolve"))?;
+            .collect();
         let host = HeaderValue::try_from(authority).map_err(|error| format!("`{url}`: {error}"))?;
-        Ok(Self { address, host })
+        Ok(Self { addresses, host })
     }
 
     pub fn at(address: SocketAddr) -> Self {
         let host = HeaderValue::try_from(address.to_string()).expect("an address is a header");
-        Self { address, host }
+        let addresses = vec![address];
+        Self { addresses, host }
     }
 }
 
@@ -178,7 +179,7 @@ impl Client {
         {
             return Ok(());
         }
-        let stream = TcpStream::connect(self.node.address)
+        let stream = TcpStream::connect(&self.node.addresses[..])
             .await
             .map_err(broken)?;
         stream.set_nodelay(true).map_err(broken)?;

@@ -18,7 +18,6 @@ use futures_util::future::BoxFuture;
 use jobs::{Job, Progress, Spec};
 use model::cluster::acme::AcmeState;
 use raft::interface::Consistency;
-use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use transport::network::{HandlerFuture, PeerId, TrafficClass};
@@ -81,7 +80,7 @@ pub(crate) fn open(
 }
 
 /// Serves challenges and redirects on `https.redirect_listen`, if it is set, until `stop`.
-pub(crate) async fn serve_redirects(
+pub(crate) fn serve_redirects(
     config: &Config,
     https: Option<&Https>,
     tasks: &TaskTracker,
@@ -90,8 +89,8 @@ pub(crate) async fn serve_redirects(
     let Some((listen, https)) = config.https.redirect_listen.as_ref().zip(https) else {
         return Ok(());
     };
-    let listener = TcpListener::bind(listen.address)
-        .await
+    let listener = listen
+        .listen()
         .map_err(|error| with_remedy(&error, "--redirect-listen"));
     let listener =
         listener.with_context(|| format!("listening on {listen} (https.redirect_listen)"))?;

@@ -74,7 +74,7 @@ impl Request {
             directory: settings.directory.clone(),
             email: settings.email.clone().filter(|it| !it.is_empty()),
             profile: settings.profile().map(str::to_owned),
-            domains: domains.map(|it| it.to_ascii_lowercase()).collect(),
+            domains: domains.map(|it| canonical(it)).collect(),
         }
     }
 
@@ -192,6 +192,14 @@ impl Secrets {
 fn cipher(key: &SealKey) -> LessSafeKey {
     let key = UnboundKey::new(&CHACHA20_POLY1305, &key.0).expect("the key has 32 bytes");
     LessSafeKey::new(key)
+}
+
+/// Spells a name as CAs and certificates do. An IPv6 address has many spellings.
+fn canonical(name: &str) -> String {
+    match name.parse::<std::net::IpAddr>() {
+        Ok(address) => address.to_canonical().to_string(),
+        Err(_) => name.to_ascii_lowercase(),
+    }
 }
 
 #[cfg(test)]

@@ -42,13 +42,9 @@ impl OperatorPort {
     ///
     /// # Errors
     /// When the address is in use or not local, or the token is invalid.
-    pub(crate) async fn open(
-        table: &'static str,
-        listen: &HostPort,
-        file: PathBuf,
-    ) -> Result<Self> {
-        let listener = TcpListener::bind(listen.address)
-            .await
+    pub(crate) fn open(table: &'static str, listen: &HostPort, file: PathBuf) -> Result<Self> {
+        let listener = listen
+            .listen()
             .map_err(|error| with_remedy(&error, &format!("--{table}-listen")))
             .with_context(|| format!("listening on {listen} ({table}.listen)"))?;
         let address = listener

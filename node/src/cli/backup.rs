@@ -109,8 +109,8 @@ impl AccessArgs {
 impl BucketArgs {
     /// Returns the configuration file's settings, overridden by the flags.
     pub(crate) fn read(&self) -> Result<Config> {
-        let config = self.config.as_deref().map(Config::read).transpose()?;
-        let mut config = config.unwrap_or_default();
+        let config = self.config.as_deref().map(Config::read_without_addresses);
+        let mut config = config.transpose()?.unwrap_or_default();
         let s3 = &mut config.s3;
         if self.s3_endpoint.is_some() {
             s3.endpoint.clone_from(&self.s3_endpoint);

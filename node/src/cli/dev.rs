@@ -6,6 +6,7 @@ use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
 use yin_data::secrets;
 
+use crate::config::host_port::{HostPort, with_remedy};
 use crate::serve::signals;
 
 #[derive(Debug, Subcommand)]
@@ -36,16 +37,21 @@ pub(crate) async fn run_s3(flags: &DevS3Args) -> Result<()> {
             format!("set {name} (or {name}_FILE) to the key that clients will use")
         })
     };
-    let server = dev_s3::Server::start(dev_s3::Options {
+    let options = dev_s3::Options {
         listen: flags.listen,
         dir: flags.dir.clone(),
         access_key: secret("YIN_S3_ACCESS_KEY")?,
         secret_key: secret("YIN_S3_SECRET_KEY")?,
         buckets: flags.bucket.clone(),
         ..Default::default()
-    })
-    .await
-    .context("starting the S3 server")?;
+    };
+    let listener = HostPort::from(flags.listen)
+        .listen()
+        .map_err(|error| with_remedy(&error, "--listen"))
+        .with_context(|| format!("listening on {}", flags.listen))?;
+    let server = dev_s3::Server::start_on(listener, options)
+        .await
+        .context("starting the S3 server")?;
     tracing::info!(address = %server.addr, dir = %flags.dir.display(), "the S3 server is listening");
     signals::signalled().await;
     server.shutdown().await;

@@ -3,6 +3,7 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 use clap::Args;
+use model::id::NodeId;
 
 use crate::cli::backup::AccessArgs;
 use crate::config::host_port::HostPort;
@@ -22,6 +23,10 @@ pub(crate) struct RecoverArgs {
     /// The cluster address of a running node that this one does not know. May be repeated.
     #[arg(long, value_name = "HOST:PORT")]
     pub(crate) peer: Vec<HostPort>,
+    /// Continues without these nodes if this machine cannot send to them. If they are running voters, the cluster
+    /// splits in two.
+    #[arg(long, value_name = "ID", value_delimiter = ',')]
+    pub(crate) without: Vec<u64>,
     /// Continues even if a running node or the backup may have writes that cannot be fetched. Those writes are
     /// lost.
     #[arg(long)]
@@ -36,7 +41,8 @@ pub(crate) async fn run(flags: RecoverArgs) -> Result<()> {
         data: flags.data,
         dry_run: flags.dry_run,
         from: flags.from,
-        peers: flags.peer.iter().map(|peer| peer.address).collect(),
+        peers: flags.peer,
+        without: flags.without.into_iter().map(NodeId).collect(),
         force: flags.force,
     };
     recover::run(&options).await

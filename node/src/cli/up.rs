@@ -1,8 +1,9 @@
 //! `yin up`: runs a site on one machine, from an empty directory.
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
+use std::net::{Ipv6Addr, SocketAddr};
 
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
+use transport::socket;
 
 use crate::cli::local_site;
 use crate::config::flags::ServeArgs;
@@ -61,7 +62,7 @@ pub(crate) fn prepare(
         .context("--behind-proxy takes an IP address, a network such as 10.0.0.0/8, or no value")?;
     ensure!(
         !is_remote || !config.http.listen.address.ip().is_loopback(),
-        "that proxy cannot reach the loopback address: add --http-listen, for example 0.0.0.0:8080"
+        "that proxy cannot reach the loopback address: add --http-listen, for example :8080"
     );
     site::initialise(&config)?;
     Ok(config)
@@ -71,12 +72,7 @@ pub(crate) fn prepare(
 fn serve_domain(domain: String, flags: &mut ServeArgs) -> Result<()> {
     let file = flags.config.as_deref().map(Config::read).transpose()?;
     let file = file.unwrap_or_default();
-    // An IPv6 socket accepts IPv4 too.
-    let any = match TcpListener::bind((Ipv6Addr::UNSPECIFIED, 0)) {
-        Ok(_) => IpAddr::from(Ipv6Addr::UNSPECIFIED),
-        Err(_) => IpAddr::from(Ipv4Addr::UNSPECIFIED),
-    };
-    let on_port = |port| SocketAddr::new(any, port).into();
+    let on_port = |port| SocketAddr::new(socket::ANY, port).into();
     let listen = Some(file.http.listen).filter(|it| *it != HttpConfig::default().listen);
     let listen = (flags.http_listen).get_or_insert_with(|| listen.unwrap_or_else(|| on_port(443)));
     let port = match listen.address.port() {

@@ -1,17 +1,20 @@
 //! Socket addresses in settings, given as an IP address or a host name.
-use std::fmt;
 use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::str::FromStr;
+use std::{fmt, io};
 
 use serde::Deserialize;
+use tokio::net::TcpListener;
+use transport::socket;
 
-/// `HOST:PORT`, or `:PORT` for all interfaces, together with its resolved address. If a name has several
-/// addresses, the first IPv4 one is used.
+/// `HOST:PORT`, or `:PORT` for all interfaces, together with its resolved addresses.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub(crate) struct HostPort {
     text: String,
+    /// The address in use. For a name, it is the first of [`Self::addresses`] until [`Self::prefer`] changes it.
     pub(crate) address: SocketAddr,
+    addresses: Vec<SocketAddr>,
 }
 
 impl HostPort {
@@ -20,6 +23,26 @@ impl HostPort {
         let is_number = self.text.starts_with(':') || self.text.parse::<SocketAddr>().is_ok();
         (!is_number).then_some(self.text.as_str())
     }
+
+    /// Returns all its addresses, those of IPv4 first. There is at least one.
+    pub(crate) fn addresses(&self) -> &[SocketAddr] {
+        &self.addresses
+    }
+
+    /// Uses the first address that `works`, unless the current one does, or none.
+    pub(crate) fn prefer(&mut self, works: impl Fn(SocketAddr) -> bool) {
+        let mut all = [self.address].into_iter().chain(self.addresses.clone());
+        self.address = all.find(|it| works(*it)).unwrap_or(self.address);
+    }
+
+    /// Listens for TCP at the first address that this machine has.
+    ///
+    /// # Errors
+    /// Those of [`socket::tcp`].
+    pub(crate) fn listen(&self) -> io::Result<TcpListener> {
+        let own = self.addresses.iter().find(|it| socket::is_own(it.ip()));
+        TcpListener::from_std(socket::tcp(*own.unwrap_or(&self.address))?)
+    }
 }
 
 impl From<SocketAddr> for HostPort {
@@ -27,6 +50,7 @@ impl From<SocketAddr> for HostPort {
         Self {
             text: address.to_string(),
             address,
+            addresses: vec![address],
         }
     }
 }
@@ -36,19 +60,22 @@ impl FromStr for HostPort {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let full = if text.starts_with(':') {
-            format!("0.0.0.0{text}")
+            format!("[::]{text}")
         } else {
             text.to_owned()
         };
-        let found = full
-            .to_socket_addrs()
-            .map_err(|error| format!("cannot resolve {text:?} ({error}): specify HOST:PORT"))?;
-        let found: Vec<SocketAddr> = found.collect();
-        let first = found.iter().find(|it| it.is_ipv4()).or(found.first());
-        let address = first.ok_or_else(|| format!("{text:?} resolves to no address"))?;
+        let found = full.to_socket_addrs().map_err(|error| {
+            format!(
+                "cannot resolve {text:?} ({error}): specify HOST:PORT, or [ADDRESS]:PORT for IPv6"
+            )
+        })?;
+        let mut addresses: Vec<SocketAddr> = found.map(socket::canonical).collect();
+        addresses.sort_by_key(SocketAddr::is_ipv6);
+        let first = addresses.first();
         Ok(Self {
             text: text.to_owned(),
-            address: *address,
+            address: *first.ok_or_else(|| format!("{text:?} resolves to no address"))?,
+            addresses,
         })
     }
 }
@@ -68,7 +95,7 @@ impl fmt::Display for HostPort {
 }
 
 /// Adds the remedy to an error from opening a listening socket. `flag` chooses its address.
-pub(crate) fn with_remedy(error: &std::io::Error, flag: &str) -> anyhow::Error {
+pub(crate) fn with_remedy(error: &io::Error, flag: &str) -> anyhow::Error {
     use std::io::ErrorKind;
     let is_web = matches!(flag, "--http-listen" | "--redirect-listen");
     let remedy = match error.kind() {
@@ -96,9 +123,11 @@ mod tests {
         let all = read(":8080");
         assert_eq!(
             (all.address.to_string(), all.name()),
-            ("0.0.0.0:8080".to_owned(), None)
+            ("[::]:8080".to_owned(), None)
         );
         assert_eq!(read("[::1]:7001").name(), None);
+        let mapped = read("[::ffff:192.0.2.1]:7001");
+        assert_eq!(mapped.address.to_string(), "192.0.2.1:7001");
         let local = read("localhost:7001");
         assert_eq!(local.address.to_string(), "127.0.0.1:7001");
         assert_eq!(local.name(), Some("localhost:7001"));

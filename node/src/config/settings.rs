@@ -256,6 +256,20 @@ impl Config {
         })
     }
 
+    /// Like [`Self::read`], but ignores the sections with this node's addresses. A command that opens none of them
+    /// must also work when their names no longer resolve.
+    pub(crate) fn read_without_addresses(path: &Path) -> Result<Self> {
+        let text = std::fs::read_to_string(path)
+            .with_context(|| format!("reading the configuration {}", path.display()))?;
+        let context = || format!("parsing {}", path.display());
+        let mut file: toml::Table = toml::from_str(&text).with_context(context)?;
+        super::obsolete::remove(&mut file);
+        for section in ["http", "https", "cluster", "admin", "pprof"] {
+            file.remove(section);
+        }
+        file.try_into().with_context(context)
+    }
+
     /// Sets `budget`, and the settings that follow it.
     fn divide_memory(&mut self, cache_bytes_max: Option<usize>) -> Result<()> {
         let advice = "cannot find the memory limit: set `memory_bytes`";

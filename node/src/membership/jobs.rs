@@ -2,7 +2,7 @@
 //! leader, the membership plan. `node/wiring.rs` lists all jobs.
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::ready;
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -18,11 +18,10 @@ use raft::replica::Replica;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use transport::address::outbound_only;
-use transport::endpoint::Endpoint;
 use transport::network::{Error, Network, PeerId};
+use transport::socket;
 use yin_data::directory::DataDirectory;
 
-use crate::config::settings::ClusterConfig;
 use crate::membership::admission::{HELLO, HelloRequest, RETIRED, is_misplaced};
 use crate::membership::observer::Observer;
 use crate::membership::reachability::Reachability;
@@ -34,11 +33,8 @@ const CHECK_EVERY: Duration = Duration::from_millis(500);
 const CONFIRM_EVERY: Duration = Duration::from_secs(30);
 /// How often an outbound-only node has its address checked again.
 const RECHECK_EVERY: Duration = Duration::from_secs(5);
-/// How often a node resolves its own name, and the names in `cluster.join` while it sees no majority.
+/// How often a node resolves the names in `cluster.join` while it sees no majority.
 const LOOKUP_EVERY: Duration = Duration::from_secs(5);
-/// Consecutive lookups that must agree before a node moves to a new address. DNS responses may be inconsistent
-/// for a while.
-const MOVED_AFTER: u32 = 3;
 
 /// What the membership jobs share.
 #[derive(Clone)]
@@ -127,8 +123,8 @@ impl Membership {
             async move {
                 let mut result = Ok(());
                 for name in names.unwrap_or_default() {
-                    match tokio::net::lookup_host(&name).await {
-                        Ok(addresses) => gossip.add_seeds(addresses.collect()),
+                    match socket::resolve(&name).await {
+                        Ok(addresses) => gossip.add_seeds(addresses),
                         Err(error) => {
                             result =
                                 Err(error).context(format!("resolving {name} in cluster.join"));
@@ -319,77 +315,4 @@ impl Job for StoreAddresses {
             }
         })
     }
-}
-
-/// Resolves this node's advertised name, and triggers a restart when it points to a new address of this node.
-pub(crate) struct FollowOwnName {
-    name: String,
-    old: IpAddr,
-    /// Whether the name is also the listen address.
-    is_listened_at: bool,
-    endpoint: Arc<Endpoint>,
-    /// Consecutive lookups that returned only a new address.
-    elsewhere: u32,
-    moved: CancellationToken,
-}
-
-impl FollowOwnName {
-    /// Returns `None` if the node advertises an IP address. The job cancels `moved`.
-    pub(crate) fn job(
-        cluster: &ClusterConfig,
-        endpoint: Arc<Endpoint>,
-        moved: CancellationToken,
-    ) -> Option<Box<dyn Job>> {
-        let own = cluster.advertised();
-        Some(Box::new(Self {
-            name: own.name()?.to_owned(),
-            old: own.address.ip(),
-            is_listened_at: cluster.advertise.is_none(),
-            endpoint,
-            elsewhere: 0,
-            moved,
-        }))
-    }
-}
-
-impl Job for FollowOwnName {
-    fn spec(&self) -> Spec {
-        Spec::every_node("resolve-own-name").every(LOOKUP_EVERY)
-    }
-
-    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
-        Box::pin(async move {
-            let name = &self.name;
-            let old = self.old;
-            let found = tokio::net::lookup_host(name).await;
-            let found: Vec<SocketAddr> = found
-                .with_context(|| format!("resolving {name}"))?
-                .collect();
-            let mut new = None;
-            for address in found.iter().filter(|it| it.ip() != old) {
-                let is_here = if self.is_listened_at {
-                    can_listen_at(address.ip(), old)
-                } else {
-                    self.endpoint.node_at(*address).await == Ok(self.endpoint.me())
-                };
-                new = new.or(is_here.then_some(*address));
-            }
-            let has_moved = new.is_some() && found.iter().all(|it| it.ip() != old);
-            self.elsewhere = if has_moved { self.elsewhere + 1 } else { 0 };
-            if self.elsewhere == MOVED_AFTER {
-                tracing::warn!(
-                    name, %old, ?new,
-                    "this node's name resolves to a new address; restarting to use it"
-                );
-                self.moved.cancel();
-            }
-            Ok(Progress::Done)
-        })
-    }
-}
-
-/// Returns whether `new` is an address of this machine that other nodes can reach, if they could reach `old`.
-fn can_listen_at(new: IpAddr, old: IpAddr) -> bool {
-    let is_reached = old.is_loopback() || !new.is_loopback();
-    is_reached && UdpSocket::bind((new, 0)).is_ok()
 }

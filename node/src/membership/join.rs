@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use model::error::Rejection;
-use transport::endpoint::{Endpoint, Options};
+use transport::endpoint::Endpoint;
 use transport::identity::CertificateRequest;
 use transport::join::{JoinError, JoinGrant, JoinRequest};
 use transport::network::{Network as _, PeerId};
@@ -99,14 +99,9 @@ pub(crate) async fn replace(
         "this node's data is corrupt: it stops voting, and rejoins as a new learner"
     );
     let pending = begin(directory)?;
-    let endpoint = Endpoint::bind(Options {
-        // Not the cluster port: connections from peers could keep it in use after this endpoint is closed.
-        listen: SocketAddr::new(config.cluster.listen.address.ip(), 0),
-        advertise: config.cluster.advertise.as_ref().map(|it| it.address),
-        identity: old.for_transport(),
-        admission: None,
-    })
-    .context("opening the cluster endpoint")?;
+    // Not the cluster port: connections from peers could keep it in use after this endpoint is closed.
+    let endpoint =
+        Endpoint::for_requests(old.for_transport()).context("opening the cluster endpoint")?;
     let request = AdmissionRequest::Replace(ReplaceRequest {
         csr: pending.csr.0.clone(),
         incarnation: array(&pending.incarnation)?,

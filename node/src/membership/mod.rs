@@ -1,4 +1,5 @@
 //! Cluster membership: bootstrap, admission and rejoining of nodes, their certificates, and quorum recovery.
+pub(crate) mod address;
 pub(crate) mod admission;
 pub(crate) mod bootstrap;
 pub(crate) mod certificates;
@@ -10,6 +11,7 @@ pub(crate) mod observer;
 pub(crate) mod reachability;
 pub(crate) mod recover;
 pub(crate) mod seal;
+mod survey;
 
 #[cfg(test)]
 mod tests;

@@ -3,13 +3,11 @@
 //! The node first copies the log entries that it lacks from the backup and from running nodes. It then becomes the
 //! only voter, and starts a new timeline.
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use futures_util::future::join_all;
 use model::cluster::timeline::{self, Cause, StartTimeline};
 use model::cluster::{RetireNode, backup, secrets};
 use model::engine::command::{Operation, RequestId};
@@ -20,7 +18,7 @@ use raft::rebootstrap::ReplayTarget;
 use raft::replica::Replica;
 use storage::log::LogStore as _;
 use storage::state::StateStore;
-use transport::endpoint::{Endpoint, Options};
+use transport::endpoint::Endpoint;
 use transport::network::{Network as _, PeerId};
 use yin_backup::catalog::{Catalog, Moment};
 use yin_backup::latest::LOST_REVOCATIONS;
@@ -32,8 +30,10 @@ use yin_data::log_and_state::{LogAndState, OpenResult};
 use yin_data::open_files::OpenFiles;
 use yin_data::{log_and_state, random};
 
+use crate::config::host_port::HostPort;
 use crate::config::settings::Config;
 use crate::membership::certificates;
+use crate::membership::survey::Survey;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -45,7 +45,9 @@ pub(crate) struct RecoverOptions {
     /// The backup location. `None`: the one that the node's state names.
     pub(crate) from: Option<String>,
     /// Cluster addresses of running nodes that this node does not know.
-    pub(crate) peers: Vec<SocketAddr>,
+    pub(crate) peers: Vec<HostPort>,
+    /// Nodes to which this machine cannot send, and without which the operator wants to continue.
+    pub(crate) without: BTreeSet<NodeId>,
     /// Continue even if more recent writes exist that cannot be fetched.
     pub(crate) force: bool,
     pub(crate) access: BackupAccess,
@@ -60,26 +62,19 @@ struct Survivor<'a> {
     state: Arc<dyn StateStore>,
     /// Entries up to this one are known to be committed.
     committed: u64,
-    /// The addresses that were tried.
-    requested: BTreeSet<SocketAddr>,
-    /// The nodes that responded, with the extents of their logs if they told them.
-    running: BTreeMap<PeerId, Option<LogExtent>>,
+    survey: Survey,
 }
 
 /// Makes the stopped node of a data directory the only voter of its cluster, with the most recent data that can
 /// be reached.
 ///
 /// # Errors
-/// When the node is running or never voted, a majority of the voters responds, or more recent data exists but
-/// cannot be fetched.
+/// When the node is running or never voted, a majority of the voters responds, this machine cannot send to a member,
+/// or more recent data exists but cannot be fetched.
 pub(crate) async fn run(options: &RecoverOptions) -> Result<()> {
     let (directory, identity, stores) = open(options)?;
-    let endpoint = Endpoint::bind(Options {
-        listen: SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)),
-        advertise: Some(SocketAddr::from((Ipv4Addr::LOCALHOST, 1))),
-        identity: identity.for_transport(),
-        admission: None,
-    })?;
+    let endpoint = Endpoint::for_requests(identity.for_transport())
+        .context("opening a socket to look for running nodes")?;
     // Retired voters count too: their retirement may not be complete.
     let mut access = certificates::access(&stores.state.read()?.view, &BTreeMap::new())?;
     access.barred.clear();
@@ -91,8 +86,7 @@ pub(crate) async fn run(options: &RecoverOptions) -> Result<()> {
         committed: 0,
         state: stores.state.clone(),
         stores: stores.clone(),
-        requested: BTreeSet::new(),
-        running: BTreeMap::new(),
+        survey: Survey::default(),
     };
     let recovered = survivor.recover(&directory, &endpoint).await;
     endpoint.close().await;
@@ -161,7 +155,7 @@ impl Survivor<'_> {
         let members = self.find_running_nodes(endpoint).await?;
         self.check_seal_key(directory)?;
         let is_silent =
-            |node: &&NodeId| **node != me && !self.running.contains_key(&PeerId(node.0));
+            |node: &&NodeId| **node != me && !self.survey.running.contains_key(&PeerId(node.0));
         let silent = list(members.addresses.keys().filter(is_silent));
         // The last index is no guarantee: the lost nodes may have committed other entries in place of the latest
         // ones.
@@ -232,39 +226,18 @@ impl Survivor<'_> {
     }
 
     /// Asks the members that were not asked yet. Fails if a majority of the voters responds: it could elect a
-    /// leader, and the cluster would split in two.
+    /// leader, and the cluster would split in two. Fails too if a member could not be asked.
     async fn find_running_nodes(&mut self, endpoint: &Endpoint) -> Result<Members> {
         let members = quorum_recovery::members(&*self.stores.log, &self.state)
             .context("reading the members")?;
-        let others = members
-            .addresses
-            .iter()
-            .filter(|(node, _)| **node != self.me);
-        let stored = self
-            .identity
-            .other_nodes()
-            .into_iter()
-            .map(|(_, address)| address);
-        let named = self.options.peers.iter().copied();
-        let addresses = others
-            .map(|(_, address)| *address)
-            .chain(stored)
-            .chain(named);
-        let pending = addresses
-            .filter(|address| self.requested.insert(*address))
-            .map(async |address| {
-                let peer = endpoint
-                    .node_at(address)
-                    .await
-                    .ok()
-                    .filter(|peer| *peer != endpoint.me())?;
-                endpoint.set_address(peer, address);
-                Some((peer, peer::extent(endpoint, peer).await.ok()))
-            });
-        let responses = join_all(pending).await;
-        self.running.extend(responses.into_iter().flatten());
+        let stored = self.identity.other_nodes().into_iter();
+        let stored = stored.map(|(peer, address)| (NodeId(peer.0), address));
+        let mut others = Vec::from_iter(members.addresses.clone().into_iter().chain(stored));
+        others.retain(|(node, _)| *node != self.me);
+        let peers = &self.options.peers;
+        self.survey.ask(endpoint, &others, peers).await;
         let is_alive =
-            |node: &&NodeId| **node == self.me || self.running.contains_key(&PeerId(node.0));
+            |node: &&NodeId| **node == self.me || self.survey.running.contains_key(&PeerId(node.0));
         let alive = members.voters.iter().filter(is_alive).count();
         let voters = members.voters.len();
         // The only voter may be an old copy, for which the backup has more.
@@ -273,6 +246,8 @@ impl Survivor<'_> {
             "{alive} of {voters} voters are alive, including this one, so the quorum is intact: restart this node \
              with `yin serve`, and `yin retire` the lost nodes"
         );
+        self.survey
+            .check_complete(&others, peers, &self.options.without)?;
         Ok(members)
     }
 
@@ -308,6 +283,7 @@ impl Survivor<'_> {
         }
         // Running nodes may still archive what they have.
         let running = self
+            .survey
             .running
             .values()
             .flatten()
@@ -369,7 +345,7 @@ impl Survivor<'_> {
 
     /// Fetches the entries of the running node with the most recent log, if that is more recent than this one.
     async fn consult_running_nodes(&mut self, endpoint: &Endpoint) -> Result<()> {
-        for (node, extent) in &self.running {
+        for (node, extent) in &self.survey.running {
             match extent {
                 Some(its) => eprintln!(
                     "node {node} is running, and its log ends at entry {}, term {}",
@@ -384,6 +360,7 @@ impl Survivor<'_> {
         }
         let own = self.extent()?;
         let extents = self
+            .survey
             .running
             .iter()
             .filter_map(|(node, extent)| Some(((*extent)?, *node)));

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::Result;
 use api::edge::Edge;
 use api::edge::measurements::Measurement;
-use api::edge::nodes::{Availability, EdgeNode, NodeMap, UrlSource};
+use api::edge::nodes::{Availability, EdgeNode, NodeMap, UrlSource, is_loopback};
 use futures_util::future::{BoxFuture, join_all};
 use gossip::members::{MemberList, MemberView};
 use jobs::{Job, Progress, Spec};
@@ -124,7 +124,7 @@ impl Job for UpdateNodes {
 
     fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
         Box::pin(async move {
-            let mut nodes = node_map(&self.members.borrow_and_update());
+            let mut nodes = node_map(&self.members.borrow_and_update(), self.me);
             let members = self.replica.status().addresses;
             // A starting node may not have read the membership yet.
             keep_members(&mut nodes, &self.edge.nodes(), |id| {
@@ -184,12 +184,20 @@ impl Responder<RoundTripMessage, ()> for ClusterEdge {
     }
 }
 
-fn node_map(members: &MemberList) -> NodeMap {
-    let nodes = members.values();
+/// Omits the URL of a node that listens on the loopback interface of another machine than that of `me`.
+fn node_map(members: &MemberList, me: NodeId) -> NodeMap {
+    let own = members.get(&PeerId(me.0)).map(|it| it.address.ip());
+    let nodes = members.values().map(|member| {
+        let mut node = edge_node(member);
+        let ip = member.address.ip();
+        let is_elsewhere = !ip.is_loopback() && Some(ip) != own;
+        if is_elsewhere && node.url_source == UrlSource::Listening && is_loopback(&node.url) {
+            node.url.clear();
+        }
+        (NodeId(member.peer.0), node)
+    });
     NodeMap {
-        nodes: nodes
-            .map(|member| (NodeId(member.peer.0), edge_node(member)))
-            .collect(),
+        nodes: nodes.collect(),
     }
 }
 
@@ -274,7 +282,7 @@ mod tests {
             },
             round_trip: None,
         };
-        let map = node_map(&MemberList::from([(member.peer, member)]));
+        let map = node_map(&MemberList::from([(member.peer, member)]), NodeId(1));
         let node = &map.nodes[&NodeId(2)];
         assert_eq!(node.url, "https://two.example");
         node.availability

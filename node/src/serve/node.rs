@@ -41,6 +41,7 @@ use crate::config::host_port::with_remedy;
 use crate::config::memory_limit;
 use crate::config::operators;
 use crate::config::settings::Config;
+use crate::membership::address::OwnAddress;
 use crate::membership::admission::ClusterAdmission;
 use crate::membership::observer::Observer;
 use crate::membership::{bootstrap, leadership, recover};
@@ -63,7 +64,7 @@ pub(crate) enum ExitReason {
     Stopped,
     /// Its data is corrupt. A new start joins again as a learner.
     Corrupt,
-    /// Its name leads to another address now. A new start uses that address.
+    /// It has another address now. A new start uses that address.
     Moved,
 }
 
@@ -79,8 +80,8 @@ pub(crate) async fn run(mut config: Config) -> Result<ExitReason> {
     let run_count = RunCount::begin(&directory);
     let (https, acme) = acme::open(&config, &directory)?;
     // Take the ports before bootstrapping or joining a cluster.
-    let listener = TcpListener::bind(config.http.listen.address)
-        .await
+    let listener = config.http.listen.listen();
+    let listener = listener
         .map_err(|error| with_remedy(&error, "--http-listen"))
         .with_context(|| format!("listening for clients on {}", config.http.listen))?;
     let startup = Startup::begin(listener, &config.api, files.connections, https.clone())?;
@@ -91,15 +92,15 @@ pub(crate) async fn run(mut config: Config) -> Result<ExitReason> {
         ..NodeTasks::default()
     };
     let NodeTasks { tracker, stop, .. } = &tasks;
-    acme::serve_redirects(&config, https.as_ref(), tracker, stop).await?;
+    acme::serve_redirects(&config, https.as_ref(), tracker, stop)?;
     let admin_state =
         operator_ports::open(&config, &directory, &startup, metrics, tracker, stop).await;
     tasks.for_admin = vec![
         report::service(&admin_state),
         availability::service(&admin_state),
     ];
-    let (bucket, identity, stores) =
-        prepare::node(&mut config, files, &directory, &startup).await?;
+    let (bucket, identity, stores) = prepare::node(&config, files, &directory, &startup).await?;
+    tasks.own_address = OwnAddress::choose(&mut config.cluster, &identity);
     tasks.backups.access.moved_to = bucket.bucket.clone();
     startup.report("starting replication");
     let own_stores = stores.clone();
@@ -145,8 +146,9 @@ struct NodeTasks {
     retired: CancellationToken,
     /// Cancelled by a signal to stop.
     signalled: CancellationToken,
-    /// Cancelled when this node's name leads to another address.
+    /// Cancelled when this node has another address.
     moved: CancellationToken,
+    own_address: OwnAddress,
     /// Set when an operator drains this node.
     leave: watch::Sender<Option<Departure>>,
     /// Why the cluster does not accept this node at its address.
@@ -368,7 +370,7 @@ impl RunningNode {
     }
 
     /// Waits until this node has to leave: an operator drained it and load balancers had time to notice, it
-    /// was retired, or its name leads to another address.
+    /// was retired, or it has another address.
     async fn wait_for_exit_reason(&self) -> ExitReason {
         let mut leave = self.tasks.leave.subscribe();
         tokio::select! {

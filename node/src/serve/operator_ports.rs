@@ -57,7 +57,7 @@ pub(crate) async fn open(
                 Some(file) => file,
                 None => own_file(table, directory, startup).await?,
             };
-            OperatorPort::open(table, &settings.listen, token_file).await
+            OperatorPort::open(table, &settings.listen, token_file)
         };
         match opening.await {
             Ok(port) => {

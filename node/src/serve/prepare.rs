@@ -20,12 +20,12 @@ use crate::telemetry::logs::disk::DiskOptions;
 use crate::telemetry::logs::line;
 
 /// Opens the bucket, reads or gets the node's identity, and opens its stores. A new node joins here. A
-/// corrupt one joins again under a new id. It also completes the cluster addresses in `config`.
+/// corrupt one joins again under a new id.
 ///
 /// # Errors
 /// When a setting cannot work, this build is too old for the data, or the cluster rejects the node.
 pub(crate) async fn node(
-    config: &mut Config,
+    config: &Config,
     files: OpenFiles,
     directory: &Arc<DataDirectory>,
     startup: &Startup,
@@ -40,7 +40,7 @@ pub(crate) async fn node(
         tracing::warn!(kept = %aside.display(), "completed an interrupted change of identity");
     }
     let stored = directory.identity()?;
-    own_address::complete(&mut config.cluster, stored.as_ref())?;
+    own_address::check(&config.cluster, stored.as_ref())?;
     let (bucket, mut identity) = match stored {
         Some(identity) => {
             let local = || MonitoredBucket::open_local(&config.s3, directory);

@@ -88,7 +88,10 @@ pub(crate) async fn welcome(
 ) -> Result<()> {
     let scheme = if config.https.is_set() { "s" } else { "" };
     let url = config.api.public_url.clone();
-    let url = url.unwrap_or_else(|| format!("http{scheme}://{http}"));
+    let url = url.unwrap_or_else(|| match http.ip().is_unspecified() {
+        true => format!("http{scheme}://localhost:{}", http.port()),
+        false => format!("http{scheme}://{http}"),
+    });
     let mut text = format!("\nYour site is at {url}\n");
     // A node of a larger cluster must be able to start without a quorum.
     if config.cluster.join.is_empty() && replica.status().addresses.len() <= 1 {

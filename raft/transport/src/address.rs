@@ -7,6 +7,8 @@ use std::net::SocketAddr;
 
 use quinn::Connection;
 
+use crate::socket;
+
 /// Returns the address that the membership records for a node which cannot be dialled at `advertised`. It has port 0.
 #[must_use]
 pub fn outbound_only(advertised: SocketAddr) -> SocketAddr {
@@ -21,7 +23,5 @@ pub fn is_outbound_only(address: SocketAddr) -> bool {
 
 /// Returns the current address of the other end. A socket for IPv4 and IPv6 shows an IPv4 address as a mapped one.
 pub(crate) fn remote(connection: &Connection) -> SocketAddr {
-    let mut remote = connection.remote_address();
-    remote.set_ip(remote.ip().to_canonical());
-    remote
+    socket::canonical(connection.remote_address())
 }

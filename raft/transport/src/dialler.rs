@@ -1,11 +1,12 @@
 //! Opens connections, and checks which node responds.
-use std::net::SocketAddr;
+use std::io;
+use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::RwLock;
-use quinn::{ClientConfig, Connection, ConnectionError};
+use quinn::{ClientConfig, Connection, ConnectionError, EndpointConfig, TokioRuntime};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
@@ -17,12 +18,23 @@ use crate::counters::Counters;
 use crate::identity::{cluster_name, node_name};
 use crate::issuer::Credential;
 use crate::network::PeerId;
-use crate::tls;
+use crate::{socket, tls};
 
 /// Time limit for a handshake, enough to repeat several lost packets on a slow link.
 pub(crate) const DIAL_TIME: Duration = Duration::from_millis(1500);
 /// A peer's source address is dialled this much later than its advertised one, which is therefore preferred.
 const SOURCE_DELAY: Duration = Duration::from_millis(100);
+
+/// Why no node of this cluster was found at an address.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NoNode {
+    /// This machine cannot send there, so nothing is known about that address.
+    #[error("{0}")]
+    Unsent(String),
+    /// The packets were sent, but no node of this cluster responded.
+    #[error("{0}")]
+    Absent(String),
+}
 
 /// Why a dial gave no connection.
 pub(crate) struct DialFailure {
@@ -131,12 +143,16 @@ impl Dialler {
     /// Returns the node that responds at `address`, by its certificate. It can be this node.
     ///
     /// It dials from a new port, for which the peer's own packets cannot have opened a NAT or firewall.
-    pub(crate) async fn node_at(&self, address: SocketAddr) -> Result<PeerId, String> {
-        let bind = |own: SocketAddr| quinn::Endpoint::client(SocketAddr::new(own.ip(), 0));
-        let endpoint = self.endpoint.local_addr().and_then(bind);
-        let endpoint = endpoint.map_err(|error| error.to_string())?;
+    pub(crate) async fn node_at(&self, address: SocketAddr) -> Result<PeerId, NoNode> {
+        let unsent = |error| NoNode::Unsent(format!("cannot send to {address}: {error}"));
+        let own = self.endpoint.local_addr().map_err(unsent)?;
+        let (endpoint, socket) = client_endpoint(own.ip(), address).map_err(unsent)?;
         let connected = self.connect(&endpoint, address, None, Activity::Busy).await;
-        let (connection, proven) = connected.map_err(|failure| failure.reason)?;
+        if connected.is_err() {
+            // The route may have gone during the dial.
+            socket::check_sending(&socket, address).map_err(unsent)?;
+        }
+        let (connection, proven) = connected.map_err(|failure| NoNode::Absent(failure.reason))?;
         connection.close(close_codes::BYE, b"");
         Ok(proven.peer)
     }
@@ -168,7 +184,7 @@ impl Dialler {
         let mut config = self.config.read().clone();
         config.transport_config(tls::transport(activity));
         let connecting = endpoint
-            .connect_with(config, address, &name)
+            .connect_with(config, socket::canonical(address), &name)
             .map_err(|error| error.to_string())?;
         let connection = timeout(DIAL_TIME, connecting)
             .await
@@ -186,4 +202,20 @@ impl Dialler {
             }
         }
     }
+}
+
+/// Opens an endpoint at a new port of `own`, for one connection to `peer`. Returns it with a copy of its socket.
+///
+/// # Errors
+/// When the socket cannot be opened, or cannot send to `peer`.
+pub(crate) fn client_endpoint(
+    own: IpAddr,
+    peer: SocketAddr,
+) -> io::Result<(quinn::Endpoint, UdpSocket)> {
+    let socket = socket::udp(SocketAddr::new(own, 0))?;
+    socket::check_sending(&socket, peer)?;
+    let copy = socket.try_clone()?;
+    let runtime = Arc::new(TokioRuntime);
+    let endpoint = quinn::Endpoint::new(EndpointConfig::default(), None, socket, runtime)?;
+    Ok((endpoint, copy))
 }

@@ -5,7 +5,7 @@
 //! connections, and need no rule about which of them connects.
 use std::collections::BTreeSet;
 use std::io;
-use std::net::{SocketAddr, UdpSocket};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ use crate::close_codes;
 use crate::connection::PeerConnection;
 use crate::connection_pool::{ConnectionPool, PoolEntry};
 use crate::counters::Counters;
-use crate::dialler::Dialler;
+use crate::dialler::{Dialler, NoNode};
 use crate::frame::MESSAGE_BYTES_MAX;
 use crate::identity::NodeIdentity;
 use crate::issuer::Credential;
@@ -34,7 +34,7 @@ use crate::network::{
 use crate::relay::Trust;
 use crate::serve::{self, Serving};
 use crate::shared_stream::{StreamError, check_body_length};
-use crate::tls;
+use crate::{socket, tls};
 
 /// Messages to all addresses that may wait to be sent. Further ones are dropped.
 const MESSAGES_WAITING: usize = 256;
@@ -52,10 +52,10 @@ const CLOSE_TIME: Duration = Duration::from_secs(1);
 
 /// Settings of an endpoint.
 pub struct Options {
-    /// The UDP address to listen on. Port 0 picks a free port.
+    /// The UDP address to listen on; see [`socket::udp`]. Port 0 picks a free port.
     pub listen: SocketAddr,
     /// The address at which other nodes reach this one, if not `listen`. Port 0 means the listening
-    /// port. Required when `listen` is an unspecified address such as `0.0.0.0`.
+    /// port. Required when `listen` is an unspecified address such as `[::]`.
     pub advertise: Option<SocketAddr>,
     pub identity: NodeIdentity,
     /// Decides whether to admit joining nodes. Without it, they must retry later.
@@ -113,7 +113,7 @@ impl Endpoint {
             address: options.listen,
             source,
         };
-        let socket = UdpSocket::bind(options.listen).map_err(socket_error)?;
+        let socket = socket::udp(options.listen).map_err(socket_error)?;
         let bound = socket.local_addr().map_err(socket_error)?;
         let address = advertised(bound, options.advertise)?;
         let endpoint = quinn::Endpoint::new(
@@ -153,6 +153,20 @@ impl Endpoint {
         Ok(Arc::new(Endpoint { shared }))
     }
 
+    /// Opens an endpoint for a process that only sends requests, to peers of either family.
+    ///
+    /// # Errors
+    /// See [`BindError`].
+    pub fn for_requests(identity: NodeIdentity) -> Result<Arc<Endpoint>, BindError> {
+        Self::bind(Options {
+            listen: SocketAddr::new(socket::ANY, 0),
+            // No peer learns this address.
+            advertise: Some(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))),
+            identity,
+            admission: None,
+        })
+    }
+
     /// Returns the number of open or closing connections, in both directions.
     pub fn connections(&self) -> usize {
         self.shared.dialler.endpoint.open_connections()
@@ -162,7 +176,7 @@ impl Endpoint {
     ///
     /// # Errors
     /// The reason why no node of this cluster was found there.
-    pub async fn node_at(&self, address: SocketAddr) -> Result<PeerId, String> {
+    pub async fn node_at(&self, address: SocketAddr) -> Result<PeerId, NoNode> {
         if address == self.shared.address {
             return Ok(self.me());
         }

@@ -3,7 +3,7 @@
 //! It uses one connection and one stream. The request is the version byte and a [`JoinRequest`]; the response
 //! is the version byte, a code and a body. The new node trusts only the CA or issuer that its token names. The
 //! cluster authenticates the new node by the token's secret.
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,12 +18,13 @@ use serde::{Deserialize, Deserializer, Serialize};
 use sha2::{Digest as _, Sha256};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
-use crate::close_codes;
+use crate::dialler::client_endpoint;
 use crate::identity::{self, cluster_of, peer_of};
 use crate::issuer::Credential;
 use crate::network::{HandlerFuture, PeerId};
 use crate::tls::{self, ServerVerifier};
 use crate::token::PlainJoinToken;
+use crate::{close_codes, socket};
 
 /// Longest grant. It lists every node of the cluster.
 const GRANT_BYTES_MAX: usize = 1 << 20;
@@ -222,7 +223,7 @@ async fn request_grant(
 
 /// Dials the addresses of a host name in turn, until one responds.
 async fn dial(address: &str, token: &PlainJoinToken) -> Result<Connection, AttemptError> {
-    let resolved = tokio::net::lookup_host(address).await;
+    let resolved = socket::resolve(address).await;
     let resolved = resolved.map_err(|error| {
         AttemptError::Temporary(format!("the name cannot be resolved: {error}"))
     })?;
@@ -243,12 +244,8 @@ async fn dial_at(
 ) -> Result<Connection, AttemptError> {
     let temporary = |error: String| AttemptError::Temporary(error);
     let pinned = Arc::new(PinnedCa::new(token.anchor));
-    let local = if remote.is_ipv6() {
-        SocketAddr::from((Ipv6Addr::UNSPECIFIED, 0))
-    } else {
-        SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0))
-    };
-    let endpoint = quinn::Endpoint::client(local).map_err(|error| temporary(error.to_string()))?;
+    let (endpoint, _) = client_endpoint(socket::ANY, remote)
+        .map_err(|error| temporary(format!("cannot send to {remote}: {error}")))?;
     let config = client_config(pinned.clone()).map_err(temporary)?;
     let connecting = endpoint
         .connect_with(config, remote, ANY_NODE)

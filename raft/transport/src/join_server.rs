@@ -90,7 +90,7 @@ pub(crate) async fn serve(shared: &EndpointState, connection: Connection) {
         );
         return;
     };
-    let address = connection.remote_address();
+    let address = crate::address::remote(&connection);
     match timeout(JOIN_TIME, respond(shared, &connection)).await {
         Ok(Ok(())) => tracing::debug!(%address, "responded to a join request"),
         Ok(Err(reason)) => tracing::warn!(%address, reason, "join aborted"),

@@ -19,6 +19,7 @@ pub mod order;
 pub mod proof;
 pub mod relay;
 pub mod rpc;
+pub mod socket;
 pub mod tls;
 pub mod token;
 
@@ -35,3 +36,5 @@ mod serve;
 mod shared_stream;
 mod transfer;
 mod writer;
+
+pub use dialler::NoNode;

@@ -39,7 +39,9 @@ fn network(text: &str) -> Result<IpNet, String> {
         .parse()
         .map_err(|_| format!("{text} is neither an address nor a network such as 10.0.0.0/8"))?;
     let host = IpNet::from(address);
-    let Some(bits) = bits else { return Ok(host) };
+    let Some(bits) = bits else {
+        return Ok(address.to_canonical().into());
+    };
     let most = host.max_prefix_len();
     bits.parse()
         .ok()

@@ -23,8 +23,9 @@ use crate::admin::area::AdminArea;
 use crate::admin::context::{AdminContext, AdminState};
 use crate::admin::{community, erasure};
 use crate::config::settings::Config;
+use crate::membership::address::FollowOwnName;
 use crate::membership::certificates::{RenewCertificate, UpdateAccess};
-use crate::membership::jobs::{ConfirmAddress, FollowOwnName, Membership, StoreAddresses};
+use crate::membership::jobs::{ConfirmAddress, Membership, StoreAddresses};
 use crate::membership::leadership::PlaceLeader;
 use crate::membership::reachability::Reachability;
 use crate::membership::seal::{NewKeys, SealExchange};
@@ -158,11 +159,9 @@ impl RunningNode {
     fn jobs(&self, config: &Config, http: SocketAddr, http_api: &HttpApi) -> Vec<Box<dyn Job>> {
         let me = NodeId(self.identity.node);
         let replica = || self.replica.clone();
-        let endpoint = || self.endpoint.clone();
         let membership = || self.membership();
         let feeds = || http_api.feeds.clone();
         let mut jobs = vec![
-            ConfirmAddress::job(membership()),
             StoreAddresses::job(membership()),
             membership().store_level(),
             membership().watch_members(),
@@ -209,8 +208,7 @@ impl RunningNode {
         jobs.push(community::metrics_job(replica()));
         let acme = self.tasks.acme.iter();
         jobs.extend(acme.flat_map(|it| it.jobs(&self.services.admission)));
-        let moved = self.tasks.moved.clone();
-        jobs.extend(FollowOwnName::job(&config.cluster, endpoint(), moved));
+        jobs.extend(self.address_jobs(config));
         jobs
     }
 
@@ -226,6 +224,18 @@ impl RunningNode {
         jobs.push(corrupt::job(integrity, self.network.clone(), members()));
         jobs.extend(self.bucket.local.as_ref().and_then(|it| it.job()));
         jobs
+    }
+
+    fn address_jobs(&self, config: &Config) -> impl Iterator<Item = Box<dyn Job>> {
+        let own = &self.tasks.own_address;
+        let moved = || self.tasks.moved.clone();
+        let jobs = [
+            // A sole voter would record its loopback address in the membership.
+            (!own.is_waiting()).then(|| ConfirmAddress::job(self.membership())),
+            own.job(self.address.ip(), self.directory.clone(), moved()),
+            FollowOwnName::job(&config.cluster, self.endpoint.clone(), moved()),
+        ];
+        jobs.into_iter().flatten()
     }
 
     fn key_jobs(&self) -> [Box<dyn Job>; 4] {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::time::{Instant, timeout};
+use transport::NoNode;
 use transport::network::{Network as _, PeerId};
 
 use crate::support::*;
@@ -68,7 +69,12 @@ async fn a_node_that_claims_an_address_does_not_get_its_messages() {
     assert_eq!(bounded(found(two.local_addr())).await, Ok(PeerId(2)));
     assert_eq!(bounded(found(one.local_addr())).await, Ok(PeerId(1)));
     let nobody = UdpSocket::bind(LOOPBACK).unwrap().local_addr().unwrap();
-    assert!(bounded(found(nobody)).await.is_err());
+    let absent = bounded(found(nobody)).await;
+    assert!(matches!(absent, Err(NoNode::Absent(_))), "{absent:?}");
+    let unsent = bounded(found("[::1]:1".parse().unwrap())).await;
+    assert!(matches!(unsent, Err(NoNode::Unsent(_))), "{unsent:?}");
+    let mapped = format!("[::ffff:127.0.0.1]:{}", two.local_addr().port());
+    assert_eq!(bounded(found(mapped.parse().unwrap())).await, Ok(PeerId(2)));
 }
 
 #[tokio::test]
