@@ -135,10 +135,11 @@ test-long: long-deps docs release
 		tests/scripts/chart-check.sh --pods "$$CARGO_TARGET_DIR/debug/yin" && \
 		unshare --net tests/clients/distance.py --yin "$$CARGO_TARGET_DIR/release/yin" && \
 		unshare --net tests/clients/edge.py --yin "$$CARGO_TARGET_DIR/release/yin" && \
+		unshare --net tests/clients/families.py --yin "$$CARGO_TARGET_DIR/release/yin" && \
 		$(MAKE) chaos BINARY="$$CARGO_TARGET_DIR/release/yin" PROFILE=grey SECONDS=300 $(BUDGET_RUN) && \
 		$(MAKE) chaos BINARY="$$CARGO_TARGET_DIR/release/yin" PROFILE=nat NODES=4 SECONDS=80 $(BUDGET_RUN) && \
 		$(MAKE) chaos-profiles test-debian; \
-		else echo "SKIPPED server-test.sh, the chart's pods, distance.py, edge.py, the chaos runs and test-debian: they need root"; fi
+		else echo "SKIPPED server-test.sh, the chart's pods, distance.py, edge.py, families.py, the chaos runs and test-debian: they need root"; fi
 
 test-debian:
 	@tests/scripts/fresh-debian.sh $(SUITE)

@@ -160,7 +160,8 @@ class Cluster(Servers):
 
     def start_all(self):
         self.start_s3()
-        until("the S3 server", lambda: socket.create_connection(self.s3.split(":"), 1).close() or True)
+        s3 = urllib.parse.urlsplit(f"//{self.s3}")
+        until("the S3 server", lambda: socket.create_connection((s3.hostname, s3.port), 1).close() or True)
         self.admin("init", 0)
         for node in range(self.started):
             joins = self.join_flags() if node else []

@@ -1,7 +1,8 @@
 //! Finds free loopback addresses for the servers that tests start as processes.
+use std::cell::Cell;
 use std::collections::VecDeque;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
 use std::ops::RangeInclusive;
 use std::sync::LazyLock;
 
@@ -16,7 +17,32 @@ const FIRST: u16 = 10_240;
 /// Ports are claimed in blocks of so many.
 const BLOCK: usize = 32;
 
-/// Returns an address on 127.0.0.1 that is free for TCP and UDP now, with a port that the kernel
+thread_local! {
+    /// The IP address of the results of [`free_address`].
+    static LOOPBACK: Cell<IpAddr> = const { Cell::new(IpAddr::V4(Ipv4Addr::LOCALHOST)) };
+}
+
+/// Undoes [`prefer_ipv6`] when it is dropped.
+#[must_use = "the test returns to IPv4 when this is dropped"]
+pub struct OnIpv6(IpAddr);
+
+impl Drop for OnIpv6 {
+    fn drop(&mut self) {
+        LOOPBACK.set(self.0);
+    }
+}
+
+/// Puts the servers that this thread's test creates on `[::1]`, if the machine has that address, and prints the choice.
+pub fn prefer_ipv6() -> OnIpv6 {
+    let before = OnIpv6(LOOPBACK.get());
+    if UdpSocket::bind((Ipv6Addr::LOCALHOST, 0)).is_ok() {
+        LOOPBACK.set(Ipv6Addr::LOCALHOST.into());
+    }
+    eprintln!("this test prefers IPv6, and runs on {}", LOOPBACK.get());
+    before
+}
+
+/// Returns an address on 127.0.0.1, or after [`prefer_ipv6`] on `[::1]`, that is free for TCP and UDP now, with a port that the kernel
 /// never gives to an outgoing connection.
 ///
 /// The kernel picks a port for each outgoing connection from a fixed range. Such a port may be
@@ -58,7 +84,7 @@ impl PortPool {
     fn next_free(&mut self) -> io::Result<SocketAddr> {
         loop {
             while let Some(port) = self.left.pop_front() {
-                let address = on_loopback(port);
+                let address = SocketAddr::new(LOOPBACK.get(), port);
                 if is_free(&address) {
                     return Ok(address);
                 }

@@ -182,6 +182,7 @@ async fn slow_certificates_renew_themselves_and_old_ones_are_rejected() {
 
 #[tokio::test]
 async fn slow_join_tokens_admit_one_node_are_listed_and_withdrawn() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster = Cluster::start(1).await;
     wait::until("the feature level to rise", TIMEOUT, || async {
         let status = cluster.nodes[0].query("status").ok()?;

@@ -18,6 +18,7 @@ fn rounds() -> usize {
 
 #[tokio::test]
 async fn slow_kill_the_leader_then_each_in_turn_under_load() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster = Cluster::start_with_defaults(3, "", |_, _| {}).await;
     let mut gaps = [Vec::new(), Vec::new()];
     for round in 0..rounds() {

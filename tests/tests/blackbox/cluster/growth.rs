@@ -9,6 +9,7 @@ use crate::load::Load;
 
 #[tokio::test]
 async fn story_a_fourth_node_joins_under_load() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster = Cluster::start(3).await;
     let mut load = Load::begin(&cluster, "growth").await;
     let fourth = cluster.add();
@@ -26,6 +27,7 @@ async fn story_a_fourth_node_joins_under_load() {
 
 #[tokio::test]
 async fn slow_outsiders_do_not_get_in() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster = Cluster::start(1).await;
     let mut wrong_secret: PlainJoinToken = cluster.token.parse().expect("a token");
     wrong_secret.secret[0] ^= 1;
@@ -63,6 +65,7 @@ async fn slow_outsiders_do_not_get_in() {
 /// The cluster remembers a rejected request, so the next try has to be a new one.
 #[tokio::test]
 async fn slow_a_node_that_was_rejected_joins_with_a_new_token() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster = Cluster::start(1).await;
     let data = path(&cluster.nodes[0].data).to_owned();
     let token = || {

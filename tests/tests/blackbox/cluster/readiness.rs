@@ -34,6 +34,7 @@ async fn respond(node: &Node, request: &str) -> Option<u16> {
 
 #[tokio::test]
 async fn slow_the_exit_code_of_status_reports_whether_all_is_well() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster = Cluster::start(3).await;
     let client = cluster.nodes[0].client();
     let author = client.register("author").await;
@@ -81,6 +82,7 @@ async fn slow_the_exit_code_of_status_reports_whether_all_is_well() {
 /// Gossip forgets a dead node after a while. A node that has just started never heard of it.
 #[tokio::test]
 async fn slow_a_dead_member_is_named_even_if_gossip_does_not_know_it() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster = Cluster::start(2).await;
     cluster.kill(1);
     cluster.kill(0);
@@ -99,6 +101,7 @@ async fn slow_a_dead_member_is_named_even_if_gossip_does_not_know_it() {
 /// not each time.
 #[tokio::test]
 async fn a_stopping_node_serves_until_balancers_have_noticed() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster = Cluster::start_configured(1, "[http]\ndrain_s = 2\n").await;
     for _ in 0..5 {
         let mut process = cluster.nodes[0].process.take().expect("it runs");

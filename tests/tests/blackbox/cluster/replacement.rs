@@ -94,6 +94,7 @@ async fn slow_three_machines_are_replaced_one_after_the_other() {
 /// All containers come back with new addresses, which are in the configuration.
 #[tokio::test]
 async fn slow_a_cluster_whose_machines_all_got_new_addresses_finds_itself_again() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster = Cluster::start(3).await;
     let old = cluster.nodes[0].client().register("anna").await;
     for n in 0..3 {
@@ -126,6 +127,7 @@ async fn slow_a_cluster_whose_machines_all_got_new_addresses_finds_itself_again(
 /// Kubernetes and Docker give the addresses of ended containers to the next ones, in any order.
 #[tokio::test]
 async fn slow_nodes_that_got_the_addresses_of_each_other_find_each_other() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster = Cluster::start(3).await;
     // First all three move on by one. Then two swap.
     for from in [[1, 2, 0], [1, 0, 2]] {
@@ -224,6 +226,7 @@ async fn slow_a_node_follows_its_name_to_another_address() {
 /// A node is gone for good, and its address is unused.
 #[tokio::test]
 async fn slow_a_dead_node_is_retired_by_one_command() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster = Cluster::start(3).await;
     cluster.kill(2);
     let node = &cluster.nodes[0];
@@ -374,6 +377,7 @@ pub(crate) fn is_warned(status: &Value, of: &str) -> bool {
 /// The same configuration was copied to all machines.
 #[tokio::test]
 async fn slow_a_copied_address_is_rejected_and_an_undialable_node_serves_without_a_vote() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster = Cluster::start(2).await;
     let taken = cluster.nodes[0].cluster.to_string();
     let nowhere = free_address().expect("a free port").to_string();
@@ -424,6 +428,7 @@ async fn slow_a_copied_address_is_rejected_and_an_undialable_node_serves_without
 /// Two of three machines are gone for good.
 #[tokio::test]
 async fn slow_a_cluster_continues_from_its_last_survivor() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster = Cluster::start(3).await;
     let anna = cluster.nodes[0].client().register("anna").await;
     let recover = words(&["recover", "--data", path(&cluster.nodes[2].data)]);
@@ -446,6 +451,13 @@ async fn slow_a_cluster_continues_from_its_last_survivor() {
         cluster.kill(n);
     }
     std::fs::remove_dir_all(&cluster.nodes[0].data).expect("the disk is lost");
+    // Nothing can be sent to the broadcast address, so its silence proves nothing.
+    let unasked = words(&["--peer", "255.255.255.255:7001", "--force"]);
+    let (status, _, errors) = run(&[&recover[..], &unasked].concat());
+    assert!(
+        !status.success() && errors.contains("could not be asked"),
+        "{errors}"
+    );
     let requested = [&recover[..], &words(&["--dry-run"])].concat();
     let (status, output, before) = run(&requested);
     assert!(status.success(), "{output}{before}");
@@ -493,6 +505,7 @@ async fn slow_a_cluster_continues_from_its_last_survivor() {
 /// An autoscaler removes a node, and its disk with it.
 #[tokio::test]
 async fn slow_a_node_without_a_vote_can_retire_itself_after_its_drain() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster = Cluster::start(1).await;
     let n = cluster.add_with(&["--may-vote", "false"]);
     cluster.nodes[n].ready().await;

@@ -80,6 +80,7 @@ fn copy(from: &Path, to: &Path) {
 /// messages, but one of them is only an old copy.
 #[tokio::test]
 async fn slow_an_older_copy_of_a_node_loses_no_acknowledged_message() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let mut talk = ChatFixture::start().await;
     let kept = talk.cluster.dir.path().join("copy");
     talk.cluster.stop(2).await;

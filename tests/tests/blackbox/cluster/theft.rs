@@ -323,6 +323,7 @@ async fn slow_a_revocation_survives_the_leaders_death_and_an_offline_voter_retur
 
 #[tokio::test]
 async fn slow_recovery_needs_the_current_seal_key() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster = Cluster::start(1).await;
     let data = cluster.nodes[0].data.clone();
     let read = || std::fs::read(data.join("seal.json")).unwrap();

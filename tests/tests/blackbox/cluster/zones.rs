@@ -24,6 +24,7 @@ fn is_reported(status: &Value, reason: &str) -> bool {
 
 #[tokio::test]
 async fn slow_each_zone_gets_a_vote_and_any_one_may_be_lost() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     // A new zone gets a vote once it was there for three seconds.
     let mut cluster = Cluster::start_configured(1, "[cluster]\nreplace_after_s = 3\n").await;
     // It joined without a zone, and gets one later.

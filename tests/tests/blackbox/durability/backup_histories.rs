@@ -38,6 +38,7 @@ fn restore<'a>(from: &'a str, data: &'a Path) -> Vec<&'a str> {
 
 #[tokio::test]
 async fn slow_a_copy_of_a_cluster_is_kept_out_and_both_alert() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster = Cluster::start(1).await;
     let dir = cluster.dir.path().to_owned();
     let data = cluster.nodes[0].data.clone();
@@ -138,6 +139,7 @@ async fn restores_the_owner(cluster: &Cluster, location: &Path, anna: &Login, be
 
 #[tokio::test]
 async fn slow_a_recovery_fetches_what_the_backup_and_a_learner_have() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster = Cluster::start(3).await;
     let learner = cluster.add_with(&["--may-vote", "false"]);
     cluster.nodes[learner].ready().await;
@@ -220,6 +222,7 @@ async fn use_second_server(cluster: &Cluster, key: &Path) -> S3 {
 
 #[tokio::test]
 async fn slow_an_encrypted_backup_on_a_second_server_outlives_the_first() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster = Cluster::start(1).await;
     let dir = cluster.dir.path().to_owned();
     let key = dir.join("key");

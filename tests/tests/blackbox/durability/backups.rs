@@ -104,6 +104,7 @@ fn files_in(folder: &str, all: &[PathBuf]) -> Vec<PathBuf> {
 
 #[tokio::test]
 async fn story_a_backup_under_load_is_restored_at_a_chosen_entry() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let cluster = Cluster::start(1).await;
     let old = &cluster.nodes[0];
     let client = old.client();
@@ -395,6 +396,7 @@ async fn slow_a_backup_that_is_interrupted_is_marked_and_never_restored() {
 
 #[tokio::test]
 async fn slow_scheduled_backups_are_tried_and_old_ones_deleted() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let cluster = Cluster::start(1).await;
     let node = &cluster.nodes[0];
     has_risen(node).await;
@@ -448,6 +450,7 @@ pub(crate) async fn plays(node: &Node) {
 
 #[tokio::test]
 async fn slow_videos_are_restored_and_one_old_disk_is_enough() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster = Cluster::start(1).await;
     let client = cluster.nodes[0].client();
     let [anna, ben] = [client.register("anna").await, client.register("ben").await];

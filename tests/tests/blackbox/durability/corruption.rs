@@ -176,6 +176,7 @@ fn middle_of_the_log(data: &Path) -> (PathBuf, u64) {
 
 #[tokio::test]
 async fn slow_one_flipped_bit_in_the_log_costs_the_vote_not_the_data() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster = Cluster::start(3).await;
     let mut load = Load::begin(&cluster, "flip").await;
     wait::until("fifty acknowledged writes", TIMEOUT, || async {
@@ -216,6 +217,7 @@ async fn slow_one_flipped_bit_in_the_log_costs_the_vote_not_the_data() {
 
 #[tokio::test]
 async fn slow_a_wiped_or_foreign_directory_is_rejected() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster = Cluster::start(3).await;
     cluster.kill(2);
     std::fs::remove_dir_all(cluster.nodes[2].data.join("log")).expect("wiped");

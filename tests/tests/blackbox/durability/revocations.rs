@@ -12,6 +12,7 @@ use crate::operations::config::has_risen;
 #[tokio::test]
 #[rustfmt::skip]
 async fn slow_a_secured_account_and_a_private_video_stay_so_after_a_restore() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let cluster = Cluster::start_configured(1, "[media]\njobs_max = 0\n").await;
     let old = &cluster.nodes[0];
     let place = cluster.dir.path().join("backups");

@@ -98,6 +98,7 @@ fn assert_shown(data: &Path, load: &Load) {
 
 #[tokio::test]
 async fn slow_a_corrupt_counter_is_found() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster = Cluster::start(1).await;
     let mut load = Load::begin(&cluster, "verify").await;
     let client = cluster.nodes[0].client();

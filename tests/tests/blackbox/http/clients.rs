@@ -142,6 +142,7 @@ async fn slow_links_begin_with_the_address_that_clients_of_a_proxy_use() {
 /// httpx gives up after 5 s without a byte.
 #[tokio::test]
 async fn a_long_poll_does_not_outlast_its_client() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let cluster = Cluster::start(1).await;
     let client = cluster.nodes[0].client();
     let anna = client.register("anna").await;
@@ -173,6 +174,7 @@ async fn a_long_poll_does_not_outlast_its_client() {
 /// outage fails requests.
 #[tokio::test]
 async fn slow_a_bucket_that_restarts_costs_no_upload_and_no_player() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster = Cluster::start_configured(1, "media_cache_bytes = 0\n").await;
     let client = cluster.nodes[0].client();
     let login = client.register("oscar").await;

@@ -69,6 +69,7 @@ fn ok(body: &Value) -> &Value {
 
 #[tokio::test]
 async fn story_every_request_at_another_node() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let cluster = Cluster::start(3).await;
     check(&cluster, 0).await;
     cluster.verify().await;

@@ -2,10 +2,12 @@
 use std::time::Duration;
 
 use harness::client::{Client, expect_response};
+use harness::process::{path, words};
 use harness::wait::{self, TIMEOUT};
 use reqwest::Method;
 use serde_json::Value;
 use tests::cluster::Cluster;
+use tests::process::run;
 
 /// A dead node is named no longer than this, and a new one is named after this time.
 const KNOWN_TIMEOUT: Duration = Duration::from_secs(30);
@@ -45,6 +47,7 @@ async fn report(client: &Client, times: &'static str) {
 
 #[tokio::test]
 async fn slow_every_node_names_the_living_ones_and_what_clients_measured_counts() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster = Cluster::start(3).await;
     let clients = cluster.clients();
     for client in &clients {
@@ -118,6 +121,7 @@ async fn slow_nodes_without_a_public_address_stay_private() {
 
 #[tokio::test]
 async fn slow_a_cut_off_node_names_the_others_and_claims_no_lag_even_after_a_restart() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster = Cluster::start(2).await;
     let other = cluster.nodes[0].url();
     let client = cluster.nodes[1].client();
@@ -146,7 +150,15 @@ async fn slow_a_cut_off_node_names_the_others_and_claims_no_lag_even_after_a_res
         assert_eq!(list["nodes"][0]["url"], other);
         assert!(list["nodes"][1]["lag_entries"].is_null(), "{list}");
         let page = wait::until("the page", TIMEOUT, || text("/")).await;
+        let response = client.raw(Method::GET, "/").send().await.expect("the page");
+        let policy = &response.headers()["content-security-policy"];
+        let policy = policy.to_str().expect("text");
+        // Browsers ignore a source with an IPv6 address.
+        let source = other.replace("[::1]", "*");
+        assert!(policy.contains(&format!(" {source}/")), "{policy}");
         assert!(page.contains(&format!(r#"name="yin-nodes" content="{other}""#)));
+        let (_, printed, _) = run(&words(&["status", "--data", path(&cluster.nodes[1].data)]));
+        assert!(printed.contains("none: no quorum"), "{printed}");
         let status = cluster.nodes[1].admin("status").expect("a status");
         let is_stale = status["staleness_ms"].as_u64().map(|ms| ms > 1_000);
         assert_eq!(is_stale, (!is_restarted).then_some(true), "{status}");

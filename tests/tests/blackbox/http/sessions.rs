@@ -40,6 +40,7 @@ async fn stay(node: &Node, login: &Login) {
 
 #[tokio::test]
 async fn slow_a_client_that_stays_is_served_by_its_node_alone() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let cluster = Cluster::start(3).await;
     let far = (cluster.leader().await + 1) % 3;
     let clients = cluster.clients();

@@ -38,6 +38,7 @@ async fn wait_for_readyz(client: &Client, status: u16, text: &str) {
 
 #[tokio::test]
 async fn slow_outsiders_learn_ready_or_not_and_operators_the_rest() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let address = free_address().expect("a free port");
     let all_interfaces = format!(":{}", address.port());
     let mut cluster = Cluster::start_with(2, |_, node| {

@@ -163,6 +163,7 @@ async fn words_are_filtered(cluster: &Cluster, star: &Login) {
 
 #[tokio::test]
 async fn slow_a_setting_holds_on_all_nodes_and_after_an_absence() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster = Cluster::start(3).await;
     has_risen(&cluster.nodes[0]).await;
     let client = cluster.nodes[0].client();

@@ -18,6 +18,7 @@ async fn until_job(node: &Node, name: &str, condition: impl Fn(&Value) -> bool) 
 
 #[tokio::test]
 async fn slow_jobs_are_listed_and_a_failing_one_is_a_warning() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster = Cluster::start(2).await;
     let leader = cluster.leader().await;
     let follower = 1 - leader;

@@ -137,6 +137,7 @@ async fn logged(node: &Node, flags: &[&str], find: impl Fn(&str, &str) -> bool) 
 
 #[tokio::test]
 async fn slow_operators_read_the_logs_of_all_nodes_and_choose_what_is_logged() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster = Cluster::start(3).await;
     let [first, second, third] = &cluster.nodes[..] else {
         panic!("three nodes");

@@ -94,6 +94,7 @@ fn assert_only_stubs_remain(data: &Path, user: UserId) {
 
 #[tokio::test]
 async fn slow_an_operator_deletes_and_a_backup_with_stubs_is_restored() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster = Cluster::start(1).await;
     let node = &cluster.nodes[0];
     let (user, video) = populate(&node.client()).await;

@@ -7,6 +7,7 @@ use crate::video::renditions::admin;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_an_operator_moderates_before_there_is_an_admin() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let cluster = Cluster::start(1).await;
     let node = &cluster.nodes[0];
     let anna = node.client().register("anna").await;

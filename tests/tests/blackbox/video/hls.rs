@@ -16,6 +16,7 @@ const CLIP: &str = "-v error -f lavfi -i testsrc2=s=320x320:r=10:d=4.5,noise=all
 
 #[tokio::test]
 async fn slow_ffmpeg_plays_every_frame_of_a_public_and_a_private_video() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let Some(ffmpeg) = tier::require("ffmpeg") else {
         return;
     };

@@ -116,6 +116,7 @@ async fn slow_cached_videos_stay_correct_after_a_crash_corruption_and_a_full_dis
 
 #[tokio::test]
 async fn slow_a_deleted_video_leaves_every_cache() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster = Cluster::start_configured(3, "[media]\njobs_max = 0\n").await;
     let (path, video, token) = publish(&cluster.nodes[0], "anna").await;
     check(&cluster.nodes[2], &path, &video).await;
@@ -144,6 +145,7 @@ async fn slow_a_deleted_video_leaves_every_cache() {
 
 #[tokio::test]
 async fn slow_a_zone_shares_a_video_and_an_avatar_without_the_bucket_until_they_are_deleted() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster =
         Cluster::start_configured(3, "[cluster]\nzone = \"a\"\n[media]\njobs_max = 0\n").await;
     let (path, video, token) = publish(&cluster.nodes[0], "anna").await;

@@ -30,6 +30,7 @@ const ROUNDS: usize = 5;
 
 #[tokio::test]
 async fn a_stored_file_begins_with_its_index() {
+    let _ipv6 = harness::ports::prefer_ipv6();
     let cluster = Cluster::start(1).await;
     let client = cluster.nodes[0].client();
     let author = client.register("indexer").await;
