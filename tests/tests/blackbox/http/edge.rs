@@ -47,7 +47,6 @@ async fn report(client: &Client, times: &'static str) {
 
 #[tokio::test]
 async fn slow_every_node_names_the_living_ones_and_what_clients_measured_counts() {
-    let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster = Cluster::start(3).await;
     let clients = cluster.clients();
     for client in &clients {
