@@ -33,7 +33,6 @@ async fn owner_gets_in(cluster: &Cluster) {
 
 #[tokio::test]
 async fn slow_hundreds_of_guesses_at_all_nodes_are_some_ten_and_the_owner_gets_in() {
-    let _ipv6 = harness::ports::prefer_ipv6();
     let cluster = Cluster::start(3).await;
     cluster.nodes[0].client().register("anna").await;
     let unauthenticated: Vec<Client> = (1..=6)
