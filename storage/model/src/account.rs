@@ -12,6 +12,7 @@ pub mod methods;
 pub mod profile;
 pub mod provider;
 pub mod quota;
+pub mod regain;
 pub mod registration;
 pub mod rename;
 pub mod ticket;
@@ -21,6 +22,7 @@ pub mod user;
 use serde::{Deserialize, Serialize};
 
 use crate::account::alert::Alert;
+use crate::account::regain::Means;
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
 use crate::engine::key;
@@ -31,6 +33,7 @@ use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::UserId;
 use crate::moderation::admin;
+use crate::privacy::visibility::{self, UserState};
 use crate::time::Timestamp;
 
 const HOUR_MS: u64 = 60 * 60 * 1000;
@@ -84,11 +87,20 @@ impl Recovery {
         self.pending_email.is_some() && last.is_some_and(|it| it.matches(code, now))
     }
 
-    /// Ends the reset codes, and the verification of a new address.
-    fn cancel_pending(&mut self) {
+    /// Ends the reset codes of `user`, and the verification of a new address.
+    ///
+    /// From level 14 on, a suspended account keeps an operator's code. Otherwise a thief could cancel each one in time.
+    fn cancel_pending(
+        &mut self,
+        tx: &Transaction<'_, impl View>,
+        user: UserId,
+    ) -> Result<(), Fault> {
         self.resets.clear();
-        self.operator_reset = None;
         self.pending_email = None;
+        if !tx.has_v0_13() || visibility::standing(&tx.db, user)?.state != UserState::Suspended {
+            self.operator_reset = None;
+        }
+        Ok(())
     }
 }
 
@@ -112,6 +124,7 @@ pub struct ChangePassword {
 
 /// The actor ends every way into the account that a thief may have: the password, all codes, the other login
 /// methods, all sessions with their push subscriptions, all API tokens, and its invitations and reset links.
+/// From level 14 on, it also has the effects of [`regain`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SecureAccount {
     pub verified_hash: String,
@@ -157,6 +170,7 @@ pub struct IssueResetCode {
 ///
 /// An operator's code also removes the recovery codes, the address and the other login methods. They were of no
 /// use to the owner, and may belong to somebody who has taken over the account. Any other code keeps a second factor.
+/// From level 14 on, every code ends the user's invitations and reset links, and has the effects of [`regain`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ResetPassword {
     pub user: UserId,
@@ -195,7 +209,8 @@ impl SecureAccount {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let user = verified_actor(tx, &self.verified_hash)?;
         Alert::PasswordChanged.send(tx, user)?;
-        let mut email = recovery(&tx.db, user)?.email;
+        let old = recovery(&tx.db, user)?;
+        let mut email = old.email;
         if email.is_some() && email != self.kept_email {
             Alert::EmailChanged.send(tx, user)?;
             email = None;
@@ -203,9 +218,13 @@ impl SecureAccount {
         let recovery = Recovery {
             codes: self.codes,
             email,
+            operator_reset: old.operator_reset,
             ..Recovery::default()
         };
         set_password(tx, user, self.password_hash, recovery)?;
+        if tx.has_v0_13() {
+            regain::apply(tx, user, Means::Secured)?;
+        }
         methods::reset(tx, user)?;
         withdraw_grants(tx, user)?;
         let sessions = token::end_sessions(tx, user, |_| true)?;
@@ -292,16 +311,22 @@ impl ResetPassword {
 
         let operator_code = recovery.operator_reset.filter(|it| it.hash == self.code);
         provider::admit_reset(tx, self.user, operator_code)?;
+        if tx.has_v0_13() {
+            let means = operator_code.map_or(Means::OwnCode, |_| Means::StaffCode);
+            regain::apply(tx, self.user, means)?;
+            // A thief may have used up these mails.
+            recovery.verifications.clear();
+        } else {
+            rename::allow_return(tx, self.user, false)?;
+        }
         if operator_code.is_some() {
             recovery = Recovery::default();
             methods::reset(tx, self.user)?;
-            if tx.has_v0_11() {
-                withdraw_grants(tx, self.user)?;
-            }
+        }
+        if tx.has_v0_13() || (operator_code.is_some() && tx.has_v0_11()) {
+            withdraw_grants(tx, self.user)?;
         }
         Alert::PasswordReset.send(tx, self.user)?;
-        // A thief may have changed the name too.
-        rename::allow_previous_login(tx, self.user)?;
         recovery.codes.retain(|code| *code != self.code);
         set_password(tx, self.user, self.password_hash, recovery)?;
         let sessions = token::end_sessions(tx, self.user, |_| true)?;
@@ -363,7 +388,7 @@ fn set_password(
     };
     tx.db.put(&key::AccountOf { user }, &account);
     tx.emit(Event::PasswordReplaced { user });
-    recovery.cancel_pending();
+    recovery.cancel_pending(tx, user)?;
     store(tx, user, &recovery)?;
     let mut methods = methods::of(&tx.db, user)?;
     (methods.is_passwordless, methods.pending_totp) = (false, None);

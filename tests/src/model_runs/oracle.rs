@@ -19,6 +19,7 @@ mod moderation;
 mod names;
 mod privacy;
 mod push;
+mod regain;
 mod saved;
 mod secrets;
 mod site;

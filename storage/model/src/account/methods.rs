@@ -170,7 +170,7 @@ impl ChangeLoginMethod {
             // The password alone sufficed to obtain these, and a recovery code now replaces the second factor.
             let mut recovery = account::recovery(&tx.db, user)?;
             recovery.codes.clear();
-            recovery.cancel_pending();
+            recovery.cancel_pending(tx, user)?;
             account::store(tx, user, &recovery)?;
             new.pending_totp = None;
             store(tx, user, &new)?;

@@ -213,6 +213,17 @@ pub(crate) fn follow_events(tx: &mut Transaction<'_, impl View>) -> Result<(), F
     Ok(())
 }
 
+/// Forgets what `user` did today. Returns false if nothing was counted.
+pub(super) fn renew(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<bool, Fault> {
+    let key = key::UsedToday { user };
+    let day = tx.now.0 / DAY_MS;
+    let is_used = tx.db.read(&key)?.is_some_and(|it| it.day == day);
+    if is_used {
+        tx.db.delete(&key);
+    }
+    Ok(is_used)
+}
+
 /// Removes what is stored about a deleted user. The stored bytes end with the user's videos.
 pub(crate) fn forget_user(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
     if tx.db.has(&key::UsedToday { user })? {

@@ -1,8 +1,11 @@
 //! Changes of a user name, by its user or by a moderator.
 //!
-//! A name never passes to another account: it is barred like that of a deleted one, and only its hashes stay. The
-//! *previous* name still identifies its account for recovery, because otherwise a thief or a moderator could lock the
-//! owner out. No query for other users may resolve it.
+//! A name never passes to another account: it is barred like that of a deleted one, and only its hashes stay. *Former*
+//! names still identify their account for recovery, because otherwise a thief or a moderator could lock the owner out.
+//! No query for other users may resolve them, except for admins.
+//!
+//! After a recovery, one change may *return* to a former name without waiting. Each ordinary change pays for one such
+//! return, to the name that it gave up, so recoveries cannot be used to alternate between names.
 use serde::{Deserialize, Serialize};
 
 use crate::account::alert::Alert;
@@ -12,6 +15,7 @@ use crate::engine::command::Reply;
 use crate::engine::event::Event;
 use crate::engine::key;
 use crate::engine::read::Read;
+use crate::engine::record::{self, Record};
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
@@ -24,6 +28,8 @@ use crate::video::statistics::DAY_MS;
 pub const INTERVAL_MS: u64 = 30 * DAY_MS;
 /// Maximum length of [`NameHistory::forms`]. It covers the last 16 changes or more.
 const FORMS_MAX: usize = 64;
+/// Maximum length of [`NameHistory::former`]. The first half is permanent, so a thief cannot displace a name in it.
+pub const FORMER_MAX: usize = 64;
 
 /// The actor takes another name, which is already trimmed and validated. The current name changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,14 +47,18 @@ pub struct NameHistory {
     pub next_change: Timestamp,
     /// The current name comes from a moderator's reset.
     pub is_assigned: bool,
-    pub previous: Option<PreviousName>,
+    /// One for each spelling, in the order in which they were first given up. The user may have one of them again.
+    /// Below level 14, only the latest name that the user has chosen.
+    pub former: Vec<FormerName>,
     /// The forms that recent changes have taken, oldest first. A restore takes them again.
     pub forms: Vec<u64>,
+    /// The account was recovered since the user's latest change. This field came with version 2.
+    pub is_recovered: bool,
 }
 
-/// The latest name that a user has chosen and no longer has.
+/// A name that a user has had.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PreviousName {
+pub struct FormerName {
     /// As in [`key::BarredName`].
     pub hash: u64,
     /// A hash of the name as it was written.
@@ -57,6 +67,47 @@ pub struct PreviousName {
     pub reset: Option<Timestamp>,
     /// It works in a login, because the user may not know the current name.
     pub allows_login: bool,
+    /// After a recovery, the user may return to it without waiting. This field came with version 2.
+    pub allows_return: bool,
+}
+
+/// Version 1 has at most one former name. It is written whenever it can hold the record.
+impl Record for NameHistory {
+    const VERSION: u8 = 2;
+
+    fn encode(&self) -> Vec<u8> {
+        let previous = match self.former[..] {
+            [] if !self.is_recovered => None,
+            [it] if !self.is_recovered && it.allows_return => {
+                Some((it.hash, it.spelling, it.reset, it.allows_login))
+            }
+            _ => return record::encode_as(Self::VERSION, self),
+        };
+        let fields = (self.next_change, self.is_assigned, previous, &self.forms);
+        record::encode_as(1, &fields)
+    }
+
+    fn migrate(version: u8, body: &[u8]) -> Result<Self, Fault> {
+        if version != 1 {
+            return Err(record::unknown_version(version, Self::VERSION));
+        }
+        let (next_change, is_assigned, previous, forms): (_, _, Option<_>, _) =
+            record::read_body(body)?;
+        let previous = previous.map(|(hash, spelling, reset, allows_login)| FormerName {
+            hash,
+            spelling,
+            reset,
+            allows_login,
+            allows_return: true,
+        });
+        Ok(Self {
+            next_change,
+            is_assigned,
+            former: Vec::from_iter(previous),
+            forms,
+            is_recovered: false,
+        })
+    }
 }
 
 /// Returns the history of `user`, which is empty if the name was never changed.
@@ -64,11 +115,73 @@ pub fn history(view: &impl View, user: UserId) -> Result<NameHistory, Fault> {
     Ok(view.read(&key::NameHistoryOf { user })?.unwrap_or_default())
 }
 
-/// Returns the user whose current or previous name this is. Reveal the result only to that user.
+/// Returns the user whose current or former name this is. Reveal the result only to that user, admins and operators.
 pub fn owner(view: &impl View, name: &str) -> Result<Option<UserId>, Fault> {
     match user::named(view, name)? {
         Some(user) => Ok(Some(user)),
-        None => previous_owner(view, name),
+        None => former_owner(view, name),
+    }
+}
+
+/// Returns the user who may log in with `name`, although it is not their current name.
+pub fn former_login(view: &impl View, name: &str) -> Result<Option<UserId>, Fault> {
+    let Some(user) = former_owner(view, name)? else {
+        return Ok(None);
+    };
+    let history = history(view, user)?;
+    let allows_login = history.spellings(name).any(|it| it.allows_login);
+    Ok((allows_login && user::named(view, name)?.is_none()).then_some(user))
+}
+
+impl NameHistory {
+    /// Returns whether the user has had exactly this name, and no moderator has removed it.
+    #[must_use]
+    pub fn may_take_again(&self, name: &str) -> bool {
+        let spelling = name_hash(name);
+        let mut former = self.former.iter();
+        former.any(|it| it.spelling == spelling && it.reset.is_none())
+    }
+
+    /// Returns whether the user, whose name is `current`, may return to some former name without waiting.
+    #[must_use]
+    pub fn allows_return(&self, current: &str) -> bool {
+        let spelling = name_hash(current);
+        let mut others = self.former.iter().filter(|it| it.spelling != spelling);
+        self.is_recovered && others.any(|it| it.allows_return && it.reset.is_none())
+    }
+
+    fn spellings(&self, name: &str) -> impl Iterator<Item = &FormerName> {
+        let hash = barred_name(name).hash;
+        self.former.iter().filter(move |it| it.hash == hash)
+    }
+
+    /// Uses up the right to return to exactly `name` without waiting. Returns false if there is none.
+    ///
+    /// The rights of the later names end too, so that the next thief cannot take an earlier thief's name at once.
+    fn use_return(&mut self, name: &str) -> bool {
+        let spelling = name_hash(name);
+        let mut former = self.former.iter();
+        let found = former.position(|it| it.spelling == spelling && it.allows_return);
+        let Some(index) = found.filter(|_| self.is_recovered) else {
+            return false;
+        };
+        for former in &mut self.former[index..] {
+            former.allows_return = false;
+        }
+        true
+    }
+
+    /// Adds a name that the user gives up.
+    fn add(&mut self, name: FormerName) {
+        let mut former = self.former.iter_mut();
+        if let Some(known) = former.find(|it| it.spelling == name.spelling) {
+            known.allows_return |= name.allows_return;
+            return;
+        }
+        if self.former.len() >= FORMER_MAX {
+            self.former.remove(FORMER_MAX / 2);
+        }
+        self.former.push(name);
     }
 }
 
@@ -81,20 +194,29 @@ impl ChangeName {
             return Ok(Reply::Done);
         }
         let mut history = history(&tx.db, user)?;
-        if history.next_change > tx.now {
+        let is_early = history.next_change > tx.now;
+        if is_early && !history.use_return(&self.name) {
             let retry_ms = history.next_change.0 - tx.now.0;
             return Err(Rejection::NameChangedRecently { retry_ms }.into());
         }
-        self.check(&tx.db, user, history.previous)?;
+        self.check(&tx.db, user, &history)?;
 
-        if !history.is_assigned && barred_name(&old) != barred_name(&self.name) {
-            history.previous = Some(PreviousName::new(&old, None));
+        if tx.has_v0_13() {
+            history.add(FormerName {
+                allows_return: !is_early,
+                ..FormerName::new(&old)
+            });
+        } else if !history.is_assigned && barred_name(&old) != barred_name(&self.name) {
+            history.former = vec![FormerName::new(&old)];
         }
-        if let Some(previous) = &mut history.previous {
-            previous.allows_login = false;
+        for former in &mut history.former {
+            former.allows_login = false;
         }
         history.is_assigned = false;
-        history.next_change = Timestamp(tx.now.0.saturating_add(INTERVAL_MS));
+        history.is_recovered = false;
+        if !is_early {
+            history.next_change = Timestamp(tx.now.0.saturating_add(INTERVAL_MS));
+        }
         history.forms.extend(self.forms.own);
         let excess = history.forms.len().saturating_sub(FORMS_MAX);
         history.forms.drain(..excess);
@@ -104,37 +226,31 @@ impl ChangeName {
         Ok(Reply::Done)
     }
 
-    fn check(
-        &self,
-        view: &impl View,
-        user: UserId,
-        previous: Option<PreviousName>,
-    ) -> Result<(), Error> {
-        let barred = barred_name(&self.name);
-        let regained = previous.filter(|it| it.hash == barred.hash && it.reset.is_none());
+    fn check(&self, view: &impl View, user: UserId, history: &NameHistory) -> Result<(), Error> {
         let handle = user::canonical_name(&self.name);
         let is_own_handle = view.read(&key::UserByHandle { handle })? == Some(user);
-        let is_own = regained.is_some()
+        let is_own = history.spellings(&self.name).any(|it| it.reset.is_none())
             || user::named(view, &self.name)? == Some(user)
-            || (is_own_handle && !view.has(&barred)?);
+            || (is_own_handle && !user::is_barred(view, &self.name)?);
         if !is_own {
             user::check_free(view, &self.name)?;
         }
         // In another case, the same name may look like somebody else's.
-        if regained.is_none_or(|it| it.spelling != name_hash(&self.name)) {
+        if !history.may_take_again(&self.name) {
             registration::check_name(view, &self.forms)?;
         }
         Ok(())
     }
 }
 
-impl PreviousName {
-    fn new(name: &str, reset: Option<Timestamp>) -> Self {
+impl FormerName {
+    fn new(name: &str) -> Self {
         Self {
             hash: barred_name(name).hash,
             spelling: name_hash(name),
-            reset,
-            allows_login: reset.is_some(),
+            reset: None,
+            allows_login: false,
+            allows_return: true,
         }
     }
 }
@@ -146,7 +262,17 @@ pub(crate) fn reset(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result
         return Ok(());
     }
     let name = neutral_name(&tx.db, user)?;
-    history.previous = Some(PreviousName::new(&current(&tx.db, user)?, Some(tx.stamp)));
+    let removed = FormerName::new(&current(&tx.db, user)?);
+    if !tx.has_v0_13() {
+        history.former.clear();
+    }
+    history.add(removed);
+    for former in &mut history.former {
+        if former.hash == removed.hash {
+            former.reset = Some(tx.stamp);
+            former.allows_login = true;
+        }
+    }
     history.is_assigned = true;
     history.next_change = Timestamp(0);
     store(tx, user, &history)?;
@@ -155,48 +281,49 @@ pub(crate) fn reset(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result
     Ok(Alert::NameReset.mail(tx, user)?)
 }
 
-/// Lets `user` take the previous name again at once, if the action of the time `created` has removed it.
+/// Lets `user` at once take the name again that the action of the time `created` has removed.
 pub(crate) fn overturn_reset(
     tx: &mut Transaction<'_, impl View>,
     user: UserId,
     created: Timestamp,
 ) -> Result<(), Fault> {
     let mut history = history(&tx.db, user)?;
-    if let Some(previous) = history
-        .previous
-        .as_mut()
-        .filter(|it| it.reset == Some(created))
-    {
-        previous.reset = None;
+    let mut is_changed = false;
+    for former in &mut history.former {
+        is_changed |= former.reset.take_if(|it| *it == created).is_some();
+    }
+    if is_changed {
         history.next_change = Timestamp(0);
         store(tx, user, &history)?;
     }
     Ok(())
 }
 
-/// Lets `user` log in with the previous name until the next change.
-pub(super) fn allow_previous_login(
+/// Lets `user` log in with the former names until the next change. From level 14 on, that change may also be a return
+/// without waiting: to any former name if `is_by_staff`, and otherwise to one that still allows it.
+pub(super) fn allow_return(
     tx: &mut Transaction<'_, impl View>,
     user: UserId,
+    is_by_staff: bool,
 ) -> Result<(), Fault> {
     let mut history = history(&tx.db, user)?;
-    if let Some(previous) = &mut history.previous {
-        previous.allows_login = true;
-        store(tx, user, &history)?;
+    if history.former.is_empty() {
+        return Ok(());
     }
-    Ok(())
+    for former in &mut history.former {
+        former.allows_login = true;
+        former.allows_return |= is_by_staff;
+    }
+    history.is_recovered = tx.has_v0_13();
+    store(tx, user, &history)
 }
 
 /// Returns the user who may log in with this name.
 pub(super) fn login_owner(view: &impl View, name: &str) -> Result<Option<UserId>, Fault> {
-    if let Some(user) = user::named(view, name)? {
-        return Ok(Some(user));
+    match user::named(view, name)? {
+        Some(user) => Ok(Some(user)),
+        None => former_login(view, name),
     }
-    let Some(user) = previous_owner(view, name)? else {
-        return Ok(None);
-    };
-    let previous = history(view, user)?.previous;
-    Ok(previous.is_some_and(|it| it.allows_login).then_some(user))
 }
 
 /// Replaces the name of a member, and bars the old one. No other account may have had `name`.
@@ -220,7 +347,7 @@ pub(crate) fn set_name(
     Ok(())
 }
 
-/// Stores a history with its forms, and with the index entry of its previous name.
+/// Stores a history with its forms, and with the index entries of its former names.
 pub(crate) fn store(
     tx: &mut Transaction<'_, impl View>,
     user: UserId,
@@ -228,7 +355,7 @@ pub(crate) fn store(
 ) -> Result<(), Fault> {
     remove_history(tx, user)?;
     tx.db.put(&key::NameHistoryOf { user }, history);
-    if let Some(PreviousName { hash, .. }) = history.previous {
+    for &FormerName { hash, .. } in &history.former {
         tx.db.put(&key::UserByPreviousName { hash }, &user);
     }
     for &form in &history.forms {
@@ -245,14 +372,14 @@ pub(crate) fn remove_history(
     let key = key::NameHistoryOf { user };
     if let Some(history) = tx.db.read(&key)? {
         tx.db.delete(&key);
-        if let Some(PreviousName { hash, .. }) = history.previous {
+        for FormerName { hash, .. } in history.former {
             tx.db.delete(&key::UserByPreviousName { hash });
         }
     }
     Ok(())
 }
 
-fn previous_owner(view: &impl View, name: &str) -> Result<Option<UserId>, Fault> {
+fn former_owner(view: &impl View, name: &str) -> Result<Option<UserId>, Fault> {
     let hash = barred_name(name).hash;
     view.read(&key::UserByPreviousName { hash })
 }

@@ -13,6 +13,7 @@ use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::Fault;
+use crate::id::UserId;
 use crate::time::Timestamp;
 
 /// Maximum number of unused tickets of one identity or user. One more replaces the oldest of them.
@@ -98,6 +99,17 @@ pub(super) fn take_all(
         tx.db.delete(key);
     }
     Ok(!own.is_empty())
+}
+
+/// Removes the unexpired tickets of `user`, and those of the user's identity.
+pub(super) fn end_all(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
+    let identity = methods::of(&tx.db, user)?.identity.map(|it| it.digest());
+    for (key, ticket) in unexpired(tx)? {
+        if ticket.holder == user.0 || Some(ticket.holder) == identity {
+            tx.db.delete(&key);
+        }
+    }
+    Ok(())
 }
 
 /// Removes expired tickets.

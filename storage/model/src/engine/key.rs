@@ -22,6 +22,7 @@ use crate::account::methods::LoginMethods;
 use crate::account::profile::AvatarId;
 use crate::account::provider::Admission;
 use crate::account::quota::DailyUse;
+use crate::account::regain::Regained;
 use crate::account::registration::Invitation;
 use crate::account::registration::UsedInvitation;
 use crate::account::rename::NameHistory;
@@ -385,8 +386,10 @@ keys! {
     0xfe40 LanguageOf { user: UserId } => String [User, File("account.json")];
     /// What remains of the changes of a user's name, from level 13 on; absent: there was none.
     0xfe41 NameHistoryOf { user: UserId } => NameHistory [User, File("account.json")];
-    /// Whose previous name this is; `hash` as in `BarredName`.
+    /// Whose former name this is; `hash` as in `BarredName`.
     0xfe42 UserByPreviousName { hash: u64 } => UserId [Global, Former];
+    /// A user's latest recovery and what it stopped, from level 14 on.
+    0xfe43 RegainedOf { user: UserId } => Regained [User, File("account.json")];
 
     // Imported and scheduled videos.
     /// An imported video that is not deleted, by the SHA-256 of its import key.

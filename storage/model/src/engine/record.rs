@@ -122,7 +122,7 @@ records! {
     Account, Bucket, Conversation, Expiring, JoinToken, KeyedReply, Renewal, Setting,
     BackupStatus, Timeline, Traffic, UserCounts,
     AvatarId, BlobRef, Recovery, SessionOrigin, Unread, Holds, Job, Transcoders,
-    Barrier, LoginMethods, crate::account::rename::NameHistory,
+    Barrier, LoginMethods, crate::account::regain::Regained,
 
     // Membership through an OpenID provider.
     crate::account::provider::Admission, crate::account::ticket::Ticket,

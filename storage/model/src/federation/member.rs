@@ -111,6 +111,19 @@ pub(crate) fn opt_out(tx: &mut Transaction<'_, impl View>, user: UserId) -> Resu
     Ok(())
 }
 
+/// Forgets today's withdrawals of `user`. Returns false, and changes nothing, unless they exceed the allowance.
+pub(crate) fn renew_allowance(
+    tx: &mut Transaction<'_, impl View>,
+    user: UserId,
+) -> Result<bool, Fault> {
+    let Some(mut member) = of(&tx.db, user)?.filter(|it| it.exceeds_allowance(tx.now)) else {
+        return Ok(false);
+    };
+    member.withdrawals = (0, 0);
+    tx.db.put(&key::MemberOf { user }, &member);
+    Ok(true)
+}
+
 /// Erases the handle of an account that is being deleted, and bars it like a name.
 pub(crate) fn erase(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
     if let Some(mut member) = of(&tx.db, user)? {

@@ -297,6 +297,27 @@ pub fn notices(
     listed.map(|entry| get(view, entry?.0.action.0))
 }
 
+/// Removes the rejected appeals of `user`, which a thief may have filed, so that the owner can appeal. The decisions
+/// about them stay in the audit log.
+pub(crate) fn allow_appeals_again(
+    tx: &mut Transaction<'_, impl View>,
+    user: UserId,
+) -> Result<(), Fault> {
+    let notices = tx.db.list::<key::Notice>(user, None);
+    for (notice, ()) in notices.collect::<Result<Vec<_>, _>>()? {
+        let action = notice.action.0;
+        let key = key::AppealOf { action };
+        if tx
+            .db
+            .read(&key)?
+            .is_some_and(|it| it.status == AppealStatus::Upheld)
+        {
+            tx.db.delete(&key);
+        }
+    }
+    Ok(())
+}
+
 impl FileAppeal {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let user = tx.actor()?;

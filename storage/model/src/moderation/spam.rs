@@ -6,7 +6,7 @@ use super::reversal::Prior;
 use super::{Subject, Target, bar, enforce, named};
 use crate::account::registration::UsedInvitation;
 use crate::account::user::{self, Profile};
-use crate::account::{methods, quota};
+use crate::account::{methods, quota, rename};
 use crate::engine::command::Reply;
 use crate::engine::key::Key;
 use crate::engine::key::{self};
@@ -56,8 +56,8 @@ pub struct AccountFilter<'a> {
     pub invitation: Option<u64>,
     /// A part of their name or display name, in any case.
     pub text: &'a str,
-    /// Whether `text` may also be a part of the subject of their identity.
-    pub matches_identity: bool,
+    /// Whether `text` may also be a part of the subject of their identity, or one of their former names.
+    pub is_for_admin: bool,
     /// Their lowest role.
     pub role: Role,
 }
@@ -122,16 +122,18 @@ pub fn accounts(
     });
     let invitation = filter.invitation;
     let text = user::fold_name(filter.text);
+    let owner = rename::owner(view, filter.text)?.filter(|_| filter.is_for_admin);
     Page::collect(members.chain(remote), limit, |users| {
         let mut items = Vec::new();
         for user in users {
             let record = named(view, &key::UserById { user })?;
             let mut names = vec![record.name, record.display_name];
-            if filter.matches_identity && !text.is_empty() {
+            if filter.is_for_admin && !text.is_empty() {
                 names.extend(methods::of(view, user)?.identity.map(|it| it.subject));
             }
             if record.standing.role >= filter.role
-                && names.iter().any(|it| user::fold_name(it).contains(&text))
+                && (owner == Some(user)
+                    || names.iter().any(|it| user::fold_name(it).contains(&text)))
                 && (invitation.is_none()
                     || view.read(&key::InvitedWith { user })?.map(|it| it.id) == invitation)
             {

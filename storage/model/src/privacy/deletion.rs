@@ -129,6 +129,7 @@ fn end_membership(
     tx.db.delete(&key::UserByName { folded });
     tx.db.put(&barred_name(&record.name), &());
     account::rename::remove_history(tx, user)?;
+    account::regain::forget_user(tx, user)?;
     crate::federation::member::erase(tx, user)?;
     Ok(sessions)
 }

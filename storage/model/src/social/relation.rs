@@ -279,3 +279,16 @@ pub(crate) fn end_request(
     }
     Ok(exists)
 }
+
+/// Removes the follow requests that `follower` has made, and returns their number.
+pub(crate) fn withdraw_requests(
+    tx: &mut Transaction<'_, impl View>,
+    follower: UserId,
+) -> Result<u64, Fault> {
+    let listed = tx.db.list::<key::Requested>(follower, None);
+    let requests = listed.collect::<Result<Vec<_>, _>>()?;
+    for (key, _) in &requests {
+        end_request(tx, follower, key.followee)?;
+    }
+    Ok(requests.len() as u64)
+}

@@ -2,12 +2,15 @@
 use super::Audit;
 use crate::account::methods::{self, LoginMethods, PASSKEYS_MAX};
 use crate::account::profile::{AvatarId, avatar_tag};
+use crate::account::regain::LISTED_VIDEOS_MAX;
+use crate::account::rename::{FORMER_MAX, FormerName};
 use crate::account::{OPEN_CODES_MAX, Recovery};
 use crate::cluster::site;
 use crate::engine::key::{self, Key as _};
 use crate::engine::read::Read;
 use crate::engine::view::View;
 use crate::error::Fault;
+use crate::privacy::deletion::barred_name;
 
 pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list::<key::SessionStart>((), None) {
@@ -33,6 +36,7 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     secrets(audit)?;
     provider(audit)?;
     name_histories(audit)?;
+    recoveries(audit)?;
     avatars(audit)
 }
 
@@ -116,9 +120,16 @@ fn name_histories<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list::<key::NameHistoryOf>((), None) {
         let (key @ key::NameHistoryOf { user }, history) = entry?;
         audit.expect_that(&key, &key::AccountOf { user }, "an account", |_| true)?;
-        if let Some(hash) = history.previous.map(|it| it.hash) {
+        let what = || format!("user {user} has at most {FORMER_MAX} former names");
+        audit.compare(what, &(history.former.len() <= FORMER_MAX), &true);
+        let record = audit.view.read(&key::UserById { user })?;
+        let current = record.map(|it| barred_name(&it.name).hash);
+        for FormerName { hash, .. } in history.former {
             audit.expect(&key, &key::UserByPreviousName { hash }, user)?;
-            audit.expect(&key, &key::BarredName { hash }, ())?;
+            // Another spelling of the current name bars nothing.
+            if Some(hash) != current {
+                audit.expect(&key, &key::BarredName { hash }, ())?;
+            }
         }
         for form in history.forms {
             audit.expect(&key, &key::NameForm { form }, ())?;
@@ -127,9 +138,21 @@ fn name_histories<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list((), None) {
         let (key @ key::UserByPreviousName { hash }, user) = entry?;
         let history = key::NameHistoryOf { user };
-        audit.expect_that(&key, &history, "this previous name", move |it| {
-            it.previous.is_some_and(|it| it.hash == hash)
+        audit.expect_that(&key, &history, "this former name", move |it| {
+            it.former.iter().any(|it| it.hash == hash)
         })?;
+    }
+    Ok(())
+}
+
+fn recoveries<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    for entry in audit.view.list((), None) {
+        let (key @ key::RegainedOf { user }, record) = entry?;
+        audit.expect_that(&key, &key::AccountOf { user }, "an account", |_| true)?;
+        let listed = record.stopped.videos.len() as u64;
+        let expected = record.stopped.video_count.min(LISTED_VIDEOS_MAX as u64);
+        let what = || format!("user {user} listed stopped videos");
+        audit.compare(what, &listed, &expected);
     }
     Ok(())
 }

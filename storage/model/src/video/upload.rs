@@ -199,6 +199,19 @@ pub(crate) fn forget(
     Ok(())
 }
 
+/// Removes the unfinished uploads of `user` that have not expired, and returns their number.
+pub(crate) fn end_unfinished(
+    tx: &mut Transaction<'_, impl View>,
+    user: UserId,
+) -> Result<u64, Fault> {
+    let mut own = list(&tx.db, user)?;
+    own.retain(|(_, it)| it.is_unfinished() && it.expires > tx.now);
+    for (key, upload) in &own {
+        remove(&mut tx.db, key, upload.expires);
+    }
+    Ok(own.len() as u64)
+}
+
 /// Removes expired uploads.
 pub(crate) fn sweep(tx: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
     let first = tx.db.list::<key::UploadExpiry>((), None).take(SWEPT_MAX);

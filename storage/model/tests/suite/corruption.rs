@@ -194,6 +194,9 @@ fn add_account_data(world: &mut World, video: VideoId) {
     register.recovery_codes.push(CodeHash([8; 32]));
     world.run("", register.into());
     world.run("Al", crate::names::change("Alf", Some(77)).into());
+    world.run("Al", crate::regain::secure().into());
+    let user = user_named(&world.memory, "Alf");
+    world.run("", crate::regain::login(user, "Al").into());
 }
 
 /// Leaves the keys of a cluster with a waiting join token, two nodes, a changed setting, and a mark on its bucket.
@@ -320,6 +323,7 @@ const OPTIONAL: &[&str] = &[
     "ProviderLogin",
     "PushOf",
     "RecoveryOf",
+    "RegainedOf",
     "ServiceAccount",
     "SessionStart",
     "UnreadFrom",
@@ -450,6 +454,8 @@ fn wrong_threads_unread_counts_and_avatars_are_found() {
     corrupt::<key::UserById>(memory, |it| it.avatar = Some(1));
     corrupt::<key::AvatarOf>(memory, |it| it.sha256[0] ^= 1);
     corrupt::<key::RecoveryOf>(memory, |it| it.codes.clear());
+    corrupt::<key::RegainedOf>(memory, |it| it.stopped.video_count += 1);
+    corrupt::<key::NameHistoryOf>(memory, |it| it.former.clear());
     corrupt::<key::RecoveryOf>(memory, |it| it.pending_email = Some("a@x".to_owned()));
     let retired = key::RetiredBlob {
         key: "face".to_owned(),

@@ -170,6 +170,7 @@ fn records_are_encoded_as_before() {
     crate::secrets::records(&mut out);
     crate::provider::records(&mut out);
     crate::names::records(&mut out);
+    crate::regain::records(&mut out);
     crate::federation::records(&mut out);
     crate::remote::records(&mut out);
     for row in TABLE {

@@ -1,6 +1,6 @@
 //! Names with invisible characters, and changes of names.
 use model::account::registration::{NameForms, Register};
-use model::account::rename::{ChangeName, NameHistory, PreviousName};
+use model::account::rename::{ChangeName, FormerName, NameHistory};
 use model::account::user;
 use model::engine::command::{Operation, Reply};
 use model::engine::level;
@@ -36,18 +36,22 @@ pub(crate) fn reset(user: UserId) -> Operation {
 }
 
 pub(crate) fn records(out: &mut String) {
-    let previous = PreviousName {
+    let former = FormerName {
         hash: 300,
         spelling: 4,
         reset: Some(Timestamp(5)),
         allows_login: false,
+        allows_return: true,
     };
-    let history = NameHistory {
+    let mut history = NameHistory {
         next_change: Timestamp(9),
         is_assigned: true,
-        previous: Some(previous),
+        former: vec![former],
         forms: vec![6],
+        is_recovered: false,
     };
+    crate::formats::line(out, "NameHistory", &history);
+    history.is_recovered = true;
     crate::formats::line(out, "NameHistory", &history);
 }
 

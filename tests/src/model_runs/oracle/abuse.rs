@@ -16,6 +16,10 @@ impl Oracle {
         self.level >= 12
     }
 
+    pub(in super::super) fn has_v0_13(&self) -> bool {
+        self.level >= 14
+    }
+
     pub(in super::super) fn viewer_standing(&self, viewer: Option<UserId>) -> ViewerStanding {
         match viewer.filter(|_| self.has_v0_10()) {
             Some(me) if self.active(me).is_err() => ViewerStanding::Suspended,

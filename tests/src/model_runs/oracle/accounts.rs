@@ -26,6 +26,7 @@ pub(in super::super) struct Account {
     verification_mails: Vec<u64>,
     pub(super) methods: Methods,
     pub(super) names: super::names::Names,
+    pub(super) next_renewal: u64,
 }
 
 impl Oracle {
@@ -37,6 +38,7 @@ impl Oracle {
         actor: Result<UserId, Rejection>,
         now: u64,
     ) -> Expected {
+        let has_v0_13 = self.has_v0_13();
         match operation {
             Operation::EndSession(it) => {
                 let reply = self.end(actor?, |other| it.session == other.into());
@@ -65,12 +67,12 @@ impl Oracle {
             Operation::ChangePassword(it) => {
                 let user = actor?;
                 self.verified(user, &it.verified_hash)?
-                    .set_password(&it.password_hash);
+                    .set_password(&it.password_hash, has_v0_13);
                 return Ok(self.end(user, |other| Some(other) != token));
             }
             Operation::SecureAccount(it) => {
                 let user = self.verified(actor?, &it.verified_hash)?;
-                user.set_password(&it.password_hash);
+                user.set_password(&it.password_hash, has_v0_13);
                 user.account.codes.clone_from(&it.codes);
                 user.account.verification_mails.clear();
                 user.account.methods = Methods::default();
@@ -79,6 +81,7 @@ impl Oracle {
                     .take_if(|email| Some(&*email) != it.kept_email.as_ref());
                 let user = user.id;
                 self.end_grants(user);
+                self.regain(user, false);
                 return Ok(self.end(user, |_| true));
             }
             Operation::AckMail(_) => {}
@@ -105,6 +108,7 @@ impl Oracle {
     }
 
     fn reset(&mut self, it: &ResetPassword, now: u64) -> Expected {
+        let has_v0_13 = self.has_v0_13();
         let user = self.user(it.user).or(Err(Rejection::InvalidCode))?;
         let own = &mut user.account;
         let is_issued = own
@@ -119,12 +123,17 @@ impl Oracle {
         if is_operators {
             (own.codes, own.email, own.verification_mails) = (Vec::new(), None, Vec::new());
             own.methods = Methods::default();
+            own.from_operator = None;
+        }
+        if has_v0_13 {
+            own.verification_mails.clear();
         }
         own.codes.retain(|code| *code != it.code);
-        user.set_password(&it.password_hash);
-        if is_operators && self.has_v0_11() {
+        user.set_password(&it.password_hash, has_v0_13);
+        if has_v0_13 || (is_operators && self.has_v0_11()) {
             self.end_grants(it.user);
         }
+        self.regain(it.user, is_operators);
         Ok(self.end(it.user, |_| true))
     }
 
@@ -249,14 +258,16 @@ impl Oracle {
 }
 
 impl User {
-    fn set_password(&mut self, hash: &str) {
+    fn set_password(&mut self, hash: &str, has_v0_13: bool) {
         hash.clone_into(&mut self.password);
         self.account.methods.is_passwordless = false;
-        self.cancel_pending();
+        self.cancel_pending(has_v0_13);
     }
 
-    pub(super) fn cancel_pending(&mut self) {
-        self.account.from_operator = None;
+    pub(super) fn cancel_pending(&mut self, has_v0_13: bool) {
+        if !has_v0_13 || self.standing.state != UserState::Suspended {
+            self.account.from_operator = None;
+        }
         self.account.methods.is_totp_pending = false;
         (self.account.pending, self.account.resets) = (None, Vec::new());
     }

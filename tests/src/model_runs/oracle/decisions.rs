@@ -169,6 +169,8 @@ impl Oracle {
             can_appeal: true,
             is_appeal_open: false,
             is_overturned: false,
+            is_upheld: false,
+            is_lifted: false,
             prior: prior.unwrap_or_default(),
         }
     }
@@ -203,6 +205,7 @@ impl Oracle {
             if !earlier.is_overturned && earlier.ends.is_none_or(|end| end > now) {
                 self.lift(restricted, false);
                 let it = &mut self.moderation.actions[index];
+                it.is_lifted = false;
                 (it.restricts, it.can_appeal) =
                     (Some(restricted), !self.moderation.appealed.contains(&it.id));
                 return None;
@@ -301,6 +304,7 @@ impl Oracle {
         for old in &mut self.moderation.actions {
             old.is_appeal_open &= Some(old.id) != it.appeal;
             old.is_overturned |= reverses && Some(old.id) == it.appeal;
+            old.is_upheld |= it.measure == M::Dismiss && Some(old.id) == it.appeal;
         }
         let id = self.next_moderation_id(now);
         if it.measure == M::ResetName {
@@ -417,6 +421,7 @@ impl Oracle {
             .filter(|it| it.restricts == Some(subject))
         {
             (old.restricts, old.can_appeal) = (None, false);
+            old.is_lifted = true;
             old.is_appeal_open &= !closes_appeal;
         }
     }

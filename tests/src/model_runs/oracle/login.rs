@@ -150,11 +150,12 @@ impl Oracle {
 
     fn set_methods(&mut self, user: UserId, new: Methods, is_first: bool) -> Result<(), Rejection> {
         let ends_codes = is_first && self.has_v0_11();
+        let has_v0_13 = self.has_v0_13();
         let user = self.user(user)?;
         user.account.methods = new;
         if ends_codes {
             user.account.codes.clear();
-            user.cancel_pending();
+            user.cancel_pending(has_v0_13);
         }
         Ok(())
     }

@@ -17,6 +17,8 @@ pub(super) struct Processing {
     /// The leases of each job so far: id, length and expiry time.
     pub(super) jobs: BTreeMap<JobId, Vec<(u64, u64, u64)>>,
     pub(super) failed: Vec<JobId>,
+    /// The jobs that an author has queued last.
+    pub(super) chosen_covers: Vec<JobId>,
     /// Until when a node transcribes.
     pub(super) transcribing: u64,
     transcoders: BTreeMap<NodeId, u64>,
@@ -49,7 +51,10 @@ impl Oracle {
             Operation::RecordCleaning(it) => self.record_cleaning(it, now),
             Operation::ChooseCover(it) => actor.and_then(|actor| {
                 self.owns(actor, it.video)?;
-                self.enqueue(Task::Cover, it.video)
+                self.enqueue(Task::Cover, it.video)?;
+                let job = Task::Cover.of(actor, it.video);
+                self.processing.chosen_covers.push(job);
+                Ok(())
             }),
             Operation::GiveConsent(it) => {
                 actor.and_then(|actor| self.consent(actor, it.video, time))
@@ -93,6 +98,8 @@ impl Oracle {
     }
 
     fn enqueue(&mut self, task: Task, video: VideoId) -> Result<(), Rejection> {
+        let chosen = &mut self.processing.chosen_covers;
+        chosen.retain(|it| (it.task, it.video) != (task, video));
         let author = self.video(video)?.author;
         self.processing.jobs.insert(
             JobId {

@@ -41,6 +41,10 @@ pub(super) struct Action {
     pub(super) can_appeal: bool,
     pub(super) is_appeal_open: bool,
     pub(super) is_overturned: bool,
+    /// Its appeal was rejected.
+    pub(super) is_upheld: bool,
+    /// It was reversed or replaced.
+    pub(super) is_lifted: bool,
     /// The video's labels before it, whether the video was held, and the action that it replaced.
     pub(super) prior: (Labels, bool, Option<u64>),
 }

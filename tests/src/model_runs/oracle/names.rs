@@ -12,26 +12,69 @@ use super::{DAY_MS, Expected, Oracle, User};
 pub(super) struct Names {
     /// Folded.
     former: Vec<String>,
-    previous: Option<String>,
-    /// When a moderator removed the previous name.
-    reset: Option<Timestamp>,
+    /// Those that still belong to the user. Histories are too short to reach the model's limit.
+    kept: Vec<Kept>,
+    is_recovered: bool,
     /// The id and the time of each action that reset the name.
     actions: Vec<(u64, Timestamp)>,
     is_assigned: bool,
     next_change: u64,
 }
 
+#[derive(Debug)]
+struct Kept {
+    name: String,
+    /// When a moderator removed it.
+    reset: Option<Timestamp>,
+    allows_return: bool,
+}
+
+impl Names {
+    pub(super) fn allow_return(&mut self, is_by_staff: bool) {
+        self.is_recovered = !self.kept.is_empty();
+        for kept in &mut self.kept {
+            kept.allows_return |= is_by_staff;
+        }
+    }
+
+    /// Returns the place of the kept name that lets the user take `name` without waiting.
+    fn early_return(&self, name: &str) -> Option<usize> {
+        let mut kept = self.kept.iter();
+        kept.position(|it| self.is_recovered && it.allows_return && it.name == name)
+    }
+}
+
 impl User {
-    fn replace_name(&mut self, name: String, reset: Option<Timestamp>) {
+    fn replace_name(
+        &mut self,
+        name: String,
+        reset: Option<Timestamp>,
+        allows_return: bool,
+        has_v0_13: bool,
+    ) {
         let old = std::mem::replace(&mut self.name, name);
+        let folded = fold_name(&old);
+        let is_other = folded != fold_name(&self.name);
         let names = &mut self.account.names;
-        if fold_name(&old) != fold_name(&self.name) {
-            names.former.push(fold_name(&old));
-            if !names.is_assigned {
-                names.previous = Some(old);
-                names.reset = reset;
+        let replaces = !has_v0_13 && is_other && !names.is_assigned;
+        if replaces {
+            names.kept.clear();
+        }
+        if let Some(kept) = names.kept.iter_mut().find(|it| it.name == old) {
+            kept.allows_return |= allows_return;
+        } else if has_v0_13 || replaces {
+            names.kept.push(Kept {
+                name: old,
+                reset,
+                allows_return,
+            });
+        }
+        for kept in &mut names.kept {
+            if fold_name(&kept.name) == folded {
+                kept.reset = reset;
             }
         }
+        names.former.extend(is_other.then_some(folded));
         names.is_assigned = reset.is_some();
     }
 }
@@ -56,26 +99,36 @@ impl Oracle {
             .conflicting
             .iter()
             .any(|it| self.site.forms.contains(it));
+        let has_v0_13 = self.has_v0_13();
         let user = self.user(id)?;
-        let names = &user.account.names;
+        let names = &mut user.account.names;
         if user.name == it.name {
             return Ok(Reply::Done);
         }
-        if now < names.next_change {
+        let is_early = now < names.next_change;
+        let early_return = names.early_return(&it.name).filter(|_| is_early);
+        if is_early && early_return.is_none() {
             let retry_ms = names.next_change - now;
             return Err(Rejection::NameChangedRecently { retry_ms });
         }
-        let previous = names.previous.as_ref().filter(|_| names.reset.is_none());
+        let own = || names.kept.iter().filter(|it| it.reset.is_none());
         let is_own =
-            fold_name(&user.name) == folded || previous.is_some_and(|it| fold_name(it) == folded);
+            fold_name(&user.name) == folded || own().any(|it| fold_name(&it.name) == folded);
         if is_taken && !is_own {
             return Err(Rejection::NameTaken);
         }
-        if is_confusable && previous != Some(&it.name) {
+        if is_confusable && own().all(|kept| kept.name != it.name) {
             return Err(Rejection::NameConfusable);
         }
-        user.replace_name(it.name.clone(), None);
-        user.account.names.next_change = now + 30 * DAY_MS;
+        if let Some(place) = early_return {
+            for kept in &mut names.kept[place..] {
+                kept.allows_return = false;
+            }
+        } else {
+            names.next_change = now + 30 * DAY_MS;
+        }
+        names.is_recovered = false;
+        user.replace_name(it.name.clone(), None, !is_early, has_v0_13);
         self.site.forms.extend(&it.forms.own);
         Ok(Reply::Done)
     }
@@ -87,24 +140,25 @@ impl Oracle {
         let name = candidates
             .find(|it| !self.was_name(it))
             .expect("one is free");
+        let has_v0_13 = self.has_v0_13();
         let Ok(user) = self.user(id) else { return };
         user.account.names.actions.push((action, stamp));
         if !user.account.names.is_assigned {
-            user.replace_name(name, Some(stamp));
+            user.replace_name(name, Some(stamp), true, has_v0_13);
             user.account.names.next_change = 0;
         }
     }
 
-    /// Does nothing unless `action` has removed the previous name.
+    /// Does nothing unless `action` has removed a kept name.
     pub(super) fn overturn_reset(&mut self, id: UserId, action: u64) {
         let Ok(user) = self.user(id) else { return };
         let names = &mut user.account.names;
-        if names
-            .reset
-            .is_some_and(|time| names.actions.contains(&(action, time)))
-        {
-            names.reset = None;
-            names.next_change = 0;
+        for kept in &mut names.kept {
+            let removal = kept.reset.map(|time| (action, time));
+            if removal.is_some_and(|it| names.actions.contains(&it)) {
+                kept.reset = None;
+                names.next_change = 0;
+            }
         }
     }
 }

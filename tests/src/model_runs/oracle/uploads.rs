@@ -12,7 +12,7 @@ pub(in super::super) struct Upload {
     pub(super) expires: u64,
     pub(in super::super) length: Option<u64>,
     pub(in super::super) offset: u64,
-    published: Option<Reply>,
+    pub(super) published: Option<Reply>,
 }
 
 impl Oracle {

@@ -1,0 +1,191 @@
+//! What follows when an owner regains an account, by a password reset or by securing it.
+//!
+//! The state cannot tell a thief's commands from the owner's. So everything that would still take effect is stopped
+//! without deleting anything that was stored, and the owner is shown what was stopped.
+//!
+//! Anybody who has the account can repeat this with codes of their own. Only a code from staff therefore renews
+//! allowances without a limit.
+use serde::{Deserialize, Serialize};
+
+use crate::account::{quota, rename, ticket};
+use crate::engine::key;
+use crate::engine::read::Read;
+use crate::engine::record::Video;
+use crate::engine::transaction::Transaction;
+use crate::engine::view::View;
+use crate::error::{Error, Fault};
+use crate::federation::member;
+use crate::id::{UserId, VideoId};
+use crate::moderation::queue::Queue;
+use crate::moderation::{Subject, action};
+use crate::privacy::visibility::{Access, Audience, VideoState};
+use crate::social::relation;
+use crate::time::Timestamp;
+use crate::video::job::{self, Task};
+use crate::video::media::Status;
+use crate::video::statistics::DAY_MS;
+use crate::video::{self, schedule, upload};
+
+/// How long the owner is shown what was stopped, in milliseconds. A recovery within this time adds to it.
+pub const SHOWN_MS: u64 = 7 * DAY_MS;
+/// Minimum log time between two renewals of a daily allowance without staff, in milliseconds.
+pub const RENEWAL_INTERVAL_MS: u64 = 30 * DAY_MS;
+/// Maximum length of [`Stopped::videos`].
+pub const LISTED_VIDEOS_MAX: usize = 500;
+
+/// The latest recovery of an account. It is removed when the account is deleted. All times are log times.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Regained {
+    pub at: Timestamp,
+    pub means: Means,
+    pub stopped: Stopped,
+    /// From when a recovery without staff renews the daily quotas again.
+    pub next_quota_renewal: Timestamp,
+    /// The same for the allowance of withdrawals from other servers.
+    pub next_withdrawal_renewal: Timestamp,
+}
+
+/// How an account was regained. The order of variants is a stored format: append only.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Means {
+    /// A recovery code or a mailed code. The other ways to log in remain, including those that a thief has added.
+    #[default]
+    OwnCode,
+    /// A code from an operator or an admin.
+    StaffCode,
+    /// [`super::SecureAccount`].
+    Secured,
+}
+
+/// What would have taken effect after a recovery.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stopped {
+    /// The first [`LISTED_VIDEOS_MAX`] of the videos that `video_count` counts. They may have been deleted since.
+    pub videos: Vec<VideoId>,
+    /// Videos that became or stay private: they were scheduled, or awaited processing, a review or an appeal.
+    pub video_count: u64,
+    /// Covers that were chosen but not made yet.
+    pub covers: u64,
+    /// Unfinished resumable uploads.
+    pub uploads: u64,
+    /// Unanswered requests to follow other users.
+    pub follow_requests: u64,
+}
+
+/// Returns the latest recovery of `user`, if there was one from level 14 on.
+pub fn latest(view: &impl View, user: UserId) -> Result<Option<Regained>, Fault> {
+    view.read(&key::RegainedOf { user })
+}
+
+impl Regained {
+    /// Returns whether it is less than [`SHOWN_MS`] old at the log time `now`.
+    #[must_use]
+    pub fn is_recent(&self, now: Timestamp) -> bool {
+        now.0 < self.at.0.saturating_add(SHOWN_MS)
+    }
+}
+
+/// Stops what the account has pending, and renews its allowances. It reads the record of each of the user's videos.
+pub(super) fn apply(
+    tx: &mut Transaction<'_, impl View>,
+    user: UserId,
+    means: Means,
+) -> Result<(), Error> {
+    let mut record = latest(&tx.db, user)?.unwrap_or_default();
+    if !record.is_recent(tx.now) {
+        record.stopped = Stopped::default();
+    }
+    record.at = tx.now;
+    record.means = means;
+    record.stopped.stop_videos(tx, user)?;
+    record.stopped.uploads += upload::end_unfinished(tx, user)?;
+    record.stopped.follow_requests += relation::withdraw_requests(tx, user)?;
+    ticket::end_all(tx, user)?;
+
+    let is_by_staff = means == Means::StaffCode;
+    let next_renewal = Timestamp(tx.now.0.saturating_add(RENEWAL_INTERVAL_MS));
+    if (is_by_staff || record.next_quota_renewal <= tx.now) && quota::renew(tx, user)? {
+        record.next_quota_renewal = next_renewal;
+    }
+    if (is_by_staff || record.next_withdrawal_renewal <= tx.now)
+        && member::renew_allowance(tx, user)?
+    {
+        record.next_withdrawal_renewal = next_renewal;
+    }
+    if is_by_staff {
+        action::allow_appeals_again(tx, user)?;
+    }
+    rename::allow_return(tx, user, is_by_staff)?;
+    tx.db.put(&key::RegainedOf { user }, &record);
+    Ok(())
+}
+
+/// Removes the record of a deleted user.
+pub(crate) fn forget_user(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
+    if tx.db.has(&key::RegainedOf { user })? {
+        tx.db.delete(&key::RegainedOf { user });
+    }
+    Ok(())
+}
+
+impl Stopped {
+    fn stop_videos(
+        &mut self,
+        tx: &mut Transaction<'_, impl View>,
+        author: UserId,
+    ) -> Result<(), Fault> {
+        let listed = tx.db.list::<key::PublishedBy>(author, None);
+        let videos = listed.map(|entry| entry.map(|(key, ())| key.video.0));
+        for id in videos.collect::<Result<Vec<_>, _>>()? {
+            let cover = Task::Cover.of(author, id);
+            if job::get(&tx.db, cover)?.is_some_and(|it| it.cover_ms.is_some()) {
+                job::cancel(tx, cover)?;
+                self.covers += 1;
+            }
+            let mut record = video::named(&tx.db, id)?;
+            if !appears_later(&tx.db, id, &record)? {
+                continue;
+            }
+            let private = Access {
+                audience: Audience::Private,
+                link: 0,
+                ..record.access
+            };
+            schedule::set(tx, id, &mut record, None);
+            video::set_access(tx, id, &mut record, private)?;
+            self.add_video(id);
+        }
+        Ok(())
+    }
+
+    fn add_video(&mut self, id: VideoId) {
+        if self.videos.contains(&id) {
+            return;
+        }
+        self.video_count += 1;
+        if self.videos.len() < LISTED_VIDEOS_MAX {
+            self.videos.push(id);
+        }
+    }
+}
+
+/// Returns whether a video can reach an audience without another command of its author.
+fn appears_later(view: &impl View, id: VideoId, record: &Video) -> Result<bool, Fault> {
+    if record.access.audience == Audience::Private {
+        return Ok(record.schedule.is_some());
+    }
+    // An admin can repeat a job that has failed.
+    let awaits_file = record
+        .media
+        .as_ref()
+        .is_some_and(|it| it.status != Status::Ready || it.is_unavailable());
+    Ok(match record.access.state {
+        VideoState::Live => awaits_file,
+        VideoState::Held => true,
+        VideoState::TakenDown => match view.read(&Subject::Video(id).in_force())? {
+            Some(takedown) => view.has(&Queue::Appeals.key(takedown))?,
+            None => false,
+        },
+        VideoState::Deleted => false,
+    })
+}

@@ -1,0 +1,70 @@
+//! The oracle's rules for what a recovery stops and renews. The promise to the owner is a law in the model's suite.
+use model::id::UserId;
+use model::moderation::Subject;
+use model::privacy::visibility::{Audience, VideoState};
+use model::video::media::Status;
+
+use super::{DAY_MS, Oracle};
+
+impl Oracle {
+    pub(super) fn regain(&mut self, user: UserId, is_by_staff: bool) {
+        if !self.has_v0_13() {
+            return;
+        }
+        self.stop_videos(user);
+        let now = self.site.now;
+        self.uploads
+            .retain(|key, it| key.0 != user || it.published.is_some() || it.expires <= now);
+        self.relations.requests.retain(|it| it.0 != user);
+        let today = (user, now / DAY_MS);
+        let has_spent = self.site.actions.iter().any(|it| (it.0, it.1) == today);
+        let account = &mut self.user(user).expect("it was recovered").account;
+        account.names.allow_return(is_by_staff);
+        if has_spent && (is_by_staff || account.next_renewal <= now) {
+            account.next_renewal = now + 30 * DAY_MS;
+            self.site.actions.retain(|it| it.0 != user);
+        }
+        if is_by_staff {
+            self.allow_appeals_again(user);
+        }
+    }
+
+    fn stop_videos(&mut self, user: UserId) {
+        for index in 0..self.videos.len() {
+            let is_appealed = self.is_appealed(Subject::Video(self.videos[index].id));
+            let video = &mut self.videos[index];
+            if video.author != user {
+                continue;
+            }
+            let mut media = video.media.iter();
+            let waits = match video.access.state {
+                VideoState::Live => {
+                    media.any(|it| it.status != Status::Ready || it.is_unavailable())
+                }
+                VideoState::Held => true,
+                VideoState::TakenDown => is_appealed,
+                VideoState::Deleted => false,
+            };
+            video.schedule = None;
+            if waits {
+                video.access.audience = Audience::Private;
+                video.access.link = 0;
+            }
+        }
+        let chosen = &self.processing.chosen_covers;
+        self.processing
+            .jobs
+            .retain(|job, _| job.author != user || !chosen.contains(job));
+    }
+
+    fn allow_appeals_again(&mut self, user: UserId) {
+        let moderation = &mut self.moderation;
+        for action in &mut moderation.actions {
+            if action.user == user && action.is_upheld {
+                action.is_upheld = false;
+                action.can_appeal = !action.is_lifted;
+                moderation.appealed.retain(|it| *it != action.id);
+            }
+        }
+    }
+}
