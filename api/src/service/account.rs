@@ -3,7 +3,7 @@
 //! Every password check here counts against the same limit as logins for that name.
 use api_common::http::error::{ApiError, Code};
 use lettre::Address;
-use model::account::rename::ChangeName;
+use model::account::rename::{self, ChangeName};
 use model::account::{
     self, ChangePassword, CodeHash, IssueResetCode, Recovery, ResetPassword, SecureAccount,
     SetEmail, SetRecoveryCodes, VerifyEmail, profile, provider, user,
@@ -36,7 +36,8 @@ use crate::service::user::{
 /// The longest address that SMTP can carry (RFC 5321, section 4.5.3.1.3).
 const EMAIL_BYTES_MAX: usize = 254;
 
-/// Replaces the caller's name, under the rules for that of a new account.
+/// Replaces the caller's name, under the rules for that of a new account. A former name is exempt from them: it may
+/// have been imported, or reserved since.
 pub(crate) async fn change_name(
     call: &Call,
     caller: Caller,
@@ -45,11 +46,15 @@ pub(crate) async fn change_name(
 ) -> Result<Written, ApiError> {
     let field = name.field;
     let name = name.value.trim();
-    check_line(field, name, NAME_CHARACTERS_MAX)?;
-    check_direction(field, name)?;
+    let history = rename::history(&call.read_locally().await?.view, caller.user)?;
+    let is_new = !history.may_take_again(name);
+    if is_new {
+        check_line(field, name, NAME_CHARACTERS_MAX)?;
+        check_direction(field, name)?;
+    }
     let verified_hash = confirm_password(call, caller, password).await?;
     let view = call.read_locally().await?.view;
-    if user::named(&view, name)? != Some(caller.user) {
+    if is_new && user::named(&view, name)? != Some(caller.user) {
         names::check_allowed(&call.app, &view, Input::new(field, name))?;
     }
     let current = name_of(&view, caller.user)?;
@@ -250,9 +255,10 @@ pub(crate) async fn reset_password(
         code,
         password_hash: hash_password(call, new.value).await?,
     };
+    let current = name_of(&call.read_locally().await?.view, user)?;
     call.write(None, reset.into()).await?;
     // The user has probably just tried many wrong passwords, and must not wait because of them.
-    attempts::registered(&call.app, name.trim(), call.origin.address);
+    attempts::recovered(&call.app, user, &current, call.origin.address);
     tracing::info!(target: "audit", user = user.0, "a password was reset with a code");
     Ok(())
 }

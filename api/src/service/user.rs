@@ -67,7 +67,7 @@ pub(crate) fn named(
     }
 }
 
-/// Returns the user with this current or previous name, even a hidden one. The response must not reveal the result.
+/// Returns the user with this current or former name, even a hidden one. The response must not reveal the result.
 pub(super) fn owner_of(view: &impl View, name: &str) -> Result<Option<UserId>, Fault> {
     if name.len() > INPUT_BYTES_MAX {
         return Ok(None);
@@ -167,7 +167,12 @@ pub(crate) async fn login(
     }
     let name = name.value;
     let password = password.value;
-    let mut attempt = PendingLogin::begin(&call.app, name, call.origin.address).await?;
+    let address = call.origin.address;
+    let renamed = rename::former_login(&call.read_locally().await?.view, name)?;
+    let mut attempt = match renamed {
+        Some(user) => PendingLogin::begin_former(&call.app, user, address).await?,
+        None => PendingLogin::begin(&call.app, name, address).await?,
+    };
     match try_login(call, name, password, code, &mut attempt).await {
         // A concurrent login has rehashed the password: verify it against the new hash.
         Err(error) if error.code == Code::PasswordChanged => {

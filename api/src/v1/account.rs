@@ -151,7 +151,8 @@ pub(super) async fn register(
 /// Change your user name
 ///
 /// Works once in 30 days; sending the current name changes nothing. Sessions and the federation handle stay. The old
-/// name does not redirect, and nobody else can take it. Requires the feature `renaming`.
+/// name does not redirect, and nobody else can take it. While your profile has `can_restore_name`, you can return to a
+/// former name without waiting. Requires the feature `renaming`.
 #[utoipa::path(
     put, path = "/v1/me/name", tag = "accounts", request_body = NameChange,
     responses((status = 200, description = "Your profile", body = super::me::Me))
@@ -185,7 +186,7 @@ pub(super) async fn change_password(call: V1Call) -> HandlerResult {
 ///
 /// Replaces the password and the recovery codes. Ends all sessions, including this one, and with them all push
 /// subscriptions. Removes passkeys, the authenticator app, the OpenID identity and API tokens. Cancels pending codes
-/// and your invitations. Log in again afterwards.
+/// and your invitations, and stops what would take effect later: see `recovery` in your profile. Log in again afterwards.
 #[utoipa::path(
     post, path = "/v1/me/security-reset", tag = "accounts", request_body = SecurityReset,
     responses((status = 201, description = "The new codes", body = RecoveryCodes))
@@ -273,7 +274,8 @@ pub(super) async fn request_password_reset(headers: HeaderMap, call: V1Call) -> 
 
 /// Reset a password with a code
 ///
-/// Ends all sessions, and revokes all API tokens. Only an operator's code also removes a second factor. Requires the feature `accounts`.
+/// Ends all sessions, and revokes all API tokens. Stops what would take effect later: see `recovery` in your profile.
+/// Only an operator's code also removes a second factor. `name` may be a former name. Requires the feature `accounts`.
 #[utoipa::path(
     post, path = "/v1/password-resets", tag = "accounts", request_body = PasswordReset,
     responses((status = 204, description = "The password was changed"))

@@ -4,6 +4,7 @@ use api_video::captions;
 use axum::extract::{Request, State};
 use model::account;
 use model::account::profile::{SetAvatar, SetLanguage};
+use model::account::regain::{self, Means, Regained};
 use model::account::user;
 use model::moderation::role;
 use model::privacy::reach;
@@ -18,7 +19,7 @@ use crate::service::text::Input;
 use crate::v1::V1;
 use crate::v1::call::{V1Call, ok};
 use crate::v1::privacy::Privacy;
-use crate::v1::scalar::{Names, Time};
+use crate::v1::scalar::{Id, Names, Time};
 use crate::v1::user::User;
 
 pub(super) const ROLES: Names<Role> = Names(&[
@@ -48,6 +49,12 @@ struct OwnSettings {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>, format = DateTime, nullable = false)]
     next_name_change_at: Option<Time>,
+    /// Whether you can return to a former name without waiting, because the account was recovered.
+    can_restore_name: bool,
+    /// Present for 7 days after a password reset or `POST /v1/me/security-reset`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    recovery: Option<AccountRecovery>,
     /// See `PUT /v1/me/reach-limit`.
     reach_limited: bool,
     /// Whether you have opted in with `PUT /v1/me/federation`. It has an effect only if you have a `fediverse_address`.
@@ -84,6 +91,42 @@ struct OwnSettings {
     needs_second_factor: bool,
 }
 
+/// What recent recoveries of your account have stopped, because somebody else may have started it.
+#[derive(Serialize, ToSchema)]
+pub(super) struct AccountRecovery {
+    /// The time of the latest one.
+    #[schema(value_type = String, format = DateTime)]
+    recovered_at: Time,
+    /// Whether it removed all other ways to log in. If not, those that a thief has added still work.
+    secured: bool,
+    /// Videos that were scheduled, or awaited processing, a review or an appeal. They were made private.
+    video_count: u64,
+    /// The first 500 of those videos. They may have been deleted since.
+    #[schema(value_type = Vec<String>)]
+    video_ids: Vec<Id>,
+    /// Cancelled changes of covers.
+    cover_count: u64,
+    /// Cancelled resumable uploads.
+    upload_count: u64,
+    /// Withdrawn requests to follow other users.
+    follow_request_count: u64,
+}
+
+impl From<Regained> for AccountRecovery {
+    fn from(record: Regained) -> Self {
+        let stopped = record.stopped;
+        Self {
+            recovered_at: Time(record.at),
+            secured: record.means != Means::OwnCode,
+            video_count: stopped.video_count,
+            video_ids: stopped.videos.into_iter().map(|it| Id(it.0)).collect(),
+            cover_count: stopped.covers,
+            upload_count: stopped.uploads,
+            follow_request_count: stopped.follow_requests,
+        }
+    }
+}
+
 /// Absent members stay unchanged. An empty string clears one.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -116,14 +159,17 @@ fn respond(call: &V1Call, reader: &Reader, caller: Caller) -> HandlerResult {
     let federation_enabled = member.as_ref().is_some_and(|it| it.is_on);
     let is_staff = profile.standing.role > Role::User;
     let names = account::rename::history(&reader.view, caller.user)?;
-    let has_changed = names.next_change.0 > 0;
-    let must_wait = has_changed && names.next_change > call.now(&reader.view)?;
+    let now = call.now(&reader.view)?;
+    let must_wait = names.next_change > now;
+    let regained = regain::latest(&reader.view, caller.user)?;
     Ok(ok(&Me {
         settings: OwnSettings {
             role: ROLES.name(profile.standing.role),
             privacy: profile.standing.privacy.into(),
             name_reset: names.is_assigned,
             next_name_change_at: must_wait.then_some(Time(names.next_change)),
+            can_restore_name: names.allows_return(&profile.name),
+            recovery: regained.filter(|it| it.is_recent(now)).map(Into::into),
             reach_limited: reach::is_limited(&reader.view, caller.user)?,
             federation_enabled,
             federation_handle: member.map(|it| it.handle),

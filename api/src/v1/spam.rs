@@ -130,7 +130,7 @@ impl BulkAction {
     get, path = "/v1/moderation/users", tag = "moderation",
     params(
         ("invite_id" = Option<String>, Query, nullable = false, description = "Only those from this invitation."),
-        ("q" = Option<String>, Query, nullable = false, description = "Only those whose name or display name contains this; for an admin, also the subject of their OpenID identity."),
+        ("q" = Option<String>, Query, nullable = false, description = "Only those whose name or display name contains this; for an admin, also the subject of their OpenID identity, or the whole of a former name."),
         ("role" = Option<String>, Query, nullable = false, description = "Only those with at least this role."),
         Paging
     ),
@@ -156,13 +156,13 @@ pub(super) async fn list_accounts(call: V1Call) -> HandlerResult {
     let viewer = reader.viewer();
     let after = paging.after;
     let limit = paging.limit;
-    let matches_identity = reader.is_admin()?;
+    let is_for_admin = reader.is_admin()?;
     // A search may read many accounts.
     let list = move || {
         let filter = AccountFilter {
             invitation,
             text: &text,
-            matches_identity,
+            is_for_admin,
             role,
         };
         spam::accounts(&view, viewer, filter, after, limit)

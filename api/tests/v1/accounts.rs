@@ -8,7 +8,7 @@ use crate::support::client::{TestResponse, User};
 
 impl Api {
     /// Returns a client with the token in `session`, a response to a registration or a login.
-    fn with_session(&self, session: &Value) -> Self {
+    pub(super) fn with_session(&self, session: &Value) -> Self {
         let user = User {
             id: id(&session["user"]).parse().unwrap(),
             token: session["token"].as_str().unwrap().to_owned(),

@@ -1,11 +1,14 @@
 //! Changes of the user name.
 use model::moderation::action::Measure;
 use model::privacy::visibility::Role;
+use reqwest::multipart::{Form, Part};
 use serde_json::json;
 
+use super::site::set;
 use super::visibility::path;
 use super::{Api, id, start};
 use crate::support::client::TestResponse;
+use crate::support::clip::H264;
 
 /// `first` is the name with which the user registered.
 async fn rename(user: &Api, first: &str, name: &str) -> TestResponse {
@@ -112,6 +115,78 @@ async fn the_owner_recovers_an_account_that_a_thief_has_renamed() {
     api.send("POST /password-resets", body).await.is(204);
     let session = log_in(&api, "anna", "password 2").await.is(201);
     assert_eq!(session["user"]["name"], "stolen");
+
+    let anna = anna.with_session(&session);
+    assert_eq!(anna.get("/me").await["can_restore_name"], true);
+    let change = |name| json!({"name": name, "password": "password 2"});
+    anna.send("PUT /me/name", change("third"))
+        .await
+        .problem(429, "name_changed_recently", "");
+    let me = anna.send("PUT /me/name", change("anna")).await.is(200);
+    assert_eq!(me["can_restore_name"], false);
+}
+
+#[tokio::test]
+async fn the_owner_regains_a_reserved_name_after_a_thief_and_a_moderator() {
+    let (cluster, api) = start(1).await;
+    let anna = api.register("anna").await;
+    let warden = api.register("warden").await;
+    let ada = api.register("ada").await;
+    warden
+        .decide(&cluster, Measure::SetRole(Role::Moderator))
+        .await;
+    ada.decide(&cluster, Measure::SetRole(Role::Admin)).await;
+    set(&cluster, &[("names.reserved", "anna")]).await;
+    let body = json!({"password": "secret-anna"});
+    let codes = anna.send("POST /me/recovery-codes", body).await.is(201);
+    rename(&anna, "anna", "cheap_pills").await.is(200);
+    let body = json!({"kind": "reset_name", "user_id": anna.id(), "reason": "r"});
+    warden.send("POST /moderation/actions", body).await.is(201);
+    rename(&anna, "anna", "more_pills").await.is(200);
+    let form = Form::new()
+        .part("file", Part::bytes(H264))
+        .text("title", "pills")
+        .text("publish_at", "2999-01-01T00:00:00.000Z");
+    let video = anna.upload(form).await.is(201);
+
+    let body =
+        json!({"name": "anna", "code": codes["recovery_codes"][0], "new_password": "password 2"});
+    api.send("POST /password-resets", body).await.is(204);
+    let search = "/moderation/users?q=anna";
+    assert_eq!(ada.list(search, "/user/name").await, ["more_pills"]);
+    assert_eq!(warden.list(search, "/user/name").await, [""; 0]);
+    let anna = anna.with_session(&log_in(&api, "anna", "password 2").await.is(201));
+    let change = |name| json!({"name": name, "password": "password 2"});
+    anna.send("PUT /me/name", change("cheap_pills"))
+        .await
+        .problem(409, "name_taken", "name");
+    let me = anna.send("PUT /me/name", change("anna")).await.is(200);
+    assert_eq!(me["recovery"]["video_ids"], json!([video["id"]]));
+    assert_eq!(me["recovery"]["secured"], false);
+    let stopped = anna.get(&format!("/videos/{}", id(&video))).await;
+    assert_eq!(stopped["audience"], "private");
+    assert!(stopped["publish_at"].is_null());
+}
+
+#[tokio::test]
+async fn former_names_share_one_count_of_wrong_passwords() {
+    let (cluster, api) = start(1).await;
+    let anna = api.register("anna").await;
+    rename(&anna, "anna", "second").await.is(200);
+    anna.decide(&cluster, Measure::ResetName).await;
+    let body = json!({"old_password": "secret-anna", "new_password": "password 2"});
+    anna.send("POST /me/security-reset", body).await.is(201);
+    log_in(&api, "anna", "password 2").await.is(201);
+    let mut guesses = 0;
+    while log_in(&api, ["anna", "second"][guesses % 2], "guess")
+        .await
+        .status
+        == 401
+    {
+        guesses += 1;
+        // Separate counts would allow ten each.
+        assert!(guesses < 20);
+    }
 }
 
 #[tokio::test]

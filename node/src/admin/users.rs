@@ -75,10 +75,10 @@ pub(crate) async fn release_identity(
     Ok(Json(user.0))
 }
 
-/// Returns the user with this name.
+/// Returns the user with this current or former name. A robbed owner may know only the latter.
 pub(crate) async fn named(admin: &AdminContext, name: &str) -> Result<UserId, Response> {
     let view = admin.current_view().await?;
-    let Some(user) = model::account::user::named(&view, name).map_err(unavailable)? else {
+    let Some(user) = model::account::rename::owner(&view, name).map_err(unavailable)? else {
         let reason = format!(
             "no user is named {name:?}: give the name used to log in, not the display name"
         );

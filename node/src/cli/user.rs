@@ -36,7 +36,7 @@ pub(crate) enum UserCommand {
 pub(crate) struct UserArgs {
     #[command(flatten)]
     admin: AdminArgs,
-    /// The name with which the user logs in.
+    /// The name with which the user logs in, or a former one.
     name: String,
 }
 

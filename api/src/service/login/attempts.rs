@@ -136,6 +136,13 @@ impl LoginAttempt {
         Self::keyed(canonical_name(name).as_bytes(), address)
     }
 
+    /// All former names of an account have one count, so that each does not allow further guesses. It is separate from
+    /// that of the current name, or a delay would reveal which name has replaced them.
+    fn of_former_name(user: UserId, address: IpAddr) -> Self {
+        // No name contains this byte.
+        Self::keyed(&[&[0xfe][..], &user.0.to_be_bytes()].concat(), address)
+    }
+
     fn keyed(key: &[u8], address: IpAddr) -> Self {
         let digest: [u8; 32] = Sha256::digest(key).into();
         Self {
@@ -149,6 +156,13 @@ impl LoginAttempt {
 /// Records that a client at `address` registered `name`.
 pub(crate) fn registered(app: &App, name: &str, address: IpAddr) {
     let attempt = LoginAttempt::new(name, address);
+    app.parts.logins.end(attempt, LoginOutcome::Registered);
+}
+
+/// Records that a client at `address` has recovered the account `user`, whose current name is `name`.
+pub(crate) fn recovered(app: &App, user: UserId, name: &str, address: IpAddr) {
+    registered(app, name, address);
+    let attempt = LoginAttempt::of_former_name(user, address);
     app.parts.logins.end(attempt, LoginOutcome::Registered);
 }
 
@@ -173,6 +187,16 @@ impl PendingLogin {
             "passwords for this name",
         )
         .await
+    }
+
+    /// Like [`Self::begin`], for a former name of `user`.
+    pub(crate) async fn begin_former(
+        app: &App,
+        user: UserId,
+        address: IpAddr,
+    ) -> Result<Self, ApiError> {
+        let attempt = LoginAttempt::of_former_name(user, address);
+        Self::admit(app, attempt, "passwords for this name").await
     }
 
     /// Begins a try of a second factor. These have a count of their own, which a right password does not reset.

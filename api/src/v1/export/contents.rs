@@ -23,6 +23,7 @@ use storage::state::SharedView;
 use crate::v1::api_token::ApiToken;
 use crate::v1::conversation::FOLDERS;
 use crate::v1::login_method::Passkey;
+use crate::v1::me::AccountRecovery;
 use crate::v1::notification::NotificationPreferences;
 use crate::v1::scalar::{Id, Time};
 use crate::v1::statistics::VideoStats;
@@ -111,6 +112,8 @@ pub(super) fn account(view: &SharedView, user: UserId) -> Result<Document, Fault
         "name": record.name,
         "name_reset": names.is_assigned,
         "next_name_change_at": (names.next_change.0 > 0).then_some(Time(names.next_change)),
+        "former_name_count": names.former.len(),
+        "recovery": account::regain::latest(view, user)?.map(AccountRecovery::from),
         "display_name": record.display_name,
         "bio": record.bio,
         "created_at": Time(record.registered),

@@ -132,6 +132,9 @@ async fn slow_an_account_is_recovered_and_ended_sessions_fail_on_all_nodes() {
     assert_eq!(me["email"], "anna@example.org");
     assert!(me["pending_email"].is_null());
 
+    // The operator and the owner know only the name that a thief has replaced.
+    let body = json!({"name": "stolen", "password": "password 2"});
+    one.call(&token, "PUT /me/name", body, 200).await;
     let command = ["user", "reset-password", "anna", "--data", path(&two.data)];
     let printed = run(&command).await.expect("a code");
     reset_password(three, printed.lines().next().expect("a line"), "password 3").await;
