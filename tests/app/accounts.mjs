@@ -180,9 +180,46 @@ export async function accountStory({ browser, home, out, sample, step }) {
     await loseResponse(fay, "me/name", () => fay.field("Password").press("Enter"));
     await fay.reads("You can change it again on");
     await away.page.waitForFunction(() => JSON.parse(localStorage.getItem("yin.account")).name === "fay");
-    fay.hasNoErrors(400, 401, 403, 404, 409);
     away.hasNoErrors();
-    for (const { context } of [fay, away]) await context.close();
+    await away.context.close();
+  });
+
+  await step("a thief schedules a post; she secures her account, sees what was stopped, and returns to her name", async () => {
+    const token = await fay.token();
+    const form = new FormData();
+    form.set("file", await (await fetch(video.play_url)).blob());
+    form.set("title", "Cheap pills");
+    form.set("publish_at", "2999-01-01T00:00:00.000Z");
+    const headers = { Authorization: `Bearer ${token}` };
+    assert.equal((await fetch(`${home.url}/v1/videos`, { method: "POST", headers, body: form })).status, 201);
+    await fay.open("#/settings/secure");
+    await fay.submit({ "Current password": FOURTH, "New password": SECOND });
+    await fay.button("I’ve saved them").click();
+    await fay.page.waitForFunction((old) => ![old, undefined].includes(JSON.parse(localStorage.getItem("yin.account"))?.token), token);
+    await fay.open("#/settings");
+    await fay.link("See what changed").waitFor();
+    await look("recovered-banner");
+    await fay.link("See what changed").click();
+    await fay.sees("1 scheduled or waiting video was made private.");
+    await look("recovered");
+    await fay.link("Review stopped videos").click();
+    await fay.sees("Cheap pills");
+    await look("stopped-videos");
+    await fay.button("Back").click();
+    await fay.link("Take back your former name").click();
+    await fay.button("Change user name").click();
+    await fay.field("Former user name").fill(NAME);
+    await fay.field("Password").fill(SECOND);
+    await look("former-name");
+    await fay.field("Password").press("Enter");
+    await fay.reads("You can change it again on");
+    await fay.open("#/settings/recovered");
+    await fay.button("Done").click();
+    await fay.open("#/settings");
+    await fay.link("Security").waitFor();
+    assert.equal(await fay.link("See what changed").count(), 0);
+    fay.hasNoErrors(400, 401, 403, 404, 409);
+    await fay.context.close();
   });
 }
 

@@ -58,7 +58,7 @@ export function EditProfile({ me }) {
 /** @param {Props} props */
 function UserName({ me }) {
   const next = me.next_name_change_at;
-  const canChange = useFeature("renaming") && !next;
+  const canChange = useFeature("renaming") && (!next || me.can_restore_name);
   const open = () => {
     modal.value = html`<${NameDialog} me=${me} />`;
   };
@@ -66,7 +66,7 @@ function UserName({ me }) {
     <div class="own-name">
       <p><b>${t("name")}</b><bdi>@${me.name}</bdi></p>
       ${canChange && html`<button type="button" class="button small" aria-label=${t("rename")} onClick=${open}>${t("rename.open")}</button>`}
-      ${next && html`<small>${t("rename.next", { time: moment(next) })}</small>`}
+      ${next && html`<small>${t(me.can_restore_name ? "rename.onlyFormer" : "rename.next", { time: moment(next) })}</small>`}
     </div>
   `;
 }
@@ -84,10 +84,11 @@ function NameDialog({ me }) {
     showNotice(t("rename.done", { name: changed.name }));
   };
   const handle = me.federation_handle;
+  const isReturn = Boolean(me.next_name_change_at);
   return html`
     <${Dialog} title=${t("rename")} isSheet isSticky>
       <${Form} action=${t("rename")} onSubmit=${save}>
-        <${NameField} label=${t("rename.new")} hint=${t("rename.interval")} autofocus />
+        <${NameField} label=${t(isReturn ? "rename.former" : "rename.new")} hint=${t(isReturn ? "rename.formerHint" : "rename.interval")} autofocus />
         <${OwnPassword} />
         <p class="note">
           <${Icon} name="info" />${t("rename.effects", { name: me.name })} ${handle && t("rename.handle", { handle })}

@@ -5,6 +5,7 @@ import { AudienceSelect } from "./access.js";
 import { account, call } from "../lib/account.js";
 import { announce } from "../lib/changes.js";
 import { newKey } from "../lib/keys.js";
+import { me, useMe } from "../lib/me.js";
 import { cacheVideo, useRecords } from "../lib/records.js";
 import { useFeature } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
@@ -38,18 +39,22 @@ const FILTERS = {
   private: (video) => video.audience === "private" && !video.publish_at,
   scheduled: (video) => video.publish_at,
   imported: (video) => video.imported_at,
+  stopped: (video) => me.value?.recovery?.video_ids.includes(video.id),
 };
 
-export function OwnVideos() {
+/** `id` may name the first filter. */
+export function OwnVideos({ id }) {
   const own = useStore(account);
   if (!own) return html`<${Invitation} icon="lock" text=${t("logInToManage")} />`;
-  return html`<${Subpage} title=${t("own")} parent="/me"><${Videos} id=${own.id} /><//>`;
+  return html`<${Subpage} title=${t("own")} parent="/me"><${Videos} id=${own.id} firstFilter=${Object.hasOwn(FILTERS, id) ? id : "all"} /><//>`;
 }
 
-/** @param {{ id: string }} props */
-function Videos({ id }) {
+/** @param {{ id: string, firstFilter: string }} props */
+function Videos({ id, firstFilter }) {
   const list = usePages(`users/${id}/videos`, RULES, { limit: 100 });
-  const [filter, setFilter] = useKeptState("filter", "all");
+  const [filter, setFilter] = useKeptState("filter", firstFilter);
+  const hasStopped = useMe().me?.recovery?.video_count > 0;
+  const filters = Object.keys(FILTERS).filter((name) => name !== "stopped" || hasStopped);
   const [ids, setIds] = useState(new Set());
   const canImport = useFeature("import");
   useRecords();
@@ -74,7 +79,7 @@ function Videos({ id }) {
   return html`
     <div class="own-videos">
       <div class="filters">
-        ${Object.keys(FILTERS).map(
+        ${filters.map(
           (name) =>
             html`<button class="button small" aria-pressed=${name === filter} onClick=${() => setFilter(name)}>${t(`own.${name}`)}</button>`,
         )}

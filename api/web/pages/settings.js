@@ -31,6 +31,7 @@ const SUBPAGES = new Map([
   ["tokens", ["pages/api_tokens#ApiTokens", "apiTokens"]],
   ["security", ["pages/settings#Security", "security"]],
   ["secure", ["pages/security#SecureAccount", "secureAccount"]],
+  ["recovered", ["pages/recovered#Recovered", "recovered"]],
   ["recovery-codes", ["pages/security#RecoveryCodes", "recoveryCodes"]],
   ["email", ["pages/security#Email", "email"]],
   ["sessions", ["pages/sessions#Sessions", "sessions"]],
@@ -48,7 +49,7 @@ const SUBPAGES = new Map([
   ["export", ["pages/data#Export", "exportData"]],
   ["delete", ["pages/data#DeleteAccount", "deleteAccount"]],
 ]);
-const SECURITY_PAGES = ["password", "login", "recovery-codes", "email", "sessions", "tokens", "secure"];
+const SECURITY_PAGES = ["password", "login", "recovery-codes", "email", "sessions", "tokens", "secure", "recovered"];
 const THEMES = [null, "light", "dark"];
 
 export function Settings({ id, tab }) {
@@ -161,6 +162,7 @@ export function Security({ me }) {
       <${Entry} to="sessions" icon="computer" />
       <${Entry} to="tokens" icon="link" />
       <${Entry} to="secure" icon="shield" />
+      ${me.recovery && html`<${Entry} to="recovered" icon="clock" />`}
     </ul>
   `;
 }

@@ -1,17 +1,20 @@
-// Tells the user that their account is suspended, or that a moderator has reset its name.
+// Tells the user that their account is suspended, that it was recovered, or that a moderator has reset its name.
 import { useEffect } from "preact/hooks";
 
 import { me } from "../lib/me.js";
 import { notices, refreshNotices } from "../lib/notices.js";
 import { route } from "../lib/route.js";
-import { useStore } from "../lib/store.js";
+import { persistentStore, useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { moment } from "../lib/times.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { showDialog } from "../ui/later.js";
 
-/** Reports that the account is suspended, or else that its name was reset. Renders nothing otherwise. */
+/** The time of the latest recovery whose summary the user has closed. */
+export const seenRecovery = persistentStore("seenRecovery", null);
+
+/** Reports that the account is suspended, or else that it was recovered or its name was reset. Renders nothing otherwise. */
 export function Suspension({ hasLink = true }) {
   const own = useStore(me);
   const isSuspended = own?.suspended;
@@ -19,6 +22,8 @@ export function Suspension({ hasLink = true }) {
   useEffect(() => {
     if (isSuspended) refreshNotices();
   }, [isSuspended]);
+  const seen = useStore(seenRecovery);
+  if (own?.recovery && own.recovery.recovered_at !== seen && !isSuspended) return html`<${Recovery} />`;
   if (own?.name_reset && !isSuspended) return html`<${NameReset} name=${own.name} />`;
   return (
     isSuspended &&
@@ -33,6 +38,15 @@ export function Suspension({ hasLink = true }) {
     </div>
   `
   );
+}
+
+function Recovery() {
+  return html`
+    <div class="warning" role="status">
+      <${Icon} name="shield" />
+      <p>${t("recovered.banner")}<a href="#/settings/recovered">${t("recovered.open")}</a></p>
+    </div>
+  `;
 }
 
 function NameReset({ name }) {
