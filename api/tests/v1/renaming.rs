@@ -184,8 +184,8 @@ async fn former_names_share_one_count_of_wrong_passwords() {
         == 401
     {
         guesses += 1;
-        // Separate counts would allow ten each.
-        assert!(guesses < 20);
+        // A known address has 20 tries, so separate counts would allow 40.
+        assert!(guesses < 30);
     }
 }
 

@@ -194,9 +194,6 @@ fn add_account_data(world: &mut World, video: VideoId) {
     register.recovery_codes.push(CodeHash([8; 32]));
     world.run("", register.into());
     world.run("Al", crate::names::change("Alf", Some(77)).into());
-    world.run("Al", crate::regain::secure().into());
-    let user = user_named(&world.memory, "Alf");
-    world.run("", crate::regain::login(user, "Al").into());
 }
 
 /// Leaves the keys of a cluster with a waiting join token, two nodes, a changed setting, and a mark on its bucket.

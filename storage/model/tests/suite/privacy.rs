@@ -149,7 +149,7 @@ pub(crate) fn add_data(world: &mut World, bob: UserId, video: VideoId) {
     };
     let user = world.register("hermit");
     world.run("hermit", private.into());
-    world.run("bob", Follow { user }.into());
+    world.run("carol", Follow { user }.into());
 }
 
 /// `user` and `video` are those that the first word names.

@@ -37,7 +37,7 @@ struct Anna {
 }
 
 /// Keeps the password `$h`, and leaves one recovery code.
-pub(crate) fn secure() -> SecureAccount {
+fn secure() -> SecureAccount {
     SecureAccount {
         verified_hash: "$h".to_owned(),
         password_hash: "$h".to_owned(),
