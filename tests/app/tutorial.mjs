@@ -7,6 +7,7 @@
 import { strict as assert } from "node:assert";
 import { execFileSync } from "node:child_process";
 
+import { visitThroughForwarders } from "./forwarded.mjs";
 import { PHONE, Person, openBrowser, traceFailures } from "./people.mjs";
 import { call, until } from "./sample.mjs";
 import { glanceAt } from "./screens.mjs";
@@ -19,7 +20,7 @@ const run = (command) => {
   execFileSync(file, words);
 };
 traceFailures(out);
-const browser = await openBrowser(program);
+const browser = await openBrowser(program, "--host-resolver-rules=MAP demo.test 127.0.0.1");
 
 // Without prefetching, the node dies before the page has the code of Settings, however slow this machine is.
 const withoutPrefetching = (context) =>
@@ -81,4 +82,7 @@ await mei.page.getByText("Node 1 is down").waitFor({ state: "detached" });
 assert.equal(new URL(mei.page.url()).origin, first);
 assert.deepEqual(await mei.page.evaluate(() => globalThis.notices), [NOTICE]);
 mei.hasNoErrors();
+await mei.context.close();
+
+await visitThroughForwarders(browser, other, token, out);
 await browser.close();

@@ -223,3 +223,45 @@ async fn thirty_changes_cost_few_deliveries() {
     );
     assert_eq!(sender.received(&booster).await, "Delete Delete Delete");
 }
+
+#[tokio::test]
+async fn search_is_a_separate_choice_whose_end_reaches_every_server() {
+    let sender = Sender::start().await;
+    let site = &sender.site;
+    let mei = &site.mei;
+    let flags = |actor: &Value| ["discoverable", "indexable"].map(|it| actor[it] == true);
+    let shown = async || flags(&site.document(&site.actor).await.is(200));
+    assert_eq!(shown().await, [false; 2]);
+    let peers = ["follows", "boosts", "blocked"].map(|it| sender.peer(&format!("{it}.example")));
+    let [follower, booster, blocked] = &peers;
+    follower.gets(202, "Follow", &*site.actor).await;
+    for peer in [booster, blocked] {
+        peer.gets(202, "Announce", &*site.note).await;
+    }
+    let domains = "federation.blocked_domains";
+    set(&site.cluster, domains, "blocked.example").await;
+    assert_eq!(sender.received(follower).await, "Accept");
+    let update = async |peer: &Remote| {
+        sender.deliver_all().await;
+        site.cluster.internet.take_accepted(&inbox(peer))[0]["object"].clone()
+    };
+
+    mei.call("PUT /me/federation/searchable").await.is(204);
+    assert_eq!(mei.get("/me").await["federation_searchable"], true);
+    assert_eq!(shown().await, [true; 2]);
+    assert_eq!(flags(&update(follower).await), [true; 2]);
+
+    // A withdrawal needs no federation, and is sent when that returns.
+    set(&site.cluster, "federation.mode", "off").await;
+    mei.call("DELETE /me/federation/searchable").await.is(204);
+    set(&site.cluster, "federation.mode", "open").await;
+    for (peer, name) in [(follower, "mei"), (booster, "mei"), (blocked, "")] {
+        let actor = update(peer).await;
+        assert_eq!((flags(&actor), &actor["name"]), ([false; 2], &json!(name)));
+    }
+
+    mei.call("PUT /me/federation/searchable").await.is(204);
+    mei.call("DELETE /me/federation").await.is(204);
+    assert_eq!(mei.get("/me").await["federation_searchable"], false);
+    mei.call("PUT /me/federation/searchable").await.is(409);
+}

@@ -40,7 +40,7 @@ impl Remote {
 
 impl Site {
     /// Returns the numbers of followers, likes and comments.
-    async fn counts(&self) -> [u64; 3] {
+    pub(super) async fn counts(&self) -> [u64; 3] {
         read(&self.cluster).await;
         let user = self.mei.get(&format!("/users/{}", self.mei.id())).await;
         let video = self.mei.get(&self.video).await;
@@ -53,7 +53,7 @@ impl Site {
     }
 
     /// Returns the sorted strings at `pointer` in the video's comments.
-    async fn comments(&self, pointer: &str) -> Vec<String> {
+    pub(super) async fn comments(&self, pointer: &str) -> Vec<String> {
         let mut found = self
             .mei
             .list(&format!("{}/comments", self.video), pointer)

@@ -10,6 +10,7 @@ mod dates;
 mod deletion;
 mod deliveries;
 mod discovery;
+mod disorder;
 mod export;
 mod federation;
 mod fediverse;

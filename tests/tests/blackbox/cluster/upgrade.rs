@@ -243,7 +243,22 @@ async fn open_and_replay(version: &str) {
         level_when(&node, "the new level", |it| it["level"] == LATEST).await;
         execute("verify --blobs", &data);
         serves_the_old_site(&node).await;
+        // These releases have federation, which a restore turns off.
+        if ["0.11.0", "0.12.0"].contains(&version) && !data.ends_with("restored") {
+            an_old_opt_in_is_no_consent_to_search(&node).await;
+        }
     }
+}
+
+async fn an_old_opt_in_is_no_consent_to_search(node: &Node) {
+    let client = reqwest::Client::builder().no_proxy().build();
+    let request = client
+        .expect("a client")
+        .get(format!("{}/@ben", node.url()));
+    let response = request.header("Accept", "application/activity+json").send();
+    let actor: Value = response.await.expect("sent").json().await.expect("JSON");
+    assert_eq!(actor["name"], "Ben");
+    assert_eq!([&actor["discoverable"], &actor["indexable"]], [false; 2]);
 }
 
 async fn serves_the_old_site(node: &Node) {
