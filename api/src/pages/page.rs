@@ -187,14 +187,19 @@ pub(crate) fn render(
     let own = BaseUrl::of_request(&head.uri, &head.headers, &origin);
     let map = app.parts.edge.nodes();
     let reached = own.as_ref().map_or("", BaseUrl::as_str);
-    // Links have this spelling of the node's URL, which may differ from the client's.
+    // With a public URL, links have this spelling of the node's URL, which may differ from the client's.
     let me = map.nodes.get(&app.parts.node);
     let me = me.filter(|me| me.has_origin_of(reached) && check_url(&me.url).is_ok());
     let own_url = me.map_or("", |me| &me.url);
     let mut nodes = own.as_ref().map_or_else(Vec::new, |_| map.others(reached));
     nodes.retain(|url| url != own_url);
+    // Without a public URL, links repeat the request's host, which a proxy may have replaced.
+    let alias = match app.parsed.public {
+        Some(_) => own_url,
+        None => reached,
+    };
+    let html = page.html.replacen("{ownUrl}", &escape_html(alias), 1);
     let mut policy = policy(&page.scripts, reached, &nodes, &app.media_base(own.clone()));
-    let html = page.html.replacen("{ownUrl}", &escape_html(own_url), 1);
     let mut html = html.replace("{nodes}", &nodes.join(" "));
     if let Some(root) = root {
         policy = policy.replace("base-uri 'none'", "base-uri 'self'");

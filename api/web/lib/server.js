@@ -32,7 +32,7 @@ const PROVIDER_UNAVAILABLE = 5010;
 export const home = new URL("./", document.baseURI).href;
 /** All nodes, in the order in which they are asked: see lib/nearest.js. */
 export const nodes = [...new Set([home, ...urlsIn("yin-nodes")])];
-/** This page's node as it calls itself in links, such as `localhost` for a page that was opened at 127.0.0.1. */
+/** This page's node as it calls itself in links, such as `localhost:8080` behind a proxy that replaces `Host`. */
 const [homeAlias = home] = urlsIn("yin-url");
 /** The node that is asked first. */
 export const currentNode = new Store(home);

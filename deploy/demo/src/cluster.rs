@@ -356,12 +356,12 @@ impl Cluster {
         let cluster = loopback(ports.cluster[node]).to_string();
         let http = loopback(ports.http[node]);
         let s3 = loopback(ports.s3);
+        // Without a public URL, links have the address that the client used, which may be a forwarded port.
         command
             .args(serve(&self.layout.data_of(part), http, &cluster, s3))
             .args(["--zone", &format!("zone{}", node + 1)])
             .env("YIN_MEMORY_BYTES", MEMORY_BYTES)
             .args(["--s3-bucket", BUCKET])
-            .args(["--public-url", &self.layout.http_url(node)])
             .args([
                 "--admin-listen",
                 &self.layout.admin_address(node).to_string(),
