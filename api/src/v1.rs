@@ -135,6 +135,8 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Write,  Required,  WRITE,    || handler!(privacy::unlimit_reach)),
     endpoint(Write,  Required,  WRITE,    || handler!(federation::enable_federation)),
     endpoint(Write,  Required,  WRITE,    || handler!(federation::disable_federation)),
+    endpoint(Write,  Required,  WRITE,    || handler!(federation::enable_federated_search)),
+    endpoint(Write,  Required,  WRITE,    || handler!(federation::disable_federated_search)),
     endpoint(Write,  Required,  WRITE,    || handler!(privacy::block_user)),
     endpoint(Write,  Required,  WRITE,    || handler!(privacy::unblock_user)),
     endpoint(Write,  Required,  WRITE,    || handler!(privacy::mute_user)),

@@ -26,10 +26,20 @@ export async function federationStory({ browser, home, out, sample: { lin, maya 
     await glanceAt(creator, "admin", out);
     await creator.open("/settings/fediverse");
     await creator.reads("can only ask");
+    const searchable = creator.field("Let people find me in search");
+    assert.equal(await searchable.isChecked(), false);
+    await searchable.check();
     await glanceAt(creator, "opt-in", out);
     await creator.button("Turn on sharing").click();
     await creator.press("Turn on");
     await creator.button("Copy address").waitFor();
+    assert.equal((await lin.call("GET", "me")).federation_searchable, true);
+    await searchable.uncheck();
+    await until(
+      () => lin.call("GET", "me"),
+      (me) => !me.federation_searchable,
+    );
+    await glanceAt(creator, "sharing", out);
     await creator.open(`/user/${lin.id}`);
     await creator.button(address).click();
     await creator.reads("Search for this address");

@@ -57,8 +57,8 @@ pub fn activity(view: &impl View, change: &Change) -> Result<Option<Rendered>, F
     Documents::of(view)?.map_or(Ok(None), |it| it.activity(change))
 }
 
-/// Returns the `Update` that announces a replaced key for one member; `None` if the account is deleted, or federation
-/// is off. It has no profile unless the member is federated.
+/// Returns an `Update` of a member's actor; `None` if the account is deleted, or federation is off. It has a profile
+/// only if `with_profile` is set and the member is federated.
 ///
 /// # Errors
 /// If the state cannot be read.
@@ -66,13 +66,14 @@ pub fn actor_update(
     view: &impl View,
     change: &Change,
     user: UserId,
+    with_profile: bool,
 ) -> Result<Option<Rendered>, Fault> {
     let member = member::of(view, user)?.filter(|it| !it.handle.is_empty());
     let Some((documents, member)) = Documents::of(view)?.zip(member) else {
         return Ok(None);
     };
     let local = Local::User(user);
-    let actor = match documents.person(user)? {
+    let actor = match documents.person(user)?.filter(|_| with_profile) {
         Some(actor) => actor,
         None => documents.bare_actor(local, &member.handle)?,
     };
@@ -140,7 +141,7 @@ impl<'a, V: View> Documents<'a, V> {
             summary: profile.bio,
             published_ms: Some(member.since.0),
             featured: Some(format!("{}/featured", empty.id)),
-            is_discoverable: true,
+            is_discoverable: member.is_searchable(),
             ..empty
         }))
     }
@@ -318,6 +319,7 @@ impl<'a, V: View> Documents<'a, V> {
                 ),
                 _ => None,
             },
+            Kind::SearchWithdrawn { user } => return actor_update(self.view, change, *user, true),
             Kind::AccountDeleted { .. } => Some(outgoing::delete_actor(&own_id, &actor)),
             Kind::Accept {
                 follower,
@@ -368,6 +370,7 @@ fn sender(kind: &Kind) -> Local {
         | Kind::Delete { author: user, .. }
         | Kind::DeleteAt { author: user, .. }
         | Kind::ProfileWithdrawn { user }
+        | Kind::SearchWithdrawn { user }
         | Kind::Profile { user }
         | Kind::AccountDeleted { user }
         | Kind::Accept { followee: user, .. }

@@ -7,7 +7,7 @@ use model::account::registration::NameForms;
 use model::account::user;
 use model::engine::view::View;
 use model::error::Fault;
-use model::federation::member::{self, Federate};
+use model::federation::member::{self, Federate, SetSearchable};
 use model::federation::{change, delivery, policy, remote, site};
 use model::id::UserId;
 use model::privacy::visibility::Role;
@@ -66,8 +66,8 @@ struct DelayedHost {
 /// Let people on other servers follow you
 ///
 /// Your profile, your public videos and your new comments on federated videos are sent to other servers, unless your
-/// account is private or your reach is limited. This site can only ask those servers to delete a copy. Requires the
-/// feature `federation`.
+/// account is private or your reach is limited. This site can only ask those servers to delete a copy. This does not
+/// make you searchable there. Requires the feature `federation`.
 #[utoipa::path(
     put, path = "/v1/me/federation", tag = "privacy", request_body = FederationOptIn,
     responses((status = 204, description = "You have opted in"))
@@ -88,13 +88,40 @@ pub(super) async fn enable_federation(call: V1Call) -> HandlerResult {
 
 /// Stop sharing with other servers
 ///
-/// They are asked to delete your videos and comments. You keep your handle.
+/// They are asked to delete your videos and comments. You keep your handle, and are no longer searchable.
 #[utoipa::path(delete, path = "/v1/me/federation", tag = "privacy", responses((status = 204, description = "You have opted out")))]
 pub(super) async fn disable_federation(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_for_withdrawal().await?;
     let handle = None;
     let forms = NameForms::default();
     call.write_and_respond(caller, Federate { handle, forms })
+        .await
+}
+
+/// Be searchable on other servers
+///
+/// They may then show you and your posts in their search, directories and trends. You must have opted in with
+/// `PUT /v1/me/federation`. Requires the feature `federation_search`.
+#[utoipa::path(put, path = "/v1/me/federation/searchable", tag = "privacy", responses((status = 204, description = "You are searchable")))]
+pub(super) async fn enable_federated_search(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let written = call.write_and_respond(caller, SetSearchable { is_on: true });
+    written.await.map_err(|error| match error.code {
+        Code::ActionNotApplicable => ApiError::new(
+            error.code,
+            "you do not share with other servers: opt in with PUT /v1/me/federation first",
+        ),
+        _ => error,
+    })
+}
+
+/// Stop being searchable on other servers
+///
+/// All known servers are told. People can still follow you, and find you by your exact address.
+#[utoipa::path(delete, path = "/v1/me/federation/searchable", tag = "privacy", responses((status = 204, description = "You are not searchable")))]
+pub(super) async fn disable_federated_search(call: V1Call) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    call.write_and_respond(caller, SetSearchable { is_on: false })
         .await
 }
 

@@ -59,6 +59,8 @@ struct OwnSettings {
     reach_limited: bool,
     /// Whether you have opted in with `PUT /v1/me/federation`. It has an effect only if you have a `fediverse_address`.
     federation_enabled: bool,
+    /// See `PUT /v1/me/federation/searchable`.
+    federation_searchable: bool,
     /// It remains after you opt out.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -172,6 +174,7 @@ fn respond(call: &V1Call, reader: &Reader, caller: Caller) -> HandlerResult {
             recovery: regained.filter(|it| it.is_recent(now)).map(Into::into),
             reach_limited: reach::is_limited(&reader.view, caller.user)?,
             federation_enabled,
+            federation_searchable: member.as_ref().is_some_and(|it| it.search().is_chosen),
             federation_handle: member.map(|it| it.handle),
             email: recovery.email,
             pending_email: recovery.pending_email,

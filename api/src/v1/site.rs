@@ -26,6 +26,7 @@ const FEATURES: &[(&str, u32)] = &[
     ("discovery", level::UNSET),
     ("email", level::UNSET),
     ("everyday", level::V0_10),
+    ("federation_search", level::V0_13),
     ("friends", level::V0_12),
     ("import", level::V0_11),
     ("language", level::V0_11),
@@ -97,7 +98,8 @@ struct Site {
     min_password_length: u64,
     /// The available features. Known values: `accounts`, `admin`, `automatic_captions`, `bars`, `captions`, `conversations`,
     /// `conversion`, `deletion`, `discovery`, `email`, `everyday` (bookmarks, reposts, muted words, statistics, message
-    /// requests, and changes to comments and messages), `federation`, `friends`, `import`, `language`, `login_methods`, `moderation`,
+    /// requests, and changes to comments and messages), `federation`, `federation_search`, `friends`, `import`, `language`,
+    /// `login_methods`, `moderation`,
     /// `notifications`, `privacy`, `push`, `reach`, `reauthentication`, `replies`, `resumable_uploads`, `scheduling`,
     /// `search`, `transcoding`, `video_editing`.
     /// During a rolling upgrade, new features are missing, and using them fails with `upgrade_in_progress`.

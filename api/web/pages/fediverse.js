@@ -1,24 +1,24 @@
 // Being followed from other servers: the opt-in, and how to follow a profile.
 import { useEffect, useState } from "preact/hooks";
 
-import { call } from "../lib/account.js";
+import { call, inOrder } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { loadMe } from "../lib/me.js";
 import { hasFeature, loadSite, site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { CopyDialog } from "../ui/copy_dialog.js";
-import { Field, Form } from "../ui/form.js";
+import { Field, Form, Switch } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon, Spinner } from "../ui/icon.js";
 import { Empty } from "../ui/lists.js";
-import { confirmFirst } from "../ui/menu.js";
+import { attempt, confirmFirst } from "../ui/menu.js";
 import { showNotice } from "../ui/notice.js";
 import { copy } from "../ui/share.js";
 
 const HANDLE_MAX = 30;
 /** The icon of each consequence of the opt-in. */
-const FACTS = { shared: "film", found: "search", returned: "heart", kept: "lock" };
+const FACTS = { shared: "film", returned: "heart", kept: "lock" };
 
 /** @param {Props} props */
 export function Fediverse({ me }) {
@@ -40,10 +40,12 @@ export function HowToFollow({ address }) {
 function OptIn({ me, domain }) {
   const suggested = me.name.normalize("NFKD").replace(/\W/g, "").slice(0, HANDLE_MAX);
   const [entered, setEntered] = useState(suggested);
+  const [isSearchable, setSearchable] = useState(false);
   const handle = me.federation_handle ?? entered.toLowerCase();
   const address = `@${handle || "…"}@${domain}`;
   const run = async () => {
     await call("PUT", "me/federation", { body: { handle }, key: newKey() });
+    if (isSearchable) await attempt(() => saveSearchable(true));
     await loadMe();
   };
   const confirm = () =>
@@ -67,6 +69,7 @@ function OptIn({ me, domain }) {
       `
       }
       <p class="codes"><code>${address}</code></p>
+      <${Searchable} isOn=${isSearchable} onChange=${setSearchable} />
     <//>
   `;
 }
@@ -74,6 +77,13 @@ function OptIn({ me, domain }) {
 /** @param {Props} props */
 function Sharing({ me }) {
   const address = me.fediverse_address;
+  const [unsaved, setUnsaved] = useState(null);
+  const setSearchable = async (isOn) => {
+    const choice = { isOn };
+    setUnsaved(choice);
+    await attempt(() => inOrder("me/federation", () => saveSearchable(isOn).then(loadMe)));
+    setUnsaved((latest) => (latest === choice ? null : latest));
+  };
   const run = async () => {
     await call("DELETE", "me/federation", { key: newKey() });
     await loadMe();
@@ -97,10 +107,22 @@ function Sharing({ me }) {
         <button class="button main" onClick=${copyAddress}><${Icon} name="copy" />${t("fediverse.copy")}</button>
       `
       }
+      <${Searchable} isOn=${unsaved?.isOn ?? me.federation_searchable} onChange=${setSearchable} />
       <${Facts} />
       <button class="button" onClick=${stop}>${t("fediverse.stop")}</button>
     </div>
   `;
+}
+
+function Searchable({ isOn, onChange }) {
+  if (!hasFeature("federation_search")) return null;
+  return html`
+    <${Switch} label=${t("fediverse.searchable")} hint=${t("fediverse.searchableHint")} isOn=${isOn} onChange=${onChange} />
+  `;
+}
+
+function saveSearchable(isOn) {
+  return call(isOn ? "PUT" : "DELETE", "me/federation/searchable", { key: newKey() });
 }
 
 function Facts() {

@@ -33,6 +33,8 @@ await site.yin(["config", "set", "federation.mode", "open"]);
 await site.offers("federation");
 await site.responds(webfinger, 404);
 await mei.call("PUT", "me/federation", { handle: "mei" });
+await site.offers("federation_search");
+await mei.call("PUT", "me/federation/searchable");
 await site.responds(webfinger, 200);
 const actor = (await getDocument(site.url + webfinger)).links.find(({ rel }) => rel === "self").href;
 

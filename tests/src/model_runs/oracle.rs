@@ -129,6 +129,7 @@ pub(super) struct Oracle {
     keyed: BTreeMap<(UserId, IdempotencyKey), KeyedWrite>,
     users: Vec<User>,
     handles: BTreeMap<String, UserId>,
+    opted_in: BTreeSet<UserId>,
     /// By token: its user, and when it expires.
     sessions: BTreeMap<TokenHash, (UserId, u64)>,
     /// The user agent of each session that has one.

@@ -41,6 +41,7 @@ enum Updated {
     Publication(u64),
     Profile(UserId),
     WithdrawnProfile(UserId),
+    WithdrawnSearch(UserId),
 }
 
 impl Updates {
@@ -75,6 +76,7 @@ impl Updated {
             Kind::Update { id, .. } => Some(Self::Publication(id)),
             Kind::Profile { user } => Some(Self::Profile(user)),
             Kind::ProfileWithdrawn { user } => Some(Self::WithdrawnProfile(user)),
+            Kind::SearchWithdrawn { user } => Some(Self::WithdrawnSearch(user)),
             Kind::Create { .. }
             | Kind::Delete { .. }
             | Kind::DeleteAt { .. }
@@ -137,16 +139,19 @@ impl<V: View> Queue for StoredQueue<'_, V> {
             metrics::counter!("yin_federation_abandoned_total", "kind" => kind).increment(1);
             return Ok(None);
         }
-        let rendered = match target.member {
-            Some(user) => documents::actor_update(self.view, &change, user)?,
-            None => documents::activity(self.view, &change)?,
+        let is_permitted = self.policy.permits(&host);
+        let rendered = match (target.member, &change.kind) {
+            (Some(user), _) | (None, &Kind::SearchWithdrawn { user }) => {
+                documents::actor_update(self.view, &change, user, is_permitted)?
+            }
+            (None, _) => documents::activity(self.view, &change)?,
         };
         Ok(rendered.map(|it| Message {
             number,
             inbox: target.inbox.clone(),
             key_id: it.key_id,
             body: it.body,
-            needs_both_keys: !self.policy.permits(&host),
+            needs_both_keys: !is_permitted,
             retries_unauthorized: change.is_durable() && age_ms <= POST_LIFETIME_MS,
             supersedes: !matches!(change.kind, Kind::Create { .. } | Kind::Accept { .. }),
         }))
@@ -176,6 +181,7 @@ impl<V: View> StoredQueue<'_, V> {
             | Kind::Delete { author, post, .. } => self.participants(author, post)?,
             Kind::Profile { user }
             | Kind::ProfileWithdrawn { user }
+            | Kind::SearchWithdrawn { user }
             | Kind::AccountDeleted { user } => vec![user],
             Kind::Accept { follower, .. } | Kind::Reject { follower, .. } => vec![follower],
             Kind::KeyReplaced => Vec::from_iter(member),

@@ -105,8 +105,14 @@ pub(super) fn account(view: &SharedView, user: UserId) -> Result<Document, Fault
     let feed = viewing::preferences(view, user)?;
     let methods = account::methods::of(view, user)?;
     let names = account::rename::history(view, user)?;
-    let federation = model::federation::member::of(view, user)?
-        .map(|it| json!({"handle": it.handle, "enabled": it.is_on, "created_at": Time(it.since)}));
+    let federation = model::federation::member::of(view, user)?.map(|it| {
+        json!({
+            "handle": it.handle,
+            "enabled": it.is_on,
+            "searchable": it.search().is_chosen,
+            "created_at": Time(it.since),
+        })
+    });
     let account = json!({
         "id": Id(user.0),
         "name": record.name,

@@ -294,6 +294,7 @@ commands! {
     160 Receive in federation::receive [since V0_11],
     161 CheckNotes in federation::note [since V0_11],
     162 AddHost in federation::delivery [since V0_12],
+    190 SetSearchable in federation::member [since V0_13],
 
     170 GiveConsent in video::consent [since V0_13],
 
@@ -386,6 +387,7 @@ impl Operation {
             O::SetAvatar(it) => it.image.is_none(),
             O::SetEmail(it) => it.pending.is_none(),
             O::Federate(it) => it.handle.is_none(),
+            O::SetSearchable(it) => !it.is_on,
             O::Receive(it) => it.activity.is_withdrawal() || it.is_suspension(),
             O::SetSaved(it) => !it.is_on,
             O::LikeComment(it) => !it.is_on,

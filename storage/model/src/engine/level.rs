@@ -103,6 +103,7 @@ impl RaiseLevel {
         let is_upgrade = !tx.has_v0_10() && self.to >= V0_10;
         let reaches_v0_11 = !tx.has_v0_11() && self.to >= V0_11;
         let reaches_v0_12 = !tx.has_v0_12() && self.to >= V0_12;
+        let reaches_v0_13 = !tx.has_v0_13() && self.to >= V0_13;
         if is_upgrade {
             tx.totals.level = V0_10;
             crate::moderation::upgrade(tx)?;
@@ -112,8 +113,9 @@ impl RaiseLevel {
             crate::moderation::bar::upgrade(tx)?;
             crate::cluster::setting::limit_imports(tx)?;
         }
-        if reaches_v0_12 {
-            // Withdraws the answers to comments that never left the site.
+        if reaches_v0_12 || reaches_v0_13 {
+            // Level 13 withdraws the answers to comments that never left the site, and level 14 withdraws members
+            // from search.
             crate::federation::review::enqueue_site(tx)?;
         }
         Ok(Reply::Done)

@@ -27,7 +27,7 @@ use crate::engine::command::Reply;
 use crate::engine::compat;
 use crate::engine::idempotency::KeyedReply;
 use crate::error::Fault;
-use crate::federation::{change, delivery, member, note, post, receive::edge, review, site};
+use crate::federation::{change, delivery, note, post, receive::edge, review, site};
 use crate::id::{CommentId, MessageId, UserId, VideoId};
 use crate::moderation::Progress;
 use crate::moderation::action::{Action, Appeal};
@@ -128,7 +128,7 @@ records! {
     crate::account::provider::Admission, crate::account::ticket::Ticket,
 
     // Federation.
-    change::Bounds, change::Change, delivery::Host, delivery::Progress, member::Member, post::Publication,
+    change::Bounds, change::Change, delivery::Host, delivery::Progress, post::Publication,
     review::Review, site::Site, edge::Edge, edge::Receipt, note::RemoteNote,
 
     // Automatic HTTPS.

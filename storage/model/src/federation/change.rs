@@ -73,6 +73,10 @@ pub enum Kind {
         post: Post,
         id: u64,
     },
+    /// Updates a profile that is no longer searchable, at every known server.
+    SearchWithdrawn {
+        user: UserId,
+    },
 }
 
 /// The queued changes have numbers in `first..next`, possibly with gaps.
@@ -93,6 +97,7 @@ impl Change {
                 | Kind::DeleteAt { .. }
                 | Kind::AccountDeleted { .. }
                 | Kind::ProfileWithdrawn { .. }
+                | Kind::SearchWithdrawn { .. }
         )
     }
 

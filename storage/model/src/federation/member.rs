@@ -10,6 +10,7 @@ use crate::account::user;
 use crate::engine::command::Reply;
 use crate::engine::key::{self, Key as _};
 use crate::engine::read::Read;
+use crate::engine::record::{self, Record};
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
@@ -34,6 +35,17 @@ pub struct Member {
     pub profile: u64,
     /// A UTC day, and how much of [`review::WITHDRAWALS_PER_DAY`] the member has used on it.
     pub withdrawals: (u64, u64),
+    /// `None` in a record from before level 14, whose member was never asked. See [`Member::search`].
+    pub search: Option<Search>,
+}
+
+/// Whether other servers may show a member in their search, directories and trends.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Search {
+    /// The member's choice. An opt-out ends it.
+    pub is_chosen: bool,
+    /// Other servers may have been told so, and no [`Kind::SearchWithdrawn`] has been queued since.
+    pub is_announced: bool,
 }
 
 /// A member's state as of its last evaluation. The order of variants is a stored format: append only.
@@ -52,6 +64,13 @@ pub struct Federate {
     pub handle: Option<String>,
     /// Those of the handle. `conflicting` omits the forms of the actor's own name.
     pub forms: NameForms,
+}
+
+/// The actor chooses whether to be searchable on other servers. Turning it on is rejected with `ActionNotApplicable`
+/// unless the actor has opted in. Turning it off always succeeds, also while the mode is off.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SetSearchable {
+    pub is_on: bool,
 }
 
 /// Returns whether `text` matches `[a-z0-9_]{1,30}`.
@@ -104,7 +123,7 @@ pub(crate) fn store(tx: &mut Transaction<'_, impl View>, user: UserId, member: &
 
 pub(crate) fn opt_out(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
     if let Some(mut member) = of(&tx.db, user)?.filter(|it| it.is_on) {
-        member.is_on = false;
+        member.leave();
         tx.db.put(&key::MemberOf { user }, &member);
         journal::append(tx, vec![journal::Change::OptedOut { user }])?;
     }
@@ -124,11 +143,21 @@ pub(crate) fn renew_allowance(
     Ok(true)
 }
 
+pub(crate) fn end_search(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
+    if let Some(mut member) = of(&tx.db, user)?.filter(|it| it.search().is_chosen) {
+        member.choose_search(false);
+        tx.db.put(&key::MemberOf { user }, &member);
+        journal::append(tx, vec![journal::Change::SearchEnded { user }])?;
+    }
+    Ok(())
+}
+
 /// Erases the handle of an account that is being deleted, and bars it like a name.
 pub(crate) fn erase(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
     if let Some(mut member) = of(&tx.db, user)? {
         let handle = std::mem::take(&mut member.handle);
-        (member.is_on, member.profile) = (false, 0);
+        member.leave();
+        member.profile = 0;
         tx.db.put(&deletion::barred_name(&handle), &());
         tx.db.delete(&key::UserByHandle { handle });
         tx.db.put(&key::MemberOf { user }, &member);
@@ -136,7 +165,7 @@ pub(crate) fn erase(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result
     Ok(())
 }
 
-/// Evaluates a user again, and announces a changed profile. Returns whether the user's posts need a review.
+/// Evaluates a user again, and announces a changed profile. Returns whether the user needs a review.
 pub(super) fn reconcile(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<bool, Fault> {
     let Some(old) = of(&tx.db, user)?.filter(|it| it.presence != Presence::Deleted) else {
         return Ok(false);
@@ -151,6 +180,9 @@ pub(super) fn reconcile(tx: &mut Transaction<'_, impl View>, user: UserId) -> Re
         if new.profile != old.profile {
             change::push(tx, Kind::Profile { user })?;
         }
+        if tx.has_v0_13() && new.profile != 0 {
+            announce_search(tx, user, &mut new)?;
+        }
     } else if old.presence == Presence::Visible {
         (new.presence, new.profile) = (Presence::Hidden, 0);
         new.hidden_at = tx.next_sequence();
@@ -162,7 +194,8 @@ pub(super) fn reconcile(tx: &mut Transaction<'_, impl View>, user: UserId) -> Re
     if new != old {
         tx.db.put(&key::MemberOf { user }, &new);
     }
-    Ok(new.presence != old.presence || new.handle.is_empty())
+    let search_waits = new.search().is_chosen && !new.is_searchable();
+    Ok(new.presence != old.presence || new.handle.is_empty() || search_waits)
 }
 
 /// Queues the deletion of the actor once, if its account is deleted. It must have no publications.
@@ -181,7 +214,73 @@ pub(super) fn announce_deletion(
     Ok(())
 }
 
+impl Record for Member {
+    const VERSION: u8 = 2;
+
+    fn encode(&self) -> Vec<u8> {
+        if self.search.is_some() {
+            return record::encode_as(Self::VERSION, self);
+        }
+        let fields = (
+            &self.handle,
+            self.is_on,
+            self.since,
+            self.presence,
+            self.hidden_at,
+            self.profile,
+            self.withdrawals,
+        );
+        record::encode_as(1, &fields)
+    }
+
+    fn migrate(version: u8, body: &[u8]) -> Result<Self, Fault> {
+        if version != 1 {
+            return Err(record::unknown_version(version, Self::VERSION));
+        }
+        let (handle, is_on, since, presence, hidden_at, profile, withdrawals) =
+            record::read_body(body)?;
+        Ok(Self {
+            handle,
+            is_on,
+            since,
+            presence,
+            hidden_at,
+            profile,
+            withdrawals,
+            search: None,
+        })
+    }
+}
+
 impl Member {
+    /// Returns the state of the choice. Release 0.12.0 announced every member as searchable.
+    #[must_use]
+    pub fn search(&self) -> Search {
+        self.search.unwrap_or(Search {
+            is_chosen: false,
+            is_announced: true,
+        })
+    }
+
+    /// Returns whether the actor's document permits search, if it has a profile.
+    #[must_use]
+    pub fn is_searchable(&self) -> bool {
+        let search = self.search();
+        search.is_chosen && search.is_announced
+    }
+
+    fn choose_search(&mut self, is_chosen: bool) {
+        let old = self.search();
+        if old.is_chosen != is_chosen {
+            self.search = Some(Search { is_chosen, ..old });
+        }
+    }
+
+    fn leave(&mut self) {
+        self.is_on = false;
+        self.choose_search(false);
+    }
+
     /// Returns whether what the member has withdrawn must wait for the next day before it returns.
     pub(super) fn exceeds_allowance(&self, now: Timestamp) -> bool {
         let (day, count) = self.withdrawals;
@@ -205,6 +304,44 @@ impl Federate {
         super::reconcile(tx, [Input::User(user)].into())?;
         Ok(Reply::Done)
     }
+}
+
+impl SetSearchable {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let user = tx.actor()?;
+        if self.is_on {
+            tx.active_actor()?;
+            let member = of(&tx.db, user)?.filter(|it| it.is_on);
+            let mut member = member.ok_or(Rejection::ActionNotApplicable)?;
+            member.choose_search(true);
+            tx.db.put(&key::MemberOf { user }, &member);
+        } else {
+            end_search(tx, user)?;
+        }
+        super::reconcile(tx, [Input::User(user)].into())?;
+        Ok(Reply::Done)
+    }
+}
+
+/// Tells other servers of a changed choice. A withdrawal goes to all known ones, so the allowance limits its reversal.
+fn announce_search(
+    tx: &mut Transaction<'_, impl View>,
+    user: UserId,
+    member: &mut Member,
+) -> Result<(), Fault> {
+    let mut search = member.search();
+    if search.is_announced && !search.is_chosen {
+        if member.search.is_some() {
+            member.count_withdrawals(tx.now, review::HIDING_COST);
+        }
+        search.is_announced = false;
+        change::push(tx, Kind::SearchWithdrawn { user })?;
+    } else if search.is_chosen && !search.is_announced && !member.exceeds_allowance(tx.now) {
+        search.is_announced = true;
+        change::push(tx, Kind::Profile { user })?;
+    }
+    member.search = Some(search);
+    Ok(())
 }
 
 fn opt_in(
@@ -231,6 +368,7 @@ fn opt_in(
                 handle,
                 since: tx.stamp,
                 profile: profile_hash(&tx.db, user)?,
+                search: tx.has_v0_13().then(Search::default),
                 ..Member::default()
             }
         }

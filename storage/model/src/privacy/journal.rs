@@ -72,6 +72,10 @@ pub enum Change {
         video: VideoId,
         sequence: u64,
     },
+    /// The user no longer wants to be searchable on other servers.
+    SearchEnded {
+        user: UserId,
+    },
 }
 
 /// Returns the number of entries.
@@ -162,6 +166,7 @@ impl Change {
             | Self::HistoryCleared { .. }
             | Self::Bar { .. }
             | Self::OptedOut { .. }
+            | Self::SearchEnded { .. }
             | Self::Withdrawn { .. } => false,
         }
     }
@@ -226,6 +231,7 @@ impl Change {
                 _ => {}
             },
             Self::OptedOut { user } => federation::member::opt_out(tx, user)?,
+            Self::SearchEnded { user } => federation::member::end_search(tx, user)?,
             Self::Withdrawn { video, sequence } => {
                 if tx.db.has(&key::VideoById { video })? {
                     tx.db.put(&key::WithdrawnVideo { video }, &sequence);

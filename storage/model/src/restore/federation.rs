@@ -30,6 +30,11 @@ pub(super) fn member<V: View>(
     if let (Some(mut new), true) = (latest.read(&key)?, has_user(tx, latest, key.user)?) {
         let old = tx.db.read(&key)?.unwrap_or_default();
         new.is_on &= old.is_on;
+        if let Some(search) = &mut new.search {
+            search.is_chosen &= old.search().is_chosen;
+            // The review then repeats a withdrawal, which may not have been delivered.
+            search.is_announced |= !old.handle.is_empty() && old.search().is_announced;
+        }
         if tx.has_v0_12() && new.presence == member::Presence::Hidden {
             // The review then withdraws the profile again, because that change may not have been delivered.
             new.presence = old.presence;

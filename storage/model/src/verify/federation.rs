@@ -1,9 +1,9 @@
 //! Checks handles, the queue of changes, and that exactly the posts that may leave have publications.
 use super::Audit;
 use crate::account::user;
-use crate::engine::key;
 use crate::engine::read::Read;
 use crate::engine::view::View;
+use crate::engine::{key, level};
 use crate::error::Fault;
 use crate::federation::member::{self, Presence};
 use crate::federation::post::{self, Post};
@@ -52,7 +52,11 @@ fn members<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in view.list::<key::MemberOf>((), None) {
         let (key @ key::MemberOf { user }, member) = entry?;
         let is_deleted = member.handle.is_empty();
+        let search = member.search();
         let handle = member.handle;
+        let has_consent = member.is_on || !search.is_chosen;
+        let what = || format!("member {user} has opted in if searchable");
+        audit.compare(what, &has_consent, &true);
         let claim = "a user who has a handle unless deleted";
         audit.expect_that(&key, &key::UserById { user }, claim, move |it| {
             (it.standing.state == UserState::Deleted) == is_deleted
@@ -69,6 +73,10 @@ fn members<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
             false => Presence::Hidden,
         };
         audit.compare(|| format!("member {user}"), &member.presence, &presence);
+        if audit.totals.level >= level::V0_13 && member.profile != 0 {
+            let what = || format!("member {user} is announced as searchable");
+            audit.compare(what, &search.is_announced, &search.is_chosen);
+        }
         for entry in view.list::<key::PublishedBy>(user, None) {
             let post = Post::video(entry?.0.video.0);
             if post::evaluate(view, post)?.is_some() {

@@ -8,7 +8,7 @@ use model::engine::read::Read as _;
 use model::engine::record::Record as _;
 use model::federation::change::{self, Change, Kind};
 use model::federation::delivery::{Host, Lag, Progress, SettleDeliveries};
-use model::federation::member::{self, Federate};
+use model::federation::member::{self, Federate, SetSearchable};
 use model::federation::policy::{self, Policy};
 use model::federation::post::{self, Post};
 use model::federation::review::{self, Review, ReviewPosts};
@@ -56,6 +56,10 @@ pub(crate) fn operations(name: Option<&str>, number: u64) -> [Operation; 4] {
 
 pub(crate) fn operation(word: &str, args: &Args) -> Option<Operation> {
     let name = args.words.first().map(String::as_str);
+    if word == "set_searchable" {
+        let is_on = name == Some("on");
+        return Some(SetSearchable { is_on }.into());
+    }
     let number = args.number("n");
     let mut all = operations(name, number.unwrap_or(0)).into_iter();
     all.find(|it| samples::word(it) == word)
@@ -68,7 +72,9 @@ pub(crate) fn records(out: &mut String) {
     let view = &site.0.world.memory;
     let publication = site.publication().unwrap();
     line(out, "site::Site", &site::stored(view).unwrap().unwrap());
-    line(out, "member::Member", &member::of(view, publication.author).unwrap().unwrap());
+    let member = member::of(view, publication.author).unwrap().unwrap();
+    line(out, "member::Member", &member::Member { search: None, ..member.clone() });
+    line(out, "member::Member", &member);
     line(out, "post::Publication", &publication);
     line(out, "review::Review", &Review { is_publishing: true, from: vec![7] });
     line(out, "change::Bounds", &change::bounds(view).unwrap());
@@ -84,6 +90,7 @@ pub(crate) fn records(out: &mut String) {
         Kind::Accept { follower: author, followee: user, follow: "f".into() },
         Kind::Reject { follower: author, followee: user, follow: "f".into() },
         Kind::KeyReplaced, Kind::ProfileWithdrawn { user }, Kind::DeleteAt { host: "h".into(), author, post, id },
+        Kind::SearchWithdrawn { user },
     ] {
         line(out, "change::Change", &Change { time: Timestamp(9), sequence: 8, kind });
     }
@@ -156,7 +163,8 @@ impl Site {
         site
     }
 
-    /// Runs commands, and returns the changes that they queue: `+` creates, `~` updates, `-` deletes, and `!` empties.
+    /// Runs commands, and returns the changes that they queue: `+` creates, `~` updates, `-` deletes, `!` empties, and
+    /// `?` withdraws from search.
     fn run(&mut self, commands: &str) -> String {
         let from = change::bounds(&self.0.world.memory).unwrap().next;
         for command in commands.split("; ") {
@@ -175,6 +183,7 @@ impl Site {
             Kind::Profile { user } => format!("~{user:?}"),
             Kind::AccountDeleted { user } => format!("-{user:?}"),
             Kind::ProfileWithdrawn { user } => format!("!{user:?}"),
+            Kind::SearchWithdrawn { user } => format!("?{user:?}"),
             other => format!("{other:?}"),
         });
         self.0.named(Vec::from_iter(changes).join(" "))
@@ -187,6 +196,12 @@ impl Site {
 
     fn publication(&self) -> Option<post::Publication> {
         post::current(&self.0.world.memory, Post::video(self.0.video("v1"))).unwrap()
+    }
+
+    fn is_searchable(&self) -> bool {
+        let view = &self.0.world.memory;
+        let alice = member::by_handle(view, "alice").unwrap().unwrap();
+        member::of(view, alice).unwrap().unwrap().is_searchable()
     }
 
     fn finish_reviews(&mut self) -> String {
@@ -271,7 +286,7 @@ fn level_12_keeps_its_rules_and_the_upgrade_withdraws_answers_to_local_comments(
     for _ in 0..4 {
         site.expect("bob: federate; bob: federate b", "-v2 ~bob +v2");
     }
-    site.expect("raise_level latest; review_posts", "-c3");
+    site.expect("raise_level 13; review_posts", "-c3");
 }
 
 #[test]
@@ -441,5 +456,58 @@ fn a_domain_includes_its_subdomains_and_ports() {
     }
     for list in ["https://a.test", "a.test:1", "*.test", "a b", "ä.test"] {
         assert!(!policy::is_domain_list(list), "{list}");
+    }
+}
+
+#[test]
+fn the_upgrade_to_level_14_withdraws_members_from_search_once() {
+    for (before, at_once, later) in [
+        ("bob: federate", "?alice", "~bob ?bob"),
+        ("configure federation.mode off", "", "?alice ?bob"),
+    ] {
+        let mut player = Player::default();
+        player.play(Line::parse("> raise_level 13").unwrap());
+        let mut site = Site::with(player);
+        site.run(before);
+        assert!(!site.is_searchable());
+        site.expect("raise_level latest; review_posts", at_once);
+        let resume = "configure federation.mode allowlist; bob: federate b";
+        site.expect(resume, later);
+        site.expect("configure federation.mode open", "");
+    }
+}
+
+#[test]
+fn search_ends_at_once_and_after_three_withdrawals_returns_the_next_day() {
+    let mut site = Site::new();
+    let toggles = ["alice: set_searchable on", "alice: set_searchable off"].repeat(5);
+    site.expect(&toggles.join("; "), &["~alice ?alice"; 3].join(" "));
+    site.expect("alice: set_searchable on; review_posts", "");
+    assert!(!site.is_searchable());
+    site.0.world.now += DAY_MS;
+    site.expect("sweep; review_posts", "~alice");
+    assert!(site.is_searchable());
+    // The return supersedes the empty profile, if that is still queued.
+    site.expect(
+        "alice: federate; alice: federate alice",
+        "!alice -v1 -c1 ~alice ?alice +v1",
+    );
+}
+
+#[test]
+fn a_restore_repeats_the_end_of_search_from_the_latest_state_or_the_journal_alone() {
+    let mut site = Site::new();
+    site.run("alice: set_searchable on");
+    let mut backup = site.0.world.memory.clone();
+    site.0.world.back_up();
+    site.run("alice: set_searchable off");
+    let latest = &site.0.world.memory;
+    let entries = journal::entries(latest, 1..=journal::length(latest).unwrap()).unwrap();
+    backup.commit(journal::repeat(&backup, &entries).unwrap());
+    site.0.world.restore();
+    for memory in [site.0.world.memory.clone(), backup] {
+        site.0.world.memory = memory;
+        assert!(!site.is_searchable());
+        assert_eq!(site.finish_reviews(), "?alice");
     }
 }

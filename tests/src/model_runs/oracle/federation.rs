@@ -19,7 +19,19 @@ impl Oracle {
         Some(match operation {
             Operation::Federate(it) => actor.clone().and_then(|user| match &it.handle {
                 Some(handle) => self.opt_in(user, handle),
-                None => Ok(Reply::Done),
+                None => {
+                    self.opted_in.remove(&user);
+                    Ok(Reply::Done)
+                }
+            }),
+            Operation::SetSearchable(it) => actor.clone().and_then(|user| {
+                if it.is_on {
+                    self.active(user)?;
+                    if !self.opted_in.contains(&user) {
+                        return Err(Rejection::ActionNotApplicable);
+                    }
+                }
+                Ok(Reply::Done)
             }),
             Operation::SetFederationKey(_)
             | Operation::AddHost(_)
@@ -48,6 +60,7 @@ impl Oracle {
         {
             return Err(Rejection::NameTaken);
         }
+        self.opted_in.insert(user);
         Ok(Reply::Done)
     }
 }
