@@ -31,7 +31,7 @@ pub struct Activity {
 /// What an activity asks for.
 ///
 /// An `id` is that of the activity, and has the actor's origin. Peers reuse ids, so it does not
-/// identify a repetition.
+/// identify a repetition. `undone` is the id of the activity that an `Undo` embeds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     Follow {
@@ -48,12 +48,15 @@ pub enum Action {
         object: Url,
     },
     UndoFollow {
+        undone: Option<Url>,
         object: Url,
     },
     UndoLike {
+        undone: Option<Url>,
         object: Url,
     },
     UndoBlock {
+        undone: Option<Url>,
         object: Url,
     },
     /// Reverses an earlier activity of unknown type.
@@ -262,17 +265,27 @@ fn action(kind: Kind, activity: &Value, actor: &Url) -> Result<Action, Error> {
     })
 }
 
-fn undo(undone: &Value, actor: &Url) -> Result<Action, Error> {
-    if !undone["actor"].is_null() && json::required_id(undone, "actor")? != *actor {
+fn undo(embedded: &Value, actor: &Url) -> Result<Action, Error> {
+    if !embedded["actor"].is_null() && json::required_id(embedded, "actor")? != *actor {
         return Err(Error::Forbidden(
             "an actor can undo only its own activities".into(),
         ));
     }
-    let object = json::required_id(undone, "object");
-    Ok(match kind(undone) {
-        Some(Kind::Follow) => Action::UndoFollow { object: object? },
-        Some(Kind::Like) => Action::UndoLike { object: object? },
-        Some(Kind::Block) => Action::UndoBlock { object: object? },
+    let object = json::required_id(embedded, "object");
+    let undone = json::ids(&embedded["id"]).next();
+    Ok(match kind(embedded) {
+        Some(Kind::Follow) => Action::UndoFollow {
+            undone,
+            object: object?,
+        },
+        Some(Kind::Like) => Action::UndoLike {
+            undone,
+            object: object?,
+        },
+        Some(Kind::Block) => Action::UndoBlock {
+            undone,
+            object: object?,
+        },
         Some(Kind::Undo | Kind::Create | Kind::Update | Kind::Delete | Kind::Flag) | None => {
             Action::Ignored
         }

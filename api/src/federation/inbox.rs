@@ -33,6 +33,9 @@ use crate::service::call::Call;
 
 /// Concurrent requests. They have slots of their own, because they may wait for other servers.
 const REQUESTS_MAX: u64 = 2_048;
+/// An answer whose parent is unknown is retried until it has this age, in milliseconds.
+const PARENT_WAIT_MS: u64 = 3_600_000;
+const PARENT_RETRY: Duration = Duration::from_secs(30);
 
 // The rates of one node: the burst, and the interval after it. A domain is a registrable one.
 const WRITES_PER_ACTOR: (u32, Duration) = (300, Duration::from_secs(1));
@@ -119,6 +122,7 @@ async fn receive(app: &App, request: Request) -> Result<Outcome, ApiError> {
     let turn = limits.arrivals.acquire((client, actor.clone())).await;
     let _turn = turn.ok_or_else(busy)?;
     context.view = call.read_locally().await?.view;
+    check_parent(&context, &action)?;
     if !is_relevant(&context, &actor, &action)? {
         return Ok(Outcome::Irrelevant);
     }
@@ -159,6 +163,23 @@ fn is_relevant(context: &Context, actor: &Url, action: &Action) -> Result<bool, 
     })
 }
 
+/// Asks for a retry of a recent answer that may have overtaken the note which it answers.
+fn check_parent(context: &Context, action: &Action) -> Result<(), ApiError> {
+    let now = context.app.parts.clock.now().0;
+    if let Action::Create(note) = action
+        && let Some(published) = note.published_ms
+        && now.abs_diff(published) < PARENT_WAIT_MS
+        && let Some(activity) = translate::activity(context, action)?
+        && activity.lacks_parent(&context.view)?
+    {
+        return Err(ApiError {
+            message: "the note that this one answers has not arrived: retry later".to_owned(),
+            ..ApiError::after(Code::PeerUnavailable, PARENT_RETRY)
+        });
+    }
+    Ok(())
+}
+
 /// Checks the date and the digest. The signed URL must be the site's public one, whichever node or proxy was reached.
 pub(super) fn parse_signature(
     context: &Context,
@@ -194,6 +215,7 @@ impl Received {
     async fn process(&self, action: Action) -> Result<Outcome, ApiError> {
         let (key, mut document) = self.authenticate(&action).await?;
         let action = self.with_object(action).await?;
+        check_parent(&self.context, &action)?;
         if let Action::UpdateActor(updated) = &action {
             // An update that the old key has signed may announce a new one.
             let key_id = &self.signature.key_id;

@@ -1,4 +1,5 @@
-//! Fetches remote comments again, because some servers announce neither deletions nor edits.
+//! Fetches remote comments and accounts again, because activities arrive in any order, and some servers announce neither
+//! deletions nor edits.
 use std::time::Duration;
 
 use activitypub::actor::Actor;
@@ -9,7 +10,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use jobs::{Job, Progress, Spec};
 use model::engine::command::{Operation, Reply};
 use model::federation::note::{self, CheckNotes, RemoteNote};
-use model::federation::receive::{Activity, Effect, Receive};
+use model::federation::receive::{Activity, Effect, Receive, recheck};
 use model::federation::remote::{self, RemoteAccount};
 use model::id::CommentId;
 use parking_lot::Mutex;
@@ -20,7 +21,7 @@ use crate::federation::fetch::{self, Failure, Server};
 use crate::federation::{outgoing, translate};
 use crate::service::app::App;
 
-/// Comments per step, and concurrent fetches. A step takes less than a minute if every server hangs.
+/// Comments or accounts per step, and concurrent fetches. A step takes less than two minutes if every server hangs.
 const BATCH: usize = 50;
 const CONCURRENCY: usize = 8;
 /// A domain's comments are skipped after this many slow fetches within the window, so that it cannot make those of
@@ -44,8 +45,8 @@ enum Author {
 }
 
 /// Returns the leader's job. Each step checks up to 50 comments that are due. It deletes those that their servers
-/// report as deleted or no longer public, and keeps those that cannot be fetched. It does nothing while
-/// federation is off.
+/// report as deleted or no longer public, and keeps those that cannot be fetched. It then checks up to 50 accounts
+/// that were updated. It does nothing while federation is off.
 #[must_use]
 pub fn job(app: &App) -> Box<dyn Job> {
     Box::new(Refetcher {
@@ -71,8 +72,56 @@ impl Job for Refetcher {
 }
 
 impl Refetcher {
-    /// Returns whether more comments may be due.
+    /// Returns whether more may be due.
     async fn check_due(&self) -> Result<bool, ApiError> {
+        let has_notes = self.check_notes().await?;
+        let has_accounts = self.check_accounts().await?;
+        Ok(has_notes || has_accounts)
+    }
+
+    async fn check_accounts(&self) -> Result<bool, ApiError> {
+        let due = match Context::local(&self.app).await? {
+            Some(context) => recheck::due(&context.view, BATCH)?,
+            None => Vec::new(),
+        };
+        let is_full = due.len() == BATCH;
+        let checks = Vec::from_iter(due.into_iter().map(|it| self.check_account(it)));
+        let checks = stream::iter(checks).buffer_unordered(CONCURRENCY);
+        checks.try_collect::<()>().await?;
+        Ok(is_full)
+    }
+
+    /// Stores an account's current document, in case its last `Update` was not the latest.
+    async fn check_account(&self, account: RemoteAccount) -> Result<(), ApiError> {
+        let Some(context) = Context::local(&self.app).await? else {
+            return Ok(());
+        };
+        let mut document = None;
+        if let Ok(url) = Url::parse(&account.id)
+            && context.check_server(&url).is_ok()
+            && let Ok(actor) = self.fetch_actor(&context, &url).await
+        {
+            let known = &account.endpoints;
+            document = Some(translate::actor(
+                &context,
+                &actor,
+                &known.key_id,
+                &known.key,
+            )?);
+        }
+        let result = Receive {
+            actor: account.id,
+            document,
+            activity: Activity::Rechecked,
+        };
+        // A rejection means that the account has changed meanwhile, and is no longer due.
+        if let Some(result) = translate::filter_words(&self.app, result)? {
+            self.propose(result.into()).await?;
+        }
+        Ok(())
+    }
+
+    async fn check_notes(&self) -> Result<bool, ApiError> {
         let due = match Context::local(&self.app).await? {
             Some(context) => note::due(&context.view, BATCH)?,
             None => Vec::new(),
@@ -146,8 +195,7 @@ impl Refetcher {
         let Ok(url) = Url::parse(&account.id) else {
             return Ok(Author::Unavailable);
         };
-        let body = self.fetch(context, &url).await;
-        let actor = match body.and_then(|body| Ok(Actor::parse(&body, &url)?)) {
+        let actor = match self.fetch_actor(context, &url).await {
             Ok(actor) => actor,
             Err(Failure::Status(410)) => return Ok(Author::Deleted),
             Err(_) => return Ok(Author::Unavailable),
@@ -184,6 +232,10 @@ impl Refetcher {
             );
         }
         Ok(())
+    }
+
+    async fn fetch_actor(&self, context: &Context, url: &Url) -> Result<Actor, Failure> {
+        Ok(Actor::parse(&self.fetch(context, url).await?, url)?)
     }
 
     async fn fetch(&self, context: &Context, url: &Url) -> Result<Vec<u8>, Failure> {

@@ -30,6 +30,11 @@ pub(super) fn activity(context: &Context, action: &Action) -> Result<Option<Acti
         id: text(id),
         relation,
     };
+    let has_v0_13 = level::of(&context.view)? >= level::V0_13;
+    let undo = |id: Option<&Url>, relation| match id.filter(|_| has_v0_13).map(Url::to_string) {
+        Some(id) => Activity::UndoActivity { id, relation },
+        None => Activity::Undo(relation),
+    };
     Ok(match action {
         Action::Follow { id, object } => {
             user(urls, object).map(|it| add(Some(id), Relation::Follow(it)))
@@ -40,13 +45,15 @@ pub(super) fn activity(context: &Context, action: &Action) -> Result<Option<Acti
         Action::Like { id, object } => {
             current_post(context, object)?.map(|it| add(id.as_ref(), Relation::Like(it)))
         }
-        Action::UndoFollow { object } => {
-            user(urls, object).map(Relation::Follow).map(Activity::Undo)
+        Action::UndoFollow { undone, object } => {
+            user(urls, object).map(|it| undo(undone.as_ref(), Relation::Follow(it)))
         }
-        Action::UndoBlock { object } => user(urls, object).map(Relation::Block).map(Activity::Undo),
-        Action::UndoLike { object } => any_post(urls, object)
-            .map(Relation::Like)
-            .map(Activity::Undo),
+        Action::UndoBlock { undone, object } => {
+            user(urls, object).map(|it| undo(undone.as_ref(), Relation::Block(it)))
+        }
+        Action::UndoLike { undone, object } => {
+            any_post(urls, object).map(|it| undo(undone.as_ref(), Relation::Like(it)))
+        }
         Action::UndoById { id } => Some(Activity::UndoId(id.to_string())),
         Action::Create(received) => match (&received.in_reply_to, note(urls, received)) {
             (Some(parent), Some(note)) => {

@@ -228,7 +228,7 @@ mod tests {
          Inbox UnreadFrom NotificationSummary UnreadNotification ReadNotification CaseById OpenCase CopiedText
          ReportById ReportIn ReportBy ActionById ActionOn Notice AppealOf OpenCaseOf EvidenceOf EvidenceAge IconTag
          IconFile ServiceAccount InvitedWith AdmissionOf Approved LanguageOf RemoteByUrl RemoteFollower ReceiptOf
-         EdgeById FlagBy NoteOf NoteAge FormerlyShared",
+         EdgeById FlagBy NoteOf NoteAge FormerlyShared EndedBy RecheckOf",
         // Bookkeeping, which gives nobody access.
         "Watermarks Request OwnBackup BlobHolds Transcoding UsedKey RetiredBlob QueuedJob FeedTraffic Imported Moderated
          NameForm NamesIndexed VideosCounted UsedToday Outbox ViewProgress ViewBatch PushQueue QueuedPush Warned

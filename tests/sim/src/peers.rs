@@ -46,6 +46,8 @@ pub(crate) const DELETED_NOTE: &str = "https://five.test/deleted";
 pub(crate) struct Peers {
     pub(crate) permitted: Mutex<Permitted>,
     pub(crate) have_returned: AtomicBool,
+    /// Whether [`DELETED_NOTE`] is gone. The outage of the proxy begins at the same time.
+    pub(crate) has_deleted_note: AtomicBool,
     /// How many more fetches get 404 from the proxy.
     failing_fetches: AtomicU64,
     /// Titles, by inbox and object id.
@@ -60,6 +62,7 @@ impl Peers {
         Self {
             permitted: Mutex::default(),
             have_returned: AtomicBool::new(false),
+            has_deleted_note: AtomicBool::new(false),
             failing_fetches: AtomicU64::new(Rng::for_purpose(seed, "fetches").between(2, 9)),
             held: Mutex::default(),
             rng: Mutex::new(Rng::for_purpose(seed, "peers")),
@@ -81,10 +84,12 @@ impl Peers {
 
     fn fetch(&self, url: &str) -> Response {
         let count = |left: u64| left.checked_sub(1);
-        let is_down = self
-            .failing_fetches
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, count)
-            .is_ok();
+        let has_deleted = self.has_deleted_note.load(Ordering::Relaxed);
+        let is_down = has_deleted
+            && self
+                .failing_fetches
+                .fetch_update(Ordering::Relaxed, Ordering::Relaxed, count)
+                .is_ok();
         note!(self.trace, "{url} is fetched; down: {is_down}");
         let actor = format!("{PROXIED}/actor");
         let document = match url == actor {
@@ -94,7 +99,7 @@ impl Peers {
             }
         };
         Response {
-            status: if is_down || url == DELETED_NOTE {
+            status: if is_down || (has_deleted && url == DELETED_NOTE) {
                 404
             } else {
                 200

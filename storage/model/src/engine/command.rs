@@ -388,7 +388,7 @@ impl Operation {
             O::SetEmail(it) => it.pending.is_none(),
             O::Federate(it) => it.handle.is_none(),
             O::SetSearchable(it) => !it.is_on,
-            O::Receive(it) => it.activity.is_withdrawal() || it.is_suspension(),
+            O::Receive(it) => it.is_essential(),
             O::SetSaved(it) => !it.is_on,
             O::LikeComment(it) => !it.is_on,
             O::PinComment(it) => !it.is_on,

@@ -42,7 +42,9 @@ use crate::engine::record::{
     SettingChange, Token, Totals, Unread, User, UserCounts, Video, VideoCounts,
 };
 use crate::federation::{
-    change, delivery, member, note, post, receive::edge, remote, review, site,
+    change, delivery, member, note, post,
+    receive::{edge, ended, recheck},
+    remote, review, site,
 };
 use crate::id::{CommentId, MessageId, NodeId, UserId, VideoId};
 use crate::moderation::action::{Action, Appeal};
@@ -449,4 +451,8 @@ keys! {
     0xfe87 NoteByUrl { hash: FileHash } => CommentId [Global, Remote];
     /// Remote comments by the time of their latest check.
     0xfe88 NoteAge { checked: Timestamp, comment: CommentId } => () [Global, Remote];
+    /// The recent activities of a remote account that were undone or replaced.
+    0xfe89 EndedBy { user: UserId } => ended::EndedIds [User, Remote];
+    /// When a remote account is fetched again after its `Update`.
+    0xfe8a RecheckOf { user: UserId } => recheck::Recheck [User, Remote];
 }

@@ -78,6 +78,9 @@ impl Operation {
             operation = inner;
             level = level.max(operation.own_level());
         }
+        if let Self::Receive(it) = operation {
+            level = level.max(it.activity.level());
+        }
         let audience = match operation {
             Self::Publish(it) => it.sharing.audience,
             Self::EditVideo(it) => it.sharing.audience,

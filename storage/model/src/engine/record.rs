@@ -27,7 +27,11 @@ use crate::engine::command::Reply;
 use crate::engine::compat;
 use crate::engine::idempotency::KeyedReply;
 use crate::error::Fault;
-use crate::federation::{change, delivery, note, post, receive::edge, review, site};
+use crate::federation::{
+    change, delivery, note, post,
+    receive::{edge, ended, recheck},
+    review, site,
+};
 use crate::id::{CommentId, MessageId, UserId, VideoId};
 use crate::moderation::Progress;
 use crate::moderation::action::{Action, Appeal};
@@ -129,7 +133,7 @@ records! {
 
     // Federation.
     change::Bounds, change::Change, delivery::Host, delivery::Progress, post::Publication,
-    review::Review, site::Site, edge::Edge, edge::Receipt, note::RemoteNote,
+    review::Review, site::Site, edge::Edge, edge::Receipt, ended::EndedIds, recheck::Recheck, note::RemoteNote,
 
     // Automatic HTTPS.
     crate::cluster::acme::AcmeState,

@@ -2,6 +2,9 @@
 //!
 //! The hash of a note's id outlives its comment, so that a repeated `Create` cannot bring the comment back. Some
 //! servers do not announce deletions, so each note is fetched again several times within the erasure deadline.
+//!
+//! A `Delete` or an `Update` may also overtake an earlier activity. Storing unknown ids would let any server fill the
+//! log, so from level 14 on, each version is checked soon after it arrives, and then at growing intervals.
 use serde::{Deserialize, Serialize};
 
 use super::post::Post;
@@ -24,6 +27,10 @@ use crate::video;
 pub const CHECKED_MAX: usize = 100;
 /// How often a note is due within one erasure deadline, so that its server may be down for some attempts.
 const CHECKS_PER_DEADLINE: u64 = 4;
+/// A version is first checked at this age, because its server may not serve it at once.
+const FIRST_CHECK_MS: u64 = 60 * 1000;
+/// The next check follows after this multiple of the comment's age, unless the regular one is earlier.
+const BACKOFF: u64 = 16;
 
 /// A public note as it was received. The entry node has validated its text like that of a member's comment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,7 +54,7 @@ pub struct RemoteNote {
     pub url: String,
     pub mentions: Vec<UserId>,
     pub updated: Option<Timestamp>,
-    /// The request time of its arrival or of its latest check.
+    /// The request time of its arrival or of its latest check, or an earlier one if the next check is brought forward.
     pub checked: Timestamp,
 }
 
@@ -65,9 +72,9 @@ pub fn get(view: &impl View, comment: CommentId) -> Result<Option<RemoteNote>, F
     view.read(&key::NoteOf { comment })
 }
 
-/// Returns up to `limit` notes that were not checked for a quarter of the erasure deadline, longest first.
+/// Returns up to `limit` notes whose [`RemoteNote::checked`] is a quarter of the erasure deadline ago, oldest first.
 pub fn due(view: &impl View, limit: usize) -> Result<Vec<(CommentId, RemoteNote)>, Fault> {
-    let interval_ms = erasure::deadline_ms(view)? / CHECKS_PER_DEADLINE;
+    let interval_ms = interval_ms(view)?;
     let now = time::request_time(view)?;
     let mut notes = Vec::new();
     for entry in view.list((), None).take(limit) {
@@ -175,6 +182,7 @@ impl Note {
         // Other servers tag the video's author in every reply. That user is told about a comment instead.
         let host = video::record(&tx.db, video)?.map(|it| it.author);
         tx.tagged = Vec::from_iter(mentions.iter().copied().filter(|it| Some(*it) != host));
+        let age_ms = self.updated.map_or(0, |it| tx.stamp.0.saturating_sub(it.0));
         Ok(RemoteNote {
             video,
             author: tx.actor()?,
@@ -182,16 +190,18 @@ impl Note {
             url: self.url.clone(),
             mentions,
             updated: self.updated,
-            checked: tx.request_time,
+            checked: due_in(tx, FIRST_CHECK_MS.saturating_sub(age_ms))?,
         })
     }
 }
 
 impl CheckNotes {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let checked = tx.request_time;
         for comment in self.kept.into_iter().take(CHECKED_MAX) {
             if let Some(note) = remove(tx, comment)? {
+                let created = comment::referenced(&tx.db, note.video, comment)?.created;
+                let delay_ms = tx.stamp.0.saturating_sub(created.0).saturating_mul(BACKOFF);
+                let checked = due_in(tx, delay_ms.max(FIRST_CHECK_MS))?;
                 store(tx, comment, &RemoteNote { checked, ..note });
             }
         }
@@ -205,6 +215,19 @@ impl CheckNotes {
         }
         Ok(Reply::Done)
     }
+}
+
+fn interval_ms(view: &impl View) -> Result<u64, Fault> {
+    Ok(erasure::deadline_ms(view)? / CHECKS_PER_DEADLINE)
+}
+
+/// Returns the [`RemoteNote::checked`] that makes a note due after `delay_ms`, or the regular interval if that is less.
+fn due_in(tx: &Transaction<'_, impl View>, delay_ms: u64) -> Result<Timestamp, Fault> {
+    if !tx.has_v0_13() {
+        return Ok(tx.request_time);
+    }
+    let advance_ms = interval_ms(&tx.db)?.saturating_sub(delay_ms);
+    Ok(Timestamp(tx.request_time.0.saturating_sub(advance_ms)))
 }
 
 fn store(tx: &mut Transaction<'_, impl View>, comment: CommentId, note: &RemoteNote) {

@@ -5,6 +5,8 @@
 //!
 //! The order of all variants in this file is the log's format: append only.
 pub mod edge;
+pub mod ended;
+pub mod recheck;
 
 use serde::{Deserialize, Serialize};
 
@@ -14,11 +16,11 @@ use super::policy::Policy;
 use super::remote::{self, Actor};
 use super::{member, post};
 use crate::engine::command::Reply;
-use crate::engine::key;
 use crate::engine::overlay::Overlay;
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
+use crate::engine::{key, level};
 use crate::error::{Error, Fault, Rejection};
 use crate::id::{CommentId, UserId, VideoId};
 use crate::moderation::report::{Category, add_text};
@@ -49,6 +51,7 @@ pub enum Activity {
         id: String,
         relation: Relation,
     },
+    /// An `Undo` that embeds the earlier activity without its id.
     Undo(Relation),
     /// An `Undo` that has only the id of the earlier activity.
     UndoId(String),
@@ -66,10 +69,17 @@ pub enum Activity {
         posts: Vec<Post>,
         text: String,
     },
-    /// Only stores [`Receive::document`].
+    /// Stores [`Receive::document`]. If that changes anything, the actor is [fetched again](recheck).
     UpdateActor,
     /// The actor's id cannot be used again.
     DeleteActor,
+    /// An `Undo` that embeds the earlier activity with its id. Needs level 14.
+    UndoActivity {
+        id: String,
+        relation: Relation,
+    },
+    /// The leader has made a [due](recheck::due) fetch. The document is absent if that has failed. Needs level 14.
+    Rechecked,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -113,6 +123,18 @@ impl Receive {
         }
     }
 
+    /// Returns whether it withdraws something, or ends work of the leader, and creates no account.
+    pub(crate) fn is_essential(&self) -> bool {
+        use Activity as A;
+        match self.activity {
+            A::Undo(_) | A::UndoId(_) | A::Delete(_) | A::DeleteActor | A::Rechecked => true,
+            A::UndoActivity { .. } => self.document.is_none(),
+            A::Add { .. } | A::Create { .. } | A::Update(_) | A::Flag { .. } | A::UpdateActor => {
+                self.is_suspension()
+            }
+        }
+    }
+
     pub(crate) fn is_suspension(&self) -> bool {
         self.document.as_ref().is_some_and(|it| it.is_suspended)
     }
@@ -131,6 +153,9 @@ impl Receive {
             (None, Some(new)) => (remote::create(tx, &self.actor, *new)?, false),
             (None, None) => return Err(Rejection::UserNotFound.into()),
         };
+        if is_updated && self.activity == Activity::UpdateActor {
+            recheck::start(tx, user);
+        }
         tx.act_as(user, tx.stamp);
         match self.activity.apply(tx, user, &host)? || is_updated {
             true => Ok(Reply::Done),
@@ -143,16 +168,13 @@ impl Activity {
     /// Returns whether this activity of the actor with this id concerns anything here. The sender is not verified
     /// yet, so the result does not depend on blocks or likes.
     pub fn is_relevant(&self, view: &impl View, actor: &str) -> Result<bool, Fault> {
-        let is_known = remote::find(view, actor)?.is_some();
+        let known = remote::find(view, actor)?.map(|(user, _)| user);
+        let is_known = known.is_some();
         if !is_known && view.has(&remote::actor_key(actor))? {
             return Ok(false);
         }
         Ok(match self {
-            Self::Add { relation, .. } => match relation {
-                Relation::Follow(user) => member::is_federated(view, *user)?,
-                Relation::Like(post) => post.published(view)?.is_some(),
-                Relation::Block(user) => member::of(view, *user)?.is_some(),
-            },
+            Self::Add { relation, .. } => relation.may_begin(view)?,
             Self::Create { parent, .. } => parent.published(view)?.is_some(),
             Self::Update(Note { id, .. }) | Self::Delete(id) => {
                 is_known && note::find(view, id)?.is_some()
@@ -160,15 +182,35 @@ impl Activity {
             Self::Flag { users, posts, .. } => !flagged(view, users, posts)?.is_empty(),
             Self::Undo(relation) => is_known && relation.edge(view)?.is_some(),
             Self::UndoId(_) | Self::UpdateActor | Self::DeleteActor => is_known,
+            // It may have overtaken the actor's first activity.
+            Self::UndoActivity { relation, .. } => {
+                (is_known && relation.edge(view)?.is_some()) || relation.may_begin(view)?
+            }
+            Self::Rechecked => known.map_or(Ok(false), |it| recheck::is_due(view, it))?,
         })
     }
 
-    /// Returns whether it only removes something.
-    pub(crate) fn is_withdrawal(&self) -> bool {
-        matches!(
-            self,
-            Self::Undo(_) | Self::UndoId(_) | Self::Delete(_) | Self::DeleteActor
-        )
+    /// Returns whether it answers a note of another server that has never arrived here, and mentions a member.
+    pub fn lacks_parent(&self, view: &impl View) -> Result<bool, Fault> {
+        if let Self::Create { parent, note } = self
+            && let Post::Remote(parent) = parent
+            && !view.has(&note::id_key(parent))?
+        {
+            for &user in &note.mentions {
+                if member::is_federated(view, user)? {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
+    }
+
+    /// Returns the feature level that this variant needs in addition to that of its command.
+    pub(crate) fn level(&self) -> u32 {
+        match self {
+            Self::UndoActivity { .. } | Self::Rechecked => level::V0_13,
+            _ => level::UNSET,
+        }
     }
 
     /// Applies a relevant activity of `user` at `host`. Returns whether it has changed anything.
@@ -185,9 +227,13 @@ impl Activity {
             Self::Undo(relation) => relation
                 .edge(&tx.db)?
                 .map_or(Ok(false), |it| it.undo(tx, user)),
-            Self::UndoId(id) => {
-                Edge::find(&tx.db, user, &id)?.map_or(Ok(false), |it| it.undo(tx, user))
-            }
+            Self::UndoActivity { id, relation } => relation
+                .edge(&tx.db)?
+                .map_or(Ok(false), |it| it.undo_activity(tx, user, &id)),
+            Self::UndoId(id) => match Edge::find(&tx.db, user, &id)? {
+                Some(edge) => edge.undo_activity(tx, user, &id),
+                None => Ok(ended::await_activity(tx, user, remote::short_hash(&id))?),
+            },
             // Otherwise a server could occupy the id of another server's note.
             Self::Create { note, .. } if remote::host_of(&note.id) != host => {
                 Err(Rejection::NotTheAuthor.into())
@@ -213,12 +259,21 @@ impl Activity {
                 Ok(is_new)
             }
             Self::UpdateActor => Ok(false),
+            Self::Rechecked => Ok(recheck::advance(tx, user).map(|()| true)?),
             Self::DeleteActor => Ok(deletion::delete_account(tx, user)?.is_some()),
         }
     }
 }
 
 impl Relation {
+    fn may_begin(&self, view: &impl View) -> Result<bool, Fault> {
+        Ok(match self {
+            Self::Follow(user) => member::is_federated(view, *user)?,
+            Self::Like(post) => post.published(view)?.is_some(),
+            Self::Block(user) => member::of(view, *user)?.is_some(),
+        })
+    }
+
     fn edge(&self, view: &impl View) -> Result<Option<Edge>, Fault> {
         Ok(match self {
             Self::Follow(user) => Some(Edge::Follow(*user)),

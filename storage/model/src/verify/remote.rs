@@ -27,6 +27,24 @@ fn accounts<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         let (key, account) = entry?;
         audit.expect(&key, &remote::actor_key(&account.id), key.user)?;
     }
+    for entry in audit.view.list((), None) {
+        let (key @ key::EndedBy { user }, _) = entry?;
+        audit.expect_that(
+            &key,
+            &key::UserById { user },
+            "a remote account",
+            move |_| user.is_remote(),
+        )?;
+    }
+    for entry in audit.view.list((), None) {
+        let (key @ key::RecheckOf { user }, _) = entry?;
+        audit.expect_that(
+            &key,
+            &key::UserById { user },
+            "a remote account",
+            move |_| user.is_remote(),
+        )?;
+    }
     for entry in audit.view.list::<key::RemoteByUrl>((), None) {
         let (key, user) = entry?;
         let is_same =

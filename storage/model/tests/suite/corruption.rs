@@ -304,6 +304,8 @@ const OPTIONAL: &[&str] = &[
     "FollowActivity",
     "FormerlyShared",
     "EdgeById",
+    "EndedBy",
+    "RecheckOf",
     "MutedWordsOf",
     "PinnedComment",
     "PlayBatch",

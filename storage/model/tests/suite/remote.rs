@@ -7,7 +7,7 @@ use model::engine::read::Read as _;
 use model::engine::{key, level};
 use model::federation::delivery::{AddHost, PostCopy};
 use model::federation::member::Federate;
-use model::federation::note::{CheckNotes, Note};
+use model::federation::note::{CheckNotes, Note, RemoteNote};
 use model::federation::receive::{Activity, Effect, Post, Receive, Relation};
 use model::federation::remote::{self, Actor, Endpoints};
 use model::federation::site::{SetFederationKey, SigningKey, needs_key};
@@ -43,6 +43,11 @@ pub(crate) fn operations() -> [Operation; 4] {
     ]
 }
 
+pub(crate) fn reordered() -> [Operation; 2] {
+    let undo = undo("f", Relation::Follow(UserId(1)));
+    [undo, Activity::Rechecked].map(|it| from(ANN, it).into())
+}
+
 /// Parses `receive NAME@HOST VERB LABEL`, where the label makes the id of the activity or note.
 pub(crate) fn operation(
     word: &str,
@@ -66,6 +71,7 @@ pub(crate) fn operation(
         "follow" => add(label, Relation::Follow(user?)),
         "like" => add(label, Relation::Like(Post::Video(video?))),
         "undo" => Activity::UndoId(label.to_owned()),
+        "unlike" => undo(label, Relation::Like(Post::Video(video?))),
         "create" => reply(Post::Video(video?), name, label),
         "delete" => Activity::DeleteActor,
         _ => return None,
@@ -73,14 +79,18 @@ pub(crate) fn operation(
     Some(from(name, activity).into())
 }
 
-/// Adds a follow, a comment and a report. `user` has opted in, and `video` is published.
+/// Adds a follow, a comment, a report, an early `Undo` and an edit of the profile. `user` has opted in, and `video` is published.
 pub(crate) fn add_data(world: &mut World, user: UserId, video: VideoId) {
     for activity in [
         add("f", Relation::Follow(user)),
         reply(Post::Video(video), ANN, "1"),
         flag(user, None),
+        undo("l", Relation::Like(Post::Video(video))),
     ] {
         assert_eq!(world.run("", from(ANN, activity).into()), Reply::Done);
+    }
+    for update in [suspension(ANN), from(ANN, Activity::UpdateActor)] {
+        assert_eq!(world.run("", update.into()), Reply::Done);
     }
 }
 
@@ -101,13 +111,19 @@ pub(crate) fn records(out: &mut String) {
     );
     line(out, "edge::Receipt", &first::<key::ReceiptOf>(&world));
     line(out, "edge::Edge", &first::<key::EdgeById>(&world));
-    line(out, "note::RemoteNote", &first::<key::NoteOf>(&world));
+    let note = RemoteNote {
+        checked: Timestamp(1008),
+        ..first::<key::NoteOf>(&world)
+    };
+    line(out, "note::RemoteNote", &note);
     world.run("", suspension(ANN).into());
     line(
         out,
         "remote::RemoteAccount",
         &first::<key::RemoteOf>(&world),
     );
+    line(out, "ended::EndedIds", &first::<key::EndedBy>(&world));
+    line(out, "recheck::Recheck", &first::<key::RecheckOf>(&world));
 }
 
 fn url(address: &str) -> String {
@@ -153,6 +169,11 @@ fn add_host(author: UserId, video: VideoId, id: u64) -> Operation {
 fn add(id: &str, relation: Relation) -> Activity {
     let id = id.to_owned();
     Activity::Add { id, relation }
+}
+
+fn undo(id: &str, relation: Relation) -> Activity {
+    let id = id.to_owned();
+    Activity::UndoActivity { id, relation }
 }
 
 /// Returns a note whose text is its label.

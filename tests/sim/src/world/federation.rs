@@ -51,6 +51,7 @@ impl World {
         clock::skip_ms(DAY_MS);
         self.await_peers(&peers, "peers end with exactly the videos that may leave")?;
         // Only now, because the short erasure deadline would also end the retries of deletions.
+        peers.has_deleted_note.store(true, Ordering::Relaxed);
         let starting = self.outside.spawn(idle.start_checks());
         self.wait_for(
             starting,

@@ -2,8 +2,11 @@
 //!
 //! A server that has lost its state repeats an activity, often with a new id. A repeat therefore replaces the stored
 //! id, and a repeated `Follow` is accepted again. Each costs a log entry, so both are limited.
+//!
+//! An `Undo` may overtake its activity, or arrive after the next one. The [ended ids](super::ended) show that.
 use serde::{Deserialize, Serialize};
 
+use super::ended::{self, Ending};
 use crate::engine::key;
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
@@ -17,10 +20,10 @@ use crate::social::favorite::{Like, Unlike};
 use crate::social::relation::{Follow, Unfollow};
 use crate::time::Timestamp;
 
-/// The period of the limits on repeats. A like or a block gets at most one new id in it.
+/// The period of the limits on repeats. Before level 14, a like or a block gets at most one new id in it.
 const PERIOD_MS: u64 = 60 * 1000;
-/// How often one follow is accepted again within a period.
-const FOLLOW_REPEATS_MAX: u64 = 2;
+/// How often within a period one follow is accepted again, or a like or a block gets a new id.
+const REPEATS_MAX: u64 = 2;
 
 /// A relation of a remote account to something here. The order of variants is a stored format: append only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,36 +62,38 @@ impl Edge {
         view.read(&key::EdgeById { user, hash })
     }
 
-    /// Adds the edge for the activity `id`. Returns false for a repeat that is ignored.
+    /// Adds the edge for the activity `id`, unless that was undone. Returns false for a repeat that is ignored.
     pub(super) fn add(
         self,
         tx: &mut Transaction<'_, impl View>,
         user: UserId,
         id: String,
     ) -> Result<bool, Error> {
-        let hash = remote::short_hash(&id);
-        let mut receipt = Receipt {
-            hash,
-            since: tx.request_time,
-            repeats: 0,
-        };
-        if self.exists(&tx.db, user)?
-            && let Some(old) = tx.db.read(&self.key(user))?
-        {
-            let is_recent = tx.request_time.0 < old.since.0.saturating_add(PERIOD_MS);
-            if is_recent {
-                (receipt.since, receipt.repeats) = (old.since, old.repeats);
-            }
-            receipt.repeats += 1;
-            let is_ignored = match self {
-                Self::Follow(_) => receipt.repeats > FOLLOW_REPEATS_MAX,
-                Self::Block(_) | Self::Like(_) | Self::CommentLike(..) => {
-                    is_recent || old.hash == hash
-                }
-            };
-            if is_ignored {
+        let mut hash = remote::short_hash(&id);
+        let exists = self.exists(&tx.db, user)?;
+        let old = tx.db.read(&self.key(user))?.filter(|_| exists);
+        let replaced = old.map(|it| it.hash).filter(|it| *it != hash);
+        match ended::find(tx, user, hash)? {
+            Some(Ending::Settled) if replaced.is_some() || ended::is_unique(&id) => {
                 return Ok(false);
             }
+            None | Some(Ending::Settled) => {}
+            Some(Ending::Displaced(other))
+                if !exists && ended::find(tx, user, other)?.is_none() =>
+            {
+                ended::record(tx, user, hash, Ending::Settled)?;
+                hash = other;
+            }
+            Some(Ending::Awaited | Ending::Displaced(_)) => {
+                ended::record(tx, user, hash, Ending::Settled)?;
+                return Ok(true);
+            }
+        }
+        let Some(receipt) = self.next_receipt(tx, old, hash) else {
+            return Ok(false);
+        };
+        if let Some(replaced) = replaced {
+            ended::record(tx, user, replaced, Ending::Settled)?;
         }
         self.set(tx, user, true)?;
         tx.db.put(&self.key(user), &receipt);
@@ -110,6 +115,57 @@ impl Edge {
             self.set(tx, user, false)?;
         }
         Ok(exists)
+    }
+
+    /// Reverses the activity `id`, which may be a replaced one or not have arrived. Returns whether anything changed.
+    pub(super) fn undo_activity(
+        self,
+        tx: &mut Transaction<'_, impl View>,
+        user: UserId,
+        id: &str,
+    ) -> Result<bool, Error> {
+        let hash = remote::short_hash(id);
+        let current = tx.db.read(&self.key(user))?.map(|it| it.hash);
+        let ending = match current {
+            Some(current) if current == hash => Ending::Settled,
+            _ if ended::find(tx, user, hash)? == Some(Ending::Settled) => return Ok(false),
+            Some(current) => Ending::Displaced(current),
+            None => Ending::Awaited,
+        };
+        if self.undo(tx, user)? {
+            ended::record(tx, user, hash, ending)?;
+            return Ok(true);
+        }
+        Ok(ending != Ending::Settled && ended::await_activity(tx, user, hash)?)
+    }
+
+    /// Returns the receipt of an activity; `None` if it repeats the one of `old`, and is ignored.
+    fn next_receipt(
+        self,
+        tx: &Transaction<'_, impl View>,
+        old: Option<Receipt>,
+        hash: u64,
+    ) -> Option<Receipt> {
+        let mut receipt = Receipt {
+            hash,
+            since: tx.request_time,
+            repeats: 0,
+        };
+        let Some(old) = old else {
+            return Some(receipt);
+        };
+        let is_recent = tx.request_time.0 < old.since.0.saturating_add(PERIOD_MS);
+        if is_recent {
+            (receipt.since, receipt.repeats) = (old.since, old.repeats);
+        }
+        receipt.repeats += 1;
+        let is_ignored = match self {
+            Self::Follow(_) => false,
+            Self::Block(_) | Self::Like(_) | Self::CommentLike(..) => {
+                old.hash == hash || (is_recent && !tx.has_v0_13())
+            }
+        };
+        (!is_ignored && receipt.repeats <= REPEATS_MAX).then_some(receipt)
     }
 
     fn exists(self, view: &impl View, user: UserId) -> Result<bool, Fault> {

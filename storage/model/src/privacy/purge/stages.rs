@@ -69,6 +69,8 @@ stages! {
         Receipts = 24,
         Flags = 25,
         Actor = 26,
+        EndedIds = 27,
+        Recheck = 28,
     }
     Comments: CommentsStage {
         Comments = 0,
@@ -97,6 +99,7 @@ impl Stage {
     pub(super) fn level(self) -> u32 {
         match self {
             Self::Video(stage) if stage >= VideoStage::Details => level::V0_10,
+            Self::Account(stage) if stage >= AccountStage::EndedIds => level::V0_13,
             Self::Account(stage) if stage >= AccountStage::EdgeIds => level::V0_11,
             Self::Account(stage) if stage >= AccountStage::Evidence => level::V0_10,
             _ => level::UNSET,

@@ -227,6 +227,8 @@ impl<V: View> Step<'_, '_, V> {
             S::Receipts => self.delete_all::<key::ReceiptOf>(user),
             S::Flags => self.delete_all::<key::FlagBy>(user),
             S::Actor => self.delete_all::<key::RemoteOf>(user),
+            S::EndedIds => self.delete_all::<key::EndedBy>(user),
+            S::Recheck => self.delete_all::<key::RecheckOf>(user),
         }
     }
 

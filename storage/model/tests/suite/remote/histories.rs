@@ -1,5 +1,5 @@
 //! Compares random activities and moderation with a reference model of each account.
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use harness::rng::Rng;
 use model::privacy::block::SetBlock;
@@ -18,6 +18,8 @@ struct Account {
     is_deleted: bool,
     notes: BTreeSet<String>,
     used_ids: BTreeSet<String>,
+    /// Counts the `Undo` activities of each kind, so that the next activity has a new id.
+    undone: BTreeMap<&'static str, u32>,
 }
 
 impl Account {
@@ -25,10 +27,15 @@ impl Account {
         let may_act = !(self.blocks || self.is_blocked || self.is_suspended || self.is_deleted);
         let is_on = rng.below(3) == 0;
         let label = rng.below(4).to_string();
-        let form = rng.index(2);
-        let set = |id: &str, relation: Relation, is_on: bool| {
+        let form = rng.index(3);
+        let undone = &mut self.undone;
+        let mut set = |kind: &'static str, relation: Relation, is_on: bool| {
+            let count = undone.entry(kind).or_default();
+            let id = &format!("{kind}{count}");
+            *count += u32::from(!is_on);
             let undo = [
-                Activity::UndoId(id.to_owned()),
+                undo(id, relation.clone()),
+                Activity::UndoId(id.clone()),
                 Activity::Undo(relation.clone()),
             ];
             if is_on {

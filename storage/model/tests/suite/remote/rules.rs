@@ -5,6 +5,7 @@ use model::error::Rejection;
 use model::federation::change::{self, Kind};
 use model::federation::note::due;
 use model::federation::receive::Effect::{NewAccount, Nothing, Rejected, Write};
+use model::federation::receive::recheck;
 use model::moderation::{queue, report, spam};
 use model::privacy::visibility::Role;
 use model::social::message::SendMessage;
@@ -16,6 +17,14 @@ impl Site {
     fn wait(&mut self, ms: u64) {
         self.world.now += ms;
         self.run("", Sweep { limit: 0 });
+    }
+
+    /// Waits a minute at a time, and returns the minutes after which `check` found work.
+    fn minutes_with_work(&mut self, minutes: u64, check: impl Fn(&mut Self) -> bool) -> Vec<u64> {
+        Vec::from_iter((1..=minutes).filter(|_| {
+            self.wait(60_000);
+            check(self)
+        }))
     }
 
     fn notifications(&self, user: UserId) -> String {
@@ -67,8 +76,8 @@ fn repeats_are_accepted_again_at_a_limited_rate() {
     let effects = ["1", "1", "2", "3"].map(|id| site.send(ANN, add(id, follow.clone())));
     assert_eq!(effects, [NewAccount, Write, Write, Nothing]);
     assert_eq!(
-        ["a", "b"].map(|id| site.send(ANN, add(id, like.clone()))),
-        [Write, Nothing]
+        ["a", "a", "b", "d", "e"].map(|id| site.send(ANN, add(id, like.clone()))),
+        [Write, Nothing, Write, Write, Nothing]
     );
     site.wait(60_000);
     assert_eq!(site.send(ANN, add("4", follow)), Write);
@@ -148,7 +157,7 @@ fn only_its_writer_changes_a_note() {
             );
         }
     }
-    assert_eq!(site.send(ANN, Activity::UndoId("l".to_owned())), Nothing);
+    site.send(ANN, Activity::UndoId("l".to_owned()));
     let effects =
         [edit("a", 7), edit("b", 7), edit("b", 7), edit("old", 6)].map(|it| site.send(ANN, it));
     assert_eq!(effects, [Write, Write, Nothing, Nothing]);
@@ -442,4 +451,55 @@ fn a_blocked_wave_hides_no_action_of_a_member() {
             .map(|it| &it.text)
             .eq(["honest"])
     );
+}
+
+#[test]
+fn an_early_undo_expires_and_lets_a_reused_id_through_the_second_time() {
+    let mut site = Site::new();
+    let follow = Relation::Follow(site.mei);
+    let follows = |site: &Site| {
+        let follower = site.user(ANN).unwrap();
+        let followee = site.mei;
+        site.world.memory.has(&key::Follows { follower, followee })
+    };
+    for expected in [false, true, true] {
+        site.send(ANN, undo("f", follow.clone()));
+        site.send(ANN, add("f", follow.clone()));
+        assert_eq!(follows(&site), Ok(expected));
+    }
+    // Misskey names the same other id in each `Undo`.
+    for id in ["g", "h"] {
+        site.send(ANN, add(id, follow.clone()));
+        site.send(ANN, undo("other", follow.clone()));
+        assert_eq!(follows(&site), Ok(false));
+    }
+    site.send(ANN, undo("late", follow.clone()));
+    site.minutes_with_work(3 * 24 * 60, |_| false);
+    site.send(ANN, add("late", follow));
+    assert_eq!(follows(&site), Ok(true));
+}
+
+#[test]
+fn new_notes_and_updated_actors_are_checked_a_few_times() {
+    let mut site = Site::new();
+    // Log time must exceed the regular interval.
+    site.set("erasure.deadline_s", "9600");
+    site.minutes_with_work(40, |_| false);
+    site.reply(ANN, "1");
+    let checks = site.minutes_with_work(60, |site| {
+        let kept = Vec::from_iter(due(&site.world.memory, 9).unwrap().iter().map(|it| it.0));
+        let gone = Vec::new();
+        let is_due = !kept.is_empty();
+        site.run("", CheckNotes { kept, gone });
+        is_due
+    });
+    assert_eq!(checks, [1, 18, 58]);
+
+    site.receive(suspension(ANN));
+    assert_eq!(site.send(ANN, Activity::Rechecked), Nothing);
+    let checks = site.minutes_with_work(20, |site| {
+        let is_due = !recheck::due(&site.world.memory, 9).unwrap().is_empty();
+        is_due && site.send(ANN, Activity::Rechecked) == Write
+    });
+    assert_eq!((checks, site.texts().as_str()), (vec![1, 6], "1"));
 }
