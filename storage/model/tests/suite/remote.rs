@@ -43,11 +43,6 @@ pub(crate) fn operations() -> [Operation; 4] {
     ]
 }
 
-pub(crate) fn reordered() -> [Operation; 2] {
-    let undo = undo("f", Relation::Follow(UserId(1)));
-    [undo, Activity::Rechecked].map(|it| from(ANN, it).into())
-}
-
 /// Parses `receive NAME@HOST VERB LABEL`, where the label makes the id of the activity or note.
 pub(crate) fn operation(
     word: &str,

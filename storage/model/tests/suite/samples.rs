@@ -227,7 +227,6 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.push(crate::upload::extend(5, 6, 9, 3).into());
     operations.push(GiveConsent { video: VideoId(2) }.into());
     operations.push(model::federation::member::SetSearchable { is_on: true }.into());
-    operations.extend(crate::remote::reordered());
     operations
 }
 

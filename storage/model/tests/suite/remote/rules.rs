@@ -503,3 +503,10 @@ fn new_notes_and_updated_actors_are_checked_a_few_times() {
     });
     assert_eq!((checks, site.texts().as_str()), (vec![1, 6], "1"));
 }
+
+#[test]
+fn activities_that_older_nodes_cannot_decode_need_level_14() {
+    for activity in [undo("f", Relation::Follow(UserId(1))), Activity::Rechecked] {
+        assert_eq!(Operation::from(from(ANN, activity)).level(), level::V0_13);
+    }
+}
