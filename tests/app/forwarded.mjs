@@ -40,6 +40,8 @@ async function visit(mei, origin) {
   await mei.watches();
   await mei.open("/upload");
   await mei.page.locator("input[type=file]").setInputFiles(CLIP);
+  await mei.page.getByLabel("Title").fill("From afar");
+  await mei.field("Who can watch").selectOption("unlisted");
   await mei.button("Post").click();
   await mei.button("Share link").click();
   const link = await (await mei.page.waitForFunction(() => globalThis.sharedUrl)).jsonValue();
