@@ -39,7 +39,7 @@ export async function visitThroughForwarders(browser, node, token, out) {
 async function visit(mei, origin) {
   await mei.watches();
   await mei.open("/upload");
-  await mei.page.locator("input[type=file]").setInputFiles(CLIP);
+  await mei.page.locator("input[type=file]").first().setInputFiles(CLIP);
   await mei.page.getByLabel("Title").fill("From afar");
   await mei.field("Who can watch").selectOption("unlisted");
   await mei.button("Post").click();
