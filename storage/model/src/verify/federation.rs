@@ -73,7 +73,8 @@ fn members<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
             false => Presence::Hidden,
         };
         audit.compare(|| format!("member {user}"), &member.presence, &presence);
-        if audit.totals.level >= level::V0_13 && member.profile != 0 {
+        let has_profile = presence == Presence::Visible && member.profile != 0;
+        if audit.totals.level >= level::V0_13 && has_profile {
             let what = || format!("member {user} is announced as searchable");
             audit.compare(what, &search.is_announced, &search.is_chosen);
         }
