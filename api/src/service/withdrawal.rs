@@ -9,6 +9,7 @@ use api_common::http::error::ApiError;
 use api_common::limits::keyed_limit::KeyedLimit;
 use api_common::limits::keyed_semaphore::KeyedSemaphore;
 use api_common::limits::rate_limit::LimitScope;
+use model::account::regain::Means;
 use model::account::token::TokenHash;
 use model::engine::command::Operation;
 use model::engine::event::Event;
@@ -95,9 +96,12 @@ pub(super) async fn refund_recovered_accounts(app: Weak<AppState>, mut updates: 
             return;
         };
         for event in events.iter() {
-            if let Event::PasswordReplaced { user } = *event
-                && refunds.count(&user).is_ok()
-            {
+            let Event::PasswordReplaced { user, means } = *event else {
+                continue;
+            };
+            // A thief's changes of the password must not use up the refunds for the owner's reset.
+            let is_reset = means == Means::OwnCode;
+            if means == Means::StaffCode || refunds.count(&(user, is_reset)).is_ok() {
                 let nodes = app.parts.edge.living();
                 app.options()
                     .limiter

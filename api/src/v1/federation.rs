@@ -120,7 +120,7 @@ pub(super) async fn enable_federated_search(call: V1Call) -> HandlerResult {
 /// All known servers are told. People can still follow you, and find you by your exact address.
 #[utoipa::path(delete, path = "/v1/me/federation/searchable", tag = "privacy", responses((status = 204, description = "You are not searchable")))]
 pub(super) async fn disable_federated_search(call: V1Call) -> HandlerResult {
-    let caller = call.authenticate_writer().await?;
+    let caller = call.authenticate_for_withdrawal().await?;
     call.write_and_respond(caller, SetSearchable { is_on: false })
         .await
 }

@@ -199,7 +199,7 @@ impl ChangePassword {
         Alert::PasswordChanged.send(tx, user)?;
         let recovery = recovery(&tx.db, user)?;
 
-        set_password(tx, user, self.password_hash, recovery)?;
+        set_password(tx, user, self.password_hash, recovery, Means::Secured)?;
         let sessions = token::end_sessions(tx, user, |token| token != current)?;
         Ok(Reply::SessionsEnded { sessions })
     }
@@ -221,7 +221,7 @@ impl SecureAccount {
             operator_reset: old.operator_reset,
             ..Recovery::default()
         };
-        set_password(tx, user, self.password_hash, recovery)?;
+        set_password(tx, user, self.password_hash, recovery, Means::Secured)?;
         if tx.has_v0_13() {
             regain::apply(tx, user, Means::Secured)?;
         }
@@ -311,8 +311,8 @@ impl ResetPassword {
 
         let operator_code = recovery.operator_reset.filter(|it| it.hash == self.code);
         provider::admit_reset(tx, self.user, operator_code)?;
+        let means = operator_code.map_or(Means::OwnCode, |_| Means::StaffCode);
         if tx.has_v0_13() {
-            let means = operator_code.map_or(Means::OwnCode, |_| Means::StaffCode);
             regain::apply(tx, self.user, means)?;
             // A thief may have used up these mails.
             recovery.verifications.clear();
@@ -328,7 +328,7 @@ impl ResetPassword {
         }
         Alert::PasswordReset.send(tx, self.user)?;
         recovery.codes.retain(|code| *code != self.code);
-        set_password(tx, self.user, self.password_hash, recovery)?;
+        set_password(tx, self.user, self.password_hash, recovery, means)?;
         let sessions = token::end_sessions(tx, self.user, |_| true)?;
         Ok(Reply::SessionsEnded { sessions })
     }
@@ -381,13 +381,14 @@ fn set_password(
     user: UserId,
     password_hash: String,
     mut recovery: Recovery,
+    means: Means,
 ) -> Result<(), Error> {
     let account = Account {
         password_hash,
         ..of(&tx.db, user)?
     };
     tx.db.put(&key::AccountOf { user }, &account);
-    tx.emit(Event::PasswordReplaced { user });
+    tx.emit(Event::PasswordReplaced { user, means });
     recovery.cancel_pending(tx, user)?;
     store(tx, user, &recovery)?;
     let mut methods = methods::of(&tx.db, user)?;

@@ -294,7 +294,7 @@ commands! {
     160 Receive in federation::receive [since V0_11],
     161 CheckNotes in federation::note [since V0_11],
     162 AddHost in federation::delivery [since V0_12],
-    190 SetSearchable in federation::member [since V0_13],
+    171 SetSearchable in federation::member [since V0_13],
 
     170 GiveConsent in video::consent [since V0_13],
 

@@ -2,6 +2,7 @@
 //!
 //! Events are neither stored nor sent between nodes, so changing them needs no feature level. A
 //! command that is rejected, repeated or has no effect emits none.
+use crate::account::regain::Means;
 use crate::id::{CommentId, MessageId, UserId, VideoId};
 use crate::moderation::Target;
 use crate::privacy::visibility::{Access, Standing};
@@ -18,6 +19,8 @@ pub enum Event {
     /// The password was changed or reset, which has ended the user's other sessions.
     PasswordReplaced {
         user: UserId,
+        /// [`Means::Secured`] also for an ordinary change.
+        means: Means,
     },
     VideoEdited {
         video: VideoId,

@@ -98,6 +98,7 @@ fn only_removes(view: &impl View, user: UserId, operation: &Operation) -> Result
         O::ResolveMessageRequest(it) => !it.is_accepted,
         O::LimitReach(it) => it.is_on,
         O::Federate(it) => it.handle.is_none(),
+        O::SetSearchable(it) => !it.is_on,
         O::SetPrivacy(it) => only_restricts(view, user, it)?,
         O::EditVideo(it) => only_narrows(view, it)?,
         _ => false,
