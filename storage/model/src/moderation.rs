@@ -257,11 +257,13 @@ fn is_reviewed(tx: &Transaction<'_, impl View>, author: UserId) -> Result<bool, 
     Ok(is_selected && visibility::standing(&tx.db, author)?.role == Role::User)
 }
 
+/// An undecided video does not count, because no moderator could watch it.
 fn has_live_video(view: &impl View, author: UserId) -> Result<bool, Fault> {
     let videos = view.list::<key::PublishedBy>(author, None);
     for entry in videos.take(RECENT_VIDEOS) {
         let video = entry?.0.video.0;
-        if named(view, &key::VideoById { video })?.access.state == VideoState::Live {
+        let record = named(view, &key::VideoById { video })?;
+        if record.access.state == VideoState::Live && !record.is_undecided() {
             return Ok(true);
         }
     }

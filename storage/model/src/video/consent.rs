@@ -102,6 +102,9 @@ impl GiveConsent {
 
         media.original.need = Need::Agreed;
         media.status = Status::Ready;
+        // No moderator could watch the video so far. The stored record must still be undecided here, or the video
+        // would count as an approved one of its author.
+        moderation::review_again(tx, video, &mut record)?;
         tx.db.put(&key::VideoById { video }, &record);
         tx.emit(Event::VideoEdited { video });
         for task in [Task::Transcode, Task::Backfill] {
@@ -113,8 +116,6 @@ impl GiveConsent {
         if !tx.db.has(&cover.key())? {
             job::enqueue(tx, cover, None);
         }
-        // No moderator could watch the video so far.
-        moderation::review_again(tx, video, &mut record)?;
         notification::shown(tx, video, &record)?;
         Ok(Reply::Done)
     }

@@ -202,13 +202,14 @@ impl Oracle {
             need: Need::Agreed,
             ..self.media(id)?.original
         };
+        self.review_text(actor, id, true)?;
         self.forget_conversion(id);
         self.describe(id, agreed, Status::Ready)?;
         self.processing
             .jobs
             .entry(Task::Cover.of(actor, id))
             .or_default();
-        self.review_text(actor, id, true)
+        Ok(())
     }
 
     /// Covers are small and views are few in histories, so only a backfill or a transcript can be missing.

@@ -8,6 +8,7 @@ use model::moderation::action::Measure as M;
 use model::moderation::{Decide, FileHash, FileReport, IssueServiceToken, Subject};
 use model::privacy::visibility::{Labels, Role, Standing, UserState, VideoState};
 use model::time::Timestamp;
+use model::video::media::Need;
 
 use super::accounts::Account;
 use super::{DAY_MS, Expected, Oracle, User, numbered};
@@ -95,10 +96,10 @@ impl Oracle {
 
     pub(super) fn is_reviewed(&self, author: UserId) -> bool {
         let own = self.videos.iter().rev().filter(|it| it.author == author);
-        let states = own
-            .map(|it| it.access.state)
-            .filter(|it| *it != VideoState::Deleted);
-        let is_new = states.take(20).all(|it| it != VideoState::Live);
+        let kept = own.filter(|it| it.access.state != VideoState::Deleted);
+        let is_new = kept
+            .take(20)
+            .all(|it| it.access.state != VideoState::Live || it.has_file_with(Need::Undecided));
         let review = self.settings.get("review").map_or("off", String::as_str);
         let is_user = self
             .users
