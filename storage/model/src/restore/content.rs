@@ -14,7 +14,7 @@ use crate::privacy::visibility::{self, Access, Audience, Labels, Privacy, Standi
 use crate::social::relation;
 use crate::social::saved::{self, Collection};
 use crate::video::job::{self, Task};
-use crate::video::media::{Media, RecordCleaning};
+use crate::video::media::{Media, Need, Properties, RecordCleaning};
 use crate::video::schedule::{self, Schedule};
 use crate::video::{self, ladder, viewing};
 
@@ -193,16 +193,21 @@ pub(super) fn video<V: View>(
     Ok(video::set_access(tx, key.video, &mut record, access)?)
 }
 
-/// Withholds a file again in which hidden parts were found after the restored moment.
+/// Withholds a file again in which hidden parts were found after the restored moment. A later rendition is rolled
+/// back, so the video is undecided until its job has run again.
 fn withhold<V: View>(tx: &mut Transaction<'_, V>, latest: &V, video: VideoId) -> Result<(), Error> {
-    if let Some((old, new)) = both_videos(tx, latest, video)?
+    if tx.has_v0_13()
+        && let Some((old, new)) = both_videos(tx, latest, video)?
         && (old.needs_cleaning() || old.is_exposed())
-        && let Some(media) = new.media.filter(Media::is_undecided)
+        && let Some(media) = new.media.filter(Media::is_withheld)
     {
         let cleaning = RecordCleaning {
             video,
             cleaned: Some(new.video).filter(|it| *it != old.video),
-            properties: media.original,
+            properties: Properties {
+                need: Need::Undecided,
+                ..media.original
+            },
         };
         cleaning.apply(tx)?;
     }
