@@ -30,6 +30,7 @@ export function Consent({ video, onAgreed, onDeleted }) {
   };
   return html`
     <div class="stack consent">
+      ${video.failure_reason && html`<p class="problem">${t("processingFailed")}<br />${video.failure_reason}</p>`}
       <div class="warning" role="alert"><${Icon} name="warning" /><p>${t("consent.risk")}</p></div>
       <p class="hint">${t("consent.advice")}</p>
       <button class="button main" disabled=${isWaiting} onClick=${() => confirmDelete(video, onDeleted)}>${t("deleteVideo")}</button>
