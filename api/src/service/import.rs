@@ -9,7 +9,7 @@ use api_video::upload::video::IncomingVideo;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use model::video::BlobRef;
-use model::video::media::Trim;
+use model::video::media::{Properties, Trim};
 
 use crate::service::app::App;
 use crate::service::password::imported;
@@ -65,14 +65,15 @@ impl Importer {
         Ok(stored.collect())
     }
 
-    /// Stores a video and a new cover for it in the bucket, as an upload of a user. Returns both.
+    /// Stores a video and a new cover for it in the bucket, as an upload of a user. Returns both, and the
+    /// properties of the file.
     ///
     /// # Errors
     /// [`ImportError`] when the file is not a playable video, it is too large, or the bucket fails.
     pub async fn store_video<E: Display>(
         &self,
         mut file: impl Stream<Item = Result<Bytes, E>> + Unpin,
-    ) -> Result<(BlobRef, BlobRef), ImportError> {
+    ) -> Result<(BlobRef, BlobRef, Properties), ImportError> {
         let app = &self.0;
         let mut options = app.options().upload.clone();
         options.duration_s_max = 0;
@@ -83,7 +84,7 @@ impl Importer {
             })?;
             video.write(chunk).await?;
         }
-        // The job that cleans imported videos withholds a file with hidden parts.
+        // A file with hidden parts is imported, and then withheld.
         let can_consent = true;
         let trace = RequestTrace::default();
         let stored = video
@@ -91,7 +92,7 @@ impl Importer {
             .await?
             .store(&app.uploads, &trace, &options, Trim::default(), can_consent)
             .await?;
-        Ok((stored.video, stored.cover))
+        Ok((stored.video, stored.cover, stored.properties))
     }
 }
 

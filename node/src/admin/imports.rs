@@ -10,7 +10,9 @@ use axum::{Json, Router};
 use futures_util::StreamExt as _;
 use model::cluster::import::{Import, ImportResult, OldNoun, OldRecord};
 use model::engine::command::{Operation, Reply};
+use model::engine::level;
 use model::video::BlobRef;
+use model::video::media::{Need, Properties};
 use raft::interface::Consistency;
 use serde::{Deserialize, Serialize};
 
@@ -41,6 +43,8 @@ pub(crate) enum VideoResponse {
     Stored {
         video: BlobRef,
         cover: BlobRef,
+        /// The properties of the file, if it has hidden parts.
+        undecided: Option<Properties>,
     },
     #[serde(alias = "Refused", alias = "refused")]
     Rejected(String),
@@ -57,8 +61,15 @@ pub(crate) fn routes() -> Router<AdminState> {
 
 async fn records(
     ReadyNode(admin): ReadyNode,
-    Json(records): Json<Vec<OldRecord>>,
+    Json(mut records): Json<Vec<OldRecord>>,
 ) -> Result<Json<Vec<ImportResult>>, Response> {
+    if admin.replica.level().map_err(unavailable)? < level::V0_13 {
+        for record in &mut records {
+            if let OldRecord::ExaminedVideo(video, _) = record {
+                *record = OldRecord::Video(video.clone());
+            }
+        }
+    }
     match admin.write(Operation::Import(Import { records })).await? {
         Reply::Imported { results } => Ok(Json(results)),
         other => Err(unavailable(format!(
@@ -101,7 +112,11 @@ async fn video(
         while let Some(Ok(_)) = file.next().await {}
     }
     match stored {
-        Ok((video, cover)) => Ok(Json(VideoResponse::Stored { video, cover })),
+        Ok((video, cover, properties)) => Ok(Json(VideoResponse::Stored {
+            video,
+            cover,
+            undecided: (properties.need == Need::Undecided).then_some(properties),
+        })),
         Err(ImportError::Rejected(reason)) => Ok(Json(VideoResponse::Rejected(reason))),
         Err(ImportError::Unavailable(reason)) => Err(unavailable(reason)),
     }

@@ -177,8 +177,8 @@ impl Transfer<'_> {
             let mut sent = Vec::new();
             for (name, video) in names.into_iter().zip(stored) {
                 match video {
-                    Ok(video) => {
-                        records.push(OldRecord::Video(video));
+                    Ok(record) => {
+                        records.push(record);
                         sent.push(name);
                     }
                     Err(reason) => tally.skip_named(&name, &reason),
@@ -214,7 +214,7 @@ impl Transfer<'_> {
     }
 
     /// Uploads the video's file. The inner error reports why the cluster rejected it.
-    async fn store(&self, video: GoyinVideo) -> Result<std::result::Result<OldVideo, String>> {
+    async fn store(&self, video: GoyinVideo) -> Result<std::result::Result<OldRecord, String>> {
         let mut pause = PAUSE_MIN;
         loop {
             let Some(file) = self.files.read(&video.file).await? else {
@@ -222,14 +222,22 @@ impl Transfer<'_> {
             };
             match client::upload(self.node, "/import/video", file).await {
                 Ok(VideoResponse::Rejected(reason)) => return Ok(Err(reason)),
-                Ok(VideoResponse::Stored { video: blob, cover }) => {
-                    return Ok(Ok(OldVideo {
+                Ok(VideoResponse::Stored {
+                    video: blob,
+                    cover,
+                    undecided,
+                }) => {
+                    let old = OldVideo {
                         old: video.old,
                         author: video.author,
                         title: video.title,
                         video: blob,
                         cover,
                         published: video.published,
+                    };
+                    return Ok(Ok(match undecided {
+                        Some(properties) => OldRecord::ExaminedVideo(old, properties),
+                        None => OldRecord::Video(old),
                     }));
                 }
                 Err(error) => pause = pause_after(error, pause).await?,

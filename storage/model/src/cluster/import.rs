@@ -15,10 +15,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::account::user;
 use crate::engine::command::Reply;
-use crate::engine::key;
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
+use crate::engine::{key, level};
 use crate::error::{Error, Fault, Rejection};
 use crate::id::{UserId, VideoId};
 use crate::social::comment::AddComment;
@@ -26,6 +26,7 @@ use crate::social::favorite::{self, Like};
 use crate::social::message::SendMessage;
 use crate::social::relation::{self, Follow};
 use crate::time::Timestamp;
+use crate::video::media::Properties;
 use crate::video::{BlobRef, Publish};
 
 /// A time that is off by less than this counts as kept, in milliseconds. Times of videos and of a
@@ -45,8 +46,17 @@ pub enum OldRecord {
     Video(OldVideo),
     Comment(OldComment),
     Message(OldMessage),
-    Like { user: u64, video: u64 },
-    Follow { follower: u64, followee: u64 },
+    Like {
+        user: u64,
+        video: u64,
+    },
+    Follow {
+        follower: u64,
+        followee: u64,
+    },
+    /// A video whose file is clean and has these properties, so that one with hidden parts is never public. It needs
+    /// feature level 14.
+    ExaminedVideo(OldVideo, Properties),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -133,6 +143,15 @@ impl OldNoun {
 }
 
 impl Import {
+    /// Returns the feature level that its records need.
+    pub(crate) fn level(&self) -> u32 {
+        let is_examined = |it: &OldRecord| matches!(it, OldRecord::ExaminedVideo(..));
+        match self.records.iter().any(is_examined) {
+            true => level::V0_13,
+            false => level::UNSET,
+        }
+    }
+
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let stamp = tx.stamp;
         let mut results = Vec::with_capacity(self.records.len());
@@ -158,19 +177,8 @@ fn take(
 ) -> Result<ImportResult, Error> {
     match record {
         OldRecord::User(it) => add_user(tx, it, stamp),
-        OldRecord::Video(it) => {
-            let key = OldNoun::Video.key(it.old);
-            let publish = Publish {
-                title: it.title,
-                video: it.video,
-                cover: it.cover,
-                ..Publish::default()
-            };
-            create(tx, &key, it.author, it.published.min(stamp), |tx| {
-                let (video, published) = publish.insert(tx, None)?;
-                Ok(Reply::Published { video, published })
-            })
-        }
+        OldRecord::Video(it) => add_video(tx, it, None, stamp),
+        OldRecord::ExaminedVideo(it, properties) => add_video(tx, it, Some(properties), stamp),
         OldRecord::Comment(it) => {
             let key = OldNoun::Comment.key(it.old);
             let video = video_of(tx, it.video)?;
@@ -229,6 +237,30 @@ fn add_user(
     let new = user::create(tx, user.name, user.password_hash, registered)?;
     tx.db.put(&key, &new.0);
     Ok(ImportResult::Taken)
+}
+
+/// A video without `properties` is cleaned and examined later.
+fn add_video(
+    tx: &mut Transaction<'_, impl View>,
+    old: OldVideo,
+    properties: Option<Properties>,
+    stamp: Timestamp,
+) -> Result<ImportResult, Error> {
+    let key = OldNoun::Video.key(old.old);
+    let mut publish = Publish {
+        title: old.title,
+        video: old.video,
+        cover: old.cover,
+        ..Publish::default()
+    };
+    create(tx, &key, old.author, old.published.min(stamp), |tx| {
+        if let Some(properties) = properties {
+            publish.properties = properties;
+            return publish.apply(tx);
+        }
+        let (video, published) = publish.insert(tx, None)?;
+        Ok(Reply::Published { video, published })
+    })
 }
 
 /// Creates an object as if the user with the old id `by` did so at `time`, unless `key` exists.

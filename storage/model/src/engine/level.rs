@@ -90,6 +90,7 @@ impl Operation {
         let need = match operation {
             Self::Publish(it) => it.properties.need.level(),
             Self::RecordCleaning(it) => it.properties.need.level(),
+            Self::Import(it) => it.level(),
             _ => UNSET,
         };
         level.max(audience.unwrap_or_default().level()).max(need)
