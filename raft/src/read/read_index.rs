@@ -72,6 +72,8 @@ pub(crate) async fn fetch(core: &Core, deadline: Instant) -> Result<u64, Error> 
 
 /// Returns whether this node knows that no leader with a quorum is within reach: none has responded to its requests,
 /// and none has sent a heartbeat for an election timeout. Either a response or a heartbeat ends this at once.
+///
+/// The leader receives no heartbeats, so it knows only once its requests have outlasted the timeout of [`confirm`].
 pub(crate) fn lacks_leader(core: &Core) -> bool {
     let Some(since) = *core.unanswered_since.lock() else {
         return false;
@@ -79,7 +81,13 @@ pub(crate) fn lacks_leader(core: &Core) -> bool {
     let leader = core.leader().leader;
     let slack = leader.map_or(Duration::ZERO, |it| core.slack(it));
     let silence_max = core.election() / 2 + pacing::heartbeat_interval(core, core.me()) + slack;
-    since.elapsed() > core.heartbeat() * 2 + slack
+    let response_max = if leader == Some(core.me()) {
+        core.raft()
+            .map_or(core.election() / 2, |raft| confirm_timeout(core, &raft))
+    } else {
+        slack
+    };
+    since.elapsed() > core.heartbeat() * 2 + response_max
         && core.leader_contact.last().elapsed() > silence_max
 }
 
@@ -190,7 +198,7 @@ pub(crate) async fn confirm(
 ) -> Result<ConfirmedIndex, Option<ReadIndex>> {
     // No earlier acknowledgement counts: a follower that restarts forgets the lease it gave.
     let option = LinearizerOption::new(Some(Duration::ZERO), is_urgent);
-    let option = option.with_wait_timeout(core.election() / 2 + election::slack(core, raft));
+    let option = option.with_wait_timeout(confirm_timeout(core, raft));
     match raft.get_read_linearizer(option).await {
         Ok(linearizer) => {
             let id = linearizer.read_log_id();
@@ -212,6 +220,11 @@ pub(crate) async fn confirm(
             Err(None)
         }
     }
+}
+
+/// How long the leader waits for a quorum to confirm it.
+fn confirm_timeout(core: &Core, raft: &Raft) -> Duration {
+    core.election() / 2 + election::slack(core, raft)
 }
 
 /// How long a read at a session position waits for this node to catch up. Then the node asks the
