@@ -4,8 +4,9 @@
 //! confirmed peer to write a new mark, and looks for it in its own bucket. Later, it looks for each new mark in the
 //! log. Only confirmed nodes write marks, so a wrong node cannot make a right one look wrong, even as the leader.
 //!
-//! If no peer is confirmed, a node whose settings are unchanged keeps its bucket. If all members have changed their
-//! settings, as in a planned change or a new site, the leader adopts its own. For the reasons, see
+//! If no peer is confirmed, the node with the lowest id among those with unchanged settings keeps its bucket, and the
+//! others ask it for a mark. If all members have changed their settings, as in a planned change or a new site, the
+//! leader adopts its own. For the reasons, see
 //! `docs/decisions/0040-cluster-deletes-only-blobs-that-it-provably-owns.md`.
 mod witness;
 
@@ -39,6 +40,8 @@ const READ_TIMEOUT: Duration = Duration::from_secs(5);
 const OPEN_MAX: Duration = Duration::from_secs(10);
 /// The pause between checks during that time.
 const RETRY_AFTER: Duration = Duration::from_millis(300);
+/// How long a node with unchanged settings waits for a peer to confirm its bucket first. The peer may lack a leader.
+const DEFER_MAX: Duration = Duration::from_secs(5);
 
 /// The parts of a node that compare its bucket with those of its peers.
 #[derive(Clone)]
@@ -61,6 +64,13 @@ enum Verdict {
     Open(String),
 }
 
+/// An audit that found no file missing.
+#[derive(PartialEq, Eq)]
+struct CompleteAudit {
+    /// The latest mark in the log at that time.
+    latest: Option<Mark>,
+}
+
 struct Check {
     site: SiteBucket,
     members: watch::Receiver<Arc<MemberList>>,
@@ -72,6 +82,9 @@ struct Check {
     copied: Option<Vec<Mark>>,
     /// The file that prevented the latest adoption.
     missing: Option<String>,
+    audited: Option<CompleteAudit>,
+    /// When this node first waited for a peer to confirm its bucket.
+    deferred_at: Option<Instant>,
     /// Since when checks have ended without a decision.
     open_since: Option<Instant>,
 }
@@ -167,6 +180,8 @@ impl Check {
             found: None,
             copied: None,
             missing: None,
+            audited: None,
+            deferred_at: None,
             open_since: None,
         }
     }
@@ -202,6 +217,9 @@ impl Check {
             }
         }
         if site.bucket.is_unchanged() {
+            if !is_confirmed && let Some(peer) = self.defer_to(&survey) {
+                return Ok(Verdict::Open(still_checking(peer)));
+            }
             // Nodes of release 0.12 cannot say whether they have the mark, and only a leader writes a missing one.
             let must_write = site.is_leader() && site.has_old_release()?;
             return Ok(self.keep(&survey, latest.is_none() || has_latest || must_write));
@@ -210,6 +228,16 @@ impl Check {
             return Ok(Verdict::Same);
         }
         self.adopt(&survey, latest, has_latest).await
+    }
+
+    /// Returns the peer to wait for, so that only one node keeps its bucket without proof when all start together.
+    fn defer_to(&mut self, survey: &Survey) -> Option<PeerId> {
+        if self.is_forced || survey.confirmed.is_some() {
+            return None;
+        }
+        let peer = survey.unchanged.filter(|it| *it < self.site.network.me())?;
+        let since = self.deferred_at.get_or_insert_with(Instant::now);
+        (since.elapsed() < DEFER_MAX).then_some(peer)
     }
 
     /// Decides for a node with unchanged settings. A mark that no bucket has was rejected, or its writer has crashed.
@@ -243,31 +271,48 @@ impl Check {
         has_latest: bool,
     ) -> Result<Verdict> {
         if let Some(peer) = survey.unchanged {
-            return Ok(Verdict::Open(format!(
-                "node {peer} is still checking its own"
-            )));
+            return Ok(Verdict::Open(still_checking(peer)));
         }
-        if !self.is_forced {
-            let is_new_site = latest.is_none() && !self.site.bucket.had_another();
-            if !has_latest
-                && !is_new_site
-                && let Some(key) = self.find_missing().await?
-            {
+        let mut obstacle = self.obstacle(survey, latest);
+        let is_new_site = latest.is_none() && !self.site.bucket.had_another();
+        let needs_audit = !self.is_forced && !has_latest && !is_new_site;
+        // An earlier audit suffices only for waiting, because a silent node may have stored files since.
+        let audit = Some(CompleteAudit { latest });
+        if needs_audit && (obstacle.is_none() || self.audited != audit) {
+            self.audited = None;
+            if let Some(key) = self.find_missing().await? {
                 return Ok(Verdict::Incomplete(key));
             }
-            if let Some(peer) = survey.silent.first().filter(|_| latest.is_some()) {
-                return Ok(Verdict::Open(format!(
-                    "node {peer} may use another one, and does not respond. Start or upgrade that node, or retire \
-                     it. If it will not use the previous bucket again, run `yin bucket claim --force` here"
-                )));
+            self.audited = audit;
+            if obstacle.is_none() {
+                // An audit can take minutes.
+                let survey = self.site.survey(latest).await;
+                obstacle = self.obstacle(&survey, latest);
             }
-            if !self.site.is_leader() {
-                let reason = "the leader has not confirmed its own: run `yin status` there";
-                return Ok(Verdict::Open(reason.to_owned()));
-            }
+        }
+        if let Some(reason) = obstacle {
+            return Ok(Verdict::Open(reason));
         }
         self.site.sweeper.renew_mark().await?;
         Ok(Verdict::Same)
+    }
+
+    /// Returns why this node may not adopt its bucket now, even if that has all files.
+    fn obstacle(&self, survey: &Survey, latest: Option<Mark>) -> Option<String> {
+        if let Some(peer) = survey.unchanged {
+            return Some(still_checking(peer));
+        }
+        if self.is_forced {
+            return None;
+        }
+        if let Some(peer) = survey.silent.first().filter(|_| latest.is_some()) {
+            return Some(format!(
+                "node {peer} may use another one, and does not respond. Start or upgrade that node, or retire it. If \
+                 it will not use the previous bucket again, run `yin bucket claim --force` here"
+            ));
+        }
+        let reason = "the leader has not confirmed its own: run `yin status` there";
+        (!self.site.is_leader()).then(|| reason.to_owned())
     }
 
     /// Returns a file that the bucket lacks, unless it was lost before. Lists the bucket only if a sample is complete.
@@ -363,4 +408,8 @@ impl Job for Check {
         }
         Box::pin(std::future::pending())
     }
+}
+
+fn still_checking(peer: PeerId) -> String {
+    format!("node {peer} is still checking its own")
 }

@@ -26,7 +26,7 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
 pub(super) struct Survey {
     /// A member whose bucket is confirmed.
     pub(super) confirmed: Option<PeerId>,
-    /// A member whose bucket was the site's when it was last checked.
+    /// The member with the lowest id whose bucket was the site's when it was last checked.
     pub(super) unchanged: Option<PeerId>,
     /// Such a member whose bucket has the mark.
     pub(super) holder: Option<PeerId>,
@@ -69,7 +69,7 @@ impl SiteBucket {
                     is_confirmed,
                     has_mark,
                 }) => {
-                    survey.unchanged = Some(peer);
+                    survey.unchanged = Some(survey.unchanged.map_or(peer, |it| it.min(peer)));
                     survey.confirmed = is_confirmed.then_some(peer).or(survey.confirmed);
                     survey.holder = has_mark.then_some(peer).or(survey.holder);
                     if is_confirmed && has_mark {

@@ -30,7 +30,7 @@ use super::{Error, Sweeper};
 use crate::upload::blob_key::{self, BlobKind};
 
 impl Sweeper {
-    /// Leaves a new mark, and deletes the earlier ones. Returns `None` if the bucket rejects it.
+    /// Leaves a new mark, and tries to delete the earlier ones. Returns `None` if the bucket rejects it.
     ///
     /// # Errors
     /// [`Error`] when the log or the bucket does not respond.
@@ -38,9 +38,13 @@ impl Sweeper {
         let mark = self.mark().await?;
         match self.check_marks().await {
             // The leader's sweep reports a foreign mark.
-            Ok(()) | Err(Error::Shared) => Ok(mark),
-            Err(error) => Err(error),
+            Ok(()) | Err(Error::Shared) => {}
+            // The mark is valid, and retries would displace older ones from the state.
+            Err(error) => {
+                tracing::warn!(%error, "the earlier marks in the bucket were not deleted")
+            }
         }
+        Ok(mark)
     }
 
     /// Returns whether the bucket has `mark`.
