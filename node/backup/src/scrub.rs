@@ -109,6 +109,9 @@ impl Scrub {
         let record = integrity.record.lock().clone();
         // A known loss is left to `CheckLost`, or each request for it could cause a download.
         let mut keys: Vec<_> = suspects.difference(&record.lost).cloned().collect();
+        for key in suspects.intersection(&record.lost) {
+            self.check_size_of_lost(key).await?;
+        }
         for key in record.lost.union(&record.corrupt_copies) {
             if !bucket::is_used(&self.source.read_local().await?.view, key)? {
                 keys.push(key.clone());
@@ -123,6 +126,23 @@ impl Scrub {
             .suspects
             .lock()
             .retain(|key| !suspects.contains(key));
+        Ok(())
+    }
+
+    /// Records a missing blob as corrupt if it is back with another size, so that it is not served.
+    async fn check_size_of_lost(&self, key: &str) -> Result<()> {
+        let integrity = &self.source.integrity;
+        if integrity.is_corrupt(key) || !self.is_authoritative() {
+            return Ok(());
+        }
+        let Some(file) = videos::named(&self.source.read_local().await?.view, key)? else {
+            return Ok(());
+        };
+        // After an error, the blob remains lost, and `CheckLost` tries again.
+        let size = self.source.blobs.size(key).await;
+        if size.is_ok_and(|it| it != file.bytes) {
+            integrity.record.lock().add_loss(key, true);
+        }
         Ok(())
     }
 

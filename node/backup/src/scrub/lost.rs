@@ -101,7 +101,11 @@ impl Job for CheckLost {
                 return Ok(Progress::Done);
             };
             let has_size = videos::is_intact(&file, &*source.blobs, None).await?;
-            if !has_size || !self.is_repaired(&file).await? {
+            if !has_size {
+                self.scrub.check_size_of_lost(&key).await?;
+                return Ok(Progress::Done);
+            }
+            if !self.is_repaired(&file).await? {
                 return Ok(Progress::Done);
             }
             self.scrub.end_loss(&key).await?;
