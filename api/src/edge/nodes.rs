@@ -42,6 +42,8 @@ pub enum UrlSource {
     Shared,
     /// The node's listen address, which may be unreachable for clients.
     Listening,
+    /// A loopback address of another machine. No client of this node can use it.
+    Elsewhere,
 }
 
 /// Whether clients can be sent to a node.
@@ -86,15 +88,22 @@ impl EdgeNode {
         }
     }
 
+    /// Returns whether its URL may be given to any client. Older builds take any text for an address.
+    fn is_offered(&self) -> bool {
+        self.url_source != UrlSource::Elsewhere && check_url(&self.url).is_ok()
+    }
+
     /// Returns whether `url` is this node's URL, however either is spelled.
     pub(crate) fn has_url(&self, url: &str) -> bool {
-        canonical(url).is_some_and(|url| Some(url) == canonical(&self.url))
+        self.url_source != UrlSource::Elsewhere
+            && canonical(url).is_some_and(|url| Some(url) == canonical(&self.url))
     }
 
     /// Like [`Self::has_url`], but ignores paths: a request does not show the prefix that a proxy has removed.
     pub(crate) fn has_origin_of(&self, url: &str) -> bool {
         let origin = |url| canonical(url).map(|url| url.origin());
-        origin(url).is_some_and(|it| Some(it) == origin(&self.url))
+        self.url_source != UrlSource::Elsewhere
+            && origin(url).is_some_and(|it| Some(it) == origin(&self.url))
     }
 }
 
@@ -104,9 +113,7 @@ impl NodeMap {
         let newest = self.living().map(|node| node.applied).max().unwrap_or(0);
         self.nodes.iter().filter_map(move |(&id, node)| {
             let lag = newest.saturating_sub(node.applied);
-            // Older builds take any text for an address.
-            let is_usable =
-                node.availability == Availability::Serving && check_url(&node.url).is_ok();
+            let is_usable = node.availability == Availability::Serving && node.is_offered();
             (is_usable && lag <= lag_max).then_some(ServingNode { id, node, lag })
         })
     }
@@ -117,9 +124,7 @@ impl NodeMap {
             .nodes
             .iter()
             .map(|(&id, node)| ServingNode { id, node, lag: 0 });
-        all.filter(|it| {
-            it.node.availability == Availability::Gone && check_url(&it.node.url).is_ok()
-        })
+        all.filter(|it| it.node.availability == Availability::Gone && it.node.is_offered())
     }
 
     /// Returns the round trip between two nodes, if one of them has measured it.
@@ -157,7 +162,7 @@ impl NodeMap {
     pub(crate) fn others(&self, own: &str) -> Vec<String> {
         let is_usable = self.usable_from(own);
         let nodes = self.living().chain(self.unreachable().map(|it| it.node));
-        let usable = nodes.filter(|node| is_usable(node) && check_url(&node.url).is_ok());
+        let usable = nodes.filter(|node| is_usable(node) && node.is_offered());
         // Several nodes can share an address.
         let mut seen = BTreeSet::from([canonical(own)]);
         let others = usable.filter(|node| seen.insert(canonical(&node.url)));
@@ -267,6 +272,18 @@ pub(crate) mod tests {
         change(3, |node| node.applied = 9_999);
         let serving = map.serving(100).map(|found| (found.id.0, found.lag));
         assert_eq!(serving.collect::<Vec<_>>(), [(1, 0), (6, 100)]);
+    }
+
+    #[test]
+    fn a_node_on_the_loopback_of_another_machine_counts_only_for_the_lag() {
+        let mut map = map(&[(1, &[]), (2, &[])]);
+        let other = map.nodes.get_mut(&NodeId(2)).unwrap();
+        other.url_source = UrlSource::Elsewhere;
+        other.applied += 5;
+        let serving = map.serving(100).map(|found| (found.id.0, found.lag));
+        assert_eq!(serving.collect::<Vec<_>>(), [(1, 5)]);
+        assert!(map.others("http://127.0.0.1:1").is_empty());
+        assert!(map.named("http://127.0.0.1:2").is_empty());
     }
 
     #[test]

@@ -184,7 +184,7 @@ impl Responder<RoundTripMessage, ()> for ClusterEdge {
     }
 }
 
-/// Omits the URL of a node that listens on the loopback interface of another machine than that of `me`.
+/// Marks the URL of a node that listens on the loopback interface of another machine than that of `me`.
 fn node_map(members: &MemberList, me: NodeId) -> NodeMap {
     let own = members.get(&PeerId(me.0)).map(|it| it.address.ip());
     let nodes = members.values().map(|member| {
@@ -192,7 +192,7 @@ fn node_map(members: &MemberList, me: NodeId) -> NodeMap {
         let ip = member.address.ip();
         let is_elsewhere = !ip.is_loopback() && Some(ip) != own;
         if is_elsewhere && node.url_source == UrlSource::Listening && is_loopback(&node.url) {
-            node.url.clear();
+            node.url_source = UrlSource::Elsewhere;
         }
         (NodeId(member.peer.0), node)
     });
@@ -230,6 +230,7 @@ pub(crate) fn url_source_name(source: UrlSource) -> &'static str {
         UrlSource::Advertised => "advertised",
         UrlSource::Shared => "shared",
         UrlSource::Listening => "listening",
+        UrlSource::Elsewhere => "elsewhere",
     }
 }
 
@@ -238,6 +239,7 @@ fn url_source(name: &str) -> UrlSource {
     match name {
         "advertised" => UrlSource::Advertised,
         "shared" => UrlSource::Shared,
+        "elsewhere" => UrlSource::Elsewhere,
         _ => UrlSource::Listening,
     }
 }
@@ -310,11 +312,33 @@ mod tests {
     }
 
     #[test]
+    fn a_node_that_moves_to_loopback_loses_its_old_url_and_keeps_its_report() {
+        let member = MemberView {
+            peer: PeerId(2),
+            address: ([10, 0, 0, 2], 7001).into(),
+            is_alive: true,
+            report: NodeReport {
+                http_url: "http://127.0.0.1:8080".to_owned(),
+                applied: 7,
+                ..NodeReport::default()
+            },
+            round_trip: None,
+        };
+        let old = EdgeNode::unreachable("https://a".into(), UrlSource::Advertised, "a".into());
+        let nodes = [(NodeId(2), old)].into();
+        let mut map = node_map(&MemberList::from([(member.peer, member)]), NodeId(1));
+        keep_members(&mut map, &NodeMap { nodes }, |_| true);
+        let node = &map.nodes[&NodeId(2)];
+        assert_eq!((node.url_source, node.applied), (UrlSource::Elsewhere, 7));
+    }
+
+    #[test]
     fn the_source_of_an_address_is_understood_by_other_nodes() {
         for source in [
             UrlSource::Advertised,
             UrlSource::Shared,
             UrlSource::Listening,
+            UrlSource::Elsewhere,
         ] {
             assert_eq!(url_source(url_source_name(source)), source);
         }

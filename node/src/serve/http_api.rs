@@ -145,7 +145,7 @@ pub(crate) fn build(parts: ApiDependencies) -> Result<HttpApi> {
 }
 
 /// Returns the URL at which clients reach this node, which listens at `http`, and where the URL comes from.
-/// For a wildcard, it has the IP address of the cluster endpoint, and is empty if clients are not served there.
+/// For a wildcard, it has the IP address of the cluster endpoint, or loopback if clients are not served there.
 pub(crate) fn own_url(
     config: &Config,
     http: SocketAddr,
@@ -158,10 +158,13 @@ pub(crate) fn own_url(
         return (url.clone(), UrlSource::Shared);
     }
     let is_any = http.ip().is_unspecified();
-    if is_any && http.is_ipv4() && cluster.is_ipv6() {
-        return (String::new(), UrlSource::Listening);
-    }
-    let address = if is_any { cluster.ip() } else { http.ip() };
+    let address = if is_any && http.is_ipv4() && cluster.is_ipv6() {
+        std::net::Ipv4Addr::LOCALHOST.into()
+    } else if is_any {
+        cluster.ip()
+    } else {
+        http.ip()
+    };
     let scheme = if config.https.is_set() {
         "https"
     } else {
