@@ -13,6 +13,15 @@ use yin_data::directory::StoredIdentity;
 use crate::config::host_port::HostPort;
 use crate::config::settings::ClusterConfig;
 
+/// Addresses for documentation, which follow the default routes. Nothing is sent to them.
+const OUTSIDE: [SocketAddr; 2] = [
+    SocketAddr::new(IpAddr::V4(Ipv4Addr::new(203, 0, 113, 1)), 1),
+    SocketAddr::new(
+        IpAddr::V6(Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 1)),
+        1,
+    ),
+];
+
 /// Whether the chosen addresses depend on this machine's network.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Reach {
@@ -76,7 +85,13 @@ impl Machine {
             advertise.prefer(|it| (self.source_towards)(it).is_ok());
         }
         let reach = match peers.first() {
-            None if cluster.join.is_empty() => Reach::Local,
+            None if cluster.join.is_empty() => {
+                if expects_other_machines(cluster) && !self.sources(&OUTSIDE).is_empty() {
+                    self.complete_for_remote(cluster, is_default, &OUTSIDE, last)
+                } else {
+                    Reach::Local
+                }
+            }
             Some(&peer) if peers.iter().all(|it| self.is_here(*it)) => {
                 complete_for_local(cluster, is_default, peer);
                 Reach::Local
@@ -141,9 +156,7 @@ impl Machine {
         let remote = peers.iter().filter(|it| !self.is_here(**it));
         let usable = remote.filter_map(|peer| {
             let source = (self.source_towards)(*peer).ok()?;
-            // An interface has only a link-local address while it is being configured.
-            let is_temporary = is_link_local(source) && !is_link_local(peer.ip());
-            (!source.is_loopback() && !is_temporary).then_some(source)
+            socket::can_respond(peer.ip(), source).then_some(source)
         });
         usable.collect()
     }
@@ -151,6 +164,17 @@ impl Machine {
     fn is_here(&self, peer: SocketAddr) -> bool {
         peer.ip().is_loopback() || (self.source_towards)(peer).ok() == Some(peer.ip())
     }
+}
+
+/// Returns whether a node listens on all addresses, and advertises a host name that resolves to loopback only here.
+fn expects_other_machines(cluster: &ClusterConfig) -> bool {
+    let advertised = cluster.advertised();
+    let is_host_name = advertised
+        .name()
+        .is_some_and(|it| !it.starts_with("localhost:"));
+    is_host_name
+        && advertised.address.ip().is_loopback()
+        && cluster.listen.address.ip().is_unspecified()
 }
 
 /// All peers are on this machine, like `peer`.
@@ -176,13 +200,6 @@ fn peers(identity: &StoredIdentity) -> Vec<SocketAddr> {
     let addresses = identity.other_nodes().into_iter().map(|(_, it)| it);
     let dialable = addresses.filter(|it| !is_outbound_only(*it));
     dialable.map(socket::canonical).collect()
-}
-
-fn is_link_local(ip: IpAddr) -> bool {
-    match ip {
-        IpAddr::V4(ip) => ip.is_link_local(),
-        IpAddr::V6(ip) => ip.is_unicast_link_local(),
-    }
 }
 
 #[cfg(test)]

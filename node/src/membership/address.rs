@@ -14,6 +14,7 @@ use yin_data::directory::{DataDirectory, StoredIdentity};
 
 use crate::config::own_address::{self, Reach};
 use crate::config::settings::ClusterConfig;
+use crate::membership::jobs::Membership;
 
 /// How often a node checks that it has an address.
 const ROUTE_EVERY: Duration = Duration::from_secs(2);
@@ -53,17 +54,15 @@ impl OwnAddress {
     }
 
     /// Returns the job that cancels `moved` when this machine gets its first address, or another one in place of
-    /// `current`. `None` if all peers are on this machine.
-    pub(crate) fn job(
-        &self,
-        current: IpAddr,
-        directory: Arc<DataDirectory>,
-        moved: CancellationToken,
-    ) -> Option<Box<dyn Job>> {
+    /// one that is gone or that the peers cannot dial. `None` if all peers are on this machine.
+    pub(crate) fn job(&self, node: Membership, moved: CancellationToken) -> Option<Box<dyn Job>> {
         let own = self.clone();
         let spec = Spec::every_node("find-own-address").every(ROUTE_EVERY);
         let check = move || {
-            if let Some(new) = own.new_address(current, &directory)? {
+            let current = node.address.ip();
+            let is_misplaced = node.misplaced.borrow().is_some();
+            let is_in_doubt = is_misplaced || node.replica.status().is_outbound_only(node.me);
+            if let Some(new) = own.new_address(current, is_in_doubt, &node.directory)? {
                 tracing::warn!(old = %current, %new, "this node has a new address; restarting to use it");
                 moved.cancel();
             }
@@ -77,9 +76,15 @@ impl OwnAddress {
         })
     }
 
-    /// Returns the address that a new start would choose, if `current` does not work. It may block.
-    fn new_address(&self, current: IpAddr, directory: &DataDirectory) -> Result<Option<IpAddr>> {
-        if !self.is_waiting() && socket::is_own(current) {
+    /// Returns the address that a new start would choose, if it differs from `current`, and that one is gone or
+    /// `is_in_doubt`: a better route to the peers may have appeared since the start. It may block.
+    fn new_address(
+        &self,
+        current: IpAddr,
+        is_in_doubt: bool,
+        directory: &DataDirectory,
+    ) -> Result<Option<IpAddr>> {
+        if !self.is_waiting() && !is_in_doubt && socket::is_own(current) {
             return Ok(None);
         }
         let identity = directory.identity()?.context("identity.json is missing")?;

@@ -149,8 +149,7 @@ impl Dialler {
         let (endpoint, socket) = client_endpoint(own.ip(), address).map_err(unsent)?;
         let connected = self.connect(&endpoint, address, None, Activity::Busy).await;
         if connected.is_err() {
-            // The route may have gone during the dial.
-            socket::check_sending(&socket, address).map_err(unsent)?;
+            socket::check_silence(&socket, address).map_err(unsent)?;
         }
         let (connection, proven) = connected.map_err(|failure| NoNode::Absent(failure.reason))?;
         connection.close(close_codes::BYE, b"");

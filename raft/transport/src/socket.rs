@@ -1,5 +1,5 @@
 //! Opens every socket of a node, so that one rule decides between IPv4 and IPv6, and asks the kernel for routes.
-use std::io;
+use std::io::{self, Read as _};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
 
 use socket2::{Domain, Socket, Type};
@@ -9,6 +9,15 @@ pub const ANY: IpAddr = IpAddr::V6(Ipv6Addr::UNSPECIFIED);
 
 /// Connections that may wait until a server sets its own limit.
 const BACKLOG: i32 = 1024;
+
+// From `linux/netlink.h` and `linux/rtnetlink.h`.
+const AF_NETLINK: i32 = 16;
+const NLM_F_REQUEST: u16 = 1;
+const RTM_NEWROUTE: u16 = 24;
+const RTM_GETROUTE: u16 = 26;
+const RTM_F_FIB_MATCH: u32 = 0x2000;
+const RTA_DST: u16 = 1;
+const RTNH_F_LINKDOWN: u32 = 16;
 
 /// Opens a UDP socket at `address`, with these rules:
 ///
@@ -74,6 +83,78 @@ pub fn is_own(ip: IpAddr) -> bool {
 /// When there is no route, the socket is of the other family, or this machine's firewall drops the packet.
 pub(crate) fn check_sending(socket: &UdpSocket, peer: SocketAddr) -> io::Result<()> {
     socket.send_to(&[0], canonical(peer)).map(drop)
+}
+
+/// Returns whether another machine, at `peer`, can respond to packets from `source`. An interface has only a
+/// link-local address while it is being configured, and the kernel then uses that one, or loopback.
+#[must_use]
+pub fn can_respond(peer: IpAddr, source: IpAddr) -> bool {
+    !source.is_loopback() && (!is_link_local(source) || is_link_local(peer))
+}
+
+/// Checks that the silence of `peer` is not caused by this machine, which may accept packets that it cannot deliver.
+///
+/// # Errors
+/// Those of [`check_sending`]. Also when `peer` is on another machine, and cannot respond to the source address, or
+/// the interface towards it has no carrier.
+pub(crate) fn check_silence(socket: &UdpSocket, peer: SocketAddr) -> io::Result<()> {
+    check_sending(socket, peer)?;
+    let source = source_towards(peer)?;
+    let peer = peer.ip().to_canonical();
+    if peer.is_loopback() || peer == source {
+        return Ok(());
+    }
+    if !can_respond(peer, source) {
+        let reason = format!("this machine has only the address {source} for that route");
+        return Err(io::Error::other(reason));
+    }
+    // A sandbox may forbid the question. The other checks must then suffice.
+    if route_flags(peer).is_ok_and(|flags| flags & RTNH_F_LINKDOWN != 0) {
+        return Err(io::Error::other("the network interface has no carrier"));
+    }
+    Ok(())
+}
+
+/// Returns the flags of the route to `peer`, as `ip route get fibmatch` does. Unlike `/sys/class/net`, netlink
+/// describes the network namespace of this process.
+fn route_flags(peer: IpAddr) -> io::Result<u32> {
+    let (family, length, octets) = match peer {
+        IpAddr::V4(ip) => (Domain::IPV4, 4_u8, ip.octets().to_vec()),
+        IpAddr::V6(ip) => (Domain::IPV6, 16, ip.octets().to_vec()),
+    };
+    let family = u8::try_from(i32::from(family)).map_err(io::Error::other)?;
+    let mut request = Vec::new();
+    // `nlmsghdr`: length, type, flags, sequence number and port.
+    request.extend((32 + u32::from(length)).to_ne_bytes());
+    request.extend(RTM_GETROUTE.to_ne_bytes());
+    request.extend(NLM_F_REQUEST.to_ne_bytes());
+    request.extend([0_u8; 8]);
+    // `rtmsg`: family, prefix length, six unused fields and flags.
+    request.extend([family, length * 8, 0, 0, 0, 0, 0, 0]);
+    request.extend(RTM_F_FIB_MATCH.to_ne_bytes());
+    // `rtattr`: length, type and the destination.
+    request.extend((4 + u16::from(length)).to_ne_bytes());
+    request.extend(RTA_DST.to_ne_bytes());
+    request.extend(octets);
+    let mut socket = Socket::new(Domain::from(AF_NETLINK), Type::DGRAM, None)?;
+    // The kernel responds before `send` returns.
+    socket.set_nonblocking(true)?;
+    socket.send(&request)?;
+    // The same two headers. The rest of the datagram is discarded.
+    let mut response = [0_u8; 28];
+    socket.read_exact(&mut response)?;
+    if response[4..6] != RTM_NEWROUTE.to_ne_bytes() {
+        return Err(io::ErrorKind::NetworkUnreachable.into());
+    }
+    let flags = [response[24], response[25], response[26], response[27]];
+    Ok(u32::from_ne_bytes(flags))
+}
+
+fn is_link_local(ip: IpAddr) -> bool {
+    match ip {
+        IpAddr::V4(ip) => ip.is_link_local(),
+        IpAddr::V6(ip) => ip.is_unicast_link_local(),
+    }
 }
 
 fn choose(address: SocketAddr) -> SocketAddr {

@@ -232,7 +232,7 @@ impl RunningNode {
         let jobs = [
             // A sole voter would record its loopback address in the membership.
             (!own.is_waiting()).then(|| ConfirmAddress::job(self.membership())),
-            own.job(self.address.ip(), self.directory.clone(), moved()),
+            own.job(self.membership(), moved()),
             FollowOwnName::job(&config.cluster, self.endpoint.clone(), moved()),
         ];
         jobs.into_iter().flatten()
