@@ -9,7 +9,7 @@ use model::video::details::Changes;
 use model::video::job::{
     AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
 };
-use model::video::media::{ChooseCover, Need, RecordCleaning};
+use model::video::media::{ChooseCover, Need, Properties, RecordCleaning};
 use model::video::replaced::HoldBlobs;
 
 use super::line::Args;
@@ -22,7 +22,7 @@ pub(super) fn operation(
     video: VideoId,
     author: UserId,
 ) -> Option<Operation> {
-    let properties = properties(need(args));
+    let properties = file_properties(args);
     let task = Task::ALL
         .into_iter()
         .find(|it| args.option("task") == Some(it.name()));
@@ -120,10 +120,15 @@ pub(crate) fn publish(args: &Args) -> Publish {
         video: blob(args.option("video").unwrap_or(&video), "video/mp4"),
         cover: blob(own_cover.unwrap_or(&cover), "image/jpeg"),
         title,
-        properties: properties(need(args)),
+        properties: file_properties(args),
         needs_cover: args.option("cover") == Some("poster"),
         ..Publish::default()
     }
+}
+
+/// Returns the properties of a file with the option `need`.
+pub(super) fn file_properties(args: &Args) -> Properties {
+    properties(need(args))
 }
 
 fn need(args: &Args) -> Need {

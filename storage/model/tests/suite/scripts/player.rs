@@ -652,14 +652,20 @@ fn old_record(args: &Args) -> OldRecord {
             password_hash: "$old".to_owned(),
             registered: time(),
         }),
-        "video" => OldRecord::Video(OldVideo {
-            old: id(1),
-            author: id(2),
-            title: text(3),
-            video: blob(&(text(3) + ".mp4"), "video/mp4"),
-            cover: blob(&(text(3) + ".jpg"), "image/jpeg"),
-            published: time(),
-        }),
+        "video" => {
+            let video = OldVideo {
+                old: id(1),
+                author: id(2),
+                title: text(3),
+                video: blob(&(text(3) + ".mp4"), "video/mp4"),
+                cover: blob(&(text(3) + ".jpg"), "image/jpeg"),
+                published: time(),
+            };
+            match args.option("need") {
+                Some(_) => OldRecord::ExaminedVideo(video, super::media::file_properties(args)),
+                None => OldRecord::Video(video),
+            }
+        }
         "comment" => OldRecord::Comment(OldComment {
             old: id(1),
             video: id(2),
