@@ -184,7 +184,7 @@ export async function accountStory({ browser, home, out, sample, step }) {
     await away.context.close();
   });
 
-  await step("a thief schedules a post; she secures her account, sees what was stopped, and returns to her name", async () => {
+  await step("she secures her account, sees the post that this has stopped, and returns to her name", async () => {
     const token = await fay.token();
     const form = new FormData();
     form.set("file", await (await fetch(video.play_url)).blob());
@@ -195,7 +195,10 @@ export async function accountStory({ browser, home, out, sample, step }) {
     await fay.open("#/settings/secure");
     await fay.submit({ "Current password": FOURTH, "New password": SECOND });
     await fay.button("I’ve saved them").click();
-    await fay.page.waitForFunction((old) => ![old, undefined].includes(JSON.parse(localStorage.getItem("yin.account"))?.token), token);
+    await fay.page.waitForFunction(
+      (old) => ![old, undefined].includes(JSON.parse(localStorage.getItem("yin.account"))?.token),
+      token,
+    );
     await fay.open("#/settings");
     await fay.link("See what changed").waitFor();
     await look("recovered-banner");
@@ -206,7 +209,7 @@ export async function accountStory({ browser, home, out, sample, step }) {
     await fay.sees("Cheap pills");
     await look("stopped-videos");
     await fay.button("Back").click();
-    await fay.link("Take back your former name").click();
+    await fay.link("Restore your name").click();
     await fay.button("Change user name").click();
     await fay.field("Former user name").fill(NAME);
     await fay.field("Password").fill(SECOND);

@@ -35,11 +35,11 @@ const RULES = {
 };
 const FILTERS = {
   all: () => true,
+  stopped: (video) => me.value?.recovery?.video_ids.includes(video.id),
   public: (video) => video.audience === "public",
   private: (video) => video.audience === "private" && !video.publish_at,
   scheduled: (video) => video.publish_at,
   imported: (video) => video.imported_at,
-  stopped: (video) => me.value?.recovery?.video_ids.includes(video.id),
 };
 
 /** `id` may name the first filter. */
