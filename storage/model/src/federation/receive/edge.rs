@@ -12,6 +12,7 @@ use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::{Error, Fault};
+use crate::federation::change::{self, Kind};
 use crate::federation::{follow, remote};
 use crate::id::{CommentId, UserId, VideoId};
 use crate::privacy::block::{self, SetBlock};
@@ -86,6 +87,18 @@ impl Edge {
             }
             Some(Ending::Awaited | Ending::Displaced(_)) => {
                 ended::record(tx, user, hash, Ending::Settled)?;
+                // With a reused id, this may be a new request, whose sender waits for a response.
+                if let Self::Follow(followee) = self
+                    && !exists
+                    && !ended::is_unique(&id)
+                {
+                    let reject = Kind::Reject {
+                        follower: user,
+                        followee,
+                        follow: id,
+                    };
+                    change::push(tx, reject)?;
+                }
                 return Ok(true);
             }
         }

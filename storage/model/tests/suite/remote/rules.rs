@@ -467,6 +467,9 @@ fn an_early_undo_expires_and_lets_a_reused_id_through_the_second_time() {
         site.send(ANN, add("f", follow.clone()));
         assert_eq!(follows(&site), Ok(expected));
     }
+    let changes = change::list(&site.world.memory, 0).map(|it| it.unwrap().1.kind);
+    let rejects = changes.filter(|it| matches!(it, Kind::Reject { follow, .. } if follow == "f"));
+    assert_eq!(rejects.count(), 1);
     // Misskey names the same other id in each `Undo`.
     for id in ["g", "h"] {
         site.send(ANN, add(id, follow.clone()));
