@@ -181,7 +181,7 @@ pub(super) fn reconcile(tx: &mut Transaction<'_, impl View>, user: UserId) -> Re
             change::push(tx, Kind::Profile { user })?;
         }
         if tx.has_v0_13() && new.profile != 0 {
-            announce_search(tx, user, &mut new)?;
+            announce_search(tx, user, &old, &mut new)?;
         }
     } else if old.presence == Presence::Visible {
         (new.presence, new.profile) = (Presence::Hidden, 0);
@@ -327,11 +327,13 @@ impl SetSearchable {
 fn announce_search(
     tx: &mut Transaction<'_, impl View>,
     user: UserId,
+    old: &Member,
     member: &mut Member,
 ) -> Result<(), Fault> {
     let mut search = member.search();
     if search.is_announced && !search.is_chosen {
-        if member.search.is_some() {
+        // A returning profile was already counted when it was hidden.
+        if old.search.is_some() && old.profile != 0 {
             member.count_withdrawals(tx.now, review::HIDING_COST);
         }
         search.is_announced = false;

@@ -492,6 +492,8 @@ fn search_ends_at_once_and_after_three_withdrawals_returns_the_next_day() {
         "alice: federate; alice: federate alice",
         "!alice -v1 -c1 ~alice ?alice +v1",
     );
+    // That counted as one withdrawal.
+    site.expect(&toggles[..3].join("; "), "~alice ?alice ~alice");
 }
 
 #[test]
