@@ -102,6 +102,12 @@
     return body;
   };
 
+  /** Links may name this node differently than the browser does. Later, `reachable` of lib/server.js maps them. */
+  const atHome = (url) => {
+    const alias = document.querySelector("meta[name=yin-url]").getAttribute("content").replace(/\/+$/, "");
+    const isOwn = alias && url.startsWith(`${alias}/`);
+    return isOwn ? new URL("./", document.baseURI).href + url.slice(alias.length + 1) : url;
+  };
   const play = async (found) => {
     const loading = modules.filter((name) => name.startsWith("playback/")).map(importModule);
     const first = await found;
@@ -110,18 +116,20 @@
     const smallest = first.sources.findLast(({ kind, index_range }) => kind === "rendition" && index_range);
     if (smallest) {
       const headers = { Range: `bytes=${parseInt(smallest.init_range, 10)}-${smallest.index_range.split("-")[1]}` };
-      const response = fetch(smallest.url, { headers, cache: "no-store", signal: AbortSignal.timeout(TIMEOUT_MS) });
-      globalThis.firstIndex = { url: smallest.url, response: response.catch(() => null) };
+      const url = atHome(smallest.url);
+      const response = fetch(url, { headers, cache: "no-store", signal: AbortSignal.timeout(TIMEOUT_MS) });
+      globalThis.firstIndex = { url, response: response.catch(() => null) };
     }
     scheduler = (await Promise.all(loading)).find((module) => module.schedule);
     // The app is there already, and has players of its own.
     if (modules.length === 0) return;
     scheduler.options.quality = kept("quality");
+    scheduler.options.resolve = atHome;
     const element = Object.assign(document.createElement("video"), { muted: true, playsInline: true, loop: true });
     const stream = scheduler.streamOf(first);
     const source = stream ? null : scheduler.nativeSource(first, element);
     if (stream) stream.attach(element);
-    else element.src = source.url;
+    else element.src = atHome(source.url);
     element.addEventListener("timeupdate", () => element.currentTime > 0 && startApp());
     element.classList.toggle("is-below-tabs", !video);
     document.getElementById("first").append(element);
