@@ -36,8 +36,8 @@ use crate::service::user::{
 /// The longest address that SMTP can carry (RFC 5321, section 4.5.3.1.3).
 const EMAIL_BYTES_MAX: usize = 254;
 
-/// Replaces the caller's name, under the rules for that of a new account. A former name is exempt from them: it may
-/// have been imported, or reserved since.
+/// Replaces the caller's name, under the rules for that of a new account. After a recovery, a former name is exempt
+/// from them: it may have been imported, or reserved since.
 pub(crate) async fn change_name(
     call: &Call,
     caller: Caller,
@@ -47,14 +47,14 @@ pub(crate) async fn change_name(
     let field = name.field;
     let name = name.value.trim();
     let history = rename::history(&call.read_locally().await?.view, caller.user)?;
-    let is_new = !history.may_take_again(name);
-    if is_new {
+    let is_exempt = history.is_recovered && history.may_take_again(name);
+    if !is_exempt {
         check_line(field, name, NAME_CHARACTERS_MAX)?;
         check_direction(field, name)?;
     }
     let verified_hash = confirm_password(call, caller, password).await?;
     let view = call.read_locally().await?.view;
-    if is_new && user::named(&view, name)? != Some(caller.user) {
+    if !is_exempt && user::named(&view, name)? != Some(caller.user) {
         names::check_allowed(&call.app, &view, Input::new(field, name))?;
     }
     let current = name_of(&view, caller.user)?;

@@ -142,6 +142,9 @@ async fn the_owner_regains_a_reserved_name_after_a_thief_and_a_moderator() {
     rename(&anna, "anna", "cheap_pills").await.is(200);
     let body = json!({"kind": "reset_name", "user_id": anna.id(), "reason": "r"});
     warden.send("POST /moderation/actions", body).await.is(201);
+    rename(&anna, "anna", "anna")
+        .await
+        .problem(409, "name_reserved", "name");
     rename(&anna, "anna", "more_pills").await.is(200);
     let form = Form::new()
         .part("file", Part::bytes(H264))

@@ -32,6 +32,7 @@ export function Recovered({ me }) {
         </ul>
       `
       }
+      <p class="hint">${t("recovered.links")}</p>
       ${!recovery.secured && html`<p class="note"><${Icon} name="info" />${t("recovered.notSecured")}</p>`}
       <ul class="sheet menu">
         ${!recovery.secured && html`<${LinkRow} to="settings/secure" icon="shield" text=${t("secureAccount")} />`}

@@ -68,7 +68,7 @@ fn rules<V: View>() -> Vec<Rule<V>> {
         Configured => credentials::setting, "stricter settings";
         UserById => content::user, "profiles, roles and privacy settings";
         NameHistoryOf => content::name_history, "changes of user names";
-        RegainedOf => copy_for_user, "recoveries of accounts";
+        RegainedOf => content::recovery, "recoveries of accounts";
         BarredName => content::barred_name, "barred user names";
         LimitedReach => content::reach, "reach limits";
         FeedOf => content::personalization, "opt-outs of personalized feeds";

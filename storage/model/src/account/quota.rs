@@ -49,7 +49,25 @@ pub struct DailyUse {
     pub imports: u64,
 }
 
+impl DailyUse {
+    fn count_mut(&mut self, quota: Daily) -> &mut u64 {
+        match quota {
+            Daily::Imports => &mut self.imports,
+            Daily::Uploads | Daily::Comments | Daily::Conversations => {
+                &mut self.counts[quota as usize]
+            }
+        }
+    }
+}
+
 impl Daily {
+    const ALL: [Self; 4] = [
+        Self::Uploads,
+        Self::Comments,
+        Self::Conversations,
+        Self::Imports,
+    ];
+
     pub(crate) fn noun(self) -> &'static str {
         match self {
             Self::Uploads => "uploads",
@@ -213,15 +231,27 @@ pub(crate) fn follow_events(tx: &mut Transaction<'_, impl View>) -> Result<(), F
     Ok(())
 }
 
-/// Forgets what `user` did today. Returns false if nothing was counted.
-pub(super) fn renew(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<bool, Fault> {
+/// Resets today's counts of `user` for the [`Daily`] quotas if one of them is used up, and returns whether one was.
+///
+/// If `is_by_staff`, it always resets them, and also the limits on new accounts and on identical comments.
+pub(super) fn renew(
+    tx: &mut Transaction<'_, impl View>,
+    user: UserId,
+    is_by_staff: bool,
+) -> Result<bool, Fault> {
     let key = key::UsedToday { user };
-    let day = tx.now.0 / DAY_MS;
-    let is_used = tx.db.read(&key)?.is_some_and(|it| it.day == day);
-    if is_used {
-        tx.db.delete(&key);
+    let mut used = today(&tx.db, user, tx.now)?;
+    let mut is_exhausted = false;
+    for quota in Daily::ALL {
+        let count = std::mem::take(used.count_mut(quota));
+        is_exhausted |= site::limit(&tx.db, &quota.setting())?.is_some_and(|limit| count >= limit);
     }
-    Ok(is_used)
+    if is_by_staff {
+        forget_user(tx, user)?;
+    } else if is_exhausted {
+        tx.db.put(&key, &used);
+    }
+    Ok(is_exhausted)
 }
 
 /// Removes what is stored about a deleted user. The stored bytes end with the user's videos.
@@ -273,10 +303,7 @@ fn use_once(
         return Ok(None);
     };
     let mut used = today(view, user, now)?;
-    let count = match quota {
-        Daily::Imports => &mut used.imports,
-        Daily::Uploads | Daily::Comments | Daily::Conversations => &mut used.counts[quota as usize],
-    };
+    let count = used.count_mut(quota);
     if *count >= limit {
         let retry_ms = until_tomorrow(now);
         return Err(Error::Rejected(Rejection::DailyQuota {

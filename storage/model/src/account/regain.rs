@@ -22,7 +22,7 @@ use crate::privacy::visibility::{Access, Audience, VideoState};
 use crate::social::relation;
 use crate::time::Timestamp;
 use crate::video::job::{self, Task};
-use crate::video::media::Status;
+use crate::video::media::{Need, Status};
 use crate::video::statistics::DAY_MS;
 use crate::video::{self, schedule, upload};
 
@@ -98,13 +98,15 @@ pub(super) fn apply(
     record.at = tx.now;
     record.means = means;
     record.stopped.stop_videos(tx, user)?;
+    record.stopped.covers += cancel_covers(tx, user)?;
     record.stopped.uploads += upload::end_unfinished(tx, user)?;
     record.stopped.follow_requests += relation::withdraw_requests(tx, user)?;
     ticket::end_all(tx, user)?;
 
     let is_by_staff = means == Means::StaffCode;
     let next_renewal = Timestamp(tx.now.0.saturating_add(RENEWAL_INTERVAL_MS));
-    if (is_by_staff || record.next_quota_renewal <= tx.now) && quota::renew(tx, user)? {
+    if (is_by_staff || record.next_quota_renewal <= tx.now) && quota::renew(tx, user, is_by_staff)?
+    {
         record.next_quota_renewal = next_renewal;
     }
     if (is_by_staff || record.next_withdrawal_renewal <= tx.now)
@@ -118,6 +120,40 @@ pub(super) fn apply(
     rename::allow_return(tx, user, is_by_staff)?;
     tx.db.put(&key::RegainedOf { user }, &record);
     Ok(())
+}
+
+/// Cancels the covers that `author` has chosen and that are not made yet. Returns their number.
+pub(crate) fn cancel_covers(
+    tx: &mut Transaction<'_, impl View>,
+    author: UserId,
+) -> Result<u64, Fault> {
+    let mut chosen = Vec::new();
+    for entry in job::list(&tx.db, Task::Cover, author) {
+        let (id, queued) = entry?;
+        if id.author != author {
+            break;
+        }
+        if queued.cover_ms.is_some() {
+            chosen.push(id);
+        }
+    }
+    for &id in &chosen {
+        job::cancel(tx, id)?;
+        // The choice may have replaced the automatic job.
+        if may_have_placeholder(&tx.db, id.video)? {
+            job::enqueue(tx, id, None);
+        }
+    }
+    Ok(chosen.len() as u64)
+}
+
+/// Returns whether a video needs transcoding to play everywhere, and still has its first cover.
+///
+/// The state does not say which covers are placeholders. Other videos normally have a real one, which must stay.
+fn may_have_placeholder(view: &impl View, id: VideoId) -> Result<bool, Fault> {
+    let media = video::record(view, id)?.and_then(|it| it.media);
+    let former = view.list::<key::FormerFile>(id, None).next().transpose()?;
+    Ok(former.is_none() && media.is_some_and(|it| it.original.need == Need::Playable))
 }
 
 /// Removes the record of a deleted user.
@@ -137,11 +173,6 @@ impl Stopped {
         let listed = tx.db.list::<key::PublishedBy>(author, None);
         let videos = listed.map(|entry| entry.map(|(key, ())| key.video.0));
         for id in videos.collect::<Result<Vec<_>, _>>()? {
-            let cover = Task::Cover.of(author, id);
-            if job::get(&tx.db, cover)?.is_some_and(|it| it.cover_ms.is_some()) {
-                job::cancel(tx, cover)?;
-                self.covers += 1;
-            }
             let mut record = video::named(&tx.db, id)?;
             if !appears_later(&tx.db, id, &record)? {
                 continue;

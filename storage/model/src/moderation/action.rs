@@ -199,6 +199,12 @@ impl Action {
         }
     }
 
+    /// Returns whether this action, whose id is `id`, was neither reversed nor replaced.
+    fn is_current(&self, view: &impl View, id: u64) -> Result<bool, Fault> {
+        let current = self.in_force().map(|key| view.read(&key)).transpose()?;
+        Ok(current.is_none_or(|current| current == Some(id)))
+    }
+
     /// Returns the key that names this action until it is reversed or replaced; `None` if it cannot be.
     pub(crate) fn in_force(&self) -> Option<key::InForce> {
         match (self.measure, self.target.subject) {
@@ -226,8 +232,7 @@ impl AppealStatus {
 pub fn get(view: &impl View, id: u64) -> Result<ActionItem, Fault> {
     let action = named(view, &key::ActionById { action: Newest(id) })?;
     let appeal = view.read(&key::AppealOf { action: id })?;
-    let current = action.in_force().map(|key| view.read(&key)).transpose()?;
-    let is_current = current.is_none_or(|current| current == Some(id));
+    let is_current = action.is_current(view, id)?;
     let is_first_instance = appeal.is_none() && action.appeal.is_none();
     let is_barred = match action.target.subject {
         Subject::Video(video) if action.measure.is_takedown() => view.has(&key::BarOf { video })?,
@@ -297,8 +302,8 @@ pub fn notices(
     listed.map(|entry| get(view, entry?.0.action.0))
 }
 
-/// Removes the rejected appeals of `user`, which a thief may have filed, so that the owner can appeal. The decisions
-/// about them stay in the audit log.
+/// Removes the rejected and the open appeals of `user`, which a thief may have filed, so that the owner can appeal. The
+/// decisions about them stay in the audit log. An open appeal stays if it could not be filed again.
 pub(crate) fn allow_appeals_again(
     tx: &mut Transaction<'_, impl View>,
     user: UserId,
@@ -307,12 +312,15 @@ pub(crate) fn allow_appeals_again(
     for (notice, ()) in notices.collect::<Result<Vec<_>, _>>()? {
         let action = notice.action.0;
         let key = key::AppealOf { action };
-        if tx
-            .db
-            .read(&key)?
-            .is_some_and(|it| it.status == AppealStatus::Upheld)
-        {
-            tx.db.delete(&key);
+        match tx.db.read(&key)?.map(|it| it.status) {
+            Some(AppealStatus::Upheld) => tx.db.delete(&key),
+            Some(AppealStatus::Open)
+                if get(&tx.db, action)?.action.is_current(&tx.db, action)? =>
+            {
+                tx.db.delete(&key);
+                tx.db.delete(&Queue::Appeals.key(action));
+            }
+            _ => {}
         }
     }
     Ok(())

@@ -1,7 +1,7 @@
 //! The rules for what others can see. Nobody sees more than in the latest state, and what only widens access is rolled
 //! back. Records are built or taken apart field by field, so that a new field needs a decision here.
 use super::{copy, has_user, revise};
-use crate::account::{self, profile, rename};
+use crate::account::{self, profile, regain, rename};
 use crate::engine::key;
 use crate::engine::read::Read;
 use crate::engine::record::{Comment, User, Video};
@@ -146,6 +146,19 @@ pub(super) fn barrier<V: View>(
             is_muted: old.is_muted || new.is_muted,
         };
         block::store(tx, user, other, both);
+    }
+    Ok(())
+}
+
+/// A later recovery has stopped the covers that were chosen before the backup.
+pub(super) fn recovery<V: View>(
+    tx: &mut Transaction<'_, V>,
+    latest: &V,
+    key: key::RegainedOf,
+) -> Result<(), Error> {
+    if has_user(tx, latest, key.user)? {
+        regain::cancel_covers(tx, key.user)?;
+        copy(tx, latest, key)?;
     }
     Ok(())
 }

@@ -21,6 +21,8 @@ use model::privacy::deletion::ForceDelete;
 use model::privacy::visibility::Role;
 use model::social::comment::AddComment;
 use model::time::{self, Timestamp};
+use model::video::job::{self, Task};
+use model::video::media::{ChooseCover, Need};
 use model::video::{self, Publish};
 
 use crate::abuse::decision;
@@ -228,6 +230,27 @@ fn only_staff_renew_allowances_repeatedly() {
 }
 
 #[test]
+fn a_recovery_without_staff_renews_only_an_exhausted_daily_quota() {
+    let mut anna = Anna::at_level(level::LATEST);
+    let video = anna.world.publish("anna", "v");
+    assert!(anna.succeeds(anna.world.setting("quota.comments_per_day", "2")));
+    assert!(anna.succeeds(anna.world.setting("quota.identical_comments_per_day", "1")));
+    let comment = |anna: &mut Anna, text: &str| {
+        let text = text.to_owned();
+        anna.succeeds(AddComment { video, text })
+    };
+    assert!(comment(&mut anna, "a"));
+    anna.secure();
+    assert!(comment(&mut anna, "b"));
+    assert!(!comment(&mut anna, "c"));
+    anna.secure();
+    assert!(!comment(&mut anna, "a"));
+    assert!(comment(&mut anna, "c"));
+    anna.recover_by_staff();
+    assert!(comment(&mut anna, "a"));
+}
+
+#[test]
 fn a_suspended_account_cannot_cancel_an_operators_code() {
     for at_level in [level::V0_12, level::LATEST] {
         let mut anna = Anna::at_level(at_level);
@@ -310,4 +333,27 @@ fn a_restore_neither_revives_a_schedule_nor_forgets_the_recovery() {
     assert_eq!(latest.unwrap().stopped.video_count, 1);
     anna.log_in();
     assert!(anna.rename("anna"));
+}
+
+#[test]
+fn a_cancelled_cover_gives_way_to_the_automatic_one_even_after_a_restore() {
+    let mut anna = Anna::at_level(level::LATEST);
+    let mut publish = Publish {
+        video: blob("v", "video/mp4"),
+        cover: blob("c", "image/jpeg"),
+        needs_cover: true,
+        ..Publish::default()
+    };
+    publish.properties.need = Need::Playable;
+    let Reply::Published { video, .. } = anna.world.run("anna", publish.into()) else {
+        panic!("the video was rejected");
+    };
+    assert!(anna.succeeds(ChooseCover { video, time_ms: 5 }));
+    let id = Task::Cover.of(anna.user, video);
+    let chosen = |anna: &Anna| job::get(&anna.world.memory, id).unwrap().unwrap().cover_ms;
+    anna.world.back_up();
+    anna.secure();
+    assert_eq!(chosen(&anna), None);
+    anna.world.restore();
+    assert_eq!(chosen(&anna), None);
 }

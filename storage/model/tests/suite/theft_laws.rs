@@ -199,8 +199,10 @@ impl History {
         if !self.rename(&known) && (is_ambiguous || !removals.is_empty()) {
             self.try_way(Way::Staff);
             for action in removals.into_keys() {
-                self.appeal(action);
-                self.decide_appeal(action, Measure::Restore);
+                // A moderator grants only the owner's appeal, and not one that the thief has left open.
+                if self.appeal(action) {
+                    self.decide_appeal(action, Measure::Restore);
+                }
             }
             self.rename(&known);
         }
@@ -321,9 +323,9 @@ impl History {
         }
     }
 
-    fn appeal(&mut self, action: u64) {
+    fn appeal(&mut self, action: u64) -> bool {
         let text = "please".to_owned();
-        self.act(FileAppeal { action, text });
+        self.act(FileAppeal { action, text })
     }
 
     fn decide_appeal(&mut self, action: u64, measure: Measure) {

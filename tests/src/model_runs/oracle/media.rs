@@ -18,7 +18,9 @@ pub(super) struct Processing {
     pub(super) jobs: BTreeMap<JobId, Vec<(u64, u64, u64)>>,
     pub(super) failed: Vec<JobId>,
     /// The jobs that an author has queued last.
-    pub(super) chosen_covers: Vec<JobId>,
+    chosen_covers: Vec<JobId>,
+    /// The videos of which a file or a cover was replaced.
+    changed: Vec<VideoId>,
     /// Until when a node transcribes.
     pub(super) transcribing: u64,
     transcoders: BTreeMap<NodeId, u64>,
@@ -112,6 +114,21 @@ impl Oracle {
         Ok(())
     }
 
+    pub(super) fn cancel_covers(&mut self, author: UserId) {
+        let chosen = self.processing.chosen_covers.clone();
+        for job in chosen.into_iter().filter(|it| it.author == author) {
+            if self.processing.jobs.remove(&job).is_some()
+                && !self.processing.changed.contains(&job.video)
+                && self
+                    .media(job.video)
+                    .is_ok_and(|it| it.original.need == Need::Playable)
+            {
+                self.enqueue(Task::Cover, job.video)
+                    .expect("the video exists");
+            }
+        }
+    }
+
     fn describe(
         &mut self,
         video: VideoId,
@@ -166,6 +183,7 @@ impl Oracle {
             self.video(it.video)?.hash = cleaned.sha256;
             let old = std::mem::replace(&mut self.video(it.video)?.file, cleaned.key.clone());
             self.processing.replaced.insert(old, now);
+            self.processing.changed.push(it.video);
         }
         let is_queued = |job: &JobId| (job.task, job.video) == (Task::Cover, it.video);
         let is_chosen =
@@ -305,6 +323,7 @@ impl Oracle {
                 let old = covers.last().cloned();
                 covers.push(cover.key.clone());
                 self.processing.replaced.extend(old.map(|old| (old, now)));
+                self.processing.changed.push(job.video);
             }
             JobResult::Renditions(renditions) if is_transcode => {
                 self.take_blob(&renditions[0].file.key)?;
@@ -328,6 +347,9 @@ impl Oracle {
                     false => media.original = it.properties,
                 }
                 (media.status, media.is_current) = (Status::Ready, true);
+                if !old.is_empty() {
+                    self.processing.changed.push(job.video);
+                }
                 self.processing
                     .replaced
                     .extend(old.into_iter().map(|it| (it.file.key, now)));

@@ -6,6 +6,8 @@ use model::video::media::Status;
 
 use super::{DAY_MS, Oracle};
 
+const QUOTAS: [&str; 4] = ["uploads", "comments", "conversations", "imports"];
+
 impl Oracle {
     pub(super) fn regain(&mut self, user: UserId, is_by_staff: bool) {
         if !self.has_v0_13() {
@@ -16,15 +18,22 @@ impl Oracle {
         self.uploads
             .retain(|key, it| key.0 != user || it.published.is_some() || it.expires <= now);
         self.relations.requests.retain(|it| it.0 != user);
-        let today = (user, now / DAY_MS);
-        let has_spent = self.site.actions.iter().any(|it| (it.0, it.1) == today);
+        let is_exhausted = QUOTAS.iter().any(|name| {
+            let action = (user, now / DAY_MS, (*name).to_owned());
+            let count = self.site.actions.iter().filter(|it| **it == action).count() as u64;
+            let limit = self.limit(&format!("quota.{name}_per_day"));
+            limit.is_some_and(|limit| count >= limit)
+        });
         let account = &mut self.user(user).expect("it was recovered").account;
         account.names.allow_return(is_by_staff);
-        if has_spent && (is_by_staff || account.next_renewal <= now) {
+        if is_exhausted && (is_by_staff || account.next_renewal <= now) {
             account.next_renewal = now + 30 * DAY_MS;
-            self.site.actions.retain(|it| it.0 != user);
+            self.site
+                .actions
+                .retain(|it| it.0 != user || !QUOTAS.contains(&it.2.as_str()));
         }
         if is_by_staff {
+            self.site.actions.retain(|it| it.0 != user);
             self.allow_appeals_again(user);
         }
     }
@@ -51,17 +60,16 @@ impl Oracle {
                 video.access.link = 0;
             }
         }
-        let chosen = &self.processing.chosen_covers;
-        self.processing
-            .jobs
-            .retain(|job, _| job.author != user || !chosen.contains(job));
+        self.cancel_covers(user);
     }
 
     fn allow_appeals_again(&mut self, user: UserId) {
         let moderation = &mut self.moderation;
         for action in &mut moderation.actions {
-            if action.user == user && action.is_upheld {
+            let is_open = action.is_appeal_open && !action.is_lifted;
+            if action.user == user && (action.is_upheld || is_open) {
                 action.is_upheld = false;
+                action.is_appeal_open = false;
                 action.can_appeal = !action.is_lifted;
                 moderation.appealed.retain(|it| *it != action.id);
             }

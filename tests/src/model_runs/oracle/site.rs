@@ -181,7 +181,7 @@ impl Oracle {
             .map(String::as_str)
     }
 
-    fn limit(&self, name: &str) -> Option<u64> {
+    pub(super) fn limit(&self, name: &str) -> Option<u64> {
         self.site_setting(name)?.parse().ok()
     }
 
