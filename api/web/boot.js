@@ -102,12 +102,6 @@
     return body;
   };
 
-  /** Links may name this node differently than the browser does. Later, `reachable` of lib/server.js maps them. */
-  const atHome = (url) => {
-    const alias = document.querySelector("meta[name=yin-url]").getAttribute("content").replace(/\/+$/, "");
-    const isOwn = alias && url.startsWith(`${alias}/`);
-    return isOwn ? new URL("./", document.baseURI).href + url.slice(alias.length + 1) : url;
-  };
   const play = async (found) => {
     const loading = modules.filter((name) => name.startsWith("playback/")).map(importModule);
     const first = await found;
@@ -116,20 +110,18 @@
     const smallest = first.sources.findLast(({ kind, index_range }) => kind === "rendition" && index_range);
     if (smallest) {
       const headers = { Range: `bytes=${parseInt(smallest.init_range, 10)}-${smallest.index_range.split("-")[1]}` };
-      const url = atHome(smallest.url);
-      const response = fetch(url, { headers, cache: "no-store", signal: AbortSignal.timeout(TIMEOUT_MS) });
-      globalThis.firstIndex = { url, response: response.catch(() => null) };
+      const response = fetch(smallest.url, { headers, cache: "no-store", signal: AbortSignal.timeout(TIMEOUT_MS) });
+      globalThis.firstIndex = { url: smallest.url, response: response.catch(() => null) };
     }
     scheduler = (await Promise.all(loading)).find((module) => module.schedule);
     // The app is there already, and has players of its own.
     if (modules.length === 0) return;
     scheduler.options.quality = kept("quality");
-    scheduler.options.resolve = atHome;
     const element = Object.assign(document.createElement("video"), { muted: true, playsInline: true, loop: true });
     const stream = scheduler.streamOf(first);
     const source = stream ? null : scheduler.nativeSource(first, element);
     if (stream) stream.attach(element);
-    else element.src = atHome(source.url);
+    else element.src = source.url;
     element.addEventListener("timeupdate", () => element.currentTime > 0 && startApp());
     element.classList.toggle("is-below-tabs", !video);
     document.getElementById("first").append(element);
@@ -168,7 +160,10 @@
   const isNamed = !kept("account") && Boolean(video) === Boolean(sharedVideo);
   const named = isNamed && document.querySelector("meta[name=yin-first]")?.getAttribute("content");
   setTimeout(startApp, TIMEOUT_MS);
-  if (!isFeed || !isPlaying || document.hidden) startApp();
+  // Behind a proxy that replaces `Host`, only the app corrects the URLs of videos.
+  const alias = document.querySelector("meta[name=yin-url]").getAttribute("content");
+  const isAliased = alias && new URL(alias).origin !== location.origin;
+  if (!isFeed || !isPlaying || document.hidden || isAliased) startApp();
   else if (named) play(JSON.parse(named)).catch(startApp);
   else play(loadFirst().then((body) => (video ? body : body.items[0]))).catch(startApp);
 }
