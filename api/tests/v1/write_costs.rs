@@ -504,6 +504,22 @@ async fn beyond_the_limit_a_user_can_end_each_access_once() {
     }
 }
 
+/// Sends four concurrent copies of a request, each with its own key. Only one may succeed, and enter the log.
+async fn assert_logged_once(cluster: &Cluster, api: &Api, route: &str, body: &Value) {
+    let log = &cluster.first().log;
+    let first = log.status().last.unwrap();
+    let requests = (0..4).map(|number| {
+        let request = api.request(route).header("Tus-Resumable", "1.0.0");
+        let request = request.header("Idempotency-Key", format!("{route} {body} {number}"));
+        api.client.send(request.body(body.to_string()))
+    });
+    let responses = futures_util::future::join_all(requests).await;
+    let statuses = Vec::from_iter(responses.iter().map(|it| it.status));
+    let successes = statuses.iter().filter(|it| it.is_success()).count();
+    assert_eq!(successes, 1, "{route} {body}: {statuses:?}");
+    assert_eq!(log.status().last.unwrap(), first + 1, "{route} {body}");
+}
+
 #[tokio::test]
 async fn beyond_the_limit_a_user_can_remove_each_thing_once_and_owes_no_more() {
     let (cluster, guest) = start(100).await;
@@ -560,19 +576,8 @@ async fn beyond_the_limit_a_user_can_remove_each_thing_once_and_owes_no_more() {
         (edit, json!({"comments_enabled": false})),
         (format!("DELETE {video}"), json!({})),
     ]);
-    let log = &cluster.first().log;
     for (route, body) in withdrawals {
-        let first = log.status().last.unwrap();
-        let requests = (0..4).map(|number| {
-            let request = anna.request(&route).header("Tus-Resumable", "1.0.0");
-            let request = request.header("Idempotency-Key", format!("{route} {body} {number}"));
-            anna.client.send(request.body(body.to_string()))
-        });
-        let responses = futures_util::future::join_all(requests).await;
-        let statuses = Vec::from_iter(responses.iter().map(|it| it.status));
-        let successes = statuses.iter().filter(|it| it.is_success()).count();
-        assert_eq!(successes, 1, "{route} {body}: {statuses:?}");
-        assert_eq!(log.status().last.unwrap(), first + 1, "{route} {body}");
+        assert_logged_once(&cluster, anna, &route, &body).await;
     }
     assert!(member.wait_s().await <= wait_s);
 

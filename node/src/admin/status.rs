@@ -111,10 +111,8 @@ pub(crate) async fn show(
     shape.warnings = warnings_of_cluster(&shape, &members);
     shape.warnings.extend(warnings_of_replication(&admin));
     shape.warnings.extend(backups.warnings);
-    let of_erasure = if_readable(erasure::warnings(&admin.replica, &admin.settings)).await;
-    shape.warnings.extend(of_erasure);
-    let of_media = if_readable(super::media::warning(&admin.replica, &members)).await;
-    shape.warnings.extend(of_media);
+    let of_jobs = warnings_of_jobs(&admin, &members).await;
+    shape.warnings.extend(of_jobs);
     shape.warnings.extend(clocks::warnings(&survey));
     let of_node = warnings_of_node(&admin, shape.bucket_problem.clone());
     shape.warnings.extend(of_node);
@@ -122,6 +120,13 @@ pub(crate) async fn show(
     let of_settings = if_readable(availability::setting_warnings(&state, &admin)).await;
     shape.warnings.extend(of_settings);
     Json(shape)
+}
+
+/// Warns of erasures and conversions that cannot complete.
+async fn warnings_of_jobs(admin: &AdminContext, members: &MemberList) -> Vec<String> {
+    let mut warnings = if_readable(erasure::warnings(&admin.replica, &admin.settings)).await;
+    warnings.extend(if_readable(super::media::warning(&admin.replica, members)).await);
+    warnings
 }
 
 async fn suggestions(admin: &AdminContext) -> Vec<String> {

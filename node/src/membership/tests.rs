@@ -298,6 +298,7 @@ impl World {
             from: Some(from),
             peers: Vec::new(),
             force: false,
+            without: BTreeSet::new(),
             access: BackupAccess::default(),
         };
         let saved = self.saved[&self.sites[site].cluster_id].clone();

@@ -161,13 +161,8 @@ pub(super) fn account(view: &SharedView, user: UserId) -> Result<Document, Fault
         .avatar
         .map(|tag| view.read(&key::AvatarOf { user, tag }));
     let avatar = avatar.transpose()?.flatten();
-    Ok((
-        account,
-        avatar
-            .map(|blob| file("avatar", blob))
-            .into_iter()
-            .collect(),
-    ))
+    let avatar = avatar.map(|blob| file("avatar", blob));
+    Ok((account, avatar.into_iter().collect()))
 }
 
 pub(super) fn videos(

@@ -37,7 +37,12 @@ impl Site {
     fn copy_bucket(&self, from: &str, to: &str) {
         let mut copy = Command::new("cp");
         copy.arg("-r").arg(self.bucket(from).join("."));
-        assert!(copy.arg(self.bucket(to)).status().unwrap().success());
+        assert!(
+            copy.arg(self.bucket(to))
+                .status()
+                .expect("cp runs")
+                .success()
+        );
     }
 
     fn run(&mut self, n: usize, bucket: &str) {
@@ -94,9 +99,9 @@ impl Site {
         assert_eq!(status_of(self.create_upload(wrong)).await, 503);
 
         self.publish(right, clip()).await;
-        let created = self.create_upload(right).send().await.unwrap();
-        let location = created.headers()["location"].to_str().unwrap();
-        let upload = location.rsplit('/').next().unwrap();
+        let created = self.create_upload(right).send().await.expect("a response");
+        let location = created.headers()["location"].to_str().expect("ASCII");
+        let upload = location.rsplit('/').next().expect("an id");
         // Clients of tus retry after this status.
         assert_eq!(status_of(self.send_chunk(wrong, upload)).await, 423);
         assert_eq!(status_of(self.send_chunk(right, upload)).await, 204);
@@ -143,7 +148,7 @@ fn files(folder: &Path) -> Vec<PathBuf> {
     let mut find = Command::new("find");
     find.arg(folder)
         .args(["-type", "f", "!", "-path", "*/yin-check-*"]);
-    let found = String::from_utf8(find.output().unwrap().stdout).unwrap();
+    let found = String::from_utf8(find.output().expect("find runs").stdout).expect("UTF-8");
     let mut files = Vec::from_iter(found.lines().map(PathBuf::from));
     files.sort();
     files
@@ -153,7 +158,7 @@ async fn check_wrong_node(wrong: usize, right: usize) {
     let mut site = Site::start().await;
     site.publish(FOLLOWER, clip()).await;
     for bucket in ["empty", "copy"] {
-        std::fs::create_dir(site.bucket(bucket)).unwrap();
+        std::fs::create_dir(site.bucket(bucket)).expect("a new bucket");
         if bucket == "copy" {
             site.copy_bucket("yin", bucket);
         }

@@ -41,7 +41,7 @@ impl Sweeper {
             Ok(()) | Err(Error::Shared) => {}
             // The mark is valid, and retries would displace older ones from the state.
             Err(error) => {
-                tracing::warn!(%error, "the earlier marks in the bucket were not deleted")
+                tracing::warn!(%error, "the earlier marks in the bucket were not deleted");
             }
         }
         Ok(mark)
