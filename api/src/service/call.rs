@@ -259,7 +259,10 @@ impl Call {
         // An older leader could not even decode a newer command.
         self.require_level(operation.level()).await?;
         let operation = self.with_key(actor, sent, operation).await?;
-        let _permit = self.admit_write(actor, &operation).await?;
+        let _permit = match self.admit_write(actor, &operation).await {
+            Ok(permit) => permit,
+            Err(error) => return Box::pin(self.replay_withdrawal(&operation, error)).await,
+        };
         let parts = &self.app.parts;
         let proposal = Proposal {
             request: RequestId(runtime::id(&*parts.random)),

@@ -6,10 +6,11 @@ use api_common::http::error::{ApiError, Code};
 use api_common::http::trace::WriteStatus;
 use http::{HeaderMap, HeaderName};
 use model::engine::command::Operation;
-use model::engine::idempotency::{IdempotencyKey, KeyedReply};
+use model::engine::idempotency::{IdempotencyKey, KeyedReply, fingerprint};
 use model::engine::key;
 use model::engine::read::Read as _;
 use model::error::Rejection;
+use model::id::UserId;
 use raft::interface::Written;
 use sha2::{Digest, Sha256};
 
@@ -66,8 +67,8 @@ impl Call {
             },
             Err(error) => error,
         };
-        match self.first_write(caller).await? {
-            Some((fingerprint, written)) if fingerprint == sent => {
+        match self.first_write(caller.user).await? {
+            Some((first, written)) if first == sent => {
                 self.trace.set_write(WriteStatus::Applied);
                 Ok(written)
             }
@@ -76,19 +77,39 @@ impl Call {
         }
     }
 
+    /// Returns the first result if `operation` is the retry of a possible withdrawal, and otherwise `rejection`. A client
+    /// beyond its limit thus learns that its deletion has succeeded, and nothing enters the log.
+    pub(super) async fn replay_withdrawal(
+        &self,
+        operation: &Operation,
+        rejection: ApiError,
+    ) -> Result<Written, ApiError> {
+        if rejection.code == Code::RateLimited
+            && operation.is_essential()
+            && let Operation::Idempotent(retry) = operation
+            && let Some(user) = self.trace.steps().user
+            && let Some((first, written)) = self.first_write(user).await?
+            && first
+                == retry
+                    .fingerprint
+                    .unwrap_or_else(|| fingerprint(&retry.operation))
+        {
+            self.trace.set_write(WriteStatus::Applied);
+            return Ok(written);
+        }
+        Err(rejection)
+    }
+
     /// Returns the fingerprint and the result of the write that has used this request's key, if any.
     pub(crate) async fn first_write(
         &self,
-        caller: Caller,
+        user: UserId,
     ) -> Result<Option<(u64, Written)>, ApiError> {
         let Some(key) = self.idempotency_key else {
             return Ok(None);
         };
         let reader = self.read_behind_barrier().await?;
-        let first = reader.view.read(&key::UsedKey {
-            user: caller.user,
-            key,
-        })?;
+        let first = reader.view.read(&key::UsedKey { user, key })?;
         Ok(first.map(|KeyedReply { fingerprint, reply }| {
             (
                 fingerprint,

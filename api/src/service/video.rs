@@ -312,7 +312,7 @@ impl<F: UploadForm> Upload<F> {
             let caller = call.authenticate().await?;
             call.limit_user(LimitScope::UploadPerUser, caller)?;
             let first = call
-                .first_write(caller)
+                .first_write(caller.user)
                 .await?
                 .map(|(_, written)| written.reply);
             if first

@@ -504,19 +504,25 @@ async fn beyond_the_limit_a_user_can_end_each_access_once() {
     }
 }
 
-/// Sends four concurrent copies of a request, each with its own key. Only one may succeed, and enter the log.
+/// Sends four concurrent copies of a request, each with its own key. Only one may succeed, and enter the log. Its retry
+/// must succeed too.
 async fn assert_logged_once(cluster: &Cluster, api: &Api, route: &str, body: &Value) {
     let log = &cluster.first().log;
     let first = log.status().last.unwrap();
-    let requests = (0..4).map(|number| {
+    let send = |number: usize| {
         let request = api.request(route).header("Tus-Resumable", "1.0.0");
         let request = request.header("Idempotency-Key", format!("{route} {body} {number}"));
         api.client.send(request.body(body.to_string()))
-    });
-    let responses = futures_util::future::join_all(requests).await;
+    };
+    let responses = futures_util::future::join_all((0..4).map(send)).await;
     let statuses = Vec::from_iter(responses.iter().map(|it| it.status));
-    let successes = statuses.iter().filter(|it| it.is_success()).count();
-    assert_eq!(successes, 1, "{route} {body}: {statuses:?}");
+    let successes = Vec::from_iter((0..4).filter(|it| statuses[*it].is_success()));
+    assert_eq!(successes.len(), 1, "{route} {body}: {statuses:?}");
+    // The tus protocol has no keys.
+    if !route.contains("/uploads/") {
+        let retry = send(successes[0]).await;
+        assert!(retry.status.is_success(), "{route}: {}", retry.text);
+    }
     assert_eq!(log.status().last.unwrap(), first + 1, "{route} {body}");
 }
 
