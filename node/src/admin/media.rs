@@ -80,7 +80,7 @@ pub(crate) async fn warning(replica: &Replica, members: &MemberList) -> Result<O
         format!(
             "videos need a conversion that no node can do: some do not play on every device, and those with trimmed \
              parts stay unpublished unless their uploaders agree to publish those parts. Node {} cannot use ffmpeg: \
-             {}. Or add a node that transcodes, or set `media.jobs_max` to 0 to run without conversions",
+             {}. Or add a node that transcodes, or start yin with `--media-jobs-max 0` to run without conversions",
             member.peer, member.report.transcoding_problem
         )
     }))

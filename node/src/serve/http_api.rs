@@ -225,7 +225,7 @@ pub(crate) async fn cover_worker(config: &Config) -> Result<CoverWorker> {
     if let Some(problem) = &worker.ffmpeg_problem {
         tracing::warn!(
             problem,
-            "ffmpeg is unavailable, so this node does not transcode"
+            "this node cannot use ffmpeg, so it does not transcode"
         );
     }
     Ok(worker)

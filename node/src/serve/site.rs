@@ -106,7 +106,7 @@ pub(crate) async fn welcome(
     }
     let data = std::path::absolute(&config.data)?;
     text += &format!(
-        "\nOther commands, such as `yin status`, need its data directory: --data {}\n",
+        "\nIts data directory, for commands such as `yin status`: --data {}\n",
         data.display()
     );
     // Not logged, because log files are collected.
