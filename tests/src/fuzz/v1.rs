@@ -129,8 +129,10 @@ impl<'a> Fixture<'a> {
             if matches!(status, Some(200..423)) && !NOT_REACHED.iter().any(is_rejected) {
                 return status;
             }
-            if status == Some(429) && operation.path == "/v1/reports" {
-                // The limit is one report per minute and user, and has no setting. Continue as a new user.
+            if status == Some(429)
+                && ["/v1/reports", "/v1/me/name"].contains(&operation.path.as_str())
+            {
+                // A mutated request has used up a limit per user that has no setting. Continue as a new user.
                 self.known["token"].take();
                 self.known["video_id"].take();
             }

@@ -4,12 +4,25 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use harness::client::{Client, Login, Outcome, clip, expect_response};
 use harness::process::yin;
 use harness::wait::{self, TIMEOUT};
 use reqwest::Method;
 use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 use tests::cluster::Cluster;
+
+/// Returns whether the S3 server's file is a mark, or the metadata of one. Nodes replace marks in the background.
+fn is_of_mark(file: &Path) -> bool {
+    let text = file.to_string_lossy();
+    let Some((_, rest)) = text.split_once(".object-") else {
+        return file.parent().is_some_and(|it| it.ends_with("m"));
+    };
+    let encoded = rest.split('.').next().unwrap_or_default();
+    let key = URL_SAFE_NO_PAD.decode(encoded).expect("an encoded key");
+    String::from_utf8_lossy(&key).contains("/m/")
+}
 
 /// Returns all files of objects below the bucket.
 fn objects(dir: &Path) -> Vec<PathBuf> {
@@ -72,13 +85,7 @@ async fn slow_hostile_uploads_leave_nothing_behind() {
     let client = cluster.nodes[0].client();
     let login = client.register("mallory").await;
     let bucket = cluster.dir.path().join("s3");
-    // A new cluster stores its mark in the background. The server completes an object with two files of metadata.
-    let before = wait::until("the bucket's mark", TIMEOUT, || async {
-        let files = objects(&bucket);
-        let is_metadata = |file: &&PathBuf| file.extension().is_some_and(|it| it == "json");
-        (files.iter().filter(is_metadata).count() >= 2).then_some(files)
-    })
-    .await;
+    let before = objects(&bucket);
 
     let good = clip();
     rejected(
@@ -112,7 +119,7 @@ async fn slow_hostile_uploads_leave_nothing_behind() {
     let spool = cluster.nodes[0].data.join("spool");
     let left = || {
         let mut left = objects(&bucket);
-        left.retain(|path| !before.contains(path));
+        left.retain(|path| !before.contains(path) && !is_of_mark(path));
         left.extend(objects(&spool));
         left
     };

@@ -167,10 +167,14 @@ async fn without_a_data_directory_a_local_site_is_kept_in_the_home_directory() {
     assert_eq!(node.query("status").unwrap()["role"], "leader");
 
     let backup = format!("backup --to {}", path(&home.path().join("backups")));
-    for words in ["members", "config set site.name Home", "token", &backup] {
+    for words in ["members", "config set site.name Home", &backup] {
         let output = bare(words).output().unwrap();
         assert!(output.status.success(), "{words}: {output:?}");
     }
+    // This is the node's response, so the command has found it.
+    let token = bare("token").output().unwrap();
+    let errors = String::from_utf8_lossy(&token.stderr);
+    assert!(errors.contains("yin bucket move"), "{errors}");
     for words in ["init", "repair", "recover", "restore"] {
         assert!(asks_for_data(words), "{words}");
     }
