@@ -72,6 +72,24 @@ async fn slow_consent() {
     play("story.mjs", "consent", 1, "chromium").await;
 }
 
+/// Only in Chromium, which has the fake cameras.
+#[tokio::test]
+async fn slow_drafts() {
+    play("story.mjs", "drafts", 1, "chromium").await;
+}
+
+/// Only in Chromium, which Playwright can take offline.
+#[tokio::test]
+async fn slow_chat() {
+    play("story.mjs", "chat", 3, "chromium").await;
+}
+
+/// Only in Chromium, whose service workers Playwright supports.
+#[tokio::test]
+async fn slow_reload() {
+    play("story.mjs", "reload", 3, "chromium").await;
+}
+
 /// Only in Chromium, which reports the bodies of requests.
 #[tokio::test]
 async fn slow_imports() {
