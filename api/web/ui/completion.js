@@ -26,9 +26,7 @@ export function CompletingArea({ ref, onInput, onKeyDown, ...attributes }) {
   const own = useRef(null);
   const field = ref ?? own;
   const [word, setWord] = useState(null);
-  const found = useSuggestions(attributes.readonly ? null : word);
-  const fits = (item) => completed(field.current.value, word, item.name).text.length <= attributes.maxlength;
-  const items = found.filter(fits);
+  const items = useSuggestions(attributes.readonly ? null : word);
   const [selected, select] = useState(null);
   const active = Math.max(
     0,
