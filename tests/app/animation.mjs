@@ -51,7 +51,8 @@ async function record() {
     // The load of the recording could make another node seem nearer than the leader.
     await context.route("**/edge/nearest?*", (route) => route.abort());
   };
-  const open = (route, options) => Person.arrive(browser, `${URLS[leader]}/#/${route}`, options, prepare);
+  const open = (route, options) =>
+    Person.arrive(browser, `${URLS[leader]}/#/${route}`, { ...options, ...NO_DELAY }, prepare);
   const admin = await open("admin", { viewport: { width: 580, height: 640 } });
   const phone = await open(`video/${video.id}`, { ...PHONE, viewport: { width: 360, height: 670 } });
   await admin.reads("3 nodes are running");

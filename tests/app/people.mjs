@@ -2,6 +2,8 @@
 import { strict as assert } from "node:assert";
 import { createRequire } from "node:module";
 
+import { SEED, delayResponses } from "./delays.mjs";
+
 /** Loads a package from the cache: see tests/scripts/app-tools.sh. */
 export const need = createRequire(`${process.env.YIN_APP_TOOLS}/`);
 const { chromium, firefox } = need("playwright-core");
@@ -57,6 +59,7 @@ export function traceFailures(out) {
     console.error(error);
     if (hasFailed) return;
     hasFailed = true;
+    console.error(`YIN_SEED=${SEED}`);
     for (const [number, person] of Person.all.filter(({ page }) => !page.isClosed()).entries()) {
       const name = `${out}/failure-${number}`;
       console.error(`${name}.png: ${person.page.url()}\n${person.faults.join("\n")}`);
@@ -90,12 +93,15 @@ export class Person {
   /** Faults of the page itself, such as errors, violations of its security policy, and requests to /douyin. */
   faults = [];
 
-  /** `prepare(context)` runs before the page opens. */
-  static async arrive(browser, url, options, prepare) {
+  /**
+   * `delayMs` is the range `[min, max]` of `delayResponses`; the other options are those of Playwright's contexts.
+   * `prepare(context)` runs before the page opens.
+   */
+  static async arrive(browser, url, { delayMs, ...options } = {}, prepare = undefined) {
     const person = new Person();
     person.context = await browser.newContext({ locale: "en-US", ...options });
     if (Person.isTraced && !person.usesFirefox) await person.context.tracing.start({ snapshots: true });
-    if (person.usesFirefox && options?.reducedMotion === "reduce") {
+    if (person.usesFirefox && options.reducedMotion === "reduce") {
       await person.context.addInitScript(emulateReducedMotion);
     }
     person.page = await person.context.newPage();
@@ -113,6 +119,7 @@ export class Person {
       if (message.type() === "error") note(message.text());
     });
     await person.context.addInitScript(recordNotices);
+    await delayResponses(person.context, delayMs);
     await prepare?.(person.context);
     await person.page.goto(url);
     return person;
