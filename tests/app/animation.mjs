@@ -11,6 +11,7 @@ import { tmpdir } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 
+import { NO_DELAY } from "./delays.mjs";
 import { PHONE, Person, loggedIn, openBrowser, traceFailures } from "./people.mjs";
 import { call, logIn, until } from "./sample.mjs";
 
