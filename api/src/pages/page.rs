@@ -8,8 +8,8 @@ use api_common::http::base_url::BaseUrl;
 use api_common::http::error::{ApiError, Code, HandlerResult};
 use api_common::http::response::escape_html;
 use arc_swap::ArcSwapOption;
-use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
+use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
@@ -54,6 +54,19 @@ struct Page {
 }
 
 impl Page {
+    fn current() -> Result<Arc<Self>, ApiError> {
+        PAGE.load_full().ok_or_else(|| {
+            let message = "this development build cannot read api/web in its source tree: \
+                           rebuild it, or use `make release`";
+            ApiError::new(Code::FileNotFound, message)
+        })
+    }
+
+    /// Returns whether `name` is a script that the app loads after its start. `boot.js` lists the others.
+    fn loads_later(&self, name: &str) -> bool {
+        content_type(name).starts_with("text/javascript") && !self.html.contains(name)
+    }
+
     /// Returns `None` if this is a development build and its source tree cannot be read.
     fn load() -> Option<Arc<Self>> {
         let text = |name| String::from_utf8(WebFiles::get(name)?.data.into_owned()).ok();
@@ -172,17 +185,52 @@ pub(crate) fn render(
     head: &Parts,
     root: Option<&str>,
     site: &Identity,
-    mut content: Content,
+    content: Content,
 ) -> HandlerResult {
     // This hashes all files, so only the home page does it. The app turns every other URL into that one.
     if cfg!(debug_assertions) && head.uri.path() == "/" {
         PAGE.store(Page::load());
     }
-    let page = PAGE.load_full().ok_or_else(|| {
-        let message = "this development build cannot read api/web in its source tree: \
-                       rebuild it, or use `make release`";
-        ApiError::new(Code::FileNotFound, message)
+    let page = Page::current()?;
+    let (html, policy) = complete(&page, app, head, root, site, content);
+    let policy = HeaderValue::try_from(policy).map_err(|error| {
+        tracing::error!(%error, "a node's URL is not a valid header value");
+        ApiError::from(Code::Internal)
     })?;
+    let mut response = file_response("index.html", html, ALWAYS_REVALIDATE);
+    let headers = response.headers_mut();
+    headers.insert(CONTENT_SECURITY_POLICY, policy);
+    headers.insert(REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
+    Ok(response)
+}
+
+/// `GET /app/release.json`: what `lib/copy.js` needs to keep the app in a browser. The page has no user's content.
+pub(crate) async fn release(State(app): State<App>, head: Parts) -> HandlerResult {
+    let page = Page::current()?;
+    let site = Identity::of(&app).await?;
+    let mut content = Content::default();
+    content.meta("yin-copy", "");
+    let (html, policy) = complete(&page, &app, &head, Some("./"), &site, content);
+    let files = WebFiles::iter().filter(|name| !NOT_SERVED.contains(&&**name));
+    let release = serde_json::json!({
+        "version": page.version,
+        "files": files.collect::<Vec<_>>(),
+        "html": html,
+        "policy": policy,
+    });
+    let body = release.to_string();
+    Ok(file_response("release.json", body, ALWAYS_REVALIDATE))
+}
+
+/// Returns the HTML of `page` for a request, and its content security policy.
+fn complete(
+    page: &Page,
+    app: &App,
+    head: &Parts,
+    root: Option<&str>,
+    site: &Identity,
+    mut content: Content,
+) -> (String, String) {
     let origin = Origin::of(&head.extensions, &head.headers, &app.parsed.proxies);
     let own = BaseUrl::of_request(&head.uri, &head.headers, &origin);
     let map = app.parts.edge.nodes();
@@ -213,32 +261,32 @@ pub(crate) fn render(
         1,
     );
     let html = html.replacen("{tags}", &content.into_head(site, &page.version), 1);
-    let policy = HeaderValue::try_from(policy).map_err(|error| {
-        tracing::error!(%error, "a node's URL is not a valid header value");
-        ApiError::from(Code::Internal)
-    })?;
-    let mut response = file_response("index.html", html, ALWAYS_REVALIDATE);
-    let headers = response.headers_mut();
-    headers.insert(CONTENT_SECURITY_POLICY, policy);
-    headers.insert(REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
-    Ok(response)
+    (html, policy)
 }
 
-/// `GET /app/{version}/{file}`
+/// `GET /app/{version}/{file}`. The version `current` is for URLs that outlive releases.
+///
+/// During an upgrade, a page of another release may ask this node. It gets the files of the first screen, because
+/// it cannot ask another node for those. Other scripts are not found, so it tries the next node.
 pub(crate) async fn file(path: Result<Path<(String, String)>, PathRejection>) -> HandlerResult {
     let Path((version, name)) = path.map_err(|_| Code::FileNotFound)?;
     let bytes = app_file(&name).ok_or(Code::FileNotFound)?;
-    // During an upgrade, a page of another release may ask this node.
-    let cache_control = if PAGE
-        .load()
-        .as_ref()
-        .is_some_and(|page| page.version == version)
-    {
-        IMMUTABLE
-    } else {
-        ALWAYS_REVALIDATE
-    };
-    Ok(file_response(&name, bytes, cache_control))
+    let page = Page::current()?;
+    if version == page.version {
+        return Ok(file_response(&name, bytes, IMMUTABLE));
+    }
+    if version != "current" && page.loads_later(&name) {
+        let message = "this node runs another release: reload the page";
+        return Err(ApiError::new(Code::FileNotFound, message));
+    }
+    let mut response = file_response(&name, bytes, ALWAYS_REVALIDATE);
+    if name == "reload_worker.js" {
+        // The whole site, also under a path prefix.
+        let scope = HeaderValue::from_static("../../");
+        let headers = response.headers_mut();
+        headers.insert("service-worker-allowed", scope);
+    }
+    Ok(response)
 }
 
 /// Returns a file of the web app by its name in `api/web`, such as `vendor/preact.mjs`. The operator page uses
@@ -277,7 +325,7 @@ fn complete_translation(english: &[u8], translation: &[u8]) -> serde_json::Resul
 }
 
 /// The page may run only its own scripts, and talk only to this cluster. `lib/code.js` imports modules as blobs.
-/// `lib/push.js` needs the Trusted Types policy `worker` to register the service worker.
+/// `lib/workers.js` needs the Trusted Types policy `worker` to register service workers.
 fn policy(scripts: &str, reached: &str, nodes: &[String], media: &BaseUrl) -> String {
     let hosts = nodes.iter().map(String::as_str).chain([media.as_str()]);
     let hosts = policy_sources(hosts, reached);

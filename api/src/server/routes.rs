@@ -44,6 +44,7 @@ fn own_routes() -> Vec<Row<App>> {
         row(File, Method::GET,  "/privacy",               site::text).tag(Tag::Page),
         row(File, Method::GET,  "/manifest.webmanifest",  site::manifest),
         row(File, Method::GET,  "/static/site/{file}",    site::icon),
+        row(File, Method::GET,  "/app/release.json",      page::release),
         row(File, Method::GET,  "/app/{version}/{*file}", app_file),
         row(File, Method::GET,  "/media/{kind}/{file}",   files::media).tag(Tag::Media),
         row(File, Method::GET,  "/static/{kind}/{file}",  files::picture),

@@ -36,4 +36,8 @@ async fn its_files_are_kept_until_they_change() {
     assert_eq!(older.header("cache-control"), Some("no-cache"));
     let missing = client.get(&format!("/app/{version}/nothing.js")).await;
     assert_eq!(missing.status, 404);
+    for (version, status) in [(version, 200), ("current", 200), ("older", 404)] {
+        let later = client.get(&format!("/app/{version}/pages/about.js")).await;
+        assert_eq!(later.status, status, "{version}");
+    }
 }
