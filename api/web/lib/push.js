@@ -34,6 +34,17 @@ export async function setPush(isOn) {
   await unsubscribe();
 }
 
+/** Closes the system notifications with this `tag`, or all without one. Never fails. */
+export async function closeNotifications(tag) {
+  if (!isSupported) return;
+  try {
+    const registration = await ownRegistration();
+    for (const shown of (await registration?.getNotifications({ tag })) ?? []) shown.close();
+  } catch (error) {
+    console.warn(error);
+  }
+}
+
 async function subscribe() {
   const { pushManager } = await activeWorker();
   const options = { userVisibleOnly: true, applicationServerKey: site.value.push_public_key };
@@ -55,10 +66,15 @@ async function subscribe() {
 
 async function unsubscribe() {
   pushEndpoint.value = null;
-  const registration = await navigator.serviceWorker.getRegistration(FOLDER);
-  for (const shown of (await registration?.getNotifications()) ?? []) shown.close();
+  await closeNotifications();
   // This also ends its subscription.
-  await registration?.unregister();
+  await (await ownRegistration())?.unregister();
+}
+
+/** If push is off, `getRegistration` returns a worker with a wider scope. */
+async function ownRegistration() {
+  const registration = await navigator.serviceWorker.getRegistration(FOLDER);
+  return registration?.scope === FOLDER ? registration : undefined;
 }
 
 /** `navigator.serviceWorker.ready` would wait forever, because the page is outside the worker's scope. */
