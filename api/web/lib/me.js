@@ -2,7 +2,7 @@
 import { useEffect, useState } from "preact/hooks";
 
 import { account, call } from "./account.js";
-import { accountStore } from "./changes.js";
+import { accountStore, logicalTime } from "./changes.js";
 import { cacheUser } from "./records.js";
 import { claimRoute } from "./route.js";
 import { useStore } from "./store.js";
@@ -10,10 +10,13 @@ import { isModerator } from "../ui/navigation.js";
 
 /** `null` until it is loaded. */
 export const me = accountStore(null);
+/** The logical time of `me`. */
+let knownAt = 0;
 
-/** Stores a response that has the whole private profile. */
-export function cacheMe(loaded) {
-  if (loaded.id !== account.value?.id) return;
+/** Stores a response that has the whole private profile, unless a later one is known. A read passes the `time` of its request. */
+export function cacheMe(loaded, time = logicalTime()) {
+  if (loaded.id !== account.value?.id || time < knownAt) return;
+  knownAt = time;
   if (!me.value) claimRoute();
   const { name } = cacheUser(loaded);
   me.value = loaded;
@@ -21,7 +24,8 @@ export function cacheMe(loaded) {
 }
 
 export async function loadMe() {
-  cacheMe(await call("GET", "me"));
+  const time = logicalTime();
+  cacheMe(await call("GET", "me"), time);
 }
 
 /** Returns the last known profile (or `null`) and reloads it when the component appears. */

@@ -1,4 +1,5 @@
 // The site's name, look, texts, limits and features: the response of /v1/site.
+import { logicalTime } from "./changes.js";
 import { request } from "./server.js";
 import { Store, useStore } from "./store.js";
 
@@ -11,6 +12,8 @@ export const site = new Store(null);
 /** The page has these two and the colour, so that the menu has them before the site is loaded. */
 export const siteName = new Store("");
 export const siteIcon = new Store(null);
+/** The logical time of the request for `site`. */
+let knownAt = 0;
 
 /** Returns whether the site is known to have this feature. */
 export function hasFeature(name) {
@@ -25,8 +28,12 @@ export function useFeature(name) {
 
 /** Reloads the site. After a failure, the previous response stays. `isFresh`: it has every committed change. */
 export async function loadSite({ isFresh = false } = {}) {
-  site.value = await request("GET", "v1/site", { isFresh }).catch(() => site.value);
-  if (site.value) present(site.value);
+  const time = logicalTime();
+  const loaded = await request("GET", "v1/site", { isFresh }).catch(() => null);
+  if (!loaded || time < knownAt) return;
+  knownAt = time;
+  site.value = loaded;
+  present(loaded);
 }
 
 function present({ name, icon_url = null, color = null }) {

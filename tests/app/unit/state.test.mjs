@@ -18,6 +18,7 @@ const app = await load(
   "lib/records",
   "lib/route",
   "lib/server",
+  "lib/site",
   "lib/store",
   "feed/videos",
   "ui/notice",
@@ -214,6 +215,16 @@ scene("a guest who logs in keeps their place and their draft, and gets their lik
   for (const { items, place } of lists) assert.deepEqual([items[place].id, items[place].liked], ["2", true]);
   assert.deepEqual([ids(app.newest), app.readStored("draft.comment.2")], ["5421", "hello"]);
   for (const stop of stops) stop();
+});
+
+scene("a late response does not replace a newer profile or site", async () => {
+  serve(() => delay(300, reply(200, { id: "0", name: "old" })));
+  const late = Promise.all([app.loadMe(), app.loadSite()]);
+  serve(() => reply(200, { id: "0", name: "new" }));
+  app.cacheMe(await app.call("PUT", "me/name"));
+  await app.loadSite();
+  await within(300, late);
+  assert.deepEqual([app.me.value.name, app.account.value.name, app.siteName.value], ["new", "new", "new"]);
 });
 
 /** The home node serves only guests. */
