@@ -39,8 +39,17 @@ export async function captionsStory({ browser, home, out, sample, step }) {
     await ada.page.reload();
     await line.focus();
     await lookAt(ada, "edit-captions", out);
+  });
+
+  await step("she continues to type while the captions are saved", async () => {
+    const release = await ada.holdNext("PUT", "**/captions/en");
     await ada.button("Save").click();
+    const line = ada.field("Text of line 1");
+    await line.fill("I love");
+    release();
     await ada.seesNotice("Saved");
+    await ada.page.keyboard.type(" it");
+    assert.equal(await line.inputValue(), "I love it");
     await ada.field("Language").selectOption("zh");
     await ada.reads("No captions in this language yet");
     await ada.page

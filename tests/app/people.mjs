@@ -139,6 +139,20 @@ export class Person {
     );
   }
 
+  /** Holds back the next such request. Returns a function that sends it, or else responds with the given `problem`. */
+  async holdNext(method, pattern) {
+    let release;
+    const released = new Promise((resolve) => {
+      release = resolve;
+    });
+    const handle = async (route) => {
+      const problem = await released;
+      await (problem ? route.fulfill({ status: problem.status, json: problem }) : route.fallback());
+    };
+    await this.routeOnce(pattern, handle, method);
+    return release;
+  }
+
   /** A button by its name. A count may follow, as in "Like 5". */
   button(name) {
     const usable = this.page.locator(":not([inert] *)");

@@ -14,6 +14,7 @@ import { conversationsStory } from "./conversations.mjs";
 import { FAKE_CAMERAS, creatorsStory } from "./creators.mjs";
 import { discoveryStory } from "./discovery.mjs";
 import { federationStory } from "./federation.mjs";
+import { formsStory } from "./forms.mjs";
 import { homeStory } from "./home.mjs";
 import { importsStory } from "./imports.mjs";
 import { inboxStory } from "./inbox.mjs";
@@ -51,7 +52,7 @@ const STORIES = {
   screens: [screensStory],
   state: [leavingStory, failingCodeStory],
   upgrade: [upgradeStory],
-  viewers: [viewersStory],
+  viewers: [viewersStory, formsStory],
 };
 
 const [program, out, ...given] = process.argv.slice(2);

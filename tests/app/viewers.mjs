@@ -98,14 +98,11 @@ export async function viewersStory({ browser, home, out, sample, step }) {
     await ivo.video.getByText("The lake festival").waitFor();
     await ivo.open("#/settings");
     await ivo.link("Muted words").click();
-    // He types the second word while the first is saved.
-    const field = ivo.field("Word or hashtag");
-    await field.waitFor();
-    await ivo.routeOnce("**/me/feed-preferences", (route) => field.fill("rain").then(() => route.fallback()), "PATCH");
-    await ivo.submit({ "Word or hashtag": "#boats" });
+    // He enters the second word while the first is saved.
+    const release = await ivo.holdNext("PATCH", "**/me/feed-preferences");
+    await ivo.field("Word or hashtag").pressSequentially("#boats\nrain\n");
+    release();
     await ivo.button("Unmute #boats").waitFor();
-    assert.equal(await field.inputValue(), "rain");
-    await field.press("Enter");
     await ivo.button("Unmute rain").waitFor();
     await glanceAt(ivo, "muted-words", out);
     await ivo.open("#/latest");

@@ -15,9 +15,10 @@ import { Field, Form, Select, Switch } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Empty, ListEnd, usePages, useResource } from "../ui/lists.js";
-import { attempt, confirmFirst } from "../ui/menu.js";
-import { closeModal, modal } from "../ui/modal.js";
+import { attempt, attemptOnce, confirmFirst } from "../ui/menu.js";
+import { closeModal, markPlace, modal } from "../ui/modal.js";
 import { showNotice } from "../ui/notice.js";
+import { useUnsaved } from "../ui/unsaved.js";
 
 const MEGABYTE = 2 ** 20;
 const SETTING_CHANGED = 3051;
@@ -32,6 +33,8 @@ const hintOf = ({ name, purpose }) =>
 export function SiteSettings({ opened, group: only }) {
   const settings = useResource("admin/settings");
   const items = settings.value?.items.filter((it) => !only || it.group === only);
+  const switches = useUnsaved("admin/settings");
+  const toggle = (name, isOn) => switches.save({ [name]: isOn }, () => save(name, `${isOn}`).finally(settings.refresh));
   const edit = (setting) => {
     modal.value = html`<${Editor} setting=${setting} onChange=${settings.refresh} />`;
   };
@@ -45,8 +48,8 @@ export function SiteSettings({ opened, group: only }) {
   const row = (setting) =>
     setting.kind === "switch"
       ? html`
-    <${Switch} label=${labelOf(setting)} hint=${hintOf(setting)} isOn=${setting.value === "true"}
-      onChange=${(isOn) => attempt(() => save(setting.name, `${isOn}`)).then(settings.refresh)} />
+    <${Switch} label=${labelOf(setting)} hint=${hintOf(setting)} isOn=${switches.unsaved[setting.name] ?? setting.value === "true"}
+      onChange=${(isOn) => toggle(setting.name, isOn)} />
   `
       : html`
     <button onClick=${() => edit(setting)}>
@@ -74,10 +77,14 @@ function Editor({ setting, onChange }) {
   const [revision, setRevision] = useState(setting.revision);
   const scale = unit === "bytes" ? MEGABYTE : 1;
   const shown = kind === "number" ? `${Number((value / scale).toFixed(2))}` : value;
+  const [stored, setStored] = useState(shown);
   const submit = async (entered) => {
     const isNumber = kind === "number" && entered !== "";
     try {
-      if (entered !== shown) await save(name, isNumber ? `${Math.round(entered * scale)}` : entered, revision);
+      if (entered === stored) return;
+      const saved = await save(name, isNumber ? `${Math.round(entered * scale)}` : entered, revision);
+      setRevision(saved.revision);
+      setStored(entered);
     } catch (failure) {
       // The text stays, and saving it again replaces the other admin's.
       if (failure.code === SETTING_CHANGED) setRevision(undefined);
@@ -85,7 +92,11 @@ function Editor({ setting, onChange }) {
     } finally {
       onChange();
     }
-    closeModal();
+  };
+  const restoreDefault = async () => {
+    const isHere = markPlace();
+    await submit("");
+    if (isHere()) closeModal();
   };
   const label = scale > 1 ? `${labelOf(setting)} (MB)` : labelOf(setting);
   const field = { label, name: "value", hint: hintOf(setting), autofocus: true };
@@ -97,7 +108,7 @@ function Editor({ setting, onChange }) {
   }[kind];
   return html`
     <${Dialog} title=${term("settingGroup", setting.group)} isSheet isSticky>
-      <${Form} action=${t("save")} onSubmit=${({ value }) => submit(value)}>
+      <${Form} action=${t("save")} onSubmit=${({ value }) => submit(value)} onDone=${closeModal} isEditor>
         ${
           kind === "choice"
             ? html`<${Select} ...${field} value=${choice} onChange=${setChoice} options=${choices.map((it) => [it, term("value", it)])} />`
@@ -108,7 +119,7 @@ function Editor({ setting, onChange }) {
         value !== setting.default &&
         kind !== "lines" &&
         html`
-        <button class="button cancel" onClick=${() => attempt(() => submit(""))}>${t("useDefault")}</button>
+        <button class="button cancel" onClick=${() => attemptOnce(name, restoreDefault)}>${t("useDefault")}</button>
       `
       }
     <//>
@@ -153,9 +164,7 @@ export function SettingHistory() {
     // During an upgrade, another node may know more settings.
     const setting = settings.value.items.find((it) => it.name === name) ?? { name, default: "", revision: 0 };
     const undo = () =>
-      attempt(() => save(name, old_value, setting.revision))
-        .then(settings.refresh)
-        .then(changes.refresh);
+      attemptOnce(name, () => save(name, old_value, setting.revision).finally(settings.refresh)).then(changes.refresh);
     return html`
       <li class="card change" key=${id}>
         <header><h2>${labelOf(setting)}</h2><small><time datetime=${created_at}>${moment(created_at)}</time></small></header>
@@ -171,10 +180,12 @@ export function SettingHistory() {
   return html`<ul class="cards">${changes.items.map(card)}</ul><${ListEnd} ...${changes} />`;
 }
 
+/** @param {string} name */
 async function save(name, value, revision) {
-  await call("PUT", `admin/settings/${name}`, { body: { value, revision }, key: newKey() });
+  const saved = await call("PUT", `admin/settings/${name}`, { body: { value, revision }, key: newKey() });
   await loadSite({ isFresh: true });
   showNotice(t("saved"));
+  return saved;
 }
 
 /** @param {Props} setting */

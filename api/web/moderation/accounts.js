@@ -76,6 +76,9 @@ function List({ invite, domain, keep }) {
   const preview = async () => {
     const body = { user_ids: selected, reason: suggestReason("suspend", "spam") };
     const counts = await call("POST", "moderation/bulk-actions", { body: { ...body, dry_run: true } });
+    return { body, counts };
+  };
+  const confirm = ({ body, counts }) => {
     modal.value = html`<${Removal} body=${body} counts=${counts} invite=${invite} onDone=${() => setSelected([])} />`;
   };
   // Without an invitation, a wave is a run of neighbouring accounts.
@@ -111,7 +114,7 @@ function List({ invite, domain, keep }) {
       selected.length > 0 &&
       html`
       <div class="selection">
-        <${Form} action=${t("reviewSelected", { count: selected.length })} onSubmit=${preview}>
+        <${Form} action=${t("reviewSelected", { count: selected.length })} onSubmit=${preview} onDone=${confirm}>
           ${
             selected.length === 2 &&
             range.length > 2 &&
@@ -133,14 +136,13 @@ function Removal({ body, counts, invite, onDone }) {
       await call("DELETE", `invites/${invite}`).catch((failure) => failure.isNotFound || Promise.reject(failure));
     await call("POST", "moderation/bulk-actions", { body: { ...body, reason }, key: newKey() });
     announce({ kind: `users_suspended ${body.user_ids}`, isOwn: true });
-    closeModal();
     showNotice(t("spamRemoved", { count: counts.users }));
     onDone();
   };
   const tile = (name) => html`<li><b>${short(counts[name])}</b>${t(`count.${name}`)}</li>`;
   return html`
     <${Dialog} title=${t("removeSpam")} isSheet isSticky>
-      <${Form} action=${t("suspendAndRemove")} onSubmit=${remove}>
+      <${Form} action=${t("suspendAndRemove")} onSubmit=${remove} onDone=${closeModal}>
         <ul class="tiles">${["users", "videos", "comments", "likes", "follows", "open_cases"].map(tile)}</ul>
         <${Field} label=${t("reasonShown")} name="reason" maxlength=${TEXT_MAX} required defaultValue=${body.reason} />
         ${

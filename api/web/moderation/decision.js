@@ -79,7 +79,6 @@ export function Decision({ target, user, video, kinds = videoKinds(video), categ
     const duration_ms = kind === "suspend" && days ? Number(days) * DAY_MS : undefined;
     const body = { ...target, kind, reason: reason.trim(), duration_ms, labels: kind === "label" ? labels : undefined };
     await decide({ ...body, scope: hasScope && !bars ? "post" : undefined }, key, video);
-    closeModal();
   };
   const durations = [...SUSPENSION_DAYS.map((count) => [`${count}`, t("days", { count })]), ["", t("indefinitely")]];
   const label = (name) => html`
@@ -90,7 +89,7 @@ export function Decision({ target, user, video, kinds = videoKinds(video), categ
   const name = user ? nameOf(user) || t("userNumber", user) : t("videoNumber", { id: target.video_id });
   return html`
     <${Dialog} title=${t("decisionAbout", { name })} isSheet isSticky>
-      <${Form} action=${t(`kind.${kind}`)} onSubmit=${send}>
+      <${Form} action=${t(`kind.${kind}`)} onSubmit=${send} onDone=${closeModal}>
         ${
           kinds.length > 1 &&
           html`

@@ -19,6 +19,7 @@ import { VideoLink } from "../pages/action.js";
 import { Transcript } from "../pages/details.js";
 import { CATEGORIES, TEXT_MAX } from "../pages/report.js";
 import { Cover } from "../ui/cover.js";
+import { excessOf } from "../ui/excess.js";
 import { Field, Select } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
@@ -251,7 +252,7 @@ function Choices({ item, queue }) {
     <div class="buttons choices">
       ${choices.map(
         (choice) => html`
-        <button class="button ${choice.isMain ? "main" : ""}" disabled=${isWaiting}
+        <button class="button ${choice.isMain ? "main" : ""}" disabled=${isWaiting || excessOf(edited ?? "", TEXT_MAX) > 0}
           onClick=${(event) => isSingle(event) && send(choice)}>${t(choice.text ?? `kind.${choice.kind}`)}</button>
       `,
       )}

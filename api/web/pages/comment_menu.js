@@ -70,11 +70,10 @@ function EditComment({ comment, video }) {
       call("PATCH", `videos/${video.id}/comments/${comment.id}`, { body: { text: text.trim() }, key: newKey() });
     const edited = text.trim() !== comment.text && (await asUser(send));
     if (edited) change(comment, { text: edited.text, mentions: edited.mentions, edited_at: edited.edited_at });
-    closeModal();
   };
   return html`
     <${Dialog} title=${t("editComment")} isSticky>
-      <${Form} action=${t("save")} onSubmit=${save}>
+      <${Form} action=${t("save")} onSubmit=${save} onDone=${closeModal} isEditor>
         <${Field} label=${t("target.comment")} name="text" as=${CompletingArea} rows="4" maxlength=${CHARACTERS_MAX} required autofocus
           defaultValue=${comment.text} hint=${comment.pinned && !isOwn(video) ? t("editUnpins") : undefined} />
       <//>

@@ -10,6 +10,7 @@ import { showNotice } from "../ui/notice.js";
 /** Asks before deleting `video`, and then calls `onDeleted`. */
 export function confirmDelete(video, onDeleted = () => {}) {
   const run = async () => {
+    const page = route.value;
     try {
       if (!(await asUser(() => call("DELETE", `videos/${video.id}`, { key: newKey() })))) return;
     } catch (failure) {
@@ -18,8 +19,9 @@ export function confirmDelete(video, onDeleted = () => {}) {
     }
     // These routes name the video.
     const profile = `/user/${video.author.id}`;
-    if (route.value[0] === "user") goBack(profile);
-    else if (route.value[0] === "video") go(profile, { isReplacing: true });
+    const shown = route.value === page && page[0];
+    if (shown === "user") goBack(profile);
+    else if (shown === "video") go(profile, { isReplacing: true });
     onDeleted();
     showNotice(t("videoDeleted"));
   };

@@ -1,5 +1,5 @@
 // The page on which authors upload, write and correct captions. Unsaved changes stay in this browser.
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 
 import { languageOptions, nameOfLanguage, nameOfTrack } from "./details.js";
 import { Cues, loadCues } from "../feed/captions.js";
@@ -11,6 +11,7 @@ import { reachable } from "../lib/server.js";
 import { keep, readStored, useStore } from "../lib/store.js";
 import { explain, language as appLanguage, t } from "../lib/texts.js";
 import { isOwn, reloadVideo } from "../lib/video.js";
+import { Excess, useLimit } from "../ui/excess.js";
 import { Form, Select } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon, Spinner } from "../ui/icon.js";
@@ -51,31 +52,54 @@ function Tracks({ video }) {
     <div class="stack">
       <${Select} label=${t("language")} options=${[...existing, ...others]} value=${language} onChange=${setLanguage}
         hint=${track?.automatic && t("captions.automaticHint")} />
-      <${Editor} video=${video} language=${language} track=${track} key="${language} ${track?.url.split("?")[0]}" />
+      <${Editor} video=${video} language=${language} track=${track} key=${language} />
     </div>
   `;
 }
 
-/** @param {Props} props */
-function Editor({ video, language, track }) {
-  const [draft, path] = [`draft.captions.${video.id}.${language}`, `videos/${video.id}/captions/${language}`];
-  const [cues, setCues] = useState(readStored(draft) ?? (track ? null : []));
-  const [failure, setFailure] = useState(null);
-  const [element, setElement] = useState(null);
-  useEffect(() => (element ? showMetadata(video, element) : undefined), [video, element]);
+/**
+ * Returns the `cues` of the draft, or else those of the track; `null` until they are loaded. `edit(cues)` changes the
+ * draft. `send(method, body)` changes the track, and discards the draft unless it was edited meanwhile.
+ */
+function useCues(video, language, track, onFailure) {
+  const name = `draft.captions.${video.id}.${language}`;
+  const [cues, setCues] = useState(() => readStored(name));
+  const draft = useRef(cues);
+  const [saves, setSaves] = useState(0);
   useEffect(() => {
-    if (!cues) loadCues(track).then(setCues, setFailure);
-  }, []);
+    if (draft.current) return;
+    let isCurrent = true;
+    const show = (loaded) => isCurrent && !draft.current && setCues(loaded);
+    if (track) loadCues(track).then(show, onFailure);
+    else show([]);
+    return () => {
+      isCurrent = false;
+    };
+  }, [track?.url.split("?")[0], saves]);
   const edit = (cues) => {
-    keep(draft, cues);
+    draft.current = cues;
+    keep(name, cues);
     setCues(cues);
   };
   const send = async (method, body) => {
-    if (!(await asUser(() => call(method, path, { body, key: newKey() })))) return;
-    keep(draft, null);
-    await reloadVideo(video);
+    const sent = draft.current;
+    if (!(await asUser(() => call(method, `videos/${video.id}/captions/${language}`, { body, key: newKey() })))) return;
+    const reloaded = await reloadVideo(video);
+    // The stored draft can also be that of a later visit, or of another tab.
+    if (JSON.stringify(readStored(name)) === JSON.stringify(sent)) keep(name, null);
+    if (draft.current === sent) draft.current = null;
+    if (reloaded === video) setSaves((count) => count + 1);
     showNotice(t("saved"));
   };
+  return { cues, edit, send };
+}
+
+/** @param {Props} props */
+function Editor({ video, language, track }) {
+  const [failure, setFailure] = useState(null);
+  const { cues, edit, send } = useCues(video, language, track, setFailure);
+  const [element, setElement] = useState(null);
+  useEffect(() => (element ? showMetadata(video, element) : undefined), [video, element]);
   const upload = async ({ target }) => {
     const [file] = target.files;
     target.value = "";
@@ -121,7 +145,7 @@ function Editor({ video, language, track }) {
         ? !failure && html`<${Spinner} />`
         : html`
       ${cues.length === 0 && html`<p class="hint">${t("captions.none")}</p>`}
-      <${Form} action=${t("save")} onSubmit=${() => (cues.length > 0 || track) && save()}>
+      <${Form} action=${t("save")} onSubmit=${() => (cues.length > 0 || track) && save()} isEditor>
         ${cues.map(
           (cue, at) => html`
           <${CueFields} cue=${cue} number=${at + 1} language=${language} onFocus=${() => {
@@ -139,9 +163,10 @@ function Editor({ video, language, track }) {
 
 /** `onChange` gets the changed cue, or nothing if it is removed. */
 function CueFields({ cue, number, language, onFocus, onChange }) {
+  const field = useLimit(cue.text, CUE_MAX);
   const time = (name, min) => html`
-    <input type="number" inputmode="decimal" step="any" min=${min} required value=${Number(cue[name].toFixed(3))}
-      aria-label=${t(`captions.${name}`, { number })} onChange=${({ target }) => onChange({ ...cue, [name]: Number(target.value) })} />
+    <${Seconds} label=${t(`captions.${name}`, { number })} min=${min} value=${cue[name]}
+      onChange=${(seconds) => onChange({ ...cue, [name]: seconds })} />
   `;
   return html`
     <div class="cue input">
@@ -149,9 +174,22 @@ function CueFields({ cue, number, language, onFocus, onChange }) {
       <button type="button" class="plain" aria-label=${t("captions.removeLine", { number })} onClick=${() => onChange()}>
         <${Icon} name="trash" />
       </button>
-      <textarea rows="2" required maxlength=${CUE_MAX} lang=${language} dir="auto" value=${cue.text} onFocus=${onFocus}
+      <textarea rows="2" required ref=${field} lang=${language} dir="auto" value=${cue.text} onFocus=${onFocus}
         aria-label=${t("captions.text", { number })} onInput=${({ target }) => onChange({ ...cue, text: target.value })}></textarea>
+      <${Excess} text=${cue.text} max=${CUE_MAX} />
     </div>
+  `;
+}
+
+/** The field is written only if it has another number, so that drawing it cannot replace an incomplete one, such as "1.0". */
+function Seconds({ label, min, value, onChange }) {
+  const field = useRef(null);
+  useLayoutEffect(() => {
+    if (field.current.valueAsNumber !== value) field.current.value = Number(value.toFixed(3));
+  }, [value]);
+  return html`
+    <input type="number" inputmode="decimal" step="any" min=${min} required aria-label=${label} ref=${field}
+      onInput=${({ target }) => target.value && onChange(target.valueAsNumber)} />
   `;
 }
 

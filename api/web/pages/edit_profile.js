@@ -39,10 +39,9 @@ export function EditProfile({ me }) {
     const isEdited = Object.keys(body).length > 0;
     cacheMe(await (isEdited ? call("PATCH", "me", { body, key: newKey() }) : call("GET", "me")));
     showNotice(t("saved"));
-    goBack(`/user/${me.id}`);
   };
   return html`
-    <${Form} action=${t("save")} onSubmit=${save}>
+    <${Form} action=${t("save")} onSubmit=${save} onDone=${() => goBack(`/user/${me.id}`)} isEditor>
       <${PhotoEditor} me=${me} onChange=${(avatar) => {
         chosen.current = avatar;
       }} />
@@ -80,14 +79,13 @@ function NameDialog({ me }) {
       throw failure.code === CHANGED_RECENTLY ? Object.assign(failure, { retryAt: undefined }) : failure;
     });
     cacheMe(changed);
-    closeModal();
     showNotice(t("rename.done", { name: changed.name }));
   };
   const handle = me.federation_handle;
   const isReturn = Boolean(me.next_name_change_at);
   return html`
     <${Dialog} title=${t("rename")} isSheet isSticky>
-      <${Form} action=${t("rename")} onSubmit=${save}>
+      <${Form} action=${t("rename")} onSubmit=${save} onDone=${closeModal}>
         <${NameField} label=${t(isReturn ? "rename.former" : "rename.new")} hint=${t(isReturn ? "rename.formerHint" : "rename.interval")} autofocus />
         <${OwnPassword} />
         <p class="note">

@@ -31,7 +31,7 @@ export function EditVideo({ video }) {
     // Without the time, a new audience would apply at once.
     const schedule = changes.audience && access.publish_at && { publish_at: access.publish_at };
     const body = { ...(title !== video.title && { title }), ...changes, ...schedule };
-    if (Object.keys(body).length === 0) return closeModal();
+    if (Object.keys(body).length === 0) return;
     const saved = await asUser(() => call("PATCH", `videos/${video.id}`, { body, key: newKey() }));
     if (!saved) return;
     const edited = ["title", "description", "audience", "comments_enabled", "labels", "share_url"].filter(
@@ -39,12 +39,11 @@ export function EditVideo({ video }) {
     );
     change(cacheVideo(saved), Object.fromEntries(edited.map((name) => [name, saved[name]])));
     if (video.audience !== "public") announce({ kind: `video_withdrawn ${video.id}`, isOwn: true });
-    closeModal();
     showNotice(t("saved"));
   };
   return html`
     <${Dialog} title=${t("editVideo")} isSheet>
-      <${Form} action=${t("save")} onSubmit=${save}>
+      <${Form} action=${t("save")} onSubmit=${save} onDone=${closeModal} isEditor>
         <${Field} label=${t("title")} name="title" as=${CompletingArea} rows="2" maxlength=${TITLE_MAX} required
           defaultValue=${video.title} />
         <${DescriptionField} value=${changes.description ?? video.description} onChange=${(field) => setChanges({ ...changes, ...field })} />

@@ -1,7 +1,7 @@
 // Being followed from other servers: the opt-in, and how to follow a profile.
 import { useEffect, useState } from "preact/hooks";
 
-import { call, inOrder } from "../lib/account.js";
+import { call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { loadMe } from "../lib/me.js";
 import { hasFeature, loadSite, site } from "../lib/site.js";
@@ -15,6 +15,7 @@ import { Empty } from "../ui/lists.js";
 import { attempt, confirmFirst } from "../ui/menu.js";
 import { showNotice } from "../ui/notice.js";
 import { copy } from "../ui/share.js";
+import { useUnsaved } from "../ui/unsaved.js";
 
 const HANDLE_MAX = 30;
 /** The icon of each consequence of the opt-in. */
@@ -77,13 +78,8 @@ function OptIn({ me, domain }) {
 /** @param {Props} props */
 function Sharing({ me }) {
   const address = me.fediverse_address;
-  const [unsaved, setUnsaved] = useState(null);
-  const setSearchable = async (isOn) => {
-    const choice = { isOn };
-    setUnsaved(choice);
-    await attempt(() => inOrder("me/federation", () => saveSearchable(isOn).then(loadMe)));
-    setUnsaved((latest) => (latest === choice ? null : latest));
-  };
+  const { unsaved, save } = useUnsaved("me/federation");
+  const setSearchable = (isOn) => save({ isOn }, () => saveSearchable(isOn).then(loadMe));
   const run = async () => {
     await call("DELETE", "me/federation", { key: newKey() });
     await loadMe();
@@ -107,7 +103,7 @@ function Sharing({ me }) {
         <button class="button main" onClick=${copyAddress}><${Icon} name="copy" />${t("fediverse.copy")}</button>
       `
       }
-      <${Searchable} isOn=${unsaved?.isOn ?? me.federation_searchable} onChange=${setSearchable} />
+      <${Searchable} isOn=${unsaved.isOn ?? me.federation_searchable} onChange=${setSearchable} />
       <${Facts} />
       <button class="button" onClick=${stop}>${t("fediverse.stop")}</button>
     </div>

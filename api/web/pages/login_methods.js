@@ -16,7 +16,7 @@ import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { ListEnd, useResource } from "../ui/lists.js";
 import { attempt, confirmFirst } from "../ui/menu.js";
-import { closeModal, modal } from "../ui/modal.js";
+import { closeModal, markPlace, modal } from "../ui/modal.js";
 import { showNotice } from "../ui/notice.js";
 
 /** The light border of a QR code, in modules. */
@@ -33,7 +33,7 @@ export function LoginMethods({ me }) {
         closeModal();
         showNotice(t(notice));
       };
-      if (codes.length === 0) return reload().then(close);
+      if (codes.length === 0) return reload().then(() => isHere() && close());
       // The codes are shown only once, so they must not depend on a further request.
       modal.value = html`
         <${Dialog} title=${t("saveCodes")} icon="key" onClose=${close} isSticky key="codes">
@@ -44,6 +44,7 @@ export function LoginMethods({ me }) {
       await attempt(reload);
     };
     modal.value = html`<${Dialog} title=${t(title)} isSticky><${Steps} onDone=${done} /><//>`;
+    const isHere = markPlace();
   };
   const remove = (path, name) => () =>
     confirmFirst({

@@ -3,7 +3,7 @@ import { useState } from "preact/hooks";
 
 import { AudienceSelect } from "./access.js";
 import { block, mute } from "./relations.js";
-import { call, inOrder } from "../lib/account.js";
+import { call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { cacheMe, loadMe, me as latest } from "../lib/me.js";
 import { notices } from "../lib/notices.js";
@@ -13,48 +13,34 @@ import { t } from "../lib/texts.js";
 import { Select, Switch } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Empty, ListEnd, usePages } from "../ui/lists.js";
-import { LinkRow, attempt, confirmFirst } from "../ui/menu.js";
+import { LinkRow, attempt, attemptOnce, confirmFirst } from "../ui/menu.js";
 import { showNotice } from "../ui/notice.js";
 import { PersonRow } from "../ui/person.js";
+import { useUnsaved } from "../ui/unsaved.js";
 
 const SENDERS = ["everyone", "following", "nobody"];
 const isSame = (user, id) => user.id === id;
 
-/** The last change that was sent. */
-let saving = null;
-
 /** @param {Props} props */
 export function Privacy({ me }) {
-  // Changes are shown at once, and reverted if the cluster rejects them.
-  const [unsaved, setUnsaved] = useState(/** @type {Props} */ ({}));
+  const { unsaved, save: saveWith } = useUnsaved("me/privacy");
+  const [, draw] = useState({});
   const { requests } = useStore(notices);
   const privacy = { ...me.privacy, ...unsaved };
-  const save = (body) => {
-    setUnsaved((unsaved) => ({ ...unsaved, ...body }));
-    const request = attempt(() =>
-      inOrder("me/privacy", async () => {
-        const saved = await call("PATCH", "me/privacy", { body, key: newKey() });
-        cacheMe({ ...me, ...latest.value, private: saved.private, privacy: saved });
-      }),
-    );
-    saving = request;
-    return request.then(() => saving === request && setUnsaved({}));
-  };
+  const save = (body) =>
+    saveWith(body, async () => {
+      const saved = await call("PATCH", "me/privacy", { body, key: newKey() });
+      cacheMe({ ...me, ...latest.value, private: saved.private, privacy: saved });
+    });
   const setPrivate = (isOn) => {
     if (isOn) return save({ private: true });
     // Puts the switch back until the user confirms.
-    setUnsaved({ ...unsaved });
+    draw({});
     const run = () => save({ private: false });
     confirmFirst({ title: t("confirmPublic"), text: t("confirmPublicHint"), action: t("makePublic"), run });
   };
-  const limitReach = (isOn) => {
-    setUnsaved((unsaved) => ({ ...unsaved, reach: isOn }));
-    const request = attempt(() =>
-      inOrder("me/privacy", () => call(isOn ? "PUT" : "DELETE", "me/reach-limit", { key: newKey() }).then(loadMe)),
-    );
-    saving = request;
-    request.then(() => saving === request && setUnsaved({}));
-  };
+  const limitReach = (isOn) =>
+    saveWith({ reach: isOn }, () => call(isOn ? "PUT" : "DELETE", "me/reach-limit", { key: newKey() }).then(loadMe));
   const toggle = (name, onChange = (isOn) => save({ [name]: isOn })) => html`
     <${Switch} label=${t(`privacy.${name}`)} hint=${t(`privacyHint.${name}`)} isOn=${privacy[name]}
       onChange=${onChange} />
@@ -86,7 +72,7 @@ export function FollowRequests() {
     staleAfter: ["notification"],
   });
   const response = (user, isAccepted) =>
-    attempt(async () => {
+    attemptOnce(`follow request ${user.id}`, async () => {
       try {
         await call(isAccepted ? "PUT" : "DELETE", `me/follow-requests/${user.id}`, { key: newKey() });
         change(user, { follows_you: isAccepted });

@@ -10,7 +10,7 @@ import { videosAt } from "../feed/videos.js";
 import { account, read } from "../lib/account.js";
 import { notices } from "../lib/notices.js";
 import { cacheUser, hostOf, knownUser, nameOf, useRecords } from "../lib/records.js";
-import { decoded, go } from "../lib/route.js";
+import { decoded, go, route } from "../lib/route.js";
 import { useFeature } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { explain, short, t } from "../lib/texts.js";
@@ -107,9 +107,11 @@ function Content({ user, tab, own }) {
 export function NamedProfile({ id = "" }) {
   const [failure, setFailure] = useState(null);
   const open = async () => {
+    const page = route.value;
     const {
       items: [user],
     } = await read("users", { name: decoded(id) });
+    if (route.value !== page) return;
     if (user) go(`/user/${cacheUser(user).id}`, { isReplacing: true });
     else setFailure({ isNotFound: true });
   };

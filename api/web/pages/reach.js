@@ -4,7 +4,7 @@ import { site } from "../lib/site.js";
 import { t } from "../lib/texts.js";
 import { CopyDialog } from "../ui/copy_dialog.js";
 import { html } from "../ui/html.js";
-import { modal } from "../ui/modal.js";
+import { markPlace, modal } from "../ui/modal.js";
 import { showNotice } from "../ui/notice.js";
 
 export function hasReach() {
@@ -13,8 +13,9 @@ export function hasReach() {
 
 export function embedItem({ share_url, audience }) {
   const run = async () => {
+    const isHere = markPlace();
     const code = await fetchOwn(`oembed?${new URLSearchParams({ url: share_url })}`, "notEmbeddable");
-    if (code) show("embed", "embedHint", JSON.parse(code).html);
+    if (code && isHere()) show("embed", "embedHint", JSON.parse(code).html);
   };
   return hasReach() && ["public", "unlisted"].includes(audience) && { icon: "globe", text: t("embed"), run };
 }
@@ -22,7 +23,9 @@ export function embedItem({ share_url, audience }) {
 /** `path` is that of a user or a hashtag, such as `@ada` or `tags/cats`. */
 export function feedItem(path) {
   const run = async () => {
-    if (await fetchOwn(`${path}/feed.xml`, "noRssFeed")) show("rssFeed", "rssFeedHint", `${home}${path}/feed.xml`);
+    const isHere = markPlace();
+    const feed = await fetchOwn(`${path}/feed.xml`, "noRssFeed");
+    if (feed && isHere()) show("rssFeed", "rssFeedHint", `${home}${path}/feed.xml`);
   };
   return hasReach() && { icon: "rss", text: t("rssFeed"), run };
 }

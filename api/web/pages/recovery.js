@@ -12,6 +12,7 @@ import { t } from "../lib/texts.js";
 import { CodeField, Form, NameField, PasswordField } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
+import { markPlace } from "../ui/modal.js";
 import { showNotice } from "../ui/notice.js";
 import { Subpage } from "../ui/subpage.js";
 
@@ -29,7 +30,9 @@ export function ResetPassword() {
   const [login, setLogin] = useState(null);
   const leave = () => go("/me", { isReplacing: true });
   const reset = async ({ name, code, new_password }) => {
-    await resetPassword(name.trim(), code.trim(), new_password).then(leave, (failure) => {
+    const isHere = markPlace();
+    const finish = () => isHere() && leave();
+    await resetPassword(name.trim(), code.trim(), new_password).then(finish, (failure) => {
       if (failure.code !== SECOND_FACTOR_REQUIRED) throw failure;
       setLogin({ logIn: (code) => createSession(name.trim(), new_password, code) });
     });
@@ -84,13 +87,11 @@ export function ResetPassword() {
 /** It takes a click, so that a mail scanner that opens the link confirms nothing. */
 export function VerifyEmail() {
   const link = linkParameters();
-  const verify = async ({ name, code }) => {
-    await verifyEmail(name.trim(), code);
-    go(account.value ? "/settings/security" : "/", { isReplacing: true });
-  };
+  const verify = ({ name, code }) => verifyEmail(name.trim(), code);
+  const leave = () => go(account.value ? "/settings/security" : "/", { isReplacing: true });
   return html`
     <${Subpage} title=${t("verifyEmail")} parent="/">
-      <${Form} action=${t("confirm")} onSubmit=${verify}>
+      <${Form} action=${t("confirm")} onSubmit=${verify} onDone=${leave}>
         <p class="hint">${t("verifyHint")}</p>
         <${NameField} defaultValue=${link.name} />
         <${CodeField} defaultValue=${link.code} />

@@ -22,11 +22,10 @@ export function Password({ me }) {
   const save = async ({ old_password, new_password }) => {
     await changePassword(old_password, new_password);
     showNotice(t("passwordChanged"));
-    goBack("/settings");
   };
   // The hidden name tells password managers which entry to update.
   return html`
-    <${Form} action=${t("changePassword")} onSubmit=${save}>
+    <${Form} action=${t("changePassword")} onSubmit=${save} onDone=${() => goBack("/settings")}>
       <p class="hint">${t("changePasswordHint")}</p>
       <a class="link" href="#/settings/secure">${t("secureInstead")}</a>
       <input hidden autocomplete="username" value=${me.name} />
@@ -93,9 +92,8 @@ export function RecoveryCodes({ me }) {
 
 /** @param {Props} props */
 export function Email({ me }) {
-  const save = async ({ email, password }, form) => {
+  const save = async ({ email, password }) => {
     cacheMe(await call("PUT", "me/email", { body: { email: email.trim(), password }, ...SLOW }));
-    form.reset();
     if (!email.trim()) showNotice(t("emailRemoved"));
   };
   const verify = async ({ code }) => {
@@ -121,7 +119,7 @@ export function Email({ me }) {
         <hr />
       `
       }
-      <${Form} action=${t("save")} onSubmit=${save} isSecondary=${me.pending_email}>
+      <${Form} action=${t("save")} onSubmit=${save} onDone=${(_, form) => form.reset()} isEditor isSecondary=${me.pending_email}>
         <${Field} label=${t(hasAddress ? "newEmail" : "emailAddress")} name="email" type="email" autocomplete="email"
           required=${!hasAddress} hint=${hasAddress ? t("removeEmailHint") : undefined} />
         <${OwnPassword} />

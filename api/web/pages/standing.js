@@ -69,12 +69,11 @@ function Appeal({ action }) {
   const key = useMemo(newKey, [text]);
   const send = async () => {
     await call("POST", "appeals", { body: { action_id: action.id, text: text.trim() }, key });
-    closeModal();
     showNotice(t("appealSent"));
   };
   return html`
     <${Dialog} title=${t("appealTitle")} isSheet isSticky>
-      <${Form} action=${t("sendAppeal")} onSubmit=${send}>
+      <${Form} action=${t("sendAppeal")} onSubmit=${send} onDone=${closeModal}>
         <${UserText} as="blockquote" text=${action.reason} />
         <${Field} label=${t("appealText")} name="text" rows="4" maxlength=${TEXT_MAX} required autofocus
           hint=${t("appealHint")} value=${text} onInput=${(event) => setText(event.target.value)} />

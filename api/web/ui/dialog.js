@@ -9,12 +9,13 @@ import { t } from "../lib/texts.js";
 const DOUBLE_TAP_MS = 600;
 
 /**
- * `isSticky`: a click outside does not close it. `isSheet`: on a phone, it rises from the bottom edge.
- * `heading` is the markup of `title`, if it needs any.
+ * `isSticky`: a click outside does not close it, as after typing in one of its text areas. `isSheet`: on a phone, it
+ * rises from the bottom edge. `heading` is the markup of `title`, if it needs any.
  */
 export function Dialog({ title, heading, icon, onClose = closeModal, isSticky, isSheet, children }) {
   const dialog = useRef(null);
   const pressed = useRef(null);
+  const hasText = useRef(false);
   const opened = useRef(performance.now());
   useLayoutEffect(() => {
     const element = dialog.current;
@@ -22,9 +23,12 @@ export function Dialog({ title, heading, icon, onClose = closeModal, isSticky, i
     // Returns the focus.
     return () => element.close();
   }, []);
+  const onInput = ({ target }) => {
+    hasText.current ||= target.matches("textarea");
+  };
   // Not when text is selected with the mouse and the button is released outside.
   const closeOutside = ({ target }) => {
-    if (!isSticky && target === dialog.current && target === pressed.current) onClose();
+    if (!isSticky && !hasText.current && target === dialog.current && target === pressed.current) onClose();
   };
   // If a double tap opened the dialog, its second tap would choose whatever has appeared under the finger.
   const ignoreSecondTap = (event) => {
@@ -33,7 +37,7 @@ export function Dialog({ title, heading, icon, onClose = closeModal, isSticky, i
     event.stopImmediatePropagation();
   };
   return html`
-    <dialog class=${isSheet ? "is-sheet" : ""} aria-label=${title} ref=${dialog} onCancel=${onClose}
+    <dialog class=${isSheet ? "is-sheet" : ""} aria-label=${title} ref=${dialog} onCancel=${onClose} onInput=${onInput}
       onPointerDown=${(event) => {
         pressed.current = event.target;
       }} onClickCapture=${ignoreSecondTap} onClick=${closeOutside}>

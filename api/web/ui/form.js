@@ -1,8 +1,11 @@
 // Forms and their fields.
-import { useEffect, useId, useState } from "preact/hooks";
+import { useEffect, useId, useRef, useState } from "preact/hooks";
 
+import { Excess, useLimit } from "./excess.js";
 import { html } from "./html.js";
 import { Icon } from "./icon.js";
+import { markPlace } from "./modal.js";
+import { showNotice } from "./notice.js";
 import { me } from "../lib/me.js";
 import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
@@ -13,28 +16,41 @@ const PASSWORD_MAX = 128;
 
 /**
  * Calls `onSubmit(values, form)`, and shows the failure that it throws. Fields are named as in the API, so that a
- * rejected one gets the focus.
+ * rejected one gets the focus. They stay editable meanwhile.
+ *
+ * `onDone(result, form)` closes or leaves the form after a success, unless the user has gone elsewhere. `isEditor`: the
+ * form can be saved repeatedly, so it also stays if it was edited during the request.
  */
-export function Form({ action, onSubmit, isSecondary, children }) {
+export function Form({ action, onSubmit, onDone, isEditor, isSecondary, children }) {
   const [isWaiting, setWaiting] = useState(false);
   const [failure, setFailure] = useState(null);
+  const isEdited = useRef(false);
   // The login form turns into the sign-up form, and keeps what was typed.
   useEffect(() => setFailure(null), [action]);
+  const onInput = () => {
+    isEdited.current = true;
+  };
   const submit = async (event) => {
     event.preventDefault();
     const form = event.currentTarget;
+    const isHere = markPlace();
+    isEdited.current = false;
     setWaiting(true);
     setFailure(null);
     try {
-      await onSubmit(Object.fromEntries(new FormData(form)), form);
+      const result = await onSubmit(Object.fromEntries(new FormData(form)), form);
+      if (isEditor && isEdited.current) setFailure({ text: "editedWhileSaving" });
+      else if (isHere()) onDone?.(result, form);
     } catch (error) {
       setFailure(error);
-      if (error.field) form.elements.namedItem(error.field)?.focus();
+      // The end of a session has a notice of its own.
+      if (!isHere() && error.status !== 401) showNotice(explain(error));
+      if (error.field && !isEdited.current) form.elements.namedItem(error.field)?.focus();
     }
     setWaiting(false);
   };
   return html`
-    <form class="stack" onSubmit=${submit} aria-busy=${isWaiting}>
+    <form class="stack" onSubmit=${submit} onInput=${onInput} aria-busy=${isWaiting}>
       ${children}
       ${failure && html`<p class="problem" role="alert">${explain(failure)}</p>`}
       <button class="button ${isSecondary ? "" : "main"}" disabled=${isWaiting}>${action}</button>
@@ -42,16 +58,29 @@ export function Form({ action, onSubmit, isSecondary, children }) {
   `;
 }
 
-/** An input with a label. `rows` makes it a text area, and `as` a component. `children` are inside its right edge. */
-export function Field({ label, hint, as, children, ...input }) {
+/**
+ * An input with a label. `rows` makes it a text area, and `as` a component. `children` are inside its right edge.
+ * A text above `maxlength` stays whole, and keeps the form from being submitted.
+ * @param {Props} props
+ */
+export function Field({ label, hint, as, maxlength = Infinity, onInput, children, ...input }) {
   const id = useId();
+  const [typed, setTyped] = useState(null);
+  const text = String(input.value ?? typed ?? input.defaultValue ?? "");
+  const field = useLimit(text, maxlength);
+  const handleInput = (event) => {
+    setTyped(event.target.value);
+    onInput?.(event);
+  };
   return html`
     <div class="input">
       <label for=${id}>${label}</label>
       <div>
-        <${as ?? (input.rows ? "textarea" : "input")} dir="auto" id=${id} aria-describedby=${hint && `${id}-hint`} ...${input} />
+        <${as ?? (input.rows ? "textarea" : "input")} dir="auto" id=${id} aria-describedby=${hint && `${id}-hint`} ...${input}
+          ref=${field} onInput=${handleInput} />
         ${children}
       </div>
+      <${Excess} text=${text} max=${maxlength} />
       ${hint && html`<small id="${id}-hint">${hint}</small>`}
     </div>
   `;

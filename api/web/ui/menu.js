@@ -8,6 +8,9 @@ import { showNotice } from "./notice.js";
 import { UserLine } from "./text.js";
 import { explain, t } from "../lib/texts.js";
 
+/** The names of the unfinished calls of `attemptOnce`. */
+const running = new Set();
+
 export function Menu({ title, items, children }) {
   const heading = html`<${UserLine} as="span" dir=${null} text=${title} />`;
   return html`<${Dialog} title=${title} heading=${heading} isSheet>${children}<${Options} items=${items} /><//>`;
@@ -47,21 +50,24 @@ export async function attempt(run) {
   }
 }
 
+/** Like `attempt`, but does nothing while another call with this `name` is running, as after a double tap. */
+export async function attemptOnce(name, run) {
+  if (running.has(name)) return;
+  running.add(name);
+  await attempt(run);
+  running.delete(name);
+}
+
 /** Asks before calling `run`. `action` is the text of its button. If `run` fails, the dialog stays and reports why. */
 export function confirmFirst({ title, text, action, run }) {
-  const dialog = html`
+  modal.value = html`
     <${Dialog} title=${title} key="question">
-      <${Form} action=${action} onSubmit=${() => confirmed()}>
+      <${Form} action=${action} onSubmit=${() => run()} onDone=${closeModal}>
         ${text && html`<p class="hint">${text}</p>`}
       <//>
       <button class="button cancel" autofocus onClick=${closeModal}>${t("cancel")}</button>
     <//>
   `;
-  const confirmed = async () => {
-    await run();
-    if (modal.value === dialog) closeModal();
-  };
-  modal.value = dialog;
 }
 
 /** A row of a `.menu` list that leads to the route `to`. `count` is shown as a badge. */

@@ -9,5 +9,15 @@ export function closeModal() {
   modal.value = null;
 }
 
+/**
+ * Returns a function that tells whether the current page and dialog are still shown. A response may close, open or
+ * navigate only then: the user may be typing elsewhere by the time that it arrives.
+ */
+export function markPlace() {
+  const page = route.value;
+  const dialog = modal.value;
+  return () => route.value === page && modal.value === dialog;
+}
+
 route.subscribe(closeModal);
 panel.subscribe(closeModal);

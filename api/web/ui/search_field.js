@@ -1,6 +1,7 @@
 // A field that searches while the user types.
 import { useEffect, useRef, useState } from "preact/hooks";
 
+import { Excess, excessOf } from "./excess.js";
 import { html } from "./html.js";
 import { Icon } from "./icon.js";
 import { t } from "../lib/texts.js";
@@ -27,6 +28,7 @@ export function SearchField({ label, value, onSearch }) {
   const search = (text, delay) => {
     setText(text);
     clearTimeout(timer.current);
+    if (excessOf(text.trim(), CHARACTERS_MAX) > 0) return;
     timer.current = setTimeout(() => {
       searched.current = text.trim();
       latest.current(text.trim());
@@ -46,7 +48,7 @@ export function SearchField({ label, value, onSearch }) {
   return html`
     <form class="field search-field" role="search" onSubmit=${submit}>
       <${Icon} name="search" />
-      <input type="search" dir="auto" maxlength=${CHARACTERS_MAX} placeholder=${label} aria-label=${label} value=${text} ref=${field}
+      <input type="search" dir="auto" placeholder=${label} aria-label=${label} value=${text} ref=${field}
         autocapitalize="none" spellcheck=${false} onInput=${onInput} oncompositionend=${onInput} />
       ${
         text &&
@@ -55,5 +57,6 @@ export function SearchField({ label, value, onSearch }) {
       `
       }
     </form>
+    <${Excess} text=${text.trim()} max=${CHARACTERS_MAX} />
   `;
 }
