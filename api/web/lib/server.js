@@ -99,7 +99,23 @@ export function request(
     "Content-Type": isJson && "application/json",
   });
   const sent = { method, headers, keepalive, body: isJson ? JSON.stringify(body) : body };
-  return withFailover((node, signal) => bodyOf(node + path + (search && `?${search}`), { ...sent, signal }), options);
+  const asked = new Set();
+  const send = (node, signal) => {
+    const cache = cacheMode(node, asked.has(node));
+    asked.add(node);
+    return bodyOf(node + path + (search && `?${search}`), { ...sent, cache, signal });
+  };
+  return withFailover(send, options);
+}
+
+/**
+ * Returns the option `cache` for a call of the API at `node`. The responses forbid storing in either mode.
+ *
+ * With "no-store", Chromium repeats the preflight of every request to another origin. Without it, a GET waits for the
+ * headers of an earlier one with the same URL, which a repeated attempt must not do.
+ */
+export function cacheMode(node, isRepeated = false) {
+  return node === home || isRepeated ? "no-store" : "default";
 }
 
 /**
@@ -243,7 +259,7 @@ function responds(node) {
 async function bodyOf(url, options) {
   let response;
   try {
-    response = await fetch(url, { cache: "no-store", ...options });
+    response = await fetch(url, options);
   } catch (error) {
     throw new Failure({ detail: error.message });
   }

@@ -1,6 +1,6 @@
 // Reads GET /v1/events. `EventSource` cannot send a token, and gives up after one error from a proxy.
 import { withToken } from "./account.js";
-import { checked, currentNode, nodes } from "./server.js";
+import { cacheMode, checked, currentNode, nodes } from "./server.js";
 
 /** The server sends a ping every 3 s. */
 const HEDGE_MS = 10_000;
@@ -41,7 +41,7 @@ async function readStream(node, token, after, onEvent, signal) {
   try {
     const response = await fetch(`${node}v1/events`, {
       headers: { Authorization: `Bearer ${token}`, ...(after && { "Last-Event-ID": after }) },
-      cache: "no-store",
+      cache: cacheMode(node),
       signal: AbortSignal.any([signal, silence.signal]),
     });
     if (!response.ok) checked(response.status, await response.json(), response.headers.get("Retry-After"));

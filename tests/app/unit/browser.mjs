@@ -62,6 +62,7 @@ export function reply(status, body = null, headers = {}) {
     status,
     ok: status < 300,
     headers: { get: (name) => headers[name] ?? null },
+    text: async () => text,
     json: async () => JSON.parse(text),
   };
 }
@@ -71,12 +72,22 @@ export function serve(handle) {
   return Object.assign(network, { handle, requests: [] }).requests;
 }
 
-async function fetch(url, { method = "GET", headers = {}, body, signal } = {}) {
+async function fetch(url, { method = "GET", headers = {}, body, signal, cache } = {}) {
   if (url.includes("/locales/")) return reply(200, JSON.parse(readFileSync(`${copy}/locales/en.json`)));
   if (!network.handle) return reply(200, { name: "yin", features: ["everyday"] });
   const [, node, path, search] = url.match(/^(http:..\w\/)(?:v1\/)?([^?]*)(.*)/);
   const named = Array.isArray(headers) ? Object.fromEntries(headers) : headers;
-  const request = { node, method, path, query: new URLSearchParams(search), headers: named, body, signal, at: now };
+  const request = {
+    node,
+    method,
+    path,
+    query: new URLSearchParams(search),
+    headers: named,
+    body,
+    signal,
+    cache,
+    at: now,
+  };
   signal?.throwIfAborted();
   network.requests.push(request);
   return new Promise((resolve, reject) => {

@@ -33,6 +33,16 @@ for (const [name, [fault, ms]] of Object.entries(FAULTS)) {
   });
 }
 
+test("only the first attempt at another node passes the HTTP cache, whose lock would delay a repetition", async () => {
+  let attempts = 0;
+  const [requests, result] = send(() => (++attempts < 5 ? silence() : reply(204)));
+  await within(8_000, result);
+  assert.deepEqual(
+    requests.map((it) => it.cache),
+    ["no-store", "default", "default", "no-store", "no-store"],
+  );
+});
+
 test("a link follows the current node, however the page's node spells its own URL", () => {
   app.currentNode.value = NODES[1];
   for (const node of [app.home, "http://alias/"]) assert.equal(app.reachable(`${node}media/1`), `${NODES[1]}media/1`);
