@@ -37,6 +37,8 @@
   // In an inline script, WebKit (GTK 2.50) resolves a relative import without the <base> of a share page.
   const folder = new URL("app/{version}/", document.baseURI);
   const importModule = (name) => import(folder + name);
+  /** Whether the service worker has supplied this page, because the node has failed. */
+  const isCopy = Boolean(document.querySelector("meta[name=yin-copy]"));
   /** A failed import is final, so this caches `names` and reloads. Only once: the network may not be the cause. */
   const recover = async (names, tries = 100) => {
     if (!tries) return;
@@ -49,6 +51,14 @@
       () => isReload || location.reload(),
       () => openElsewhere().catch(() => recover(names, tries - 1)),
     );
+  };
+  /** Deletes a copy that cannot start, and opens the app as soon as a node responds. */
+  const leaveCopy = async (tries = 100) => {
+    if (!tries) return;
+    await caches.delete(folder.href);
+    const health = await fetch("healthz", { signal: AbortSignal.timeout(TIMEOUT_MS) }).catch(() => null);
+    if (health?.ok) location.reload();
+    else openElsewhere().catch(() => setTimeout(leaveCopy, TIMEOUT_MS, tries - 1));
   };
   /** Opens the app at another node that responds, because this one has failed before the app could start. */
   const openElsewhere = async () => {
@@ -73,10 +83,10 @@
       .then((loaded) => loaded.find((it) => it.textsLoaded).textsLoaded)
       .catch((error) => {
         console.error(error);
-        return recover([...names, `locales/${language}.json`]);
+        return isCopy ? leaveCopy() : recover([...names, `locales/${language}.json`]);
       });
     scheduler?.shareLink(loading);
-    if (isFeed) globalThis.firstRequest ??= requestFirst();
+    if (isFeed && !isCopy) globalThis.firstRequest ??= requestFirst();
   };
   const load = async (path, token) => {
     const headers = token ? { Authorization: `Bearer ${token}` } : {};
@@ -163,7 +173,7 @@
   // Behind a proxy that replaces `Host`, only the app corrects the URLs of videos.
   const alias = document.querySelector("meta[name=yin-url]").getAttribute("content");
   const isAliased = alias && new URL(alias).origin !== location.origin;
-  if (!isFeed || !isPlaying || document.hidden || isAliased) startApp();
+  if (!isFeed || !isPlaying || document.hidden || isAliased || isCopy) startApp();
   else if (named) play(JSON.parse(named)).catch(startApp);
   else play(loadFirst().then((body) => (video ? body : body.items[0]))).catch(startApp);
 }

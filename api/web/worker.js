@@ -1,5 +1,5 @@
-// The service worker: shows push messages, and opens the app when one is clicked. It handles no requests, and cannot
-// import the app's modules, so lib/push.js puts the texts into its URL.
+// The service worker for push: shows messages, and opens the app when one is clicked. It handles no requests, and
+// cannot import the app's modules, so lib/push.js puts the texts into its URL.
 const HOME = new URL("../../", location.href);
 /** A browser may update the script at the URL of release 0.9.0, which has no texts, before the app runs again. */
 const { tag: LANGUAGE = "en", texts: TEXTS = {} } =

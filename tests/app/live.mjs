@@ -1,7 +1,7 @@
 // The story about notifications, live chat and push. Lin has the app open in two tabs.
 import { strict as assert } from "node:assert";
 
-import { PHONE, Person, loggedIn } from "./people.mjs";
+import { PHONE, Person, loggedIn, savingData } from "./people.mjs";
 import { until } from "./sample.mjs";
 import { glanceAt, lookAt } from "./screens.mjs";
 
@@ -10,8 +10,10 @@ export async function liveStory({ browser, home, out, sample, step }) {
   // Otherwise maya's messages would wait as a request.
   await sample.lin.call("PUT", `users/${maya.id}/follow`);
   const requests = [];
-  const lin = await Person.arrive(browser, `${home.url}/#/messages`, PHONE, async (context) => {
+  const options = { ...PHONE, serviceWorkers: "allow" };
+  const lin = await Person.arrive(browser, `${home.url}/#/messages`, options, async (context) => {
     await loggedIn(sample.lin)(context);
+    await savingData(context);
     await context.addInitScript(watchStreams);
     context.on("request", (request) => {
       if (request.url().includes("/v1/")) requests.push(request.url());
@@ -94,6 +96,16 @@ export async function liveStory({ browser, home, out, sample, step }) {
     await glanceAt(lin, "notification-settings", out);
   });
   lin.hasNoErrors();
+
+  await step("her logout ends the worker for push, but not that for reloads", async () => {
+    await lin.open("#/settings");
+    await lin.button("Log out").click();
+    const scopes = async () => (await navigator.serviceWorker.getRegistrations()).map(({ scope }) => scope);
+    await until(
+      () => lin.page.evaluate(scopes),
+      (all) => all.join() === `${home.url}/`,
+    );
+  });
   await lin.context.close();
 }
 
@@ -104,10 +116,16 @@ async function receivePush({ page, context }, origin) {
   await page.reload();
   const devtools = await context.newCDPSession(page);
   const registered = new Promise((resolve) => {
-    devtools.on("ServiceWorker.workerRegistrationUpdated", ({ registrations: [first] }) => first && resolve(first));
+    devtools.on("ServiceWorker.workerRegistrationUpdated", ({ registrations }) => {
+      const own = registrations.find(({ scopeURL }) => scopeURL === `${origin}/app/current/`);
+      if (own) resolve(own);
+    });
   });
   await devtools.send("ServiceWorker.enable");
-  const started = context.waitForEvent("serviceworker", { timeout: 90_000 });
+  const started = context.waitForEvent("serviceworker", {
+    predicate: (worker) => worker.url().includes("/worker.js"),
+    timeout: 90_000,
+  });
   const subscribed = page.waitForResponse(/push-subscriptions/);
   await page.getByLabel("Push notifications").click();
   assert.equal((await subscribed).status(), 201);
@@ -129,7 +147,7 @@ async function receivePush({ page, context }, origin) {
   );
   const shown = () =>
     page.evaluate(async () => {
-      const [registration] = await navigator.serviceWorker.getRegistrations();
+      const registration = await navigator.serviceWorker.getRegistration("app/current/");
       return (await registration.getNotifications()).map(({ title, data }) => [title, data.route]);
     });
   assert.deepEqual(await until(shown, (all) => all.length > 0), [["noa and 2 others liked your video", "#/inbox"]]);

@@ -99,7 +99,7 @@ export class Person {
    */
   static async arrive(browser, url, { delayMs, ...options } = {}, prepare = undefined) {
     const person = new Person();
-    person.context = await browser.newContext({ locale: "en-US", ...options });
+    person.context = await browser.newContext({ locale: "en-US", serviceWorkers: "block", ...options });
     if (Person.isTraced && !person.usesFirefox) await person.context.tracing.start({ snapshots: true });
     if (person.usesFirefox && options.reducedMotion === "reduce") {
       await person.context.addInitScript(emulateReducedMotion);
@@ -212,6 +212,19 @@ export class Person {
     await this.seesNotice("Welcome!");
   }
 
+  /** Waits until the browser has the app's copy, up to `file`. The default is the last one that a user gets. */
+  async hasCopy(file = "worker.js") {
+    const isKept = async (file) => {
+      const [folder] = await caches.keys();
+      const registration = await navigator.serviceWorker.getRegistration();
+      return Boolean(registration?.active && folder && (await caches.match(new URL(file, folder))));
+    };
+    for (let tries = 0; !(await this.page.evaluate(isKept, file)); tries++) {
+      assert.ok(tries < 450, `the copy of the app lacks ${file}`);
+      await this.page.waitForTimeout(200);
+    }
+  }
+
   /** Returns the token that the app holds. */
   token() {
     return this.page.evaluate(() => JSON.parse(localStorage.getItem("yin.account")).token);
@@ -282,6 +295,11 @@ export function loggedIn({ id, name, token }) {
   // Firefox also runs this in the empty first page, which has no storage.
   const store = (account) => location.host && localStorage.setItem("yin.account", account);
   return (context) => context.addInitScript(store, JSON.stringify({ id, name, token }));
+}
+
+/** A `prepare` function for the data saver mode, in which the app loads no code in advance. */
+export function savingData(context) {
+  return context.addInitScript(() => location.host && localStorage.setItem("yin.quality", '"saver"'));
 }
 
 /** Gives a person's Chromium a virtual authenticator that keeps passkeys and verifies its user. */

@@ -25,6 +25,7 @@ import { openBrowser, traceFailures } from "./people.mjs";
 import { playbackStory } from "./playback.mjs";
 import { consentStory, processingStory } from "./processing.mjs";
 import { readingStory } from "./reading.mjs";
+import { reloadStory } from "./reload.mjs";
 import { addSample } from "./sample.mjs";
 import { composeReadmeImages, screensStory } from "./screens.mjs";
 import { failingCodeStory, leavingStory } from "./state.mjs";
@@ -49,6 +50,7 @@ const STORIES = {
   playback: [playbackStory],
   processing: [processingStory],
   readme: [discoveryStory, screensStory, liveStory, composeReadmeImages],
+  reload: [reloadStory],
   screens: [screensStory],
   state: [leavingStory, failingCodeStory],
   upgrade: [upgradeStory],

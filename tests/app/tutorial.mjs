@@ -8,7 +8,7 @@ import { strict as assert } from "node:assert";
 import { execFileSync } from "node:child_process";
 
 import { visitThroughForwarders } from "./forwarded.mjs";
-import { PHONE, Person, openBrowser, traceFailures } from "./people.mjs";
+import { PHONE, Person, openBrowser, savingData, traceFailures } from "./people.mjs";
 import { call, until } from "./sample.mjs";
 import { glanceAt } from "./screens.mjs";
 
@@ -22,10 +22,8 @@ const run = (command) => {
 traceFailures(out);
 const browser = await openBrowser(program, "--host-resolver-rules=MAP demo.test 127.0.0.1");
 
-// Without prefetching, the node dies before the page has the code of Settings, however slow this machine is.
-const withoutPrefetching = (context) =>
-  context.route("**/ui/prefetch.js", (route) => route.fulfill({ contentType: "text/javascript", body: "" }));
-const mei = await Person.arrive(browser, first, PHONE, withoutPrefetching);
+// The data saver mode prefetches nothing, so the node dies before the browser has the code of Settings.
+const mei = await Person.arrive(browser, first, { ...PHONE, serviceWorkers: "allow" }, savingData);
 await mei.watches();
 
 console.log("mei logs in");
@@ -42,6 +40,7 @@ await mei.video.filter({ hasText: unliked.title }).waitFor();
 await mei.watches();
 
 console.log("the page's node dies, and she likes the video");
+await mei.hasCopy("../release.json");
 run(kill);
 await mei.button("Like").click();
 await mei.seesNotice(NOTICE);
@@ -52,7 +51,9 @@ await until(
 );
 await mei.video.locator(".like[aria-pressed='true']").waitFor();
 
-console.log("the other videos play");
+console.log("she reloads, and the other videos play");
+assert.deepEqual(await mei.page.evaluate(() => globalThis.notices), [NOTICE]);
+await mei.page.reload();
 await mei.openFeed("Latest");
 for (const [place, { title }] of videos.entries()) {
   if (place > 0) await mei.page.keyboard.press("ArrowDown");

@@ -25,4 +25,5 @@ cat >"$work/tsconfig.json" <<END
 }
 END
 "$modules/.bin/tsc" --project "$work"
-"$modules/.bin/tsc" --allowJs --checkJs --noEmit --skipLibCheck --lib es2023,webworker api/web/worker.js
+"$modules/.bin/tsc" --allowJs --checkJs --noEmit --skipLibCheck --target es2023 --lib es2023,webworker \
+  --moduleDetection force api/web/*worker.js

@@ -5,7 +5,10 @@
 // the instances that exist. That requires imports without cycles, which tests/app/modules.mjs checks.
 import { home, withFailover } from "./server.js";
 
-const FOLDER = new URL("../", import.meta.url).href;
+/** The URL of the files of this release. */
+export const FOLDER = new URL("../", import.meta.url).href;
+/** How long a file that is in the copy may take to come from the HTTP cache or the node. */
+const KEPT_TIMEOUT_MS = 500;
 /** A relative import, as the formatter writes it. */
 const IMPORT = /^((?:import|\}) [^"\n]*")(\.[^"]+)";$/gm;
 
@@ -18,17 +21,28 @@ export const sources = new Map();
  * Returns the text of a file of the app, such as "style/pages.css". With `isIdle`, the request has a low priority,
  * and may take long.
  */
-export function fetchFile(name, isIdle = false) {
-  const fetchAt = async (node, signal) => {
-    const url = node + FOLDER.slice(home.length) + name;
-    const response = await fetch(url, { signal, priority: isIdle ? "low" : "auto" });
-    if (!response.ok) throw new Error(`${url}: status ${response.status}`);
-    // A node of another release sends its own version of the file, which must be revalidated.
-    const isOtherVersion = response.headers.get("Cache-Control") === "no-cache";
-    if (isOtherVersion && node !== home) throw new Error(`${url}: this node runs another release`);
-    return response.text();
-  };
+export async function fetchFile(name, isIdle = false) {
+  const kept = await globalThis.caches?.match(FOLDER + name).catch(console.warn);
+  // The original comes first, so that a damaged copy does no harm while the node works.
+  if (kept) return fetchFileAt(home, name, { signal: AbortSignal.timeout(KEPT_TIMEOUT_MS) }).catch(() => kept.text());
+  const priority = isIdle ? "low" : "auto";
+  const fetchAt = (node, signal) => fetchFileAt(node, name, { signal, priority, isAnyRelease: node === home });
   return withFailover(fetchAt, { isSlow: isIdle });
+}
+
+/**
+ * Returns the text of a file at `node`. The other options are those of `fetch`.
+ *
+ * A node of another release refuses later scripts, and marks its version of other files for revalidation. That is an
+ * error too, unless `isAnyRelease`: a proxy may mark every file so.
+ */
+export async function fetchFileAt(node, name, { isAnyRelease = false, ...options }) {
+  const url = node + FOLDER.slice(home.length) + name;
+  const response = await fetch(url, options);
+  if (!response.ok) throw new Error(`${url}: status ${response.status}`);
+  const isOtherRelease = response.headers.get("Cache-Control") === "no-cache";
+  if (isOtherRelease && !isAnyRelease) throw new Error(`${url}: this node runs another release`);
+  return response.text();
 }
 
 /** Returns the exports of a module, such as "pages/comments.js". After a failure, it can be called again. */

@@ -1,16 +1,11 @@
 // This browser's Web Push subscription. It belongs to the session. worker.js shows the messages.
 import { account, call, endedName } from "./account.js";
 import { newKey } from "./keys.js";
-import { home } from "./server.js";
 import { site } from "./site.js";
 import { persistentStore } from "./store.js";
 import { locale } from "./texts.js";
+import { WORKERS, register } from "./workers.js";
 
-/** A worker's URL must outlive releases. Nodes serve the current files under any version, with revalidation. */
-const FOLDER = `${home}app/current/`;
-/** The URL for `register`. The page's policy allows only this Trusted Types policy, which ignores its input. */
-const rules = { createScriptURL: () => `${FOLDER}worker.js?${new URLSearchParams({ locale: workerLocale() })}` };
-const policy = globalThis.trustedTypes?.createPolicy("worker", rules) ?? rules;
 const isSupported = Boolean(navigator.serviceWorker && globalThis.PushManager && globalThis.Notification);
 
 /** The endpoint that the cluster knows, or `null` if push is off. */
@@ -73,13 +68,13 @@ async function unsubscribe() {
 
 /** If push is off, `getRegistration` returns a worker with a wider scope. */
 async function ownRegistration() {
-  const registration = await navigator.serviceWorker.getRegistration(FOLDER);
-  return registration?.scope === FOLDER ? registration : undefined;
+  const registration = await navigator.serviceWorker.getRegistration(WORKERS);
+  return registration?.scope === WORKERS ? registration : undefined;
 }
 
-/** `navigator.serviceWorker.ready` would wait forever, because the page is outside the worker's scope. */
+/** `navigator.serviceWorker.ready` does not apply, because the page is outside this worker's scope. */
 async function activeWorker() {
-  const registration = await navigator.serviceWorker.register(policy.createScriptURL(""));
+  const registration = await register(`worker.js?${new URLSearchParams({ locale: workerLocale() })}`, WORKERS);
   const worker = registration.active ?? registration.waiting ?? registration.installing;
   while (["parsed", "installing", "installed"].includes(worker.state)) {
     await new Promise((resolve) => worker.addEventListener("statechange", resolve, { once: true }));

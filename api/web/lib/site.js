@@ -63,3 +63,4 @@ async function load() {
 
 present(JSON.parse(document.querySelector("meta[name=yin-site]").getAttribute("content")));
 load();
+addEventListener("online", () => site.value ?? loadSite());

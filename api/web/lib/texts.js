@@ -1,6 +1,6 @@
 // Translated texts. Each language is one file in `locales/`; the server fills its gaps with English.
+import { fetchFile } from "./code.js";
 import { isolated } from "./direction.js";
-import { withFailover, home } from "./server.js";
 import { Store, persistentStore } from "./store.js";
 
 const DAILY_QUOTA = 3061;
@@ -90,16 +90,6 @@ function causeOf(failure) {
 async function loadLocale() {
   const wanted = () => matchLanguage([chosenLanguage.value, ...navigator.languages]);
   const tag = wanted();
-  const path = new URL(`../locales/${tag}.json`, import.meta.url).href.slice(home.length);
-  const texts =
-    (await globalThis.firstTexts?.[tag]) ||
-    (await withFailover(
-      async (node, signal) => {
-        const response = await fetch(node + path, { signal });
-        if (!response.ok) throw new Error(`status ${response.status}`);
-        return response.json();
-      },
-      { isSlow: true },
-    ));
+  const texts = (await globalThis.firstTexts?.[tag]) || JSON.parse(await fetchFile(`locales/${tag}.json`, true));
   if (tag === wanted()) locale.value = { tag, texts };
 }
