@@ -75,6 +75,41 @@ declare global {
   type Resource<P extends string> = Result<"GET", "/v1/", P>;
   type Entry<P extends string> = Resource<P> extends { items: (infer T)[] } ? T : any;
 
+  /** What the recorder knows of a recording: the picture's ratio, and whether a limit of the site has ended it. */
+  type Recording = { ratio: number; isAtLimit?: boolean };
+
+  /** A video that is not posted yet, as lib/drafts.js stores it. */
+  interface Draft {
+    /** `null` while there is nothing to store. */
+    id: string | null;
+    title: string;
+    /** The other fields that the user has changed, and the trim, as the API names them. */
+    access: Record<string, any>;
+    trim: Record<string, number>;
+    /** Describes the file. A recording that is running, or was interrupted, has no `size`. */
+    source: { name: string; type?: string; size?: number; recording?: Recording } | null;
+    /** The upload in the cluster. If it `isPosted`, it may have become a video. */
+    stored: { id: string; fingerprint: string; isPosted?: boolean } | null;
+  }
+
+  /** The draft that a tab has open. */
+  interface Upload extends Draft {
+    /** "sending" once the user has posted, "checking" when the last byte is sent too, and "done" with the `video`. */
+    step: "recording" | "editing" | "sending" | "checking" | "done";
+    video?: Schemas["Video"];
+    /** `null` despite a `source` if the browser has not kept the file. */
+    file: File | null;
+    /** Whether the browser has stored the file; `null` until that is known. */
+    isKept: boolean | null;
+    /** In bytes. */
+    sent: number;
+    /** More bytes are being sent. */
+    isMoving: boolean;
+    /** There is no connection. */
+    isWaiting: boolean;
+    failure: any;
+  }
+
   /** How a list follows changes. Patterns are those of `match` in lib/changes.js; `id` is the last `*` of the path. */
   type ListRules<Listed = any, Item = any> = {
     /** Converts an entry of the API to an item. */

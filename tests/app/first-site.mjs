@@ -123,8 +123,8 @@ await ada.press("Done");
 report("the admin has invited a user");
 
 await ada.open("#/upload");
-await ada.page.getByLabel("Title").fill("From my new phone");
 await ada.page.locator("input[type=file]").setInputFiles(HEVC);
+await ada.page.getByLabel("Title").fill("From my new phone");
 await ada.button("Post").click();
 await ada.sees("Your video is published.");
 report("the HEVC clip is published");

@@ -25,8 +25,8 @@ export async function meetingStory({ browser, home, second, out, step }) {
 
   await step("ada uploads a clip, and corrects its title", async () => {
     await ada.menu("Upload").click();
-    await ada.page.getByLabel("Title").pressSequentially("My frist evening");
     await ada.page.locator("input[type=file]").setInputFiles(clip);
+    await ada.page.getByLabel("Title").pressSequentially("My frist evening");
     await ada.button("Post").click();
     await ada.sees("Your video is published.");
     await ada.page.getByRole("link", { name: "Watch it" }).click();

@@ -46,10 +46,20 @@ export function openBrowser(program, ...flags) {
     // Without this channel, Playwright expects a Firefox of its own.
     return firefox.launch({ executablePath: program, channel: "moz-firefox" });
   }
+  return chromium.launch(chromiumOptions(program, flags));
+}
+
+/** Returns a browser for `Person.arrive`. Each arrival starts Chromium with the profile in `directory`. */
+export function withProfile(program, directory, ...flags) {
+  const launch = chromiumOptions(program, flags);
+  return { newContext: (options) => chromium.launchPersistentContext(directory, { ...launch, ...options }) };
+}
+
+function chromiumOptions(program, flags) {
   // Without a GPU, Chromium would emulate one, which takes a quarter of a story's CPU time.
   const args = [...QUIET, "--disable-gpu", "--mute-audio", "--no-proxy-server", ...flags];
   args.push(`--disable-features=${DISABLED_FEATURES.join()}`);
-  return chromium.launch({ executablePath: program, args });
+  return { executablePath: program, args };
 }
 
 /** If the script fails, saves a screenshot of each open page in `out`, and exits with status 1. */

@@ -3,6 +3,7 @@
 import { strict as assert } from "node:assert";
 import { execFileSync } from "node:child_process";
 
+import { recordUntil, untilStored } from "./drafts.mjs";
 import { PHONE, Person, loggedIn } from "./people.mjs";
 import { register, until } from "./sample.mjs";
 import { glanceAt, lookAt } from "./screens.mjs";
@@ -41,8 +42,8 @@ export async function processingStory({ browser, home, out, sample, step }) {
       release = resolve;
     });
     await ada.page.route(/\/v1\/videos\/\d+$/, (route) => seen.then(() => route.continue()));
-    await ada.page.getByLabel("Title").fill("From my new phone");
     await ada.page.locator("input[type=file]").setInputFiles(HEVC);
+    await ada.page.getByLabel("Title").fill("From my new phone");
     await ada.button("Post").click();
     await ada.sees("Processing…");
     await lookAt(ada, "processing", out);
@@ -123,11 +124,19 @@ export async function consentStory({ browser, home, out, sample, step }) {
     await ada.sees("Your video isn’t published yet.");
   };
 
-  await step("ada's own recording, and a file from ffmpeg with sound and B-frames, do not wait", async () => {
+  await step("ada's interrupted recording, and a file from ffmpeg with sound and B-frames, do not wait", async () => {
     await ada.link("Record a video").click();
     await ada.button("Start recording").click();
-    await ada.page.getByRole("timer").getByText(":02").waitFor();
+    await recordUntil(ada, 1);
+    await untilStored(ada, ({ files }) => files > 1);
     await ada.button("Finish recording").click();
+    await ada.button("Retake").click();
+    await ada.press("Discard");
+    await ada.button("Start recording").click();
+    await recordUntil(ada, 2);
+    await untilStored(ada, ({ files }) => files > 2);
+    // This site cannot repair a recording that ends within a frame.
+    await ada.page.reload();
     await ada.button("Use video").click();
     await post("Recorded");
     await ada.sees("Your video is published.");

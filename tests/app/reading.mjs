@@ -91,7 +91,7 @@ export async function readingStory({ browser, home, out, sample, step }) {
       [`video/${video.id}?comment=${reply.id}`, "This comment is no longer available."],
       [`user/${sample.lin.id}`, "Night walks"],
       ["inbox", "liked your video"],
-      ["upload", "Title"],
+      ["upload", "Record a video"],
       ["settings", "Appearance"],
     ]) {
       await noa.open(`#/${route}`);

@@ -11,8 +11,9 @@ import { accountStory, upgradeStory } from "./accounts.mjs";
 import { captionsStory } from "./captions.mjs";
 import { communityStory } from "./community.mjs";
 import { conversationsStory } from "./conversations.mjs";
-import { FAKE_CAMERAS, creatorsStory } from "./creators.mjs";
+import { creatorsStory } from "./creators.mjs";
 import { discoveryStory } from "./discovery.mjs";
+import { FAKE_CAMERAS, draftsStory } from "./drafts.mjs";
 import { federationStory } from "./federation.mjs";
 import { formsStory } from "./forms.mjs";
 import { homeStory } from "./home.mjs";
@@ -40,6 +41,7 @@ const STORIES = {
   conversations: [conversationsStory, readingStory],
   creators: [creatorsStory],
   discovery: [discoveryStory],
+  drafts: [draftsStory],
   federation: [federationStory],
   home: [homeStory],
   imports: [importsStory],
@@ -65,7 +67,8 @@ const [home, second, third] = given.map((text) => {
 
 traceFailures(out);
 const [sample, browser] = await Promise.all([addSample((third ?? home).url), openBrowser(program, ...FAKE_CAMERAS)]);
-for (const part of STORIES[process.env.YIN_APP_STORY]) await part({ browser, home, second, third, out, sample, step });
+for (const part of STORIES[process.env.YIN_APP_STORY])
+  await part({ program, browser, home, second, third, out, sample, step });
 await browser.close();
 
 async function step(name, run) {

@@ -87,10 +87,12 @@ const choose = async (name) => {
   // Playwright would take seconds to pass a buffer to the page.
   copyFileSync(path, `${out}/${name}`);
   await ada.page.locator("input[type=file]").setInputFiles(`${out}/${name}`);
-  await ada.page.locator(".preview video").evaluate((video) => {
+  await freezePreview();
+};
+const freezePreview = () =>
+  ada.page.locator(".preview video").evaluate((video) => {
     video.playbackRate = 0;
   });
-};
 /** Waits until the app is in the tunnel, and the cluster has some of the file. Returns the upload's offset. */
 async function stalled() {
   for (let tries = 0; untilTunnel > 0; tries++) {
@@ -123,12 +125,12 @@ assert.ok(
   `continued at ${patches.at(-1).offset} of ${beforeTunnel}`,
 );
 
-console.log("it resumes after a reload, although the file now has another name and date");
-await ada.page.reload();
-await ada.sees("Continue your upload");
-await glanceAt(ada, "upload-continue", out);
+console.log("it resumes after a reload, from the stored file");
+await ada.sees("Draft saved in this browser");
+await ada.page.goto("about:blank");
 untilTunnel = buffer.length / 4;
-await choose("trim.5C1F.mp4");
+await ada.page.goto(`${nodes[0].url}/#/upload`);
+await freezePreview();
 await ada.button("Post").click();
 await stalled();
 assert.ok(patches.at(-1).offset >= beforeReload, `resumed at ${patches.at(-1).offset} of ${beforeReload}`);
@@ -216,10 +218,8 @@ await ada.button("Post another one").click();
 await choose("IMG_4712.mp4");
 await ada.sees("Ready to post");
 await glanceAt(ada, "upload-ready", out);
-await Promise.all([
-  ada.page.waitForResponse((it) => it.request().method() === "DELETE"),
-  ada.button("Remove this video").click(),
-]);
+await ada.button("Discard draft").click();
+await Promise.all([ada.page.waitForResponse((it) => it.request().method() === "DELETE"), ada.press("Discard")]);
 await ada.page
   .locator("input[type=file]")
   .setInputFiles({ name: "a.mp4", mimeType: "video/mp4", buffer: Buffer.alloc(CHUNK, "a") });

@@ -2,7 +2,7 @@
 import { announce, logicalTime, setReadTime } from "./changes.js";
 import { isCutOff, watchingNode } from "./outage.js";
 import { Failure, request } from "./server.js";
-import { Store, persistentStore, readStored, removeStored } from "./store.js";
+import { Store, databaseOf, persistentStore, readStored, removeStored } from "./store.js";
 import { t, textsLoaded } from "./texts.js";
 import { showNotice } from "../ui/notice.js";
 
@@ -55,7 +55,7 @@ export const departures = new Store(0);
 /** The last task of each queue of `inOrder`. */
 const queues = new Map();
 let presence = new AbortController();
-let currentToken = account.value?.token;
+let current = account.value;
 let hasReadAsGuest = false;
 let announcedAt = -Infinity;
 
@@ -230,22 +230,32 @@ function isConfirmed() {
 }
 
 /** Discards all that belongs to the account. Every way of leaving, in every tab, ends here. */
-function discardState() {
+function discardState(user) {
   presence.abort();
   presence = new AbortController();
   queues.clear();
   linkKeys.clear();
   confirmationRequest.value?.(false);
   removeStored((name) => !OF_BROWSER.includes(name));
+  removeDatabases(user).catch(console.warn);
   announce({ kind: "left" });
   departures.value += 1;
 }
 
+/** Deletes the database of `user`, and those that remain because the browser was closed during a logout. */
+async function removeDatabases(user) {
+  if (user) globalThis.indexedDB?.deleteDatabase(databaseOf(user));
+  for (const { name } of (await globalThis.indexedDB?.databases()) ?? []) {
+    if (name.startsWith(databaseOf("")) && name !== databaseOf(account.value?.id)) indexedDB.deleteDatabase(name);
+  }
+}
+
+removeDatabases().catch(console.warn);
 account.subscribe((own) => {
-  const before = currentToken;
-  currentToken = own?.token;
-  if (before === currentToken) return;
-  if (before) discardState();
+  const before = current;
+  current = own;
+  if (before?.token === own?.token) return;
+  if (before) discardState(before.id);
   if (own) endedName.value = undefined;
   if (own) announce({ kind: "viewer" });
 });

@@ -3,6 +3,7 @@
 // - a write, such as "PUT users/5/follow", with its `result` if this tab sent it. It `isUncertain` if it failed, but
 //   may have been applied;
 // - an event of /v1/events, such as "message", with that event's fields. After "reset", anything may have changed;
+// - "abandoned": an unfinished upload was deleted;
 // - "left": the account has left, and all state must be discarded;
 // - "viewer": what was loaded as a guest can now be loaded for the account.
 import { Store } from "./store.js";

@@ -1,10 +1,8 @@
 // Records from the camera. MediaRecorder cannot change its track or its size, so it records a canvas of fixed size,
-// and the camera is switched during a pause.
-import { departures } from "./account.js";
-import { accountStore } from "./changes.js";
+// and the camera is switched during a pause. Each chunk is stored with the draft at once.
 import { site } from "./site.js";
 import { Store } from "./store.js";
-import { upload } from "./uploads.js";
+import { beginRecording } from "./uploads.js";
 
 const FRAME_RATE = 30;
 const PICTURE = { width: { ideal: 1280 }, height: { ideal: 720 }, frameRate: { ideal: FRAME_RATE } };
@@ -18,27 +16,17 @@ export const DURATION_MIN_MS = 1_000;
 /** The text for each error of `getUserMedia`. */
 const PROBLEMS = { NotAllowedError: "denied", SecurityError: "denied", NotFoundError: "noCamera" };
 
-/** The finished recording until it is used or discarded: its `file`, `ms`, `ratio`, and whether it `isAtLimit`. */
-export const take = accountStore(null);
-const files = new WeakSet();
-
 export function canRecord() {
   return Boolean(navigator.mediaDevices?.getUserMedia && globalThis.MediaRecorder);
 }
 
-/** Such a file exists only in this page. */
-export function isRecorded(file) {
-  return files.has(file);
-}
-
 /**
  * The value has `step` (`"ready"`, `"recording"`, `"paused"` or `"finished"`), the recorded `ms`, the picture's `ratio`,
- * a `problem`, and the flags `isLive`, `isSilent`, `isMirrored` and `canSwitch`.
+ * the `pauses` in ms, the seconds left of a `countdown`, a `problem`, and the flags `isLive`, `isSilent`,
+ * `isMirrored` and `canSwitch`.
  */
 export class Camera extends Store {
   #canvas = document.createElement("canvas");
-  /** The recording is kept only while this equals `departures`. */
-  #owner = departures.value;
   #closed = new AbortController();
   #isAtLimit = false;
   /** Whether the recording continues after a switch of cameras. A pause during the switch cancels that. */
@@ -48,9 +36,10 @@ export class Camera extends Store {
   #sound;
   #recorder;
   #timer;
+  #countdownTimer;
 
   constructor() {
-    super({ step: "ready", ms: 0, ratio: 9 / 16 });
+    super({ step: "ready", ms: 0, pauses: [], countdown: 0, ratio: 9 / 16 });
   }
 
   /** Shows the camera in the <video> element `preview`. */
@@ -59,7 +48,6 @@ export class Camera extends Store {
     this.#preview = preview;
     preview.addEventListener("resize", () => this.#fit(), { signal });
     document.addEventListener("visibilitychange", () => document.hidden && this.pause(), { signal });
-    addEventListener("beforeunload", (event) => this.#recorder && event.preventDefault(), { signal });
     this.connect();
   }
 
@@ -101,6 +89,14 @@ export class Camera extends Store {
     if (this.#shouldResume) this.record();
   }
 
+  /** Calls `record` after a countdown, which `pause` cancels. */
+  recordAfter(seconds) {
+    clearTimeout(this.#countdownTimer);
+    this.#set({ countdown: seconds });
+    if (seconds === 0) this.record();
+    else this.#countdownTimer = setTimeout(() => this.recordAfter(seconds - 1), 1_000);
+  }
+
   /** Starts or resumes the recording. */
   record() {
     if (!this.value.isLive || !["ready", "paused"].includes(this.value.step)) return;
@@ -118,47 +114,44 @@ export class Camera extends Store {
 
   pause() {
     this.#shouldResume = false;
+    clearTimeout(this.#countdownTimer);
+    this.#set({ countdown: 0 });
     if (this.value.step !== "recording") return;
     clearInterval(this.#timer);
     this.#recorder.pause();
-    this.#set({ step: "paused" });
+    // A phone may discard the page during the pause.
+    this.#recorder.requestData();
+    this.#set({ step: "paused", pauses: [...this.value.pauses, this.value.ms] });
   }
 
-  /** Turns the camera off. What was recorded becomes the `take`. */
+  /** Turns the camera off. What was recorded becomes the draft's file. */
   finish() {
+    clearTimeout(this.#countdownTimer);
     clearInterval(this.#timer);
     this.#closed.abort();
     this.#recorder?.stop();
     this.#release();
-    this.#set({ step: "finished", isLive: false });
-  }
-
-  discard() {
-    this.#owner = null;
-    this.finish();
+    this.#set({ step: "finished", countdown: 0, isLive: false });
   }
 
   #start() {
     const stream = this.#canvas.captureStream(FRAME_RATE);
     if (this.#sound) stream.addTrack(this.#sound);
     const mimeType = TYPES.find((type) => MediaRecorder.isTypeSupported(type));
-    const chunks = [];
     let bytes = 0;
     this.#recorder = new MediaRecorder(stream, { mimeType, videoBitsPerSecond: BITS_PER_SECOND });
+    const draft = beginRecording(mimeType, this.value.ratio);
     this.#recorder.addEventListener("dataavailable", ({ data }) => {
-      chunks.push(data);
+      draft.add(data);
       bytes += data.size;
       if (bytes >= (site.value?.max_upload_bytes ?? Infinity) - SPARE_BYTES) this.#finishAtLimit();
     });
     // It also stops after an error.
     this.#recorder.addEventListener("stop", () => {
       this.finish();
-      const { ms, ratio } = this.value;
-      if (this.#owner !== departures.value) return;
-      if (bytes === 0 || ms < DURATION_MIN_MS) return this.#set({ problem: "failed" });
-      const file = new File(chunks, mimeType.replace("video/", "recording."), { type: mimeType });
-      files.add(file);
-      take.value = { file, ms, ratio, isAtLimit: this.#isAtLimit };
+      if (bytes > 0 && this.value.ms >= DURATION_MIN_MS) return draft.finish({ isAtLimit: this.#isAtLimit });
+      draft.abort();
+      this.#set({ problem: "failed" });
     });
     this.#recorder.start(CHUNK_MS);
   }
@@ -205,7 +198,3 @@ async function listCameras() {
   const devices = await navigator.mediaDevices.enumerateDevices();
   return devices.filter(({ kind }) => kind === "videoinput").map(({ deviceId }) => deviceId);
 }
-
-addEventListener("beforeunload", (event) => {
-  if (take.value || (isRecorded(upload.value.file) && upload.value.step !== "done")) event.preventDefault();
-});

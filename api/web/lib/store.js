@@ -75,13 +75,22 @@ export function keep(name, value) {
   }
 }
 
-/** Deletes the kept values whose names pass `test`. */
-export function removeStored(test) {
+/** Returns the names of the kept values. */
+export function storedNames() {
   try {
-    for (const key of Object.keys(localStorage)) {
-      if (key.startsWith(PREFIX) && test(key.slice(PREFIX.length))) localStorage.removeItem(key);
-    }
+    return Object.keys(localStorage).flatMap((key) => (key.startsWith(PREFIX) ? key.slice(PREFIX.length) : []));
   } catch {
     // A browser that forbids this has kept nothing.
+    return [];
   }
+}
+
+/** Deletes the kept values whose names pass `test`. */
+export function removeStored(test) {
+  for (const name of storedNames().filter(test)) keep(name, null);
+}
+
+/** Returns the name of a user's IndexedDB database. */
+export function databaseOf(user) {
+  return `${PREFIX}user.${user}`;
 }

@@ -15,7 +15,7 @@ const STALL_MS = 15_000;
 const DOUBT_MS = 6_000;
 const PAUSE_MS = 3_000;
 const TUS = { "Tus-Resumable": "1.0.0" };
-export const UPLOAD_NOT_FOUND = 3093;
+const UPLOAD_NOT_FOUND = 3093;
 
 /**
  * Sends what the upload `id` lacks of `file`, and returns its id. Creates an upload if there is none, or it has expired.
@@ -62,6 +62,18 @@ export async function transfer(file, id, { signal, report, creation = {} }) {
   return id;
 }
 
+/** Returns how many bytes the upload `id` has, or `null` if it is published or has expired. See `transfer`. */
+export async function receivedBytes(id, { signal, report }) {
+  try {
+    return offsetOf(await persistently((tus) => tus("HEAD", `v1/uploads/${id}`, TUS), { signal, report }));
+  } catch (failure) {
+    if (failure.code === UPLOAD_NOT_FOUND) return null;
+    throw failure;
+  } finally {
+    report({ isWaiting: false });
+  }
+}
+
 /** Deletes an upload. If that fails, the upload expires. */
 export function abandon(id) {
   return sendRequest((tus) => tus("DELETE", `v1/uploads/${id}`, TUS)).catch(() => {});
@@ -104,7 +116,7 @@ function sendRequest(send, signal) {
 
 /**
  * Identifies a file by samples of its content. An iPhone gives the same video a new date, and often a new name, each
- * time it is chosen. (`crypto.subtle` is missing on plain HTTP.)
+ * time it is chosen. The result begins with the size. (`crypto.subtle` is missing on plain HTTP.)
  */
 export async function fingerprintOf(file) {
   const inner = Array.from({ length: 32 }, (_, part) => Math.floor((file.size * part) / 32));

@@ -1,74 +1,136 @@
-// The current upload. It begins when a file is chosen, continues while other pages are open, and resumes after a
-// reload when the same file is chosen again.
+// This tab's draft, and its upload. The upload begins when a file is chosen, and continues while other pages are open.
+//
+// Each video gets a draft of its own, so a tab never overwrites the video of another. Tabs that show the same draft
+// follow each other's changes. They therefore post the same upload, from which the cluster makes one video.
 import { account } from "./account.js";
 import { keepAwake } from "./awake.js";
 import { announce, onChanges } from "./changes.js";
+import { deleteDraft, listDrafts, lockDraft, readFile, saveDraft, savePart, watchDraft } from "./drafts.js";
+import { newKey } from "./keys.js";
 import { cacheVideo } from "./records.js";
+import { Failure } from "./server.js";
 import { site } from "./site.js";
-import { Store, keep, readStored } from "./store.js";
+import { Store, readStored } from "./store.js";
 import { t } from "./texts.js";
-import { UPLOAD_NOT_FOUND, abandon, fingerprintOf, persistently, transfer } from "./tus.js";
+import { abandon, fingerprintOf, persistently, receivedBytes, transfer } from "./tus.js";
+import { completeSizeOf } from "./webm.js";
 import { showNotice } from "../ui/notice.js";
 
 /** How long a node may take to check and store a video, before another one is asked. */
 const CHECK_MS = 60_000;
 export const NOT_A_VIDEO = 3008;
+/** The `text` of the failure when neither this browser nor the cluster has the whole file. */
+export const FILE_MISSING = "draft.missing";
+/** The `text` of the failure when a post got no response, and the cluster has forgotten its upload since. */
+export const MAYBE_POSTED = "draft.maybePosted";
 
-/** The id of the person that the upload belongs to. */
-let owner = account.value?.id;
-
-/**
- * `file`, `title`, `failure`, and `step`: `"editing"`, `"sending"` once the user has posted, `"checking"` when the last
- * byte is sent too, or `"done"` when the cluster has accepted the `video`. `access` has the other
- * fields that the user has changed. `sent` counts bytes, `isMoving` says that more are being sent, and `isWaiting` that
- * there is no connection. `stored` is `{ id, fingerprint, name, isPosted }` of the upload in the cluster.
- */
+/** @type {Store<Upload>} */
 export const upload = new Store(blank());
 /** Aborts all requests for the current file. */
 let sending = new AbortController();
 /** The running or finished transfer of the current file: a promise of its upload's id. */
 let transferring = null;
-/** The ids of the uploads that this tab has sent to. It holds a Web Lock for each, which other tabs can see. */
-const used = new Set();
+/** The argument of the last `publish`. */
+let lastDefaults;
+/** Releases the lock of a draft that is being recorded or posted. */
+let unlock = null;
 
+/** Opens a stored draft, if possible `preferredId`, and continues its upload. Does nothing if this tab has a draft. */
+export async function restore(preferredId) {
+  const before = upload.value;
+  if (before.id || before.step === "done") return;
+  const drafts = await listDrafts();
+  const draft = drafts.find(({ id }) => id === preferredId) ?? drafts[0];
+  if (!draft || upload.value !== before) return;
+  const file = draft.source && (await readFile(draft));
+  if (upload.value !== before) return;
+  const { source, stored } = draft;
+  const isWhole = file?.size > 0 && file.size === source.size;
+  set({ ...draft, file: isWhole ? file : null, isKept: isWhole });
+  if (!source) return;
+  const { signal } = sending;
+  // The upload of a finished recording may have more than the browser has kept.
+  const isInterrupted = source.recording && !isWhole && !(source.size && stored);
+  if (isInterrupted) await inBackground(() => recoverRecording(file, signal));
+  // A recording leaves the device only when the user has accepted it.
+  if (!signal.aborted && (stored || !source.recording)) inBackground(() => resume(file, signal));
+}
+
+/** Changes the draft's `title`, `access` or `trim`. */
 export function edit(changes) {
-  const { title, access, failure } = { ...upload.value, ...changes };
-  keep(`draft.title.${owner}`, title || null);
-  keep(`draft.access.${owner}`, access);
-  if (changes.trim) keep(`draft.trim.${owner}`, { file: identify(upload.value.file), trim: changes.trim });
+  const { failure } = upload.value;
   // A problem with the file remains.
-  set({ ...changes, failure: ["title", "description"].includes(failure?.field) ? null : failure });
+  save({ ...changes, failure: ["title", "description"].includes(failure?.field) ? null : failure });
 }
 
+/** Makes `file` the draft's video, and sends it. If it is the same video again, its upload and its trim remain. */
 export function choose(file) {
-  stop();
-  // A resumed upload keeps its cut, like its title.
-  const draft = readStored(`draft.trim.${owner}`);
-  set({ file, trim: draft?.file === identify(file) ? draft.trim : {}, sent: 0, failure: null });
-  if (!site.value || file.size > site.value.max_upload_bytes) return;
-  const { signal } = sending;
-  start().catch((failure) => signal.aborted || set({ failure }));
+  const { name, size, type } = file;
+  const { source, trim } = upload.value;
+  const id = replaceVideo({ file, source: { name, size, type }, trim: source?.size === size ? trim : {} });
+  const saving = isTooLarge() ? Promise.resolve(false) : savePart(id, 0, file);
+  saving.then((isKept) => upload.value.id === id && set({ isKept }));
+  beginUpload();
 }
 
-/** Removes the file from the form and from the cluster. */
-export function discard() {
-  stop();
+/**
+ * Makes a new recording of the media `type` the draft's video. `add` stores its next chunk, `finish` ends it, and
+ * `abort` removes it. They do nothing once the draft is gone.
+ */
+export function beginRecording(type, ratio) {
+  const source = { name: type.replace("video/", "recording."), type, recording: { ratio } };
+  const id = replaceVideo({ source, step: "recording" });
+  const isCurrent = () => upload.value.id === id;
+  const chunks = [];
+  let saving;
+  const add = (chunk) => {
+    if (!isCurrent()) return;
+    saving = savePart(id, chunks.length, chunk).then((isKept) => !isKept && isCurrent() && set({ isKept }));
+    chunks.push(chunk);
+  };
+  const finish = async ({ isAtLimit }) => {
+    if (!isCurrent()) return;
+    const file = new File(chunks, source.name, { type });
+    save({ file, source: { ...source, size: file.size, recording: { ratio, isAtLimit } }, step: "editing" });
+    await saving;
+    if (isCurrent()) set({ isKept: upload.value.isKept ?? true });
+  };
+  return { add, finish, abort: () => isCurrent() && removeVideo() };
+}
+
+/** Sends the file in advance, while the user fills in the form. */
+export function beginUpload() {
+  if (!isTooLarge()) inBackground(start);
+}
+
+/** Removes the video from this browser and from the cluster. The other fields remain. */
+export function removeVideo() {
   forgetStored();
-  set({ file: null, sent: 0, failure: null });
+  replaceVideo({});
 }
 
-/** `defaults` are the access fields that were shown to the user before any change. */
+/** Deletes the draft and its upload. */
+export function discard() {
+  set({ title: "", access: {} });
+  removeVideo();
+}
+
+/**
+ * Posts the draft, and deletes it. `defaults` are the access fields that were shown to the user before any change.
+ * After the failure `MAYBE_POSTED`, this is the user's decision to upload the video again.
+ */
 export async function publish(defaults) {
-  const { title, access, trim } = upload.value;
+  const { id, title, access, trim, failure } = upload.value;
   const { signal } = sending;
+  lastDefaults = defaults;
+  if (failure?.text === MAYBE_POSTED) forgetExpired();
   set({ step: "sending", failure: null });
   try {
     const fields = { title: title.trim(), ...defaults, ...access, ...trim };
     const posted = await postUpload(fields, signal);
-    transferring = null;
-    store(null);
-    for (const draft of ["title", "access", "trim"]) keep(`draft.${draft}.${owner}`, null);
-    set({ step: "done", video: cacheVideo(posted.response) });
+    stop();
+    deleteDraft(id);
+    upload.value = { ...blank(), step: "done", video: cacheVideo(posted.response) };
     announce({ kind: "POST videos", isOwn: true });
     tell(t("uploaded"));
   } catch (failure) {
@@ -84,13 +146,57 @@ export function cancel() {
   stop();
 }
 
+/** Empties this tab's form. It deletes nothing. */
 export function resetUpload() {
+  stop();
   upload.value = blank();
+}
+
+/** Continues the upload of a restored draft. `file` is what the browser has kept. */
+async function resume(file, signal) {
+  const { source, stored } = upload.value;
+  if (isTooLarge()) return;
+  try {
+    await start();
+  } catch (failure) {
+    if (failure.text !== FILE_MISSING || !source.recording) throw failure;
+    return recoverRecording(file, signal);
+  }
+  if (!stored?.isPosted) return;
+  // If the upload has ended, posting it cannot publish anything, but returns the video that it has become.
+  const hasEnded = (await receivedBytes(stored.id, { signal, report: set })) === null;
+  if (hasEnded && upload.value.step === "editing" && !upload.value.failure) await publish({});
+}
+
+/** Makes the stored `beginning` of a recording the draft's file. */
+async function recoverRecording(beginning, signal) {
+  const { name, type } = beginning;
+  // The chunks of an MP4 recording are whole fragments.
+  const size = type === "video/webm" ? await completeSizeOf(beginning) : beginning.size;
+  signal.throwIfAborted();
+  if (size === 0) throw failureOf(FILE_MISSING);
+  const file = new File([beginning.slice(0, size)], name, { type });
+  save({ file, source: { ...upload.value.source, size: undefined }, isKept: true, failure: null });
+}
+
+/** Moves the fields to a new draft, and returns its id. The upload remains until the next file is known to differ. */
+function replaceVideo(changes) {
+  const { id, title, access, stored } = upload.value;
+  stop();
+  if (id) deleteDraft(id);
+  save({ ...blank(), title, access, stored, ...changes });
+  return upload.value.id;
+}
+
+/** Runs `task`, and shows its failure in the form. */
+function inBackground(task) {
+  const { signal } = sending;
+  return task().catch((failure) => signal.aborted || set({ failure }));
 }
 
 function start() {
   const { signal } = sending;
-  transferring ??= sendFile(upload.value.file, signal).catch((failure) => {
+  transferring ??= completeUpload(signal).catch((failure) => {
     if (!signal.aborted) transferring = null;
     throw failure;
   });
@@ -99,30 +205,18 @@ function start() {
 
 function stop() {
   sending.abort();
-  [sending, transferring] = [new AbortController(), null];
+  sending = new AbortController();
+  transferring = null;
   set({ step: "editing", isMoving: false, isWaiting: false });
 }
 
-async function sendFile(file, signal) {
+/** Returns the id of an upload that has the whole file. */
+async function completeUpload(signal) {
+  const { file } = upload.value;
   set({ isMoving: true });
   try {
-    const fingerprint = await fingerprintOf(file);
-    signal.throwIfAborted();
-    // First, because it counts against the quota.
-    if (upload.value.stored?.fingerprint !== fingerprint) await forgetStored();
-    const { stored } = upload.value;
-    if (stored) use(stored.id);
-    // A published upload looks like an expired one. Posting it again returns the same video.
-    if (stored?.isPosted) {
-      set({ sent: file.size });
-      return stored.id;
-    }
-    const report = ({ id, ...changes }) => {
-      if (signal.aborted) return;
-      if (id) store({ id: use(id), fingerprint, name: file.name });
-      set(changes);
-    };
-    return await transfer(file, stored?.id, { signal, report });
+    if (!file) return await confirmUpload(signal);
+    return await sendFile(file, signal).catch((failure) => sendCopy(failure, signal));
   } catch (failure) {
     if (failure.code === NOT_A_VIDEO) forgetStored();
     throw failure;
@@ -131,59 +225,126 @@ async function sendFile(file, signal) {
   }
 }
 
+/** Without its file, a draft can still be posted if the cluster has all of it. */
+async function confirmUpload(signal) {
+  const { source, stored } = upload.value;
+  if (!stored) throw failureOf(FILE_MISSING);
+  const size = parseInt(stored.fingerprint, 10);
+  // The upload may still be that of the file which this one has replaced.
+  if (!source.recording && size !== source.size) throw failureOf(FILE_MISSING);
+  const sent = stored.isPosted ? size : await receivedBytes(stored.id, { signal, report: set });
+  if (sent !== size) throw failureOf(FILE_MISSING);
+  set({ sent });
+  return stored.id;
+}
+
+async function sendFile(file, signal) {
+  const fingerprint = await fingerprintOf(file);
+  signal.throwIfAborted();
+  // First, because it counts against the quota.
+  if (upload.value.stored?.fingerprint !== fingerprint) await forgetStored();
+  signal.throwIfAborted();
+  const { stored } = upload.value;
+  // A published upload looks like an expired one. Posting it again returns the same video.
+  if (stored?.isPosted) {
+    set({ sent: file.size });
+    return stored.id;
+  }
+  const report = ({ id, ...changes }) => {
+    if (signal.aborted) return;
+    if (id) save({ stored: { id, fingerprint } });
+    set(changes);
+  };
+  return transfer(file, stored?.id, { signal, report });
+}
+
+/** Continues with the stored copy if the original file has been deleted. Throws any other `failure`. */
+async function sendCopy(failure, signal) {
+  if (!failure.isUnreadable || signal.aborted) throw failure;
+  const file = await readFile(upload.value);
+  if (signal.aborted || file.size !== upload.value.source.size) throw failure;
+  set({ file });
+  return sendFile(file, signal);
+}
+
 async function postUpload(fields, signal, mayRestart = true) {
   const body = JSON.stringify({ ...fields, upload_id: await start() });
-  store({ ...upload.value.stored, isPosted: true });
-  set({ step: "checking" });
-  const post = (send) =>
-    send("POST", "v1/videos", { "Content-Type": "application/json" }, body, {
+  signal.throwIfAborted();
+  const { stored } = upload.value;
+  let attempts = stored.isPosted ? 1 : 0;
+  save({ stored: { ...stored, isPosted: true }, step: "checking" });
+  const post = (send) => {
+    attempts += 1;
+    return send("POST", "v1/videos", { "Content-Type": "application/json" }, body, {
       timeoutMs: CHECK_MS,
       onProgress: () => set({ isWaiting: false }),
     });
+  };
   try {
     return await persistently(post, { signal, report: set });
   } catch (failure) {
-    if (failure.code !== UPLOAD_NOT_FOUND || !mayRestart) throw failure;
-    // It has expired while the form was open.
-    transferring = null;
-    store(null);
+    signal.throwIfAborted();
+    if (attempts > 1) throw failure.status === 404 ? failureOf(MAYBE_POSTED) : failure;
+    // The only attempt was rejected, so there is no video.
+    save({ stored });
+    if (failure.status !== 404 || !mayRestart) throw failure;
+    forgetExpired();
     set({ step: "sending" });
     return postUpload(fields, signal, false);
   }
 }
 
-function identify({ name, size }) {
-  return `${size} ${name}`;
+function forgetExpired() {
+  transferring = null;
+  save({ stored: null, sent: 0 });
 }
 
+/** Also deletes the upload in the cluster. */
+async function forgetStored() {
+  const { stored } = upload.value;
+  if (!stored) return;
+  save({ stored: null });
+  await abandon(stored.id);
+  announce({ kind: "abandoned" });
+}
+
+/** Adopts what another tab has made of this tab's draft. */
+function follow(draft) {
+  if (!draft) {
+    if (upload.value.source && readStored("account")) showNotice(t("draft.closedElsewhere"));
+    return resetUpload();
+  }
+  const isSameUpload = JSON.stringify(draft.stored) === JSON.stringify(upload.value.stored);
+  const wasPosting = isPosting();
+  set(draft);
+  if (isSameUpload) return;
+  stop();
+  set({ failure: null });
+  if (wasPosting) publish(lastDefaults);
+  else if (draft.stored) beginUpload();
+}
+
+/** @returns {Upload} */
 function blank() {
-  const [title, access, stored] = ["title", "access", "upload"].map((draft) => readStored(`draft.${draft}.${owner}`));
-  const progress = { step: "editing", sent: 0, isMoving: false, isWaiting: false, failure: null };
-  return { file: null, title: title ?? "", access: access ?? {}, stored, ...progress };
+  const draft = { id: null, title: "", access: {}, trim: {}, source: null, stored: null };
+  const progress = { sent: 0, isMoving: false, isWaiting: false, failure: null };
+  return { ...draft, ...progress, step: "editing", file: null, isKept: null };
 }
 
 function set(changes) {
   upload.value = { ...upload.value, ...changes };
 }
 
-function store(stored) {
-  keep(`draft.upload.${owner}`, stored);
-  set({ stored });
+/** Like `set`, but also stores the draft, unless it is new and empty. */
+function save(changes) {
+  const next = { ...upload.value, ...changes };
+  if (next.source || next.title || Object.keys(next.access).length > 0) next.id ??= newKey();
+  upload.value = next;
+  if (next.id && account.value) saveDraft(next);
 }
 
-function use(id) {
-  if (!used.has(id)) navigator.locks?.request(`yin.upload.${id}`, { mode: "shared" }, () => new Promise(() => {}));
-  used.add(id);
-  return id;
-}
-
-/** Also deletes the upload, unless it belongs to another open tab. */
-async function forgetStored() {
-  const { stored } = upload.value;
-  store(null);
-  if (!stored) return;
-  const locks = used.has(stored.id) ? undefined : await navigator.locks?.query();
-  if (!locks?.held.some(({ name }) => name === `yin.upload.${stored.id}`)) await abandon(stored.id);
+function failureOf(text) {
+  return Object.assign(new Failure({ status: 400 }), { text });
 }
 
 /** Tells the outcome to a user who has left the upload page. */
@@ -191,19 +352,26 @@ function tell(text) {
   if (!location.hash.startsWith("#/upload")) showNotice(text);
 }
 
-function isBusy() {
-  return upload.value.isMoving || ["sending", "checking"].includes(upload.value.step);
+function isTooLarge() {
+  return upload.value.source.size > site.value?.max_upload_bytes;
 }
 
-onChanges(["left", "viewer"], ({ kind }) => {
-  if (kind === "viewer" && owner === account.value?.id) return;
-  owner = account.value?.id;
-  stop();
-  resetUpload();
+function isPosting() {
+  return ["sending", "checking"].includes(upload.value.step);
+}
+
+onChanges(["left"], resetUpload);
+watchDraft(() => upload.value.id, follow);
+keepAwake(upload, () => upload.value.isMoving || isPosting());
+
+upload.subscribe(({ id, step }) => {
+  const isBusy = step === "recording" || isPosting();
+  if (isBusy === Boolean(unlock)) return;
+  unlock?.();
+  unlock = isBusy ? lockDraft(id) : null;
 });
 
 addEventListener("beforeunload", (event) => {
-  if (["sending", "checking"].includes(upload.value.step)) event.preventDefault();
+  const { step, file, isKept } = upload.value;
+  if (step === "recording" || isPosting() || (file && !isKept)) event.preventDefault();
 });
-
-keepAwake(upload, isBusy);

@@ -1,25 +1,40 @@
 // The upload page: file selection, preview, title, audience and progress.
-import { useEffect, useMemo, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 
 import { AccessFields, accessOf } from "./access.js";
 import { DescriptionField, LanguageFields, TITLE_MAX } from "./details.js";
+import { FileVideo, SaveLink, useFileUrl } from "./draft_file.js";
 import { CoverChooser, Processing, useProcessing } from "./processing.js";
-import { RecordButton, Recorder, confirmDiscard } from "./recorder.js";
+import { QuotaWarning } from "./quota.js";
+import { RecordButton, Recorder } from "./recorder.js";
 import { Suspension } from "./suspension.js";
 import { Trimmer } from "./trimmer.js";
 import { account } from "../lib/account.js";
 import { onChanges } from "../lib/changes.js";
 import { useMe } from "../lib/me.js";
-import { isRecorded } from "../lib/recording.js";
 import { site, useFeature } from "../lib/site.js";
 import { persistentStore, useStore } from "../lib/store.js";
 import { explain, sizeOf, t } from "../lib/texts.js";
 import { moment } from "../lib/times.js";
-import { NOT_A_VIDEO, cancel, choose, discard, edit, publish, resetUpload, upload } from "../lib/uploads.js";
+import {
+  FILE_MISSING,
+  MAYBE_POSTED,
+  NOT_A_VIDEO,
+  cancel,
+  choose,
+  discard,
+  edit,
+  publish,
+  resetUpload,
+  restore,
+  upload,
+} from "../lib/uploads.js";
 import { CompletingArea } from "../ui/completion.js";
+import { Excess, useLimit } from "../ui/excess.js";
 import { html } from "../ui/html.js";
-import { Icon } from "../ui/icon.js";
+import { Icon, Spinner } from "../ui/icon.js";
 import { Invitation } from "../ui/invitation.js";
+import { confirmFirst } from "../ui/menu.js";
 import { share } from "../ui/share.js";
 
 /** The icon, title and hint for an upload that is not published, by its status. */
@@ -35,13 +50,22 @@ const habits = persistentStore("draft.habits", null);
 onChanges(["left"], () => {
   habits.value = null;
 });
+/** Whether this page has been open since the app was loaded. */
+let wasOpen = false;
 
 export function Upload({ id }) {
-  const own = useStore(account);
+  if (!useStore(account)) return html`<${Invitation} icon="plus" text=${t("logInToUpload")} />`;
+  return html`<${Editor} wantsCamera=${id === "record"} />`;
+}
+
+function Editor({ wantsCamera }) {
   const current = useStore(upload);
-  const canImport = useFeature("import") && !current.file;
-  if (!own) return html`<${Invitation} icon="plus" text=${t("logInToUpload")} />`;
-  if (id === "record" && !current.file) return html`<${Recorder} />`;
+  const { source, file, step } = current;
+  const canImport = useFeature("import") && !source;
+  const isRestored = useRestored(current.id, wantsCamera);
+  const canReview = step === "editing" && file && source.recording;
+  if (isRestored && wantsCamera && (!source || step === "recording" || canReview)) return html`<${Recorder} />`;
+  if (!isRestored || step === "recording") return html`<div class="later"><${Spinner} /></div>`;
   return html`
     <div class="page upload">
       <header>
@@ -50,11 +74,12 @@ export function Upload({ id }) {
       </header>
       <${Suspension} />
       ${
-        current.step === "done"
+        step === "done"
           ? html`<${Done} video=${current.video} />`
           : html`
+          ${!source && html`<${QuotaWarning} />`}
           <div class="sheet">
-            ${current.file ? html`<${Preview} ...${current} />` : html`<${Chooser} stored=${current.stored} />`}
+            ${source ? html`<${Preview} key=${current.id} ...${current} />` : html`<${Chooser} />`}
             <${Form} ...${current} />
           </div>
         `
@@ -63,11 +88,25 @@ export function Upload({ id }) {
   `;
 }
 
+/** Opens a stored draft, and returns whether that is done. A reload returns to the draft `id`, if there are several. */
+function useRestored(id, wantsCamera) {
+  // A user who has just asked for the camera does not get the draft of another tab.
+  const [isRestored, setRestored] = useState(Boolean(id) || (wantsCamera && wasOpen));
+  useLayoutEffect(() => {
+    wasOpen = true;
+    if (!isRestored) restore(history.state?.draft).finally(() => setRestored(true));
+  }, []);
+  useLayoutEffect(() => {
+    if (id) history.replaceState({ ...history.state, draft: id }, "");
+  }, [id]);
+  return isRestored;
+}
+
 function useConversion() {
   return useStore(site)?.features.includes("conversion");
 }
 
-function Chooser({ stored }) {
+function Chooser() {
   const canConvert = useConversion();
   const [isOver, setOver] = useState(false);
   const drag = (isOver) => (event) => {
@@ -84,15 +123,11 @@ function Chooser({ stored }) {
         onDragOver=${drag(true)} onDragLeave=${drag(false)} onDrop=${drop}>
         <${FileInput} />
         <${Icon} name="film" />
-        <b>${t(stored ? "upload.continue" : "chooseVideo")}</b>
-        ${
-          stored
-            ? html`<small>${t("upload.continueHint", stored)}</small>`
-            : html`<span class="for-mouse">${t("dropVideo")}</span><small>${t(canConvert ? "videoKindsConverted" : "videoKinds")}</small>`
-        }
+        <b>${t("chooseVideo")}</b>
+        <span class="for-mouse">${t("dropVideo")}</span>
+        <small>${t(canConvert ? "videoKindsConverted" : "videoKinds")}</small>
       </label>
       <${RecordButton} />
-      ${stored && html`<button class="button small" onClick=${discard}>${t("upload.discard")}</button>`}
     </div>
   `;
 }
@@ -111,55 +146,28 @@ function chooseFirst([file]) {
 }
 
 function Preview(current) {
-  const { file, step, trim } = current;
+  const { file, source, step, trim } = current;
+  const url = useFileUrl(file);
   const [measured, setMeasured] = useState(null);
-  const timeline = useMemo(() => ({ origin: null }), [file]);
-  const measure = ({ target }) => {
-    // Chromium keeps the times of a file that does not begin at 0. Only a video that has not played shows that.
-    if (timeline.origin === null) {
-      timeline.origin = target.currentTime;
-      target.play().catch(() => {});
-    }
-    const { origin } = timeline;
-    // A browser's recording has no duration until its end has been read.
-    if (target.duration === Infinity) target.currentTime = 1e6;
-    else setMeasured({ file, preview: target, origin, durationMs: (target.duration - origin) * 1_000 });
-  };
-  const url = useMemo(() => URL.createObjectURL(file), [file]);
   const [isUnknown, setUnknown] = useState(false);
-  useEffect(() => () => URL.revokeObjectURL(url), [url]);
-  useEffect(() => setUnknown(false), [url]);
-  const canTrim = useConversion() && !isUnknown && measured?.file === file && measured.durationMs >= 500;
+  useLayoutEffect(() => setUnknown(false), [url]);
+  const canTrim = useConversion() && !isUnknown && measured?.preview.src === url && measured.durationMs >= 500;
   return html`
     <div class="preview picked">
       ${
-        isUnknown
+        isUnknown || !file
           ? html`<div class="no-picture" role="img" aria-label=${t("noPreview")}><${Icon} name="film" /></div>`
-          : html`<${PreviewVideo} src=${url} onError=${() => setUnknown(true)}
-            onDurationChange=${measure} onLoadedData=${({ target }) => setUnknown(target.videoWidth === 0)} />`
+          : html`<${PreviewVideo} key=${url} src=${url} onError=${() => setUnknown(true)}
+            onMeasured=${setMeasured} onLoadedData=${({ target }) => setUnknown(target.videoWidth === 0)} />`
       }
       <div class="details">
-        <b class="file">${file.name}</b>
+        ${
+          file && source.recording && step === "editing"
+            ? html`<a class="file" href="#/upload/record"><b>${t("record.review")}</b><${Icon} name="forward" /></a>`
+            : html`<b class="file">${source.name}</b>`
+        }
         <${Progress} ...${current} />
-        ${
-          step === "editing" &&
-          isRecorded(file) &&
-          html`
-          <div class="buttons">
-            <button class="button small" onClick=${() => confirmDiscard(discard)}>${t("record.discard")}</button>
-          </div>
-        `
-        }
-        ${
-          step === "editing" &&
-          !isRecorded(file) &&
-          html`
-          <div class="buttons">
-            <label class="button small"><${FileInput} />${t("otherVideo")}</label>
-            <button class="round" aria-label=${t("upload.remove")} onClick=${discard}><${Icon} name="trash" /></button>
-          </div>
-        `
-        }
+        ${step === "editing" && html`<${DraftButtons} source=${source} url=${url} />`}
       </div>
       ${
         canTrim &&
@@ -167,20 +175,52 @@ function Preview(current) {
         <${Trimmer} ...${measured} trim=${trim} disabled=${step !== "editing"} onChange=${(trim) => edit({ trim })} />
       `
       }
+      ${file && html`<${DraftState} ...${current} />`}
     </div>
   `;
 }
 
-function Progress({ file, step, sent, isMoving, isWaiting, failure }) {
-  const percent = Math.floor((100 * sent) / file.size) || 0;
-  const size = sizeOf(file.size);
+function DraftButtons({ source: { name, recording }, url }) {
+  const confirm = () =>
+    confirmFirst({
+      title: t("draft.confirmDiscard"),
+      text: t("cannotUndo"),
+      action: t("record.discard"),
+      run: discard,
+    });
+  return html`
+    <div class="buttons">
+      ${!recording && html`<label class="button small"><${FileInput} />${t("otherVideo")}</label>`}
+      ${url && html`<${SaveLink} url=${url} name=${name} isRound=${!recording} />`}
+      <button class="round" aria-label=${t("draft.discard")} title=${t("draft.discard")} onClick=${confirm}>
+        <${Icon} name="trash" />
+      </button>
+    </div>
+  `;
+}
+
+/** Says whether the file would survive the closing of the app. */
+function DraftState({ source, isKept }) {
+  const isTooLarge = source.size > useStore(site)?.max_upload_bytes;
+  if (isTooLarge) return null;
+  if (isKept === false)
+    return html`<div class="warning" role="status"><${Icon} name="warning" />${t("draft.notKept")}</div>`;
+  if (source.recording && !source.size)
+    return html`<div class="note"><${Icon} name="info" />${t("record.interrupted")}</div>`;
+  return html`<small>${t(isKept ? "draft.kept" : "draft.keeping")}</small>`;
+}
+
+function Progress({ file, source, step, sent, isMoving, isWaiting, failure }) {
+  const bytes = file?.size ?? source.size ?? sent;
+  const percent = Math.floor((100 * sent) / bytes) || 0;
+  const size = sizeOf(bytes);
   const part = t("upload.part", { sent: sizeOf(Math.max(sent, 1)), size });
   let state = [t("upload.paused", { percent }), part, "is-waiting"];
   if (isWaiting) state = [t("upload.waiting"), t("upload.waitingHint"), "is-waiting"];
   else if (step === "checking") state = [t("checking"), size];
   else if (isMoving || step === "sending") state = [t("sending", { percent }), part];
   else if (failure || sent === 0) return html`<small>${size}</small>`;
-  else if (sent === file.size) state = [t("upload.ready"), size, "is-ready"];
+  else if (sent === bytes) state = [t("upload.ready"), size, "is-ready"];
   const [text, detail, look = ""] = state;
   // Screen readers announce the state, but not each percent.
   const spoken = text.replace(/\s*\d+%/, "");
@@ -194,13 +234,16 @@ function Progress({ file, step, sent, isMoving, isWaiting, failure }) {
   `;
 }
 
-function Form({ file, title, access, step, failure }) {
+function Form({ source, title, access, step, failure }) {
   const isEditing = step === "editing";
   const limit = useStore(site)?.max_upload_bytes ?? Infinity;
-  const isTooLarge = file?.size > limit;
-  const isRejected = isTooLarge || failure?.code === NOT_A_VIDEO;
+  const isTooLarge = source?.size > limit;
+  const isRejected = isTooLarge || failure?.code === NOT_A_VIDEO || failure?.text === FILE_MISSING;
+  const isInDoubt = failure?.text === MAYBE_POSTED;
+  const action = access.publish_at ? "schedule" : "publish";
   // Without this field, the server applies the account's default.
   const audience = useMe().me?.privacy?.default_audience;
+  const titleField = useLimit(title.trim(), TITLE_MAX);
   const submit = async (event) => {
     event.preventDefault();
     await publish({ ...habits.value, ...(audience && { audience }) });
@@ -208,9 +251,7 @@ function Form({ file, title, access, step, failure }) {
     const { language, automatic_captions } = { ...habits.value, ...access };
     habits.value = { language, automatic_captions };
   };
-  const problem = isTooLarge
-    ? t("videoTooLarge", { size: sizeOf(limit) })
-    : failure && (failure.isUnreadable ? t("upload.unreadable") : explain(failure, "uploads"));
+  const problem = isTooLarge ? t("videoTooLarge", { size: sizeOf(limit) }) : failure && describe(failure, source);
   const change = (field) => edit({ access: { ...access, ...field } });
   const fold = (fields) => html`
     <${MoreOptions} access=${access}>
@@ -221,18 +262,20 @@ function Form({ file, title, access, step, failure }) {
   return html`
     <form onSubmit=${submit}>
       <label>${t("title")} <small>${Array.from(title).length} / ${TITLE_MAX}</small>
-        <${CompletingArea} aria-label=${t("title")} rows="2" maxlength=${TITLE_MAX} required placeholder=${t("titleHint")}
+        <${CompletingArea} aria-label=${t("title")} rows="2" ref=${titleField} required placeholder=${t("titleHint")}
           value=${title} readonly=${!isEditing}
           onInput=${(event) => edit({ title: event.target.value.replace(/\n/g, " ") })} />
       </label>
+      <${Excess} text=${title.trim()} max=${TITLE_MAX} />
       <${DescriptionField} value=${access.description} disabled=${!isEditing} onChange=${change} />
       <${AccessFields} access=${{ ...accessOf({ audience: audience ?? "public" }), ...access }} disabled=${!isEditing}
         canSchedule onChange=${change} wrap=${fold} />
       <div class="dock">
         ${problem && html`<p class="problem" role="alert">${problem}</p>`}
+        ${isInDoubt && html`<a class="button" href="#/videos">${t("own")}</a>`}
         ${
           isEditing
-            ? html`<button class="button main" disabled=${!file || isRejected}>${t(access.publish_at ? "schedule" : "publish")}</button>`
+            ? html`<button class="button main" disabled=${!source || isRejected}>${t(isInDoubt ? "draft.postAgain" : action)}</button>`
             : html`
             <div class="posting">
               <p role="status">${t(step === "checking" ? "upload.posting" : "upload.willPost")}</p>
@@ -243,6 +286,11 @@ function Form({ file, title, access, step, failure }) {
       </div>
     </form>
   `;
+}
+
+function describe(failure, source) {
+  if (failure.text === FILE_MISSING) return t(source.recording ? "draft.missingRecording" : FILE_MISSING, source);
+  return failure.isUnreadable ? t("upload.unreadable") : explain(failure, "uploads");
 }
 
 /** The rare fields. They unfold if a draft has set one, and for an invalid one, which could not get the focus otherwise. */
@@ -312,8 +360,8 @@ function PreviewVideo(props) {
   // A change would replace the element, which the trimmer uses.
   const [isWide] = useState(matchMedia("(min-width: 48rem)").matches);
   const [action, setAction] = useState("play");
-  const video = html`<video muted loop playsinline controls=${isWide} ...${props}
-    onPlay=${() => setAction("pause")} onPause=${() => setAction("play")}></video>`;
+  const video = html`<${FileVideo} muted controls=${isWide} ...${props}
+    onPlay=${() => setAction("pause")} onPause=${() => setAction("play")} />`;
   const toggle = ({ currentTarget }) => currentTarget.firstChild[action]();
   return isWide ? video : html`<button type="button" aria-label=${t(action)} onClick=${toggle}>${video}</button>`;
 }

@@ -133,6 +133,22 @@ class AbortController {
   }
 }
 
+class XMLHttpRequest {
+  status = 0;
+  upload = {};
+  #headers = {};
+  #controller = new AbortController();
+  open = (method, url) => Object.assign(this, { method, url });
+  setRequestHeader = (name, value) => Object.assign(this.#headers, { [name]: value });
+  getResponseHeader = () => null;
+  abort = () => this.#controller.abort();
+  async send(body) {
+    const options = { method: this.method, headers: this.#headers, body, signal: this.#controller.signal };
+    const { status, headers, json } = await fetch(this.url, options).catch(() => reply(0));
+    Object.assign(this, { status, response: await json(), getResponseHeader: headers.get }).onloadend();
+  }
+}
+
 function addTimer(run, ms, interval) {
   const timer = { run, at: now + ms, interval };
   timers.add(timer);
@@ -149,6 +165,7 @@ const META = {
 const globals = {
   AbortController,
   AbortSignal,
+  XMLHttpRequest,
   fetch,
   window: globalThis,
   crypto: { getRandomValues: (numbers) => numbers.map(() => Math.random() * 256) },

@@ -94,22 +94,6 @@ test("a busy node is not asked before its Retry-After", async () => {
   assert.equal(requests[3].at - requests[0].at, 4_000);
 });
 
-globalThis.XMLHttpRequest = class {
-  status = 0;
-  upload = {};
-  #headers = {};
-  #controller = new AbortController();
-  open = (method, url) => Object.assign(this, { method, url });
-  setRequestHeader = (name, value) => Object.assign(this.#headers, { [name]: value });
-  getResponseHeader = () => null;
-  abort = () => this.#controller.abort();
-  async send(body) {
-    const options = { method: this.method, headers: this.#headers, body, signal: this.#controller.signal };
-    const { status, headers, json } = await fetch(this.url, options).catch(() => reply(0));
-    Object.assign(this, { status, response: await json(), getResponseHeader: headers.get }).onloadend();
-  }
-};
-
 const SIZE = 20 << 20;
 const TUS = { "Tus-Resumable": "1.0.0" };
 

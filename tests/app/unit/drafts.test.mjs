@@ -1,0 +1,169 @@
+// Drafts in a browser that refuses IndexedDB, and the repair of an interrupted recording.
+import { strict as assert } from "node:assert";
+import { test } from "node:test";
+
+import { elapse, load, reply, serve, silence, within } from "./browser.mjs";
+
+const app = await load("lib/account", "lib/store", "lib/uploads", "lib/webm");
+const TUS = { "Tus-Resumable": "1.0.0" };
+const FILE = new File(["a video"], "a.mp4");
+const draftNames = () => app.storedNames().filter((name) => name.startsWith("draft."));
+
+/** The uploads and the posts of a site. Requests with the method `silent` are applied, but get no response. */
+class Site {
+  uploads = new Map();
+  posts = [];
+  silent = null;
+  #created = 0;
+
+  constructor() {
+    serve((request) => {
+      const response = this.#handle(request);
+      return request.method === this.silent ? silence() : response;
+    });
+  }
+
+  #handle({ method, path, body }) {
+    if (path === "healthz") return reply(200);
+    if (path === "videos") return this.#post(JSON.parse(body));
+    if (method === "POST") {
+      this.uploads.set(`${++this.#created}`, { offset: 0 });
+      return reply(201, null, { Location: `uploads/${this.#created}` });
+    }
+    const id = path.split("/").pop();
+    const upload = this.uploads.get(id);
+    if (!upload || upload.video) return reply(404, null, TUS);
+    if (method === "DELETE") this.uploads.delete(id);
+    upload.offset += body?.byteLength ?? 0;
+    return reply(204, null, { "Upload-Offset": upload.offset });
+  }
+
+  #post(fields) {
+    const upload = this.uploads.get(fields.upload_id);
+    if (!upload) return reply(404, { code: 3093 });
+    upload.video ??= { id: `${this.posts.push(fields)}`, share_url: "http://a/v/1" };
+    return reply(201, upload.video);
+  }
+}
+
+/** Reading a file takes real turns of the event loop. */
+async function until(isReached) {
+  for (let turns = 0; !isReached(app.upload.value); turns++) {
+    assert.ok(turns < 10_000, `waited in vain for ${isReached}`);
+    await elapse(0);
+  }
+}
+
+/** Runs `body` with a new site, and a draft whose upload is complete. */
+function scene(name, body) {
+  test(name, async ({ mock }) => {
+    mock.method(console, "warn", () => {});
+    app.account.value = { id: "1", token: name };
+    const site = new Site();
+    app.choose(FILE);
+    app.edit({ title: "Dunes", access: { audience: "private" }, trim: { trim_end_ms: 900 } });
+    await until(({ sent, isMoving }) => sent === FILE.size && !isMoving);
+    await body(site);
+  });
+}
+
+async function reload() {
+  app.resetUpload();
+  await within(0, app.restore());
+}
+
+async function postWithoutResponse(site) {
+  site.silent = "POST";
+  app.publish({});
+  await until(() => site.posts.length === 1);
+  app.cancel();
+  site.silent = null;
+}
+
+scene("a complete upload is posted without its file, and its draft is deleted", async (site) => {
+  assert.equal(app.upload.value.isKept, false);
+  await reload();
+  await within(0, app.publish({}));
+  assert.deepEqual(site.posts, [{ title: "Dunes", audience: "private", trim_end_ms: 900, upload_id: "1" }]);
+  assert.deepEqual(draftNames(), []);
+});
+
+scene("an incomplete upload continues when its file is chosen again, under any name", async (site) => {
+  site.uploads.get("1").offset = 3;
+  await reload();
+  assert.equal(app.upload.value.failure.text, app.FILE_MISSING);
+  app.choose(new File([FILE], "other.mp4"));
+  await app.publish({});
+  assert.deepEqual(site.posts, [{ title: "Dunes", audience: "private", trim_end_ms: 900, upload_id: "1" }]);
+});
+
+scene("an upload that expires in the open form is sent again", async (site) => {
+  site.uploads.clear();
+  await app.publish({});
+  assert.equal(site.posts[0].upload_id, "2");
+});
+
+scene("after a lost response, a reload finds the video", async (site) => {
+  await postWithoutResponse(site);
+  await reload();
+  assert.deepEqual([app.upload.value.step, site.posts.length, draftNames()], ["done", 1, []]);
+});
+
+scene("a reload does not publish what the cluster never got", async (site) => {
+  await postWithoutResponse(site);
+  site.posts = [];
+  site.uploads.get("1").video = null;
+  await reload();
+  assert.deepEqual([app.upload.value.step, site.posts], ["editing", []]);
+});
+
+scene("after a lost response and the upload's expiry, only the user can post again", async (site) => {
+  await postWithoutResponse(site);
+  site.uploads.clear();
+  await app.publish({});
+  assert.equal(site.posts.length, 1);
+  assert.equal(app.upload.value.failure.text, app.MAYBE_POSTED);
+  await app.publish({});
+  assert.equal(site.posts.length, 2);
+});
+
+scene("a tab posts the upload that another tab has made for the same draft", async (site) => {
+  const [name] = draftNames();
+  const draft = app.readStored(name);
+  site.uploads.set("9", { offset: FILE.size });
+  app.keep(name, { ...draft, stored: { ...draft.stored, id: "9" } });
+  dispatchEvent(Object.assign(new Event("storage"), { key: `yin.${name}` }));
+  await app.publish({});
+  assert.equal(site.posts[0].upload_id, "9");
+});
+
+scene("another tab's video leaves the draft alone, and discarding deletes only its own", async (site) => {
+  const before = draftNames();
+  app.resetUpload();
+  app.choose(new File(["another video"], "b.mp4"));
+  await until(({ stored }) => stored);
+  await within(0, app.discard());
+  assert.deepEqual([draftNames(), [...site.uploads.keys()]], [before, ["1"]]);
+});
+
+scene("a draft of release 0.12.0 can be posted", async (site) => {
+  app.keep(draftNames()[0], null);
+  app.keep("draft.title.1", "Old");
+  app.keep("draft.trim.1", { file: "7 a.mp4", trim: { trim_start_ms: 5 } });
+  app.keep("draft.upload.1", { id: "1", fingerprint: "7-123", name: "a.mp4" });
+  await reload();
+  await within(0, app.publish({}));
+  assert.deepEqual([site.posts, draftNames()], [[{ title: "Old", trim_start_ms: 5, upload_id: "1" }], []]);
+});
+
+test("a recording that is cut at any byte ends with its last complete frame", async () => {
+  const unknownSize = "01ffffffffffffff";
+  const cluster = `1f43b675${unknownSize}e78100`;
+  const frames = [`1a45dfa38018538067${unknownSize}${cluster}a382a3a3`, "a34003000000", `${cluster}a083a18100`];
+  const bytes = Buffer.from(frames.join(""), "hex");
+  const ends = frames.map((_, last) => frames.slice(0, last + 1).join("").length / 2);
+  for (let size = 0; size <= bytes.length; size++) {
+    const expected = ends.findLast((end) => end <= size) ?? 0;
+    assert.equal(await app.completeSizeOf(new Blob([bytes.subarray(0, size)])), expected, `${size} bytes`);
+  }
+});
