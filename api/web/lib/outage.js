@@ -36,12 +36,13 @@ async function check() {
   const node = currentNode.value;
   const state = await probe(node);
   if (state === "current") recover();
-  else if (node === currentNode.value && (state === "lagging" || isInDoubt || isCutOff.value)) await leave(node);
+  else if (node === currentNode.value && (state === "lagging" || isInDoubt || isCutOff.value)) await leave(node, state);
   [isChecking, checkedAt] = [false, performance.now()];
   if (isCutOff.value || isInDoubt) timer = setTimeout(check, RECHECK_MS);
 }
 
-async function leave(node) {
+/** Moves from `node`, whose probe found `state`, to one that is current, or else to one that at least responds. */
+async function leave(node, state) {
   const others = nodes.filter((it) => it !== node);
   while (others.length > CANDIDATES) others.splice(Math.floor(Math.random() * others.length), 1);
   const stay = () => {
@@ -49,7 +50,11 @@ async function leave(node) {
     interrupt();
   };
   const grace = setTimeout(stay, GRACE_MS);
-  const working = others.map(async (it) => ((await probe(it)) === "current" ? it : Promise.reject()));
+  const working = others.map(async (other) => {
+    const otherState = await probe(other);
+    if (otherState === "lagging" && state === "unreachable" && currentNode.value === node) currentNode.value = other;
+    return otherState === "current" ? other : Promise.reject();
+  });
   const found = await Promise.any(working).catch(() => null);
   clearTimeout(grace);
   if (!found) return stay();
@@ -88,4 +93,5 @@ function onLaggingResponse() {
 }
 
 laggingResponses.subscribe(onLaggingResponse);
+// lib/site.js can run, and get its response, before this module does. For a guest, that response is the only one.
 if (laggingResponses.value > 0) onLaggingResponse();

@@ -51,6 +51,15 @@ export async function within(ms, promise) {
   return promise;
 }
 
+/** Returns a function that picks an element of an array. Its choices depend only on `seed`. */
+export function picker(seed) {
+  let state = Math.imul(seed, 2_654_435_761) >>> 1;
+  return (choices) => {
+    state = (state * 48_271) % 2_147_483_647;
+    return choices[state % choices.length];
+  };
+}
+
 export const delay = (ms, value) => new Promise((resolve) => setTimeout(resolve, ms, value));
 export const silence = () => new Promise(() => {});
 export const refusal = () => Promise.reject(new TypeError("connection refused"));

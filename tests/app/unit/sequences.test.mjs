@@ -2,7 +2,7 @@
 // YIN_WEB_SEED=N runs the 1,000 sequences from N on.
 import { strict as assert } from "node:assert";
 
-import { delay, elapse, load, refusal, reply, serve, within } from "./browser.mjs";
+import { delay, elapse, load, picker, refusal, reply, serve, within } from "./browser.mjs";
 import { Site, USERS, VIDEOS } from "./site.mjs";
 
 const app = await load(
@@ -27,11 +27,7 @@ for (let seed = first; seed < first + 1_000; seed++) {
 }
 
 async function run(seed) {
-  let state = Math.imul(seed, 2_654_435_761) >>> 1;
-  const pick = (choices) => {
-    state = (state * 48_271) % 2_147_483_647;
-    return choices[state % choices.length];
-  };
+  const pick = picker(seed);
   const site = new Site();
   serve(site.handle);
   // The previous sequence's account leaves.

@@ -73,7 +73,7 @@ export class Site {
 
   #read({ path, query }) {
     const [, kind, id] = path.match(/^(user|video)s\/(\d+)$/) ?? [];
-    if (path === "site") return reply(200, {});
+    if (path === "site" || path === "healthz") return reply(200, {});
     if (kind) return reply(200, this[kind](id));
     const rest = this.list(path).filter(({ id }) => id < Number(query.get("cursor") ?? Infinity));
     return reply(200, { items: rest.slice(0, PAGE), next_cursor: rest[PAGE] && rest[PAGE - 1].id });
