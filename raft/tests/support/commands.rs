@@ -68,11 +68,7 @@ pub(crate) fn user_of(reply: &Reply) -> UserId {
 
 /// Sends one message. Applied twice, it would be there twice.
 pub(crate) fn send_message(to: UserId, text: &str) -> Operation {
-    Operation::SendMessage(SendMessage {
-        to,
-        text: text.to_owned(),
-        video: None,
-    })
+    Operation::SendMessage(SendMessage::text(to, text.to_owned()))
 }
 
 /// Returns all messages from `from` to `to`, in order.

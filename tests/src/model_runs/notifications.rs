@@ -17,11 +17,7 @@ pub(super) fn operation(rng: &mut Rng, to: UserId, video: VideoId) -> Operation 
     let kind = [Kind::Like, Kind::Comment, Kind::Follow][rng.index(3)];
     let kinds = vec![(kind, rng.in_thousand(700))];
     let up_to = Some(rng.below(200));
-    let message = SendMessage {
-        to,
-        text: String::new(),
-        video: None,
-    };
+    let message = SendMessage::text(to, String::new());
     match rng.below(3) {
         0 => ReadNotifications { up_to }.into(),
         1 => SetNotifications { kinds }.into(),

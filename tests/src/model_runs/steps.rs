@@ -253,11 +253,9 @@ impl Steps {
             54..60 => comment(rng, oracle).into(),
             60..74 => Operation::Follow(Follow { user }),
             74..80 => Operation::Unfollow(Unfollow { user }),
-            80..91 => Operation::SendMessage(SendMessage {
-                to: user,
-                text: format!("{}", rng.below(1000)),
-                video: None,
-            }),
+            80..91 => {
+                Operation::SendMessage(SendMessage::text(user, format!("{}", rng.below(1000))))
+            }
             91 => Operation::RetireBlob(RetireBlob {
                 key: self.blob(rng).key,
             }),

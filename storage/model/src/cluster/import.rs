@@ -192,11 +192,7 @@ fn take(
             let key = OldNoun::Message.key(it.old);
             let to = user_of(tx, it.to)?;
             let text = it.text;
-            let message = SendMessage {
-                to,
-                text,
-                video: None,
-            };
+            let message = SendMessage::text(to, text);
             create(tx, &key, it.from, it.created.min(stamp), |tx| {
                 message.apply(tx)
             })

@@ -284,6 +284,16 @@ pub(crate) fn find(
 }
 
 impl SendMessage {
+    /// Returns the command for a message that has only a text.
+    #[must_use]
+    pub fn text(to: UserId, text: String) -> Self {
+        Self {
+            to,
+            text,
+            video: None,
+        }
+    }
+
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let Some(id) = self.video else {
             return self.send(tx, None);

@@ -50,8 +50,7 @@ fn world() -> World {
             for text in ["one", "two"] {
                 let to = *user;
                 let text = text.to_owned();
-                let video = None;
-                world.run(name, SendMessage { to, text, video }.into());
+                world.run(name, SendMessage::text(to, text).into());
             }
         }
         for video in &videos {

@@ -141,18 +141,8 @@ impl Fixture {
                 Like { video }.into(),
                 Unlike { video }.into(),
                 Like { video }.into(),
-                SendMessage {
-                    to: user,
-                    text: name.to_owned(),
-                    video: None,
-                }
-                .into(),
-                SendMessage {
-                    to: user,
-                    text: name.to_owned(),
-                    video: None,
-                }
-                .into(),
+                SendMessage::text(user, name.to_owned()).into(),
+                SendMessage::text(user, name.to_owned()).into(),
             ] {
                 self.run(name, operation);
             }
@@ -317,12 +307,7 @@ fn racing(user: UserId, video: VideoId) -> [Operation; 10] {
         ChooseCover { video, time_ms: 0 }.into(),
         Follow { user }.into(),
         SetBlock { user, is_on: true }.into(),
-        SendMessage {
-            to: user,
-            text: text(),
-            video: None,
-        }
-        .into(),
+        SendMessage::text(user, text()).into(),
         IssueResetCode {
             user,
             code: CODE,

@@ -74,7 +74,7 @@ proptest! {
             world.now = now;
             let (from, to) = if is_alice { ("alice", bob) } else { ("bob", alice) };
             let text = format!("{number}");
-            let send = message::SendMessage { to, text: text.clone(), video: None };
+            let send = message::SendMessage::text(to, text.clone());
             world.run(from, Operation::SendMessage(send));
             sent.push((is_alice, text));
         }

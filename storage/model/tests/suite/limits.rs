@@ -94,15 +94,7 @@ fn a_read_mark_in_a_long_backlog_advances_in_bounded_steps() {
     world.run("", level::raise(level::LATEST));
     let to = world.register("alice");
     let peer = world.register("bob");
-    let send = |_| match world.run(
-        "bob",
-        SendMessage {
-            to,
-            text: "m".to_owned(),
-            video: None,
-        }
-        .into(),
-    ) {
+    let send = |_| match world.run("bob", SendMessage::text(to, "m".to_owned()).into()) {
         Reply::Sent { message, .. } => message,
         other => panic!("{other:?}"),
     };

@@ -29,9 +29,7 @@ pub(crate) fn operation(
 /// Alice deletes a message to `to`, and declines their conversation.
 pub(crate) fn add_data(world: &mut World, to: UserId) {
     let text = "deleted".to_owned();
-    let video = None;
-    let Reply::Sent { message, .. } = world.run("alice", SendMessage { to, text, video }.into())
-    else {
+    let Reply::Sent { message, .. } = world.run("alice", SendMessage::text(to, text).into()) else {
         panic!("the message was not sent");
     };
     for operation in operations(to, message, false) {
@@ -45,15 +43,9 @@ fn a_restore_deletes_a_message_again() {
     world.run("", level::raise(level::LATEST));
     let alice = world.register("alice");
     let to = world.register("bob");
-    let Reply::Sent { message, .. } = world.run(
-        "alice",
-        SendMessage {
-            to,
-            text: "secret".to_owned(),
-            video: None,
-        }
-        .into(),
-    ) else {
+    let Reply::Sent { message, .. } =
+        world.run("alice", SendMessage::text(to, "secret".to_owned()).into())
+    else {
         panic!("the message was not sent");
     };
     let mut restored = world.memory.clone();

@@ -24,11 +24,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     let to = UserId(1025);
     let video = VideoId(2049);
     let text = "m".to_owned();
-    let message = SendMessage {
-        to,
-        text,
-        video: None,
-    };
+    let message = SendMessage::text(to, text);
     let kinds = vec![(Kind::Upload, false)];
     vec![
         ReadNotifications { up_to: Some(300) }.into(),
@@ -48,11 +44,7 @@ pub(crate) fn operation(word: &str, args: &Args, to: UserId, video: VideoId) -> 
     let kinds = kinds.collect();
     let up_to = args.number("up_to");
     let text = args.words.get(1).cloned().unwrap_or_default();
-    let message = SendMessage {
-        to,
-        text,
-        video: None,
-    };
+    let message = SendMessage::text(to, text);
     Some(match word {
         "read_notifications" => ReadNotifications { up_to }.into(),
         "set_notifications" => SetNotifications { kinds }.into(),
@@ -208,15 +200,7 @@ fn messages_since_an_id_come_from_a_bounded_number_of_conversations() {
     for number in 0..=conversation::CONVERSATIONS_MAX {
         let text = format!("fan{number}");
         world.register(&text);
-        world.run(
-            &text.clone(),
-            SendMessage {
-                to,
-                text,
-                video: None,
-            }
-            .into(),
-        );
+        world.run(&text.clone(), SendMessage::text(to, text).into());
     }
     let since = |world: &World, id, limit| {
         conversation::messages_since(&world.memory, to, MessageId(id), limit).unwrap()
@@ -229,15 +213,7 @@ fn messages_since_an_id_come_from_a_bounded_number_of_conversations() {
     assert!(texts.eq(["fan1", "fan2"]));
     for _ in 0..conversation::BACKLOG_MAX {
         let text = "more".to_owned();
-        world.run(
-            "fan1",
-            SendMessage {
-                to,
-                text,
-                video: None,
-            }
-            .into(),
-        );
+        world.run("fan1", SendMessage::text(to, text).into());
     }
     assert!(since(&world, 2047, 2).is_some() && since(&world, 2047, 999).is_none());
 }

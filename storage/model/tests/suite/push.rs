@@ -142,12 +142,7 @@ fn two_users() -> (World, UserId, UserId) {
 
 fn message(to: UserId, text: &str) -> Operation {
     let text = text.to_owned();
-    SendMessage {
-        to,
-        text,
-        video: None,
-    }
-    .into()
+    SendMessage::text(to, text).into()
 }
 
 fn subscription(endpoint: &str) -> Subscription {

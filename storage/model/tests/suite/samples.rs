@@ -415,11 +415,7 @@ fn operations_of_users() -> Vec<Operation> {
         Operation::DeleteComment(DeleteComment { video, comment }),
         Operation::Follow(Follow { user }),
         Operation::Unfollow(Unfollow { user }),
-        Operation::SendMessage(SendMessage {
-            to: user,
-            text: "m".to_owned(),
-            video: None,
-        }),
+        Operation::SendMessage(SendMessage::text(user, "m".to_owned())),
     ]
 }
 

@@ -193,11 +193,10 @@ fn happening(
             video: world.videos[rng.index(plan.videos)],
             text: format!("comment number {count}, as long as most of them are"),
         }),
-        Kind::Message => Operation::SendMessage(SendMessage {
-            to: world.users[plan.peer(user, step)],
-            text: format!("message number {count}, as long as most of them are"),
-            video: None,
-        }),
+        Kind::Message => Operation::SendMessage(SendMessage::text(
+            world.users[plan.peer(user, step)],
+            format!("message number {count}, as long as most of them are"),
+        )),
     };
     (user, operation)
 }

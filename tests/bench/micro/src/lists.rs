@@ -119,15 +119,7 @@ fn add_entries(filler: &mut Filler, users: impl Iterator<Item = usize> + Clone) 
             }
             .into(),
         )?;
-        filler.push(
-            Some(token(user)),
-            SendMessage {
-                to: owner,
-                text: text(),
-                video: None,
-            }
-            .into(),
-        )?;
+        filler.push(Some(token(user)), SendMessage::text(owner, text()).into())?;
     }
     filler.flush()?;
     Ok(world)

@@ -31,7 +31,7 @@ impl History {
         let author = self.index(target.user);
         match (rng.below(8), target.subject, sent) {
             (0..3, ..) => (anybody, AddComment { video: self.videos[rng.index(3)], text }.into()),
-            (3..5, ..) => (anybody, SendMessage { to: self.users[rng.index(4)], text, video: None }.into()),
+            (3..5, ..) => (anybody, SendMessage::text(self.users[rng.index(4)], text).into()),
             (5, Subject::Comment(video, comment), _) => (author, DeleteComment { video, comment }.into()),
             (_, Subject::Comment(video, comment), _) => (author, EditComment { video, comment, text }.into()),
             (_, Subject::Message(_, message), &Some((to, _))) => (author, DeleteMessage { to, message }.into()),

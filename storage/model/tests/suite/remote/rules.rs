@@ -268,12 +268,7 @@ fn a_remote_account_is_no_member() {
     let namesake = site.world.register(ANN);
     for operation in [
         relation::Follow { user }.into(),
-        SendMessage {
-            to: user,
-            text: "m".to_owned(),
-            video: None,
-        }
-        .into(),
+        SendMessage::text(user, "m".to_owned()).into(),
         IssueResetCode {
             user,
             code: CodeHash([1; 32]),

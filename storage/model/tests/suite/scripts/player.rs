@@ -245,11 +245,7 @@ impl Player {
             }
             "follow" => Operation::Follow(Follow { user: user() }),
             "unfollow" => Operation::Unfollow(Unfollow { user: user() }),
-            "send_message" => Operation::SendMessage(SendMessage {
-                to: user(),
-                text: text(1),
-                video: None,
-            }),
+            "send_message" => Operation::SendMessage(SendMessage::text(user(), text(1))),
             "retire_blob" => Operation::RetireBlob(RetireBlob { key: text(0) }),
             "sweep" => {
                 let limit = args.number("limit").unwrap_or(100);
