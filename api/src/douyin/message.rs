@@ -26,7 +26,8 @@ pub(crate) async fn action(call: DouyinCall) -> HandlerResult {
     if !call.params.is_first_action()? {
         return Err(ApiError::new(Code::ActionUnknown, "action_type must be 1"));
     }
-    service::message::send(&call, caller, to, call.params.input("content")?, None).await?;
+    let text = call.params.input("content")?;
+    service::message::send(&call, caller, to, text, None, false).await?;
     respond(&NoFields {})
 }
 

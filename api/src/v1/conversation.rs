@@ -86,6 +86,10 @@ struct MessagePage {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>, nullable = false)]
     peer_read_up_to: Option<Id>,
+    /// You have read the messages up to this id. Absent if none are read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, nullable = false)]
+    read_up_to: Option<Id>,
 }
 
 page!(ConversationPage of Conversation);
@@ -103,6 +107,9 @@ struct NewMessage {
     /// For an unlisted video: the `key` in its `share_url`. The recipient gets it too.
     #[schema(nullable = false)]
     key: Option<String>,
+    /// If true, sending does not mark the conversation as read. Omit it unless the site has the feature `keep_unread`.
+    #[schema(nullable = false)]
+    keep_unread: Option<bool>,
 }
 
 /// How far you have read a conversation.
@@ -198,6 +205,7 @@ pub(super) async fn list_messages(call: V1Call) -> HandlerResult {
         folder: FOLDERS.name(conversation::folder(&reader.view, caller.user, peer)?),
         items: items.collect::<Result<_, _>>()?,
         peer_read_up_to: conversation::read_by(&reader.view, caller.user, peer)?.map(|it| Id(it.0)),
+        read_up_to: conversation::read_mark(&reader.view, caller.user, peer)?.map(|it| Id(it.0)),
     }))
 }
 
@@ -216,7 +224,8 @@ pub(super) async fn send_message(call: V1Call) -> HandlerResult {
     let text = new.text.or(video.map(|_| String::new()));
     let text = text.ok_or_else(|| ApiError::missing("text"))?;
     let text = Input::new("text", &text);
-    let written = service::message::send(&call, caller, peer, text, video).await?;
+    let keeps_unread = new.keep_unread.unwrap_or_default();
+    let written = service::message::send(&call, caller, peer, text, video, keeps_unread).await?;
     let Reply::Sent { message: id, .. } = written.reply else {
         return Err(call.unexpected(&written.reply));
     };

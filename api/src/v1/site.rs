@@ -13,6 +13,7 @@ use crate::federation::urls::Urls;
 use crate::service::identity::Identity;
 use crate::service::user::PASSWORD_CHARACTERS_MIN;
 use crate::v1::call::{V1Call, ok};
+use crate::v1::scalar::Time;
 
 /// The features, each with the feature level that it needs.
 const FEATURES: &[(&str, u32)] = &[
@@ -29,6 +30,7 @@ const FEATURES: &[(&str, u32)] = &[
     ("federation_search", level::V0_13),
     ("friends", level::V0_12),
     ("import", level::V0_11),
+    ("keep_unread", level::V0_13),
     ("language", level::V0_11),
     ("login_methods", level::V0_10),
     ("moderation", level::UNSET),
@@ -98,8 +100,8 @@ struct Site {
     min_password_length: u64,
     /// The available features. Known values: `accounts`, `admin`, `automatic_captions`, `bars`, `captions`, `conversations`,
     /// `conversion`, `deletion`, `discovery`, `email`, `everyday` (bookmarks, reposts, muted words, statistics, message
-    /// requests, and changes to comments and messages), `federation`, `federation_search`, `friends`, `import`, `language`,
-    /// `login_methods`, `moderation`,
+    /// requests, and changes to comments and messages), `federation`, `federation_search`, `friends`, `import`,
+    /// `keep_unread`, `language`, `login_methods`, `moderation`,
     /// `notifications`, `privacy`, `push`, `reach`, `reauthentication`, `replies`, `resumable_uploads`, `scheduling`,
     /// `search`, `transcoding`, `video_editing`.
     /// During a rolling upgrade, new features are missing, and using them fails with `upgrade_in_progress`.
@@ -127,6 +129,10 @@ struct Quotas {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     conversations_per_day: Option<u64>,
+    /// Uploads, comments, mentions, follows, reposts and message requests in an account's first three days.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    new_account_actions_per_day: Option<u64>,
 }
 
 /// How much of each quota the caller has used. Daily actions are counted only while the site limits them.
@@ -137,6 +143,11 @@ struct Usage {
     imports_per_day: u64,
     comments_per_day: u64,
     conversations_per_day: u64,
+    new_account_actions_per_day: u64,
+    /// When `new_account_actions_per_day` stops applying to you. Absent if it does not apply.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, format = DateTime, nullable = false)]
+    new_account_until: Option<Time>,
 }
 
 /// Get your usage of the site's quotas
@@ -145,15 +156,22 @@ pub(super) async fn get_usage(call: V1Call) -> HandlerResult {
     let (reader, caller) = call.read_as_caller().await?;
     let now = call.now(&reader.view)?;
     let DailyUse {
-        counts, imports, ..
+        counts,
+        imports,
+        new_account_actions,
+        ..
     } = quota::today(&reader.view, caller.user, now)?;
     let reserved = model::video::upload::reserved_bytes(&reader.view, caller.user, now)?;
+    let new_limit = site::limit(&reader.view, &site::NEW_ACCOUNT_ACTIONS)?;
+    let new_until = quota::new_until(&reader.view, caller.user, now)?;
     Ok(ok(&Usage {
         stored_bytes: quota::stored_bytes(&reader.view, caller.user)? + reserved,
         uploads_per_day: counts[Daily::Uploads as usize],
         imports_per_day: imports,
         comments_per_day: counts[Daily::Comments as usize],
         conversations_per_day: counts[Daily::Conversations as usize],
+        new_account_actions_per_day: new_account_actions,
+        new_account_until: new_limit.and(new_until).map(Time),
     }))
 }
 
@@ -194,6 +212,7 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
             imports_per_day: site::limit(&view, &site::IMPORTS)?,
             comments_per_day: site::limit(&view, &site::COMMENTS)?,
             conversations_per_day: site::limit(&view, &site::CONVERSATIONS)?,
+            new_account_actions_per_day: site::limit(&view, &site::NEW_ACCOUNT_ACTIONS)?,
         },
         federation_domain: federation.as_ref().map(|it| it.authority().to_owned()),
         push_public_key: Some(super::push::public_key(&call, &view)?),

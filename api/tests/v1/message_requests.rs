@@ -1,8 +1,14 @@
-//! Message requests, and the deletion of messages.
+//! Message requests, answers, and the deletion of messages.
+use std::sync::Arc;
+
+use model::engine::level;
 use model::privacy::visibility::Role;
+use raft::clock::SystemClock;
 use serde_json::json;
 
-use super::{id, start};
+use super::site::set;
+use super::{Api, id, start};
+use crate::support::node::{Cluster, options};
 
 #[tokio::test]
 async fn a_strangers_message_waits_as_a_request_and_can_be_deleted() {
@@ -65,4 +71,73 @@ async fn a_strangers_message_waits_as_a_request_and_can_be_deleted() {
     let mia = guest.register_as(&cluster, "mia", Role::Moderator).await;
     assert_eq!(mia.queue("reports").await[0]["copied_text"], "secret");
     assert!(!filed.to_string().contains("secret"));
+}
+
+#[tokio::test]
+async fn an_answer_moves_the_read_mark_unless_it_opts_out() {
+    let cluster = Cluster::start(1, options(), level::V0_12, Arc::new(SystemClock), None).await;
+    cluster.propose(level::raise(level::V0_12)).await;
+    let guest = Api::new(cluster.client());
+    let anna = guest.register("anna").await;
+    let bert = guest.register("bert").await;
+    let to_anna = format!("POST /conversations/{}/messages", anna.id());
+    let first = bert.send(&to_anna, json!({"text": "one"})).await.is(201);
+    bert.send(&to_anna, json!({"text": "two"})).await.is(201);
+    let chat = format!("/conversations/{}/messages", bert.id());
+    let answer = async |key: &str, body| {
+        let request = anna
+            .request(&format!("POST {chat}"))
+            .header("Idempotency-Key", key);
+        anna.client.send(request.json(&body)).await.is(201)
+    };
+    let queued = json!({"text": "queued", "keep_unread": true});
+    let sent = answer("a", queued.clone()).await;
+    cluster.propose(level::raise(level::LATEST)).await;
+    assert_eq!(
+        answer("a", queued.clone()).await,
+        sent,
+        "a retry after the upgrade"
+    );
+    answer("b", queued).await;
+    assert_eq!(anna.get(&chat).await.get("read_up_to"), None);
+
+    let mark = format!("PUT /conversations/{}/read", bert.id());
+    anna.send(&mark, json!({"message_id": id(&first)}))
+        .await
+        .is(204);
+    assert_eq!(anna.get(&chat).await["read_up_to"], id(&first));
+    assert_eq!(anna.get("/me/unread").await["messages"], 1);
+    let last = answer("c", json!({"text": "seen"})).await;
+    assert_eq!(anna.get(&chat).await["read_up_to"], id(&last));
+    assert_eq!(anna.get("/me/unread").await["messages"], 0);
+
+    anna.send("PATCH /me/privacy", json!({"messages_from": "following"}))
+        .await
+        .is(200);
+    let shared = json!({"video_id": anna.publish("one").await["/videos/".len()..]});
+    anna.send(&format!("POST {chat}"), shared)
+        .await
+        .problem(403, "own_messages_restricted", "");
+}
+
+#[tokio::test]
+async fn the_usage_shows_the_quota_of_new_accounts_while_it_applies() {
+    const QUOTA: &str = "new_account_actions_per_day";
+    let (cluster, guest) = start(1).await;
+    let anna = guest.register("anna").await;
+    let mia = guest.register_as(&cluster, "mia", Role::Moderator).await;
+    assert_eq!(anna.get("/me/usage").await.get("new_account_until"), None);
+    set(&cluster, &[(&format!("quota.{QUOTA}"), "1")]).await;
+    assert_eq!(guest.get("/site").await["quotas"][QUOTA], 1);
+    let route = format!("POST /conversations/{}/messages", mia.id());
+    let send = async || anna.send(&route, json!({"text": "hi"})).await;
+    send().await.is(201);
+    send().await.problem(429, "new_account_limit", "");
+    mia.run(format!("PUT /me/message-requests/{}", anna.id()))
+        .await;
+    send().await.is(201);
+    let usage = anna.get("/me/usage").await;
+    assert_eq!(usage[QUOTA], 1);
+    assert!(usage["new_account_until"].is_string());
+    assert_eq!(mia.get("/me/usage").await.get("new_account_until"), None);
 }

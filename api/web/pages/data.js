@@ -25,6 +25,8 @@ export function Usage() {
     loadSite();
   }, []);
   if (!usage.value) return html`<${ListEnd} ...${usage} />`;
+  const newUntil = usage.value.new_account_until;
+  const names = newUntil ? [...QUOTAS, "new_account_actions_per_day"] : QUOTAS;
   // The server counts daily actions only if it limits them.
   const row = (name) => {
     const [used, limit] = [usage.value[name], quotas[name]];
@@ -40,8 +42,9 @@ export function Usage() {
   };
   return html`
     <div class="stack">
-      <div class="sheet usage">${QUOTAS.filter((name) => name === "stored_bytes" || quotas[name]).map(row)}</div>
-      <p class="hint">${t(QUOTAS.some((name) => quotas[name]) ? "quotaHint" : "noQuotas")}</p>
+      <div class="sheet usage">${names.filter((name) => name === "stored_bytes" || quotas[name]).map(row)}</div>
+      ${newUntil && html`<p class="hint">${t("newAccountHint", { time: moment(newUntil) })}</p>`}
+      <p class="hint">${t(names.some((name) => quotas[name]) ? "quotaHint" : "noQuotas")}</p>
     </div>
   `;
 }

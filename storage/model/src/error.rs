@@ -184,6 +184,11 @@ pub enum Rejection {
 
     #[error("a user name can be changed once in 30 days: retry in {}", wait_time(*.retry_ms))]
     NameChangedRecently { retry_ms: u64 },
+
+    #[error(
+        "this user could not answer you: change your privacy setting `messages_from`, or follow them if it is `following`"
+    )]
+    OwnMessagesRestricted,
 }
 
 /// This replica could not read its state or understand a record. The fault lies in this machine,

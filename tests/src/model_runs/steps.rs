@@ -254,7 +254,11 @@ impl Steps {
             60..74 => Operation::Follow(Follow { user }),
             74..80 => Operation::Unfollow(Unfollow { user }),
             80..91 => {
-                Operation::SendMessage(SendMessage::text(user, format!("{}", rng.below(1000))))
+                let number = rng.below(1000);
+                Operation::SendMessage(SendMessage {
+                    keeps_unread: number < 300,
+                    ..SendMessage::text(user, number.to_string())
+                })
             }
             91 => Operation::RetireBlob(RetireBlob {
                 key: self.blob(rng).key,

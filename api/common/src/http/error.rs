@@ -120,6 +120,7 @@ codes! {
     3022 MessagesRestricted    200 403 "this user does not accept messages from you";
     3023 CannotBlockSelf       200 400 "you cannot block or mute yourself";
     3024 HiddenContent         200 400 "the file still contains trimmed or transparent parts, which this site cannot remove: export the video again with re-encoding, and upload that file";
+    3025 OwnMessagesRestricted 200 403 "this user could not answer you: change your privacy setting `messages_from`, or follow them if it is `following`";
     3040 MessageNotFound       200 404 "no such message";
     3041 ReportNotFound        200 404 "no such report";
     3042 ActionNotFound        200 404 "no such action";
@@ -320,6 +321,7 @@ impl From<Rejection> for ApiError {
             Rejection::Blocked => Code::Blocked,
             Rejection::CommentsOff => Code::CommentsOff,
             Rejection::MessagesRestricted => Code::MessagesRestricted,
+            Rejection::OwnMessagesRestricted => Code::OwnMessagesRestricted,
             Rejection::CannotBlockSelf => Code::CannotBlockSelf,
             Rejection::LevelTooLow { .. } => Code::UpgradeInProgress,
             Rejection::RoleRequired => Code::RoleRequired,

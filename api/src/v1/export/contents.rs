@@ -155,6 +155,7 @@ pub(super) fn account(view: &SharedView, user: UserId) -> Result<Document, Fault
             "imports_per_day": today.imports,
             "comments_per_day": today.counts[Daily::Comments as usize],
             "conversations_per_day": today.counts[Daily::Conversations as usize],
+            "new_account_actions_per_day": today.new_account_actions,
         },
     });
     let avatar = record

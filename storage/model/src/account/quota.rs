@@ -102,6 +102,19 @@ pub fn today(view: &impl View, user: UserId, now: Timestamp) -> Result<DailyUse,
     }))
 }
 
+/// Returns the log time until which `user` is a new account; `None` if that has passed, or the user has a role.
+pub fn new_until(
+    view: &impl View,
+    user: UserId,
+    now: Timestamp,
+) -> Result<Option<Timestamp>, Fault> {
+    let record = view.read(&key::UserById { user })?;
+    Ok(record
+        .filter(|it| it.standing.role == Role::User)
+        .map(|it| Timestamp(it.registered.0.saturating_add(NEW_ACCOUNT_MS)))
+        .filter(|end| now < *end))
+}
+
 /// Checks that `user` may upload a file of this size at log time `now`.
 ///
 /// # Errors
@@ -184,9 +197,7 @@ pub(crate) fn spend_as_new(
     if tx.has_v0_10()
         && !tx.is_import()
         && let Some(limit) = site::limit(&tx.db, &site::NEW_ACCOUNT_ACTIONS)?
-        && let Some(record) = tx.db.read(&key::UserById { user })?
-        && record.standing.role == Role::User
-        && tx.now.0 < record.registered.0.saturating_add(NEW_ACCOUNT_MS)
+        && new_until(&tx.db, user, tx.now)?.is_some()
     {
         let mut used = today(&tx.db, user, tx.now)?;
         let mentions = match user.is_remote() {

@@ -88,7 +88,7 @@ pub const CONVERSATIONS: SettingSpec = quota(
 pub const NEW_ACCOUNT_ACTIONS: SettingSpec = quota(
     "quota.new_account_actions_per_day",
     "actions",
-    "Maximum number of uploads, comments, mentions, follows and messages to non-followers per UTC day, in an account's first three days. 0 disables the quota.",
+    "Maximum number of uploads, comments, mentions, follows and messages to non-followers who have not accepted the conversation, per UTC day, in an account's first three days. 0 disables the quota.",
 );
 pub const AV1_VIEWS: SettingSpec = SettingSpec {
     default: Some("50"),

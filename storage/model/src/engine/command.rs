@@ -315,6 +315,7 @@ commands! {
     145 EditSchedule of EditVideo [since V0_11],
     163 ReceiveSuspended of Receive [since V0_12],
     167 ExtendUpload of AppendUpload [since V0_12],
+    172 SendKeepingUnread of SendMessage [since V0_13],
 }
 
 impl Operation {

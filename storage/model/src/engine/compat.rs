@@ -63,6 +63,26 @@ impl Form for SendVideo {
 }
 
 #[derive(Deserialize)]
+pub(super) struct SendKeepingUnread(SendMessage, Option<VideoId>);
+
+impl Form for SendKeepingUnread {
+    type Command = SendMessage;
+
+    fn encode(it: &SendMessage) -> Option<impl Serialize> {
+        it.keeps_unread.then_some((it, it.video))
+    }
+
+    fn decode(self) -> SendMessage {
+        let Self(base, video) = self;
+        SendMessage {
+            video,
+            keeps_unread: true,
+            ..base
+        }
+    }
+}
+
+#[derive(Deserialize)]
 pub(super) struct ExtendUpload(AppendUpload, u64);
 
 impl Form for ExtendUpload {

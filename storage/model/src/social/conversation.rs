@@ -123,16 +123,21 @@ pub fn unread_total(view: &impl View, user: UserId, wanted: Folder) -> Result<u6
 /// Returns the id up to which `peer` has read the conversation with `user`. `None` if `peer` has read nothing, or
 /// is hidden.
 pub fn read_by(view: &impl View, user: UserId, peer: UserId) -> Result<Option<MessageId>, Fault> {
-    let pair = UserPair::of(user, peer);
-    let Some(head) = view.read(&pair.head())? else {
-        return Ok(None);
-    };
     if !Viewpoint::read(view, Some(user), peer)?
         .lists_user(&visibility::shown_standing(view, peer)?)
     {
         return Ok(None);
     }
-    let (user, peer) = (peer, user);
+    read_mark(view, peer, user)
+}
+
+/// Returns the id up to which `user` has read the conversation with `peer`; `None` if `user` has read nothing.
+/// It can be the id of one of the user's own messages.
+pub fn read_mark(view: &impl View, user: UserId, peer: UserId) -> Result<Option<MessageId>, Fault> {
+    let pair = UserPair::of(user, peer);
+    let Some(head) = view.read(&pair.head())? else {
+        return Ok(None);
+    };
     Ok(match view.read(&key::UnreadFrom { user, peer })? {
         Some(unread) => view.read(&pair.message(unread.first - 1))?.map(|it| it.id),
         None => Some(head.last),
@@ -246,6 +251,20 @@ pub(crate) fn uncount_unread(
         ),
         Some(_) => tx.db.delete(&key),
         None => {}
+    }
+    Ok(())
+}
+
+/// Marks all messages from `peer` as read by `user`.
+pub(crate) fn mark_all_read(
+    tx: &mut Transaction<'_, impl View>,
+    user: UserId,
+    peer: UserId,
+) -> Result<(), Fault> {
+    let key = key::UnreadFrom { user, peer };
+    if tx.db.has(&key)? {
+        tx.db.delete(&key);
+        tx.emit(Event::MessagesRead { user, peer });
     }
     Ok(())
 }

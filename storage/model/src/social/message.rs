@@ -30,6 +30,9 @@ pub struct SendMessage {
     /// allows it. The message contains the link of an unlisted video.
     #[serde(skip)]
     pub video: Option<VideoId>,
+    /// Leaves the actor's read mark unchanged. Otherwise, from level 14, sending marks the conversation as read.
+    #[serde(skip)]
+    pub keeps_unread: bool,
 }
 
 /// One message of a conversation.
@@ -291,6 +294,7 @@ impl SendMessage {
             to,
             text,
             video: None,
+            keeps_unread: false,
         }
     }
 
@@ -303,25 +307,25 @@ impl SendMessage {
         self.send(tx, Some(VideoRef { id, link }))
     }
 
-    /// Returns the sender, if the recipient accepts this message.
+    /// Returns the sender, if the recipient accepts this message and the sender would accept an answer.
     fn sender(&self, tx: &Transaction<'_, impl View>) -> Result<UserId, Error> {
         let from = tx.active_actor()?;
         let to = self.to;
         if from == to {
             return Err(Rejection::CannotMessageSelf.into());
         }
-        let follower = to;
-        let followee = from;
-        let is_accepted = match tx.reachable_user(from, to)?.0.privacy.messages_from {
-            MessagesFrom::Everyone => true,
-            MessagesFrom::Following => tx.db.has(&key::Follows { follower, followee })?,
-            MessagesFrom::Nobody => false,
-        };
-        if !is_accepted {
+        let setting = tx.reachable_user(from, to)?.0.privacy.messages_from;
+        if !accepts(&tx.db, to, setting, from)? {
             return Err(Rejection::MessagesRestricted.into());
         }
         if cluster::chat_friends_only(&tx.db)? && !relation::are_friends(&tx.db, from, to)? {
             return Err(Rejection::FriendsOnly.into());
+        }
+        if tx.has_v0_13() && !tx.is_import() {
+            let setting = visibility::standing(&tx.db, from)?.privacy.messages_from;
+            if !accepts(&tx.db, from, setting, to)? {
+                return Err(Rejection::OwnMessagesRestricted.into());
+            }
         }
         Ok(from)
     }
@@ -331,20 +335,10 @@ impl SendMessage {
         let Self { to, text, .. } = self;
         let pair = UserPair::of(from, to);
         let head = tx.db.read(&pair.head())?;
-        if head.is_none() {
-            quota::spend(tx, from, Daily::Conversations)?;
+        admit(tx, from, to, head.is_none())?;
+        if tx.has_v0_13() && !tx.is_import() && !self.keeps_unread {
+            conversation::mark_all_read(tx, from, to)?;
         }
-
-        if !tx.db.has(&key::Follows {
-            follower: to,
-            followee: from,
-        })? {
-            quota::spend_as_new(tx, from, "")?;
-            if head.is_none() && !tx.is_import() {
-                conversation::move_to(tx, to, from, Folder::Requests)?;
-            }
-        }
-        conversation::move_to(tx, from, to, Folder::Accepted)?;
         let watermark = head.map_or(0, |head| head.last_created.0.saturating_add(1));
         let created = Timestamp(tx.stamp.0.max(watermark));
         let number = head.map_or(0, |head| head.messages) + 1;
@@ -392,4 +386,49 @@ impl SendMessage {
             created,
         })
     }
+}
+
+/// Returns whether `user`, who has this `setting`, accepts messages from `sender`.
+fn accepts(
+    view: &impl View,
+    user: UserId,
+    setting: MessagesFrom,
+    sender: UserId,
+) -> Result<bool, Fault> {
+    match setting {
+        MessagesFrom::Everyone => Ok(true),
+        MessagesFrom::Following => view.has(&key::Follows {
+            follower: user,
+            followee: sender,
+        }),
+        MessagesFrom::Nobody => Ok(false),
+    }
+}
+
+/// Counts a message against its sender's quotas, and sets the folder of the conversation for both users.
+fn admit(
+    tx: &mut Transaction<'_, impl View>,
+    from: UserId,
+    to: UserId,
+    is_first: bool,
+) -> Result<(), Error> {
+    if is_first {
+        quota::spend(tx, from, Daily::Conversations)?;
+    }
+    let follow = key::Follows {
+        follower: to,
+        followee: from,
+    };
+    if !tx.db.has(&follow)? {
+        let is_exempt = tx.has_v0_13()
+            && !is_first
+            && conversation::folder(&tx.db, to, from)? == Folder::Accepted;
+        if !is_exempt {
+            quota::spend_as_new(tx, from, "")?;
+        }
+        if is_first && !tx.is_import() {
+            conversation::move_to(tx, to, from, Folder::Requests)?;
+        }
+    }
+    Ok(conversation::move_to(tx, from, to, Folder::Accepted)?)
 }

@@ -1,7 +1,7 @@
 //! Samples and script syntax of deleted messages and message requests.
 use model::engine::command::{Operation, Reply};
 use model::engine::level;
-use model::id::{MessageId, UserId};
+use model::id::{MessageId, UserId, VideoId};
 use model::privacy::journal;
 use model::social::conversation::ResolveMessageRequest;
 use model::social::message::{self, DeleteMessage, Part, SendMessage};
@@ -16,6 +16,16 @@ pub(crate) fn operations(peer: UserId, message: MessageId, is_accepted: bool) ->
     ]
 }
 
+pub(crate) fn keeping_unread(to: UserId, video: Option<VideoId>) -> Operation {
+    let message = SendMessage {
+        to,
+        text: "m".to_owned(),
+        video,
+        keeps_unread: true,
+    };
+    message.into()
+}
+
 pub(crate) fn operation(
     word: &str,
     args: &Args,
@@ -23,7 +33,9 @@ pub(crate) fn operation(
     message: Option<MessageId>,
 ) -> Option<Operation> {
     let all = operations(peer, message.unwrap_or(MessageId(999)), !args.has("off"));
-    all.into_iter().find(|it| crate::samples::word(it) == word)
+    all.into_iter()
+        .chain([keeping_unread(peer, None)])
+        .find(|it| crate::samples::word(it) == word)
 }
 
 /// Alice deletes a message to `to`, and declines their conversation.

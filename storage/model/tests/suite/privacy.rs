@@ -188,7 +188,11 @@ pub(crate) fn operation(
         "set_privacy" => SetPrivacy {
             is_private: flag("private"),
             hides_likes: flag("hides_likes"),
-            messages_from: args.option("messages").map(|_| MessagesFrom::Following),
+            messages_from: args.option("messages").map(|it| match it {
+                "everyone" => MessagesFrom::Everyone,
+                "nobody" => MessagesFrom::Nobody,
+                _ => MessagesFrom::Following,
+            }),
             default_audience: audience,
             hides_sensitive: flag("hides_sensitive"),
             hides_ai_generated: None,

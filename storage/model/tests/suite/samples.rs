@@ -227,6 +227,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.push(crate::upload::extend(5, 6, 9, 3).into());
     operations.push(GiveConsent { video: VideoId(2) }.into());
     operations.push(model::federation::member::SetSearchable { is_on: true }.into());
+    operations.push(crate::messages::keeping_unread(UserId(4), Some(VideoId(2))));
     operations
 }
 
@@ -603,6 +604,7 @@ pub(crate) fn rejections() -> Vec<Rejection> {
     all.push(Rejection::AlreadyPublished);
     all.extend([Rejection::FederationOff, Rejection::HandlePermanent]);
     all.push(Rejection::NameChangedRecently { retry_ms: 300 });
+    all.push(Rejection::OwnMessagesRestricted);
     all
 }
 

@@ -227,14 +227,21 @@ impl Oracle {
             return Err(Rejection::CannotMessageSelf);
         }
         self.reach(from, to)?;
-        match self.standing(to).privacy.messages_from {
-            MessagesFrom::Everyone => {}
-            MessagesFrom::Following if self.follows.contains(&(to, from)) => {}
-            _ => return Err(Rejection::MessagesRestricted),
+        let accepts = |user, sender| match self.standing(user).privacy.messages_from {
+            MessagesFrom::Everyone => true,
+            MessagesFrom::Following => self.follows.contains(&(user, sender)),
+            MessagesFrom::Nobody => false,
+        };
+        if !accepts(to, from) {
+            return Err(Rejection::MessagesRestricted);
         }
         let only = self.settings.get("chat.friends_only");
         if only.is_some_and(|only| only == "true") && !self.are_friends(from, to) {
             return Err(Rejection::FriendsOnly);
+        }
+        let has_answer_rules = self.has_v0_13() && !self.is_import;
+        if has_answer_rules && !accepts(from, to) {
+            return Err(Rejection::OwnMessagesRestricted);
         }
         if self.between(from, to).is_empty() {
             self.spend(from, Daily::Conversations, None)?;
@@ -243,6 +250,11 @@ impl Oracle {
             }
         }
         self.folders.remove(&(from, to));
+        if has_answer_rules && !it.keeps_unread {
+            for message in &mut self.messages {
+                message.is_unread &= (message.from, message.to) != (to, from);
+            }
+        }
         let id = MessageId(numbered(self.messages.len() + 1, slot::of_pair(from, to)));
         let last = self.between(from, to).last().map(|last| last.created.0 + 1);
         let created = Timestamp(stamp.0.max(last.unwrap_or(0)));
