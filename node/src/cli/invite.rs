@@ -31,7 +31,10 @@ pub(crate) async fn run(flags: &InviteArgs) -> Result<()> {
     output::print(&flags.admin, &invite, |invite| invite.code.clone())?;
     // Not on standard output, so that a script gets only the code.
     match &invite.link {
-        Some(link) => eprintln!("send this link to the new user: {link}"),
+        Some(link) => eprintln!(
+            "send this link to the new user: {}",
+            output::secret_link(link, &invite.code)
+        ),
         None => eprintln!("the new user enters this code when signing up in the web app"),
     }
     Ok(())

@@ -1,5 +1,5 @@
 //! Output formats and exit codes that the commands share.
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind, IsTerminal as _, Write};
 use std::process::ExitCode;
 
 use anyhow::Result;
@@ -30,6 +30,18 @@ pub(crate) fn print<T: Serialize>(
         Output::Json => serde_json::to_string_pretty(value)?,
     };
     Ok(write_line(io::stdout(), &text)?)
+}
+
+/// Returns a link that contains the secret `code`, for standard error. Unless that is a terminal, it may be a script's
+/// log, so a placeholder replaces the code.
+pub(crate) fn secret_link(link: &str, code: &str) -> String {
+    if io::stderr().is_terminal() {
+        return link.to_owned();
+    }
+    format!(
+        "{} (replace CODE with the code)",
+        link.replace(code, "CODE")
+    )
 }
 
 /// Writes a line. It is no error if the reader has closed the pipe, as `head` does.

@@ -86,10 +86,10 @@ async fn create(admin: &AdminArgs, flags: &TokenLimits) -> Result<()> {
     };
     let token: TokenResponse = client::post(&admin.data, "/token", &body).await?;
     output::print(admin, &token, |token| token.token.clone())?;
-    // Not on standard output, so that a script gets only the token.
+    // Not on standard output, so that a script gets only the token. Scripts log standard error, so it has no secret.
     eprintln!(
-        "on the new machine, set YIN_TOKEN={} and add `--join {}` to `yin serve` or `yin up`",
-        token.token, token.join
+        "on the new machine, set YIN_TOKEN to this token, and add `--join {}` to `yin serve` or `yin up`",
+        token.join
     );
     let address = token.join.parse::<SocketAddr>();
     if address.is_ok_and(|address| address.ip().is_loopback()) {

@@ -101,7 +101,10 @@ async fn reset_password(flags: &UserArgs) -> Result<()> {
         reset.expires_in_s / 3_600
     );
     if let Some(link) = &reset.link {
-        eprintln!("or send this link: {link}");
+        eprintln!(
+            "or send this link: {}",
+            output::secret_link(link, &reset.code)
+        );
     }
     Ok(())
 }
