@@ -39,7 +39,8 @@ pub(crate) fn name(
         Role::Leader
     } else if voters.contains(&node) {
         Role::Voter
-    } else if learners.contains(&node) {
+    } else if learners.contains(&node) || !member.is_alive {
+        // The leader removes a learner that stays down, and adds it again when it returns.
         Role::Learner
     } else {
         Role::Outside
@@ -62,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_dead_or_replaced_node_is_not_the_leader() {
+    fn a_dead_or_replaced_node_is_neither_the_leader_nor_joining() {
         let voters = [NodeId(1), NodeId(2)];
         let [old, new] = voters.map(Some);
         let mut member = MemberView {
@@ -77,7 +78,9 @@ mod tests {
         };
         assert_eq!(name(&member, old, &voters, &[]), "leader");
         assert_eq!(name(&member, new, &voters, &[]), "voter");
+        assert_eq!(name(&member, new, &[], &[]), "joining");
         member.is_alive = false;
+        assert_eq!(name(&member, new, &[], &[]), "learner");
         assert_eq!(name(&member, old, &voters, &[]), "voter");
         let members = [(member.peer, member)].into();
         assert_eq!(living_leader(old, &members, Some(CONTACT_RECENT)), None);
