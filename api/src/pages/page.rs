@@ -77,8 +77,7 @@ impl Page {
             hash.update(WebFiles::get(&name)?.metadata.sha256_hash());
         }
         let version = URL_SAFE_NO_PAD.encode(&hash.finalize()[..9]);
-        let languages = WebFiles::iter().filter_map(|name| language(&name).map(str::to_owned));
-        let html = html.replace("{languages}", &languages.collect::<Vec<_>>().join(" "));
+        let html = html.replace("{languages}", &languages().collect::<Vec<_>>().join(" "));
         let html = html.replace("{version}", &version);
         let scripts = html.split("<script").skip(1).filter_map(|part| {
             let (_, rest) = part.split_once('>')?;
@@ -310,6 +309,11 @@ pub fn app_file(name: &str) -> Option<Cow<'static, [u8]>> {
         },
         Cow::Owned,
     ))
+}
+
+/// Returns the tags of the app's languages.
+pub(super) fn languages() -> impl Iterator<Item = String> {
+    WebFiles::iter().filter_map(|name| language(&name).map(str::to_owned))
 }
 
 /// Returns the language tag of a file such as `locales/de.json`.

@@ -11,6 +11,7 @@ use model::privacy::visibility::{Labels, Role};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::pages::reasons;
 use crate::service::session::{Caller, Reader};
 use crate::service::text;
 use crate::v1::call::{V1Call, created, ok};
@@ -31,6 +32,11 @@ pub(super) struct Action {
     kind: &'static str,
     target: Target,
     reason: String,
+    /// Present if `reason` is an unedited standard reason, in any language: its name in the web app's translations,
+    /// such as `reason.spam`. Show `reason` if you do not know the key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    reason_key: Option<&'static str>,
     /// Only in the audit log. Absent for an operator, and for the end of a timed suspension.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>, nullable = false)]
@@ -152,6 +158,7 @@ impl Action {
             id: Id(item.id),
             kind: action.measure.name(),
             target: action.target.into(),
+            reason_key: reasons::key_of(&action.reason),
             reason: action.reason,
             moderator_id: by.map(|id| Id(id.0)),
             automated: action.is_automated,

@@ -415,3 +415,22 @@ async fn removing_comments_closes_their_cases_unless_they_are_urgent() {
         json!(["self_harm", null])
     );
 }
+
+#[tokio::test]
+async fn only_an_unedited_standard_reason_has_a_key() {
+    let (cluster, guest) = start(1).await;
+    let ada = guest.register_as(&cluster, "ada", Role::Admin).await;
+    let bert = guest.register("bert").await;
+    for (reason, key) in [
+        ("本站不允许垃圾广告和诈骗。", Some("reason.spam")),
+        ("Spam and scams aren’t allowed here.", Some("reason.spam")),
+        ("Spam and scams aren’t allowed here. See rule 3.", None),
+        ("Log in", None),
+    ] {
+        let warning = json!({"kind": "warn", "user_id": bert.id(), "reason": reason});
+        ada.send("POST /moderation/actions", warning).await.is(201);
+        let page = bert.get("/me/actions").await;
+        assert_eq!(page["items"][0]["reason"], reason);
+        assert_eq!(page["items"][0]["reason_key"].as_str(), key);
+    }
+}

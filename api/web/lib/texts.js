@@ -62,6 +62,14 @@ export function term(group, value) {
   return `${group}.${value}` in locale.value.texts ? t(`${group}.${value}`) : value;
 }
 
+/** Returns the reason for a decision: in the reader's language, unless a moderator wrote it. */
+export function reasonOf(action) {
+  const { reason, reason_key, automated } = action;
+  const id = automated && reason.match(/^it resembles video (\d+), which was taken down$/)?.[1];
+  if (id) return t("heldAsCopy", { id });
+  return reason_key in locale.value.texts ? t(reason_key) : reason;
+}
+
 /** Reports why a request failed, and what to do. `quota` names the daily quota that applies to the request, if any. */
 export function explain(failure, quota) {
   const text = failure.code === DAILY_QUOTA && quota ? t(`exceeded.${quota}`) : causeOf(failure);

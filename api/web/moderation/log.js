@@ -7,7 +7,7 @@ import { newKey } from "../lib/keys.js";
 import { useMe } from "../lib/me.js";
 import { knownVideo, useRecords } from "../lib/records.js";
 import { useFeature } from "../lib/site.js";
-import { t, term } from "../lib/texts.js";
+import { reasonOf, t, term } from "../lib/texts.js";
 import { day } from "../lib/times.js";
 import { useKeptState } from "../lib/visits.js";
 import { ActionCard, UserLink } from "../pages/action.js";
@@ -122,7 +122,7 @@ export function History({ user }) {
           (action) => html`
           <li key=${action.id}>
             <b>${titleOf(action)}</b> <small>${day(action.created_at)}</small>
-            <${UserText} text=${action.reason} />
+            <${UserText} text=${reasonOf(action)} />
           </li>
         `,
         )}

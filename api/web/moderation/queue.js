@@ -11,7 +11,7 @@ import { newKey } from "../lib/keys.js";
 import { cacheUser, cacheVideo, useRecords } from "../lib/records.js";
 import { reachable } from "../lib/server.js";
 import { hasFeature } from "../lib/site.js";
-import { explain, t, term } from "../lib/texts.js";
+import { explain, reasonOf, t, term } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
 import { reloadVideo } from "../lib/video.js";
 import { useKeptState } from "../lib/visits.js";
@@ -183,7 +183,7 @@ function byCategory(reports) {
 
 function Appeal({ appeal: { action, text } }) {
   return html`
-    <p class="quoted"><small>${term("done", action.kind)} · ${ago(action.created_at)}</small><${UserText} as="span" text=${action.reason} /></p>
+    <p class="quoted"><small>${term("done", action.kind)} · ${ago(action.created_at)}</small><${UserText} as="span" text=${reasonOf(action)} /></p>
     <blockquote class="evidence"><small>${t("appealOf")}</small><${UserText} as="span" text=${text} /></blockquote>
   `;
 }
@@ -222,7 +222,9 @@ function Choices({ item, queue }) {
   const choices = choicesOf(item, queue).filter(Boolean);
   const category = byCategory(item.reports)[0]?.[0];
   const suggest = (kind) => {
-    return appeal ? t(kind === "dismiss" ? "appealUpheld" : "appealGranted") : suggestReason(kind, category);
+    return appeal
+      ? t(kind === "dismiss" ? "reasonFor.appealUpheld" : "reasonFor.appealGranted")
+      : suggestReason(kind, category);
   };
   // Until the moderator edits the reason, each button sends the one that suits it.
   const [edited, setEdited] = useState(null);

@@ -4,7 +4,7 @@ import { useEffect } from "preact/hooks";
 import { read } from "../lib/account.js";
 import { onChanges } from "../lib/changes.js";
 import { cacheUser, cacheVideo, knownUser, knownVideo, useRecords } from "../lib/records.js";
-import { t, term } from "../lib/texts.js";
+import { reasonOf, t, term } from "../lib/texts.js";
 import { moment } from "../lib/times.js";
 import { Cover } from "../ui/cover.js";
 import { html } from "../ui/html.js";
@@ -28,7 +28,7 @@ export function ActionCard({ action, title, byline, children }) {
       <header><h2>${title}</h2><small><time datetime=${created_at}>${moment(created_at)}</time></small></header>
       ${byline}
       ${target.video_id && html`<${VideoLink} id=${target.video_id} isComment=${target.kind === "comment"} />`}
-      ${reason && html`<p class="quoted"><small>${t("reason")}</small><${UserText} as="span" text=${reason} /></p>`}
+      ${reason && html`<p class="quoted"><small>${t("reason")}</small><${UserText} as="span" text=${reasonOf(action)} /></p>`}
       ${facts.length > 0 && html`<ul class="chips">${facts.map((fact) => html`<li>${fact}</li>`)}</ul>`}
       ${
         appeal &&

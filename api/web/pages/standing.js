@@ -10,7 +10,7 @@ import { markSeen } from "../lib/notices.js";
 import { knownVideo, useRecords } from "../lib/records.js";
 import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
-import { t, term } from "../lib/texts.js";
+import { reasonOf, t, term } from "../lib/texts.js";
 import { Dialog } from "../ui/dialog.js";
 import { Field, Form } from "../ui/form.js";
 import { html } from "../ui/html.js";
@@ -74,7 +74,7 @@ function Appeal({ action }) {
   return html`
     <${Dialog} title=${t("appealTitle")} isSheet isSticky>
       <${Form} action=${t("sendAppeal")} onSubmit=${send} onDone=${closeModal}>
-        <${UserText} as="blockquote" text=${action.reason} />
+        <${UserText} as="blockquote" text=${reasonOf(action)} />
         <${Field} label=${t("appealText")} name="text" rows="4" maxlength=${TEXT_MAX} required autofocus
           hint=${t("appealHint")} value=${text} onInput=${(event) => setText(event.target.value)} />
       <//>
