@@ -181,6 +181,25 @@ async fn slow_certificates_renew_themselves_and_old_ones_are_rejected() {
 }
 
 #[tokio::test]
+async fn a_script_gets_secrets_only_on_standard_output() {
+    let cluster = Cluster::start_with(1, |_, node| {
+        node.extra.push(format!("--public-url={}", node.url()));
+    })
+    .await;
+    cluster.clients()[0].register("anna").await;
+    let data = ["--data", path(&cluster.nodes[0].data)];
+    for (command, hint) in [
+        (&["token"][..], "--join"),
+        (&["invite"], "=CODE"),
+        (&["user", "reset-password", "anna"], "=CODE"),
+    ] {
+        let (status, secret, errors) = run(&words(&[command, &data].concat()));
+        assert!(status.success() && errors.contains(hint), "{errors}");
+        assert!(!errors.contains(secret.trim()), "{errors}");
+    }
+}
+
+#[tokio::test]
 async fn slow_join_tokens_admit_one_node_are_listed_and_withdrawn() {
     let _ipv6 = harness::ports::prefer_ipv6();
     let mut cluster = Cluster::start(1).await;
