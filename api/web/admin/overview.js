@@ -4,11 +4,12 @@ import { useEffect, useRef } from "preact/hooks";
 import { Cluster, useNodes } from "./cluster.js";
 import { Federation } from "./federation.js";
 import { SettingHistory, SiteSettings } from "./settings.js";
+import { summaryOf } from "./warnings.js";
 import { call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { loadSite, site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
-import { short, sizeOf, t } from "../lib/texts.js";
+import { language, short, sizeOf, t } from "../lib/texts.js";
 import { moment } from "../lib/times.js";
 import { VideoLink } from "../pages/action.js";
 import { html } from "../ui/html.js";
@@ -85,14 +86,7 @@ function Overview({ me }) {
   `;
 }
 
-/** The server's warnings are in English. */
 function Health({ health: { warnings, transcoding_problem, last_backup_at }, counts, hasCopies }) {
-  const remedy = (text) => html`
-    <span lang="en">${text
-      .replace(/^\w(?=[a-z]* )/, (it) => it.toUpperCase())
-      .split("`")
-      .map((part, at) => (at % 2 ? html`<code>${part}</code>` : part))}</span>
-  `;
   const titleOf = ({ text, node_ids }) =>
     [
       node_ids.length > 0 && t("onNodes", { ids: node_ids.join(", ") }),
@@ -100,11 +94,11 @@ function Health({ health: { warnings, transcoding_problem, last_backup_at }, cou
     ]
       .filter(Boolean)
       .join(" ");
-  const note = (content) => html`<p class="note"><${Icon} name="info" /><span>${content}</span></p>`;
+  const note = (content) => html`<div class="note"><${Icon} name="info" /><div>${content}</div></div>`;
   return html`
     ${warnings.length === 0 && html`<p class="healthy"><${Icon} name="check" />${t("noWarnings")}</p>`}
-    ${warnings.map((it) => html`<div class="warning"><${Icon} name="warning" /><p><b>${titleOf(it)}</b>${remedy(it.text)}</p></div>`)}
-    ${transcoding_problem && note(html`${t("noTranscoding")} ${remedy(transcoding_problem)}`)}
+    ${warnings.map((it) => html`<${Warning} key=${it.text} title=${titleOf(it)} warning=${it.text} />`)}
+    ${transcoding_problem && note(html`${t("noTranscoding")} <${ServerText} text=${transcoding_problem} />`)}
     ${
       counts?.has_backups || last_backup_at
         ? note(last_backup_at ? t("lastBackup", { time: moment(last_backup_at) }) : t("noBackupYet"))
@@ -114,6 +108,28 @@ function Health({ health: { warnings, transcoding_problem, last_backup_at }, cou
           )
     }
   `;
+}
+
+function Warning({ title, warning }) {
+  const { text, values } = summaryOf(warning);
+  return html`
+    <div class="warning">
+      <${Icon} name="warning" />
+      <div><b>${title}</b>${language() !== "en" && withCommands(t(text, values))}<${ServerText} text=${warning} /></div>
+    </div>
+  `;
+}
+
+/** The server's texts are in English. In other languages, they are collapsed below a translated summary. */
+function ServerText({ text }) {
+  const sentence = text.replace(/^\w(?=[a-z]* )/, (it) => it.toUpperCase());
+  const content = html`<span lang="en">${withCommands(sentence)}</span>`;
+  return language() === "en" ? content : html`<details><summary>${t("englishDetails")}</summary>${content}</details>`;
+}
+
+/** Shows the parts of `text` in backquotes as code. */
+function withCommands(text) {
+  return text.split("`").map((part, at) => (at % 2 ? html`<code>${part}</code>` : part));
 }
 
 function FailedJobs({ jobs }) {
