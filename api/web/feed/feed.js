@@ -172,7 +172,7 @@ function End({ list, isDistant, isChoosing, setChoosing }) {
         <h2>${t("videoGone")}</h2>
         <p>${t("goneHint")}</p>
         <a class="button" href="#/">${t("watchOthers")}</a>
-        ${!account.value && html`<button class="link" onClick=${isLoggedIn}>${t("logInIfShared")}</button>`}
+        ${!account.value && html`<button class="link" onClick=${() => isLoggedIn("logInTo.watch")}>${t("logInIfShared")}</button>`}
       </article>
     `;
   }

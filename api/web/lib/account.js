@@ -17,6 +17,8 @@ export const needsReauthentication = persistentStore("reauthenticate", null);
 
 /** While the login dialog is open: the function that closes it. */
 export const loginRequest = new Store(null);
+/** The name of the text that says why the login dialog is open, such as `logInTo.like`. */
+export const loginReason = new Store("logIn");
 
 /** While the user is asked to log in again for a sensitive change: the function that ends this, with its success. */
 export const confirmationRequest = new Store(null);
@@ -121,10 +123,11 @@ export async function readPage(path, cursor, query) {
   return page;
 }
 
-/** Returns whether there is an account, after showing the login dialog if necessary. */
-export async function isLoggedIn() {
+/** Returns whether there is an account, after showing the login dialog if necessary. `reason` names its title. */
+export async function isLoggedIn(reason = "logIn") {
   if (account.value) return true;
   loginRequest.value?.();
+  loginReason.value = reason;
   return new Promise((resolve) => {
     loginRequest.value = () => {
       loginRequest.value = null;
@@ -134,9 +137,9 @@ export async function isLoggedIn() {
 }
 
 /** Returns `send()`. If there is no valid session, asks the user to log in first; returns `undefined` if they don't. */
-export async function asUser(send) {
+export async function asUser(send, reason) {
   let user;
-  while (await isLoggedIn()) {
+  while (await isLoggedIn(reason)) {
     user ??= account.value.id;
     // What one person began is not repeated for another.
     if (user !== account.value.id) return;

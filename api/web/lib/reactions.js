@@ -7,38 +7,45 @@ import { explain } from "./texts.js";
 import { showNotice } from "../ui/notice.js";
 
 export function like(video, isLiked) {
-  return react(video, "liked", isLiked, "like_count", `videos/${video.id}/like`);
+  return react(video, "liked", isLiked, "like_count", `videos/${video.id}/like`, "logInTo.like");
 }
 
 export function likeComment(video, comment, isLiked) {
-  return react(comment, "liked", isLiked, "like_count", `videos/${video.id}/comments/${comment.id}/like`);
+  return react(
+    comment,
+    "liked",
+    isLiked,
+    "like_count",
+    `videos/${video.id}/comments/${comment.id}/like`,
+    "logInTo.likeComment",
+  );
 }
 
 export function bookmark(video, isOn) {
-  return react(video, "bookmarked", isOn, null, `videos/${video.id}/bookmark`);
+  return react(video, "bookmarked", isOn, null, `videos/${video.id}/bookmark`, "logInTo.bookmark");
 }
 
 export function repost(video, isOn) {
-  return react(video, "reposted", isOn, null, `videos/${video.id}/repost`);
+  return react(video, "reposted", isOn, null, `videos/${video.id}/repost`, "logInTo.repost");
 }
 
 /** Follows or unfollows a user. For a private account, sends or withdraws a follow request. */
 export function follow(user, isFollowed) {
   const path = /** @type {const} */ (`users/${user.id}/follow`);
   const isRequest = isFollowed ? user.private : user.requested;
-  if (!isRequest) return react(user, "followed", isFollowed, "follower_count", path);
-  return react(user, "requested", isFollowed, null, path);
+  if (!isRequest) return react(user, "followed", isFollowed, "follower_count", path, "logInTo.follow");
+  return react(user, "requested", isFollowed, null, path, "logInTo.follow");
 }
 
 /** For each record and flag with requests in progress: their number, and the fields as the cluster has them. */
 const pending = new WeakMap();
 
 /**
- * `count` names the field that counts the flag, if there is one.
- * @type {<P extends string>(record: any, flag: string, isOn: boolean, count: string, path: Writable<P>) => Promise<void>}
+ * `count` names the field that counts the flag, if there is one. `reason` names the text that asks a guest to log in.
+ * @type {<P extends string>(record: any, flag: string, isOn: boolean, count: string, path: Writable<P>, reason: string) => Promise<void>}
  */
-async function react(record, flag, isOn, count, path) {
-  if (!(await isLoggedIn()) || record[flag] === isOn) return;
+async function react(record, flag, isOn, count, path, reason) {
+  if (!(await isLoggedIn(reason)) || record[flag] === isOn) return;
   const withFlag = (fields, value) => ({
     [flag]: value,
     ...(count && { [count]: Math.max(0, fields[count] + value - fields[flag]) }),

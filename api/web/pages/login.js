@@ -2,7 +2,7 @@
 import { useEffect, useState } from "preact/hooks";
 
 import { SiteTexts } from "./about.js";
-import { confirmationRequest, endedName, isLoggedIn, loginRequest } from "../lib/account.js";
+import { confirmationRequest, endedName, isLoggedIn, loginReason, loginRequest } from "../lib/account.js";
 import { SECOND_FACTOR_REQUIRED, begin, confirmSession, createSession, register } from "../lib/credentials.js";
 import { canUsePasskeys, logInWithPasskey, visitProvider } from "../lib/logins.js";
 import { useMe } from "../lib/me.js";
@@ -44,6 +44,7 @@ export function Login() {
   useEffect(() => {
     if (isNew || provider) loadSite();
   }, [isNew]);
+  const reason = useStore(loginReason);
   const [ended] = useState(endedName.value);
   const close = () => loginRequest.value?.();
   const adopt = (session) => {
@@ -76,7 +77,7 @@ export function Login() {
     <//>
   `;
   const closed = html`<p class="note"><${Icon} name="lock" />${t("registrationClosed")}</p><${SiteTexts} />`;
-  const title = isNew ? signUpTitle(siteName.value) : t("welcomeBack");
+  const title = isNew ? signUpTitle(siteName.value) : t(ended ? "welcomeBack" : reason);
   const toggle = html`
     <p class="other">${t(isNew ? "hasAccount" : "noAccount")}
       <button class="link" onClick=${() => setNew(!isNew)}>${t(isNew ? "logIn" : "register")}</button>
@@ -84,7 +85,7 @@ export function Login() {
   `;
   if (provider && (provider_only || (isNew && registration === "provider"))) {
     return html`
-      <${Dialog} title=${isNew ? title : t("logIn")} icon="logo" onClose=${close}>
+      <${Dialog} title=${isNew ? title : t(reason)} icon="logo" onClose=${close}>
         <p class="hint">${t(provider_only ? "providerOnly" : "providerSignUp", { provider })}</p>
         <${ProviderButton} purpose="login" isMain />
         ${provider_only ? html`<p class="other"><a class="link" href="#/reset-password" onClick=${close}>${t("useOperatorCode")}</a></p>` : toggle}

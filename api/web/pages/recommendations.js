@@ -36,7 +36,8 @@ export function recommendationItems(video, reason) {
 }
 
 function notInterestedItem(video) {
-  const send = (method) => asUser(() => call(method, `videos/${video.id}/not-interested`, { key: newKey() }));
+  const send = (method) =>
+    asUser(() => call(method, `videos/${video.id}/not-interested`, { key: newKey() }), "logInTo.tuneFeed");
   const undo = () => attempt(() => send("DELETE"));
   const run = async () => {
     if (!(await send("PUT"))) return;

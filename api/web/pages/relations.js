@@ -17,7 +17,7 @@ export function muteItem(user) {
 export function blockItem(user) {
   if (user.blocked) return { icon: "ban", text: t("unblockUser", user), run: () => block(user, false) };
   const run = async () =>
-    (await isLoggedIn()) &&
+    (await isLoggedIn("logInTo.block")) &&
     confirmFirst({
       title: t("confirmBlock", user),
       text: t("blockHint"),
@@ -39,7 +39,7 @@ export function userItems(user) {
 }
 
 export async function mute(user, isOn) {
-  if (!(await send(isOn, `users/${user.id}/mute`))) return;
+  if (!(await send(isOn, `users/${user.id}/mute`, "logInTo.mute"))) return;
   change(user, { muted: isOn });
   showNotice(t(isOn ? "mutedUser" : "unmutedUser", user), isOn && (() => attempt(() => mute(user, false))));
 }
@@ -61,6 +61,6 @@ export function confirmRemoveFollower(user) {
 }
 
 /** Turns a relation on or off. Returns `undefined` if the user declines to log in. */
-function send(isOn, path) {
-  return inOrder(path, () => asUser(() => call(isOn ? "PUT" : "DELETE", path, { key: newKey() })));
+function send(isOn, path, reason) {
+  return inOrder(path, () => asUser(() => call(isOn ? "PUT" : "DELETE", path, { key: newKey() }), reason));
 }

@@ -61,7 +61,7 @@ export function NobodyFollowed({ isChoosing, setChoosing }) {
         ${
           useStore(account)
             ? html`<a class="button" href="#/search/users">${t("findPeople")}</a>`
-            : html`<button class="button main" onClick=${isLoggedIn}>${t("logIn")}</button>`
+            : html`<button class="button main" onClick=${() => isLoggedIn("logInTo.follow")}>${t("logIn")}</button>`
         }
       </div>
       <${SuggestedPeople} onFollow=${() => setChoosing(true)} />

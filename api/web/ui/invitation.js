@@ -9,7 +9,7 @@ export function Invitation({ icon, text, children }) {
     <div class="page empty">
       <${Icon} name=${icon} />
       <h1>${text}</h1>
-      <button class="button main" onClick=${isLoggedIn}>${t("logIn")}</button>
+      <button class="button main" onClick=${() => isLoggedIn()}>${t("logIn")}</button>
       ${children}
     </div>
   `;
