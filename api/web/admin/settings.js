@@ -20,7 +20,7 @@ import { closeModal, markPlace, modal } from "../ui/modal.js";
 import { showNotice } from "../ui/notice.js";
 import { useUnsaved } from "../ui/unsaved.js";
 
-const MEGABYTE = 2 ** 20;
+const MEGABYTE = 1_000_000;
 const SETTING_CHANGED = 3051;
 /** A colour input cannot be empty. */
 const DEFAULT_COLOR = "#d9263f";

@@ -2,6 +2,7 @@
 import { reportViews } from "./views.js";
 import { account, departures, linkKeys, read, readPage } from "../lib/account.js";
 import { onAnyChange } from "../lib/changes.js";
+import { sharedTag } from "../lib/links.js";
 import { List } from "../lib/list.js";
 import { cutOffNodes, isCutOff, watchingNode } from "../lib/outage.js";
 import { cacheVideo, knownUser, knownVideo, revalidate } from "../lib/records.js";
@@ -126,9 +127,16 @@ export function startingWith(id, key) {
   return shared.list;
 }
 
-/** Returns why `list` recommends a video. A reason that no longer holds has no `kind`. */
+/**
+ * Returns why `list` recommends a video. A reason that no longer holds has no `kind`. It has the `title` of a similar
+ * video only together with a `tag` of both, because the viewer cannot see any other similarity.
+ */
 export function reasonFor(list, video) {
   const reason = list.entries.get(video.id)?.reason;
+  if (reason?.title) {
+    const tag = sharedTag(reason.title, video.tags);
+    return tag ? { ...reason, tag } : { kind: reason.kind };
+  }
   return reason?.kind === "following" && !video.author.followed ? {} : reason;
 }
 

@@ -52,6 +52,12 @@ export function partsOf(text, { tags, mentions, hasEmail } = {}) {
   return [...parts, text.slice(end)].filter(Boolean);
 }
 
+/** Returns the first of `tags` that `text` has as a hashtag, in any case. */
+export function sharedTag(text, tags) {
+  const found = tokensOf(text).filter((it) => it.kind === "tag");
+  return tags.find((tag) => found.some((it) => it.text.slice(1).toLowerCase() === tag.toLowerCase()));
+}
+
 /** Removes what belongs to the sentence: the next word, a bracket that was opened before, and final punctuation. */
 function trimmed(candidate) {
   const expected = [];

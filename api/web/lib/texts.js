@@ -49,11 +49,12 @@ export function short(count) {
   return new Intl.NumberFormat(language(), { notation: "compact" }).format(count);
 }
 
-/** Returns a number of bytes with its unit, such as "1.5 MB". */
+/** Returns a number of bytes with its decimal unit, such as "1.5 MB". */
 export function sizeOf(bytes) {
   const units = ["kB", "MB", "GB", "TB"];
-  const power = Math.max(1, Math.min(units.length, Math.floor(Math.log2(bytes) / 10)));
-  const size = bytes / 1024 ** power;
+  // A size that would be rounded to 1000 takes the next unit.
+  const power = [1, 2, 3].find((it) => bytes / 1000 ** it < 999.5) ?? units.length;
+  const size = bytes / 1000 ** power;
   return `${Number(size.toFixed(size < 10 ? 1 : 0))} ${units[power - 1]}`;
 }
 

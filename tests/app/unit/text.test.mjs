@@ -4,7 +4,15 @@ import { test } from "node:test";
 
 import { load, reply, serve, within } from "./browser.mjs";
 
-const app = await load("lib/activity", "lib/comments", "lib/completion", "lib/links", "lib/texts", "ui/text");
+const app = await load(
+  "feed/videos",
+  "lib/activity",
+  "lib/comments",
+  "lib/completion",
+  "lib/links",
+  "lib/texts",
+  "ui/text",
+);
 await app.textsLoaded;
 
 const marked = (text, options) =>
@@ -42,6 +50,24 @@ test("a user's text has its own direction, which ends with it", () => {
   assert.deepEqual([dir, children], ["auto", "ann"]);
   assert.equal(app.t("repostedBy", { name: "\u2069ليلى!" }), "\u2068ليلى!\u2069 reposted");
   assert.equal(app.t("repostedBy", { name: "\u202eann" }), "ann reposted");
+});
+
+test("a similar video is named only if it shares a hashtag", () => {
+  const reason = { kind: "similar", title: "City lights #Travel https://example.org/#cats" };
+  const shown = (tags) => app.reasonFor({ entries: new Map([["1", { reason }]]) }, { id: "1", tags });
+  assert.deepEqual(shown(["cats", "trav", "lights"]), { kind: "similar" });
+  assert.deepEqual(shown(["cats", "travel"]), { ...reason, tag: "travel" });
+});
+
+test("sizes have decimal units", () => {
+  const sizes = [0, 1_500, 999_999, 5e9, 2e15].map(app.sizeOf);
+  assert.deepEqual(sizes, ["0 kB", "1.5 kB", "1 MB", "5 GB", "2000 TB"]);
+});
+
+test("a standard reason is translated, unless only a later release knows its key", () => {
+  assert.equal(app.reasonOf({ reason: "垃圾", reason_key: "reason.spam" }), "Spam and scams aren’t allowed here.");
+  assert.equal(app.reasonOf({ reason: "垃圾", reason_key: "reason.later" }), "垃圾");
+  assert.equal(app.reasonOf({ reason: "垃圾" }), "垃圾");
 });
 
 test("completion replaces the word at the caret", () => {
