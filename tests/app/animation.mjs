@@ -59,7 +59,6 @@ async function record() {
   await admin.reads("3 nodes are running");
   await admin.page.evaluate(hideAllBelowTheNodes);
   await admin.page.getByText("Up to date").nth(2).waitFor();
-  await phone.menu("Moderation").waitFor();
   await phone.page.waitForFunction(() => document.querySelector("article video")?.currentTime > 2);
 
   const changes = [];

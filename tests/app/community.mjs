@@ -115,7 +115,8 @@ async function takeDownAndRestore({ mira, guest, theo, step, look }, video) {
     await guest.field("Details (optional)").fill("The link asks for a credit card.");
     await guest.press("Send report");
     await guest.link("Your reports").waitFor();
-    await mira.menu("Moderation").click();
+    await mira.menu("Inbox").click();
+    await mira.link("Moderation").click();
     await mira.sees("The link asks for a credit card.");
     await look(mira, "queue");
     await mira.button("Play").click();
@@ -189,7 +190,8 @@ async function reportAndMute({ mira, theo, moderator, step }) {
     await theo.choose("Mute @noa");
     await theo.video.getByText("Rain at two").waitFor();
     await theo.watches();
-    await mira.menu("Moderation").click();
+    await mira.menu("Inbox").click();
+    await mira.link("Moderation").click();
     await mira.page
       .locator(".case", { hasText: "I could watch this" })
       .getByRole("button", { name: "Dismiss" })

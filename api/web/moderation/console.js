@@ -11,7 +11,7 @@ import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { useResource } from "../ui/lists.js";
 import { LinkRow } from "../ui/menu.js";
-import { Subpage } from "../ui/subpage.js";
+import { BackButton, Subpage } from "../ui/subpage.js";
 
 /** The field of the counts that has the length of each queue. */
 const QUEUES = new Map([
@@ -56,7 +56,10 @@ function Tabs({ page, isAdmin }) {
   const length = (count) => html`<b class=${count ? "is-due" : ""}>${count === undefined ? "–" : short(count)}</b>`;
   return html`
     <div class="page console">
-      <h1>${t("moderation")}</h1>
+      <header class="bar">
+        <${BackButton} parent="/messages" variant="plain on-phone" />
+        <h1>${t("moderation")}</h1>
+      </header>
       ${
         ["low", "full"].includes(counts?.disk) &&
         html`

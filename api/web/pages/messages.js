@@ -17,7 +17,7 @@ import { Icon } from "../ui/icon.js";
 import { Invitation } from "../ui/invitation.js";
 import { Empty, ListEnd, useSharedList } from "../ui/lists.js";
 import { LinkRow } from "../ui/menu.js";
-import { unread } from "../ui/navigation.js";
+import { isModerator, unread } from "../ui/navigation.js";
 import { BackButton } from "../ui/subpage.js";
 import { UserLine } from "../ui/text.js";
 
@@ -78,6 +78,7 @@ function Notices({ isActivity, isRequests }) {
         <${LinkRow} to="settings/status" icon="shield" text=${t("accountStatus")} count=${unseen} />
       `
       }
+      ${useStore(isModerator) && html`<${LinkRow} to="moderation" icon="shield" text=${t("moderation")} isOnlyOnPhone />`}
     </ul>
   `;
 }

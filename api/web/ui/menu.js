@@ -71,9 +71,9 @@ export function confirmFirst({ title, text, action, run }) {
 }
 
 /** A row of a `.menu` list that leads to the route `to`. `count` is shown as a badge. */
-export function LinkRow({ to, icon, text, value, count, isCurrent }) {
+export function LinkRow({ to, icon, text, value, count, isCurrent, isOnlyOnPhone }) {
   return html`
-    <li>
+    <li class=${isOnlyOnPhone ? "on-phone" : undefined}>
       <a href="#/${to}" aria-current=${isCurrent ? "page" : undefined}>
         <${Icon} name=${icon} /><b>${text}</b><small>${value}</small>
         ${count > 0 && html`<em>${count > 99 ? "99+" : count}</em>`}
