@@ -6,7 +6,7 @@ import { isFullscreen, isWide, leaveFullscreen, lockLandscape, toggleFullscreen 
 import { useFeedKeys } from "./keys.js";
 import { expect, isLoud, pauseAll, playerAt, setSound, watch } from "./players.js";
 import { acceptControls, showMetadata } from "./session.js";
-import { Slide } from "./slide.js";
+import { Slide, ratioOf } from "./slide.js";
 import { HELD_SPEED, isHeld, stepSpeed } from "./speed.js";
 import { following, forYou, newest, reasonFor } from "./videos.js";
 import { account, isLoggedIn } from "../lib/account.js";
@@ -137,8 +137,7 @@ export function Feed({ list, onWatch, linked, children }) {
         ${
           videos.length > 0 &&
           html`
-          <${SoundButton} />
-          ${video && !isVeiled(video) && html`<${PauseButton} player=${playerAt(place)} />`}
+          ${video && html`<${CornerButtons} video=${video} player=${playerAt(place)} />`}
           <${Steps} isFirst=${place === 0} isLast=${place >= videos.length} move=${(step) => scrollTo(place + step)} />
         `
         }
@@ -216,6 +215,18 @@ function NoVideos() {
       <p>${t("noVideosHint")}</p>
       <a class="button main" href="#/upload">${t("firstUpload")}</a>
     </article>
+  `;
+}
+
+/** Sound and Pause, in a box that covers the current video but does not scroll with it. */
+function CornerButtons({ video, player }) {
+  return html`
+    <div class="over-feed" style=${{ "--ratio": ratioOf(video) }}>
+      <div class="over-video">
+        <${SoundButton} />
+        ${!isVeiled(video) && html`<${PauseButton} player=${player} />`}
+      </div>
+    </div>
   `;
 }
 

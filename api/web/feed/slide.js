@@ -55,7 +55,7 @@ export function Slide({ video, player, screen, isCurrent, reason, reposted_by })
   const hasVeil = isVeiled(video);
   useLayoutEffect(() => (hasVeil && isCurrent ? keepPaused(player.element) : undefined), [hasVeil, isCurrent, player]);
   const { hearts, burst } = useHearts();
-  const ratio = video.ratio ?? (video.width / video.height || UPRIGHT);
+  const ratio = ratioOf(video);
   // The first frame of a stream arrives as soon as a cover would.
   const isManual = !useStore(autoplay);
   const hasCover = isManual || hasVeil || !MediaSourceClass || !video.sources.some((it) => it.index_range);
@@ -97,6 +97,11 @@ export function Slide({ video, player, screen, isCurrent, reason, reposted_by })
       ${hearts}
     </div>
   `;
+}
+
+/** Returns the width of a video divided by its height. */
+export function ratioOf(video) {
+  return video.ratio ?? (video.width / video.height || UPRIGHT);
 }
 
 /** Returns the player's state. Before it shows a failure, it reloads the video, whose URLs may have changed. */
