@@ -55,7 +55,7 @@
   /** Deletes a copy that cannot start, and opens the app as soon as a node responds. */
   const leaveCopy = async (tries = 100) => {
     if (!tries) return;
-    await caches.delete(folder.href);
+    await caches.delete(folder.href.replace("/app/copy/", "/app/"));
     const health = await fetch("healthz", { signal: AbortSignal.timeout(TIMEOUT_MS) }).catch(() => null);
     if (health?.ok) location.reload();
     else openElsewhere().catch(() => setTimeout(leaveCopy, TIMEOUT_MS, tries - 1));

@@ -5,13 +5,13 @@
 const worker = /** @type {ServiceWorkerGlobalScope} */ (/** @type {unknown} */ (self));
 const HOME = worker.registration.scope;
 const FILES = `${HOME}app/`;
+/** The page of the copy has its files here, so that those of other pages need not pass this worker. */
+const KEPT_FILES = `${FILES}copy/`;
 /** The paths below `HOME` that serve the app, in the syntax of `URLPattern`. */
 const PAGES = ["", "about", "terms", "privacy", "v/:id", "@:name"];
 const PAGE = new RegExp(`^(${PAGES.join("|").replace(/:\w+/g, "[^/]+")})$`);
 /** A node that takes longer to send the page counts as frozen. */
 const PAGE_TIMEOUT_MS = 3_000;
-/** A file's copy equals the original, so this only has to allow for the HTTP cache. */
-const FILE_TIMEOUT_MS = 500;
 
 /** Lets all other requests bypass this worker, and pages load while it starts, if the browser can do so. */
 async function addRoutes(event) {
@@ -19,9 +19,8 @@ async function addRoutes(event) {
   const urlPattern = (pathname) => ({ baseURL: HOME, pathname });
   const pages = PAGES.map((path) => ({ urlPattern: urlPattern(path), requestMode: "navigate" }));
   await event.addRoutes([
-    { condition: { or: pages }, source: "fetch-event" },
-    { condition: { requestMode: "navigate" }, source: "network" },
-    { condition: { urlPattern: urlPattern("app/*/*") }, source: "fetch-event" },
+    { condition: { or: pages }, source: "race-network-and-fetch-handler" },
+    { condition: { urlPattern: urlPattern("app/copy/*") }, source: "fetch-event" },
     { condition: { urlPattern: "*://*:*/*" }, source: "network" },
   ]);
 }
@@ -31,15 +30,12 @@ function respond(event) {
   const { method, mode, url } = event.request;
   if (method !== "GET" || !url.startsWith(HOME)) return;
   const [path] = url.slice(HOME.length).split(/[?#]/);
-  if (mode === "navigate") {
-    if (PAGE.test(path)) event.respondWith(page(event));
-  } else if (/^app\/.+\//.test(path)) {
-    event.respondWith(file(event.request));
-  }
+  if (mode === "navigate" && PAGE.test(path)) event.respondWith(page(event));
+  else if (url.startsWith(KEPT_FILES)) event.respondWith(keptFile(url));
 }
 
 async function page(event) {
-  const loading = Promise.resolve(event.preloadResponse).then((early) => early ?? fetch(event.request));
+  const loading = fetch(event.request);
   // Also after the timeout: on a slow link, the next load then waits for the new release.
   event.waitUntil(loading.then(discardIfOutdated).catch(console.warn));
   const response = await within(PAGE_TIMEOUT_MS, loading.then(whenComplete));
@@ -47,34 +43,40 @@ async function page(event) {
   return (await keptPage().catch(console.warn)) ?? loading;
 }
 
-async function file(request) {
-  const loading = fetch(request);
-  const response = await within(FILE_TIMEOUT_MS, loading.then(whenComplete));
-  // A node of another release sends its own version of the file, which must be revalidated.
-  if (response?.ok && response.headers.get("Cache-Control") !== "no-cache") return response;
-  return (await caches.match(request.url).catch(console.warn)) ?? loading;
+async function keptFile(url) {
+  return (await caches.match(url.replace(KEPT_FILES, FILES))) ?? Response.error();
 }
 
 /** Returns the page of the copy, if there is one. Throws if it is unreadable. */
 async function keptPage() {
-  const release = await caches.match(`${FILES}release.json`);
+  const release = await keptRelease();
   if (!release) return undefined;
-  const { html, policy } = await release.json();
+  const { html, policy, version } = release;
+  // With the other folder, the inline scripts no longer have the hashes in the policy.
+  const nonce = crypto.randomUUID();
+  const body = html
+    .replace('<base href="./">', `<base href="${HOME}">`)
+    .replaceAll(`app/${version}/`, `app/copy/${version}/`)
+    .replaceAll("<script", `<script nonce="${nonce}"`);
   const headers = {
     "Content-Type": "text/html; charset=utf-8",
-    "Content-Security-Policy": policy,
+    "Content-Security-Policy": policy.replace("script-src", `script-src 'nonce-${nonce}'`),
     "Referrer-Policy": "no-referrer",
   };
-  return new Response(html.replace('<base href="./">', `<base href="${HOME}">`), { headers });
+  return new Response(body, { headers });
+}
+
+async function keptRelease() {
+  return (await caches.match(`${FILES}release.json`))?.json();
 }
 
 /** Deletes the copy if the node's page has another script. The script contains the version. */
 async function discardIfOutdated(response) {
   if (!response.ok) return;
-  const scriptOf = async (page) => (await page.text()).match(/<script>(.*?)<\/script>/s)?.[1];
-  const current = await scriptOf(response.clone());
-  const kept = await keptPage();
-  if (!current || !kept || current === (await scriptOf(kept))) return;
+  const scriptOf = (html) => html.match(/<script>(.*?)<\/script>/s)?.[1];
+  const current = scriptOf(await response.clone().text());
+  const kept = await keptRelease();
+  if (!current || !kept || current === scriptOf(kept.html)) return;
   for (const name of await caches.keys()) {
     if (name.startsWith(FILES)) await caches.delete(name);
   }
@@ -94,9 +96,5 @@ function within(ms, loading) {
 worker.addEventListener("install", (event) => {
   worker.skipWaiting();
   event.waitUntil(addRoutes(event));
-});
-worker.addEventListener("activate", (event) => {
-  // Without routes, a navigation that this worker ignores would be sent twice, such as the return from a login.
-  if (globalThis.InstallEvent?.prototype.addRoutes) event.waitUntil(worker.registration.navigationPreload.enable());
 });
 worker.addEventListener("fetch", respond);

@@ -98,7 +98,7 @@ async function countPreflights(page, devtools, token) {
 /** Runs in the page. Makes 100 calls, then asks the HTTP cache twice for each URL, and returns those request ids. */
 async function callOften(token) {
   const [folder] = await caches.keys();
-  const { currentNode, request } = await import(`${folder}lib/server.js`);
+  const { currentNode, request } = await import(`${folder.replace("/app/", "/app/copy/")}lib/server.js`);
   const paths = ["v1/conversations?limit=7", "v1/feeds/following?limit=7", "v1/videos/999999/comments?limit=7"];
   for (let count = 0; count < 100; count += 1) {
     await request("GET", paths[count % paths.length], { token }).catch((failure) => {

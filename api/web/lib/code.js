@@ -5,15 +5,17 @@
 // the instances that exist. That requires imports without cycles, which tests/app/modules.mjs checks.
 import { home, withFailover } from "./server.js";
 
+/** Where the first modules came from: `FOLDER`, or its alias in a page from reload_worker.js. */
+const FIRST_FOLDER = new URL("../", import.meta.url).href;
 /** The URL of the files of this release. */
-export const FOLDER = new URL("../", import.meta.url).href;
+export const FOLDER = FIRST_FOLDER.replace("/app/copy/", "/app/");
 /** How long a file that is in the copy may take to come from the HTTP cache or the node. */
 const KEPT_TIMEOUT_MS = 500;
 /** A relative import, as the formatter writes it. */
 const IMPORT = /^((?:import|\}) [^"\n]*")(\.[^"]+)";$/gm;
 
 /** The URL of each module's instance, by its name. boot.js has imported the first ones. */
-const instances = new Map((globalThis.firstModules ?? []).map((name) => [name, FOLDER + name]));
+const instances = new Map((globalThis.firstModules ?? []).map((name) => [name, FIRST_FOLDER + name]));
 /** The source of each module that has been fetched, by its name. */
 export const sources = new Map();
 

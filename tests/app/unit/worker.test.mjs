@@ -8,7 +8,7 @@ import { delay, elapse, refusal, silence, within } from "./browser.mjs";
 
 const SOURCE = readFileSync(new URL("../../../api/web/reload_worker.js", import.meta.url), "utf8");
 const HOME = "https://a/yin/";
-const KEPT_PAGE = `<base href="${HOME}"><script>1</script>`;
+const KEPT_PAGE = `<base href="${HOME}"><script nonce="n">app/copy/1/</script>`;
 
 /** That of Node.js needs the real clock. `body` may be a promise. */
 class Response {
@@ -23,7 +23,11 @@ class Response {
 
 /** Starts a worker with a copy of release 1. `get` returns `undefined` if the worker ignores the request. */
 function start(node) {
-  const release = JSON.stringify({ html: '<base href="./"><script>1</script>', policy: "strict" });
+  const release = JSON.stringify({
+    html: '<base href="./"><script>app/1/</script>',
+    policy: "script-src a",
+    version: "1",
+  });
   const copy = new Map([
     [`${HOME}app/release.json`, new Response(release)],
     [`${HOME}app/1/main.js`, new Response("kept")],
@@ -39,7 +43,8 @@ function start(node) {
   };
   const listeners = new Map();
   const self = { registration: { scope: HOME }, addEventListener: (name, run) => listeners.set(name, run) };
-  runInNewContext(SOURCE, { self, caches, Response, setTimeout, fetch: async () => node() });
+  const crypto = { randomUUID: () => "n" };
+  runInNewContext(SOURCE, { self, crypto, caches, Response, setTimeout, fetch: async () => node() });
   const get = (path, mode = "navigate") => {
     const responses = [];
     const request = { method: "GET", mode, url: new URL(path, HOME).href };
@@ -63,15 +68,15 @@ for (const [name, [node, ms]] of Object.entries(FAULTS)) {
     for (const path of ["", "?a=b#/me", "#/video/1", "v/1?key=k", "@lin", "terms"]) {
       const page = await within(ms, get(path));
       assert.equal(page.body, KEPT_PAGE);
-      assert.equal(page.headers.get("Content-Security-Policy"), "strict");
+      assert.equal(page.headers.get("Content-Security-Policy"), "script-src 'nonce-n' a");
     }
-    assert.equal((await within(ms, get("app/1/main.js", "cors"))).body, "kept");
+    assert.equal((await within(0, get("app/copy/1/main.js", "cors"))).body, "kept");
   });
 }
 
 test("the node's pages, redirects and rejections pass, and the copy stays", async () => {
   for (const status of [200, 0, 401, 404]) {
-    const response = new Response(status === 200 ? "<script>1</script>" : "<script>proxy</script>", { status });
+    const response = new Response(status === 200 ? "<script>app/1/</script>" : "<script>proxy</script>", { status });
     const { get, stored } = start(() => response);
     assert.equal(await within(0, get("v/1")), response);
     assert.equal(stored.size, 2);
@@ -81,26 +86,18 @@ test("the node's pages, redirects and rejections pass, and the copy stays", asyn
 test("other requests are ignored", () => {
   const { get } = start(assert.fail);
   const paths = ["v1/me", "v1/oidc/callback?code=1", "media/video/1", "embed/1", "@lin/feed.xml", "app/release.json"];
-  for (const path of [...paths, "https://b/yin/app/1/main.js"]) {
+  for (const path of [...paths, "app/1/main.js", "https://b/yin/"]) {
     for (const mode of ["navigate", "cors"]) assert.equal(get(path, mode), undefined, path);
   }
 });
 
 test("a new release discards the copy, even if its page always arrives too late", async () => {
-  const newer = new Response("<script>2</script>");
+  const newer = new Response("<script>app/2/</script>");
   const { get, stored } = start(() => delay(5_000, newer));
   assert.equal((await within(3_000, get(""))).body, KEPT_PAGE);
   await elapse(2_000);
   assert.deepEqual([...stored.keys()], ["https://a/other/app/1/"]);
   assert.equal(await within(5_000, get("")), newer);
-});
-
-test("a file comes from the node, unless that runs another release", async () => {
-  for (const [header, expected] of Object.entries({ immutable: "sent", "no-cache": "kept" })) {
-    const { get } = start(() => new Response("sent", { headers: { "Cache-Control": header } }));
-    assert.equal((await within(0, get("app/1/main.js", "cors"))).body, expected);
-    assert.equal((await within(0, get("app/2/main.js", "cors"))).body, "sent");
-  }
 });
 
 const DAMAGES = {
