@@ -29,7 +29,7 @@ async function secure(browser, node, owner, out) {
     recovery_codes: [code],
   } = await thief.call("POST", "me/recovery-codes", { password: PASSWORD });
   await nextMail(/settings\/secure/);
-  const ann = await Person.arrive(browser, `${node}/#/inbox`, PHONE, loggedIn(owner));
+  const ann = await Person.arrive(browser, `${node}/#/inbox`, { ...PHONE, isStill: true }, loggedIn(owner));
   await ann.reads("Your recovery codes were replaced");
   await glanceAt(ann, "alerts", out);
   await ann.page.getByText("Your recovery codes were replaced").click();
@@ -69,7 +69,7 @@ async function unbar(browser, node, admin, out) {
     () => assert.fail("the file is barred"),
     (it) => it.message,
   );
-  const mira = await Person.arrive(browser, `${node}/#/moderation/log`, PHONE, loggedIn(admin));
+  const mira = await Person.arrive(browser, `${node}/#/moderation/log`, { ...PHONE, isStill: true }, loggedIn(admin));
   await mira.sees("Held for review");
   await mira.field("Find by video number").fill(rejection.match(/bar of video (\d+)/)[1]);
   await mira.page.getByText("Held for review").waitFor({ state: "detached" });
@@ -130,7 +130,7 @@ async function attack(node, admin) {
 async function defend(browser, nodes, admin, out) {
   const status = JSON.parse((await operate("status", "--output", "json")).stdout);
   const [leader] = nodes.splice(status.leader - 1, 1);
-  const mira = await Person.arrive(browser, `${nodes[0].url}/#/inbox`, PHONE, loggedIn(admin));
+  const mira = await Person.arrive(browser, `${nodes[0].url}/#/inbox`, { ...PHONE, isStill: true }, loggedIn(admin));
   await mira.page.getByText("An urgent report needs a moderator").click();
   await mira.page.locator(".case").first().getByText("Urgent").waitFor();
   await glanceAt(mira, "urgent", out);

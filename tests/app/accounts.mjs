@@ -14,7 +14,7 @@ const [SECOND, THIRD, FOURTH] = ["battery staple", "another long one", "the last
 export async function accountStory({ browser, home, out, sample, step }) {
   const { items: videos } = await sample.lin.call("GET", "feeds/latest");
   const video = videos.at(-1);
-  const fay = await Person.arrive(browser, video.share_url, PHONE, asOverPlainHttp);
+  const fay = await Person.arrive(browser, video.share_url, { ...PHONE, isStill: true }, asOverPlainHttp);
   const look = (name) => lookAt(fay, name, out);
   const hasEnded = (token) => assert.rejects(call(home.url, token, "GET", "me"), { status: 401 });
   let codes;
@@ -152,7 +152,7 @@ export async function accountStory({ browser, home, out, sample, step }) {
   });
 
   await step("a reset by mail in another browser ends her session here", async () => {
-    const away = await Person.arrive(browser, `${home.url}/#/reset-password`, PHONE);
+    const away = await Person.arrive(browser, `${home.url}/#/reset-password`, { ...PHONE, isStill: true });
     await away.button("Email me a code").click();
     await away.field("User name").fill(NAME);
     await lookAt(away, "mail-code", out);
@@ -239,7 +239,7 @@ export function upgradeStory({ browser, home, out, step }) {
     await context.route(`${home.url}/v1/**`, (route) => route.fulfill({ status: 404, json: { code: 4001 } }));
   };
   return step("in a rolling upgrade, noa's node lacks routes, and the app explains a rejected feature", async () => {
-    const noa = await Person.arrive(browser, home.url, PHONE, pretend);
+    const noa = await Person.arrive(browser, home.url, { ...PHONE, isStill: true }, pretend);
     await noa.watches();
     await noa.open("#/settings/profile");
     await noa.button("Log in").click();

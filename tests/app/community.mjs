@@ -22,9 +22,14 @@ export async function communityStory({ browser, home, out, step }) {
     configure({ registration: "invite", "quota.uploads_per_day": "1" }),
   ]);
   const [mira, guest, theo] = await Promise.all([
-    Person.arrive(browser, `${home.url}/#/moderation/invites`, { ...PHONE, colorScheme: "dark" }, loggedIn(moderator)),
-    Person.arrive(browser, `${home.url}/#/settings`, PHONE),
-    Person.arrive(browser, `${home.url}/#/about`, DESKTOP),
+    Person.arrive(
+      browser,
+      `${home.url}/#/moderation/invites`,
+      { ...PHONE, colorScheme: "dark", isStill: true },
+      loggedIn(moderator),
+    ),
+    Person.arrive(browser, `${home.url}/#/settings`, { ...PHONE, isStill: true }),
+    Person.arrive(browser, `${home.url}/#/about`, { ...DESKTOP, isStill: true }),
   ]);
   const look = (person, name) => glanceAt(person, name, out);
   const cast = { mira, guest, theo, moderator, node: home.url, step, look };

@@ -4,6 +4,8 @@
 export const SEED = process.env.YIN_SEED || "1";
 /** For measurements and recordings. */
 export const NO_DELAY = { delayMs: [0, 0] };
+/** For stories that assert a time, which only long runs do. */
+export const TIMED = process.env.YIN_LONG ? NO_DELAY : {};
 
 /**
  * Delays each response that the pages of `context` fetch from /v1 by `min` to `max` milliseconds. Events and the

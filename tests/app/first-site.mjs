@@ -11,6 +11,7 @@ import { createServer } from "node:net";
 import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { NO_DELAY } from "./delays.mjs";
 import { DESKTOP, PASSWORD, PHONE, Person, openBrowser } from "./people.mjs";
 import { lookAt } from "./screens.mjs";
 
@@ -104,7 +105,7 @@ const key = new X509Certificate(intermediate).publicKey.export({ type: "spki", f
 const pin = createHash("sha256").update(key).digest("base64");
 const browser = await openBrowser(program, `--ignore-certificate-errors-spki-list=${pin}`);
 async function signUp(url, screen, name, title) {
-  const person = await Person.arrive(browser, url, screen);
+  const person = await Person.arrive(browser, url, { ...screen, ...NO_DELAY });
   await person.page.getByRole("dialog", { name: title }).getByLabel("Invitation code").waitFor();
   await lookAt(person, `first-site-${name}`, out);
   await person.submit({ "User name": name, Password: PASSWORD });

@@ -13,7 +13,7 @@ const FAR_ZONE = "Asia/Kathmandu";
 
 export async function inboxStory({ browser, home, third, out, sample, step }) {
   await step("dora gets many messages from a friend, and scrolls back to the first", async () => {
-    const dora = await Person.arrive(browser, home.url, { ...PHONE, timezoneId: FAR_ZONE });
+    const dora = await Person.arrive(browser, home.url, { ...PHONE, timezoneId: FAR_ZONE, isStill: true });
     await dora.menu("Profile").click();
     await dora.button("Log in").click();
     await dora.signUp("dora");
@@ -60,7 +60,7 @@ export async function inboxStory({ browser, home, third, out, sample, step }) {
   });
 
   await step("cleo's node is far away, so a nearer one serves her", async () => {
-    const cleo = await Person.arrive(browser, home.url, PHONE);
+    const cleo = await Person.arrive(browser, home.url, { ...PHONE, isStill: true });
     await cleo.watches();
     await cleo.context.route(`${home.url}/**`, async (route) => {
       await sleep(FAR_MS);

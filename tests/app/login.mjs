@@ -30,7 +30,7 @@ yin("config", "set", "login.passkey_domain", "site.localhost");
 const provider = await startProvider();
 const browser = await openBrowser(program);
 await register(nodes[0], "ada");
-const ada = await Person.arrive(browser, `${pageOf(nodes[0])}/#/settings/login`, PHONE);
+const ada = await Person.arrive(browser, `${pageOf(nodes[0])}/#/settings/login`, { ...PHONE, isStill: true });
 const authenticator = await addAuthenticator(ada);
 const look = (name) => lookAt(ada, name, out);
 let secret;
@@ -121,7 +121,7 @@ await step("she links her identity, which does not replace the second factor", a
   await look("second-factor");
 });
 
-const ben = await Person.arrive(browser, `${pageOf(nodes[2])}/#/me`, PHONE);
+const ben = await Person.arrive(browser, `${pageOf(nodes[2])}/#/me`, { ...PHONE, isStill: true });
 await step("ben has her name and address at the provider, and gets an account of his own, by invitation", async () => {
   provider.subject = "ben-at-school";
   yin("config", "set", "registration", "invite");
@@ -155,7 +155,7 @@ await step("guesses of a code are counted across the nodes", async () => {
   assert.equal(statuses.at(-1), 429);
 });
 
-const cleo = await Person.arrive(browser, `${pageOf(nodes[0])}/#/me`, PHONE);
+const cleo = await Person.arrive(browser, `${pageOf(nodes[0])}/#/me`, { ...PHONE, isStill: true });
 const refuses = (code, ...request) => assert.rejects(call(nodes[0], ...request), new RegExp(`"code":${code}`));
 let recoveryCode;
 await step("a member of the provider signs up, and a stranger cannot", async () => {

@@ -1,6 +1,7 @@
 // Two people sign up at different nodes, post, comment and chat, while one of their nodes is killed.
 import { strict as assert } from "node:assert";
 
+import { TIMED } from "./delays.mjs";
 import { DESKTOP, PHONE, Person } from "./people.mjs";
 import { lookAt } from "./screens.mjs";
 
@@ -10,8 +11,8 @@ const clip = new URL("clips/sea.mp4", import.meta.url).pathname;
 const title = "My first evening here";
 
 export async function meetingStory({ browser, home, second, out, step }) {
-  const ada = await Person.arrive(browser, home.url, PHONE);
-  const ben = await Person.arrive(browser, second.url, DESKTOP);
+  const ada = await Person.arrive(browser, home.url, { ...PHONE, isStill: true });
+  const ben = await Person.arrive(browser, second.url, { ...DESKTOP, ...TIMED, isStill: true });
 
   await step("ada likes a video and registers without leaving it", async () => {
     await Promise.all([ada.watches(), ben.watches()]);

@@ -1,15 +1,13 @@
 // The story about a node that is cut off from its cluster.
 import { strict as assert } from "node:assert";
 
-import { NO_DELAY } from "./delays.mjs";
+import { TIMED } from "./delays.mjs";
 import { PHONE, Person, loggedIn } from "./people.mjs";
 import { listAt, until } from "./sample.mjs";
 import { lookAt } from "./screens.mjs";
 
 const NOTICE = "may be out of date";
 const LATER_MAX_MS = 3_000;
-/** Only long runs assert times. */
-const OPTIONS = { ...PHONE, ...(process.env.YIN_LONG && NO_DELAY) };
 
 /** A stale response must suffice for the notice, even if no later probe is answered. */
 const dropProbe = (route) => (route.request().method() === "HEAD" ? route.abort() : route.fallback());
@@ -20,7 +18,7 @@ export async function outageStory({ browser, home, second, third, out, sample, s
     for (const { pid } of [second, third]) process.kill(pid, signal);
   };
   const arrive = async (client) => {
-    const person = await Person.arrive(browser, home.url, OPTIONS, async (context) => {
+    const person = await Person.arrive(browser, home.url, { ...PHONE, ...TIMED }, async (context) => {
       if (client) await loggedIn(client)(context);
       else await context.route("**/v1/site", dropProbe);
       await context.addInitScript(() =>

@@ -24,6 +24,9 @@ const DISABLED_FEATURES = [
   // Each window would load the pages of its address bar, which takes more than a CPU second.
   "WebUIOmniboxAimPopup",
   "WebUIOmniboxPopup",
+  // Each of these starts a process, which no story needs.
+  "AudioServiceOutOfProcess",
+  "SpareRendererForSitePerProcess",
   // Chromium reads only the last list, so this repeats Playwright's (`disabledFeatures` in playwright-core).
   "AvoidUnnecessaryBeforeUnloadCheckSync",
   "BoundaryEventDispatchTracksNodeRemoval",
@@ -96,6 +99,16 @@ function emulateReducedMotion() {
   globalThis.matchMedia = (query) => match(query === "(prefers-reduced-motion: reduce)" ? "all" : query);
 }
 
+/** Runs in the page. Freezes each video once it has begun, except during `Person.watches`. */
+function freezeVideos() {
+  // Reduced motion would turn this off. The empty first page has no storage.
+  if (location.host) localStorage["yin.autoplay"] ??= "true";
+  const freeze = ({ target }) => {
+    if (!globalThis.isWatching && target.currentTime > 0) target.playbackRate = 0;
+  };
+  addEventListener("timeupdate", freeze, true);
+}
+
 export class Person {
   static all = [];
   /** Whether a failure also saves a Playwright trace. Recording one takes much CPU time. */
@@ -104,11 +117,13 @@ export class Person {
   faults = [];
 
   /**
-   * `delayMs` is the range `[min, max]` of `delayResponses`; the other options are those of Playwright's contexts.
+   * `delayMs` is the range `[min, max]` of `delayResponses`. With `isStill`, which saves CPU time, nothing is
+   * animated and videos advance only during `watches`. The other options are those of Playwright's contexts.
    * `prepare(context)` runs before the page opens.
    */
-  static async arrive(browser, url, { delayMs, ...options } = {}, prepare = undefined) {
+  static async arrive(browser, url, { delayMs, isStill, ...options } = {}, prepare = undefined) {
     const person = new Person();
+    if (isStill) options.reducedMotion = "reduce";
     person.context = await browser.newContext({ locale: "en-US", serviceWorkers: "block", ...options });
     if (Person.isTraced && !person.usesFirefox) await person.context.tracing.start({ snapshots: true });
     if (person.usesFirefox && options.reducedMotion === "reduce") {
@@ -129,6 +144,7 @@ export class Person {
       if (message.type() === "error") note(message.text());
     });
     await person.context.addInitScript(recordNotices);
+    if (isStill) await person.context.addInitScript(freezeVideos);
     await delayResponses(person.context, delayMs);
     await prepare?.(person.context);
     await person.page.goto(url);
@@ -165,9 +181,8 @@ export class Person {
 
   /** A button by its name. A count may follow, as in "Like 5". */
   button(name) {
-    const usable = this.page.locator(":not([inert] *)");
     const named = this.page.getByRole("button", { name: new RegExp(`^${name}( \\d+)?$`) });
-    return usable.and(named).filter({ visible: true }).first();
+    return named.locator("xpath=self::*[not(ancestor::*[@inert])]").filter({ visible: true }).first();
   }
 
   menu(name) {
@@ -267,12 +282,14 @@ export class Person {
     const start = await playing.evaluate((video) => video.currentTime);
     await this.page.waitForFunction((start) => {
       const video = document.querySelector("article[tabindex='0'] video");
+      globalThis.isWatching = true;
       if (video?.playbackRate === 0) video.playbackRate = 1;
       const playing = [...document.querySelectorAll("video")].filter((one) => !one.paused);
       const isAlone = playing.length === 1 && playing[0] === video;
       return isAlone && video.videoWidth > 0 && Math.abs(video.currentTime - start) > 0.05;
     }, start);
     await playing.evaluate((video) => {
+      globalThis.isWatching = false;
       video.playbackRate = 0;
     });
   }

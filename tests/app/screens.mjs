@@ -148,14 +148,25 @@ function showNoticesAtOnce() {
   document.adoptedStyleSheets.push(sheet);
 }
 
+/**
+ * Runs in the page. Returns the violations that have one of these `impacts`. It skips the work whose results would be
+ * discarded: other rules, the media that only those load, and selectors.
+ */
+async function runAxe(impacts) {
+  const { axe } = globalThis;
+  const skipped = axe._audit.rules.filter(({ impact }) => impact && !impacts.includes(impact));
+  const rules = Object.fromEntries(skipped.map(({ id }) => [id, { enabled: false }]));
+  const { violations } = await axe.run({ rules, reporter: "no-passes", preload: false, selectors: false });
+  return violations.map((one) => `${one.help}: ${one.nodes.map((node) => node.html.slice(0, 160)).join("\n  ")}`);
+}
+
 /** Returns the grave faults that axe-core finds in a page. */
 export async function audit(page) {
-  const isLoaded = await page.evaluate(() => "axe" in globalThis);
-  if (!isLoaded) await page.evaluate(await readFile(need.resolve("axe-core/axe.min.js"), "utf8"));
+  if (!(await page.evaluate(() => "axe" in globalThis))) {
+    await page.evaluate(await readFile(need.resolve("axe-core/axe.min.js"), "utf8"));
+  }
   await page.evaluate(showNoticesAtOnce);
-  const { violations } = await page.evaluate(() => globalThis.axe.run({ resultTypes: ["violations"] }));
-  const grave = violations.filter((one) => GRAVE.includes(one.impact));
-  return grave.map((one) => `${one.help}: ${one.nodes.map((node) => node.html.slice(0, 160)).join("\n  ")}`);
+  return page.evaluate(runAxe, GRAVE);
 }
 
 /** The README's pictures: `app-wide.jpg`, and `app-phone.jpg` with four screens side by side. */
