@@ -1,4 +1,4 @@
-// Chooses what the admin area says about the cluster's tolerance of failures.
+// Chooses what the admin area says about each node, and about the cluster's tolerance of failures.
 
 /**
  * Returns the name of a text, and as `count` how many more voters may fail.
@@ -15,4 +15,11 @@ export function adviceFor(nodes) {
   if (count > 0) return { text: "cluster.tolerant", count };
   if (working < voters.length) return { text: "cluster.atRisk", count };
   return { text: nodes.length === 2 ? "cluster.pair" : "cluster.fewVoters", count };
+}
+
+/** Returns "down", "waiting", "behind" or "current". Without a quorum, a node cannot know whether it is current. */
+export function stateOf({ is_alive, lag }, hasQuorum) {
+  if (!is_alive) return "down";
+  if (!hasQuorum) return "waiting";
+  return lag > 0 ? "behind" : "current";
 }

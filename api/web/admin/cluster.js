@@ -1,7 +1,7 @@
 // Draws the nodes by zone, and follows their failures.
 import { useEffect, useState } from "preact/hooks";
 
-import { adviceFor } from "./advice.js";
+import { adviceFor, stateOf } from "./advice.js";
 import { isCutOff } from "../lib/outage.js";
 import { loadSite } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
@@ -47,11 +47,13 @@ export function Cluster({ nodes }) {
   const items = nodes.value?.items ?? [];
   const isKnown = items.length > 0 && !nodes.isOutdated;
   const zones = [...new Set(items.map((it) => it.zone))].sort();
+  const hasQuorum = !lacksQuorum && adviceFor(items).text !== "cluster.noQuorum";
+  const drawNode = (it) => html`<${Server} key=${it.id} node=${it} state=${isKnown ? stateOf(it, hasQuorum) : "unknown"} />`;
   const drawZone = (zone) => html`
     <div class="zone" key=${zone}>
       ${zones.some(Boolean) && html`<h3><${Icon} name="globe" />${zone || t("cluster.noZone")}</h3>`}
       <ul>
-        ${items.filter((it) => it.zone === zone).map((it) => html`<${Server} key=${it.id} node=${it} isKnown=${isKnown} />`)}
+        ${items.filter((it) => it.zone === zone).map(drawNode)}
       </ul>
     </div>
   `;
@@ -89,9 +91,9 @@ function summaryOf(nodes, lacksQuorum) {
   return { title, hint: t(text, { count }), isWell: down === 0 };
 }
 
-/** Unless `isKnown`, the node's data is old, and only its name is shown. */
-function Server({ node, isKnown }) {
-  const state = isKnown ? stateOf(node) : "unknown";
+/** In the `state` "unknown", the node's data is old, and only its name is shown. */
+function Server({ node, state }) {
+  const isKnown = state !== "unknown";
   return html`
     <li class="server is-${state}">
       <${Icon} name=${state === "down" ? "warning" : "server"} />
@@ -105,9 +107,4 @@ function Server({ node, isKnown }) {
       </p>
     </li>
   `;
-}
-
-function stateOf({ is_alive, lag }) {
-  if (!is_alive) return "down";
-  return lag > 0 ? "behind" : "current";
 }

@@ -3,7 +3,7 @@ import { strict as assert } from "node:assert";
 import { readFileSync, readdirSync } from "node:fs";
 import { test } from "node:test";
 
-import { adviceFor } from "../../../api/web/admin/advice.js";
+import { adviceFor, stateOf } from "../../../api/web/admin/advice.js";
 import { PHRASES, summaryOf } from "../../../api/web/admin/warnings.js";
 
 const ROOT = new URL("../../../", import.meta.url);
@@ -57,4 +57,11 @@ test("the server still uses the phrases by which the app recognizes its texts", 
   }
   for (const name of ["expiry", "roleChange", "firstAccount", "serviceToken", "spamRemoval"])
     assert.ok(source.includes(`"${texts[`reasonFor.${name}`]}"`), `reasonFor.${name} must have the server's wording`);
+});
+
+test("no node is up to date without a quorum", () => {
+  const leader = { is_alive: true, lag: 0 };
+  assert.equal(stateOf(leader, true), "current");
+  assert.equal(stateOf(leader, false), "waiting");
+  assert.equal(stateOf({ is_alive: false, lag: 0 }, false), "down");
 });
