@@ -48,7 +48,8 @@ export function Cluster({ nodes }) {
   const isKnown = items.length > 0 && !nodes.isOutdated;
   const zones = [...new Set(items.map((it) => it.zone))].sort();
   const hasQuorum = !lacksQuorum && adviceFor(items).text !== "cluster.noQuorum";
-  const drawNode = (it) => html`<${Server} key=${it.id} node=${it} state=${isKnown ? stateOf(it, hasQuorum) : "unknown"} />`;
+  const drawNode = (it) =>
+    html`<${Server} key=${it.id} node=${it} state=${isKnown ? stateOf(it, hasQuorum) : "unknown"} />`;
   const drawZone = (zone) => html`
     <div class="zone" key=${zone}>
       ${zones.some(Boolean) && html`<h3><${Icon} name="globe" />${zone || t("cluster.noZone")}</h3>`}
