@@ -427,8 +427,8 @@ async fn only_an_unedited_standard_reason_has_a_key() {
         ("Spam and scams aren’t allowed here. See rule 3.", None),
         ("Log in", None),
     ] {
-        let warning = json!({"kind": "warn", "user_id": bert.id(), "reason": reason});
-        ada.send("POST /moderation/actions", warning).await.is(201);
+        let action = json!({"kind": "reset_bio", "user_id": bert.id(), "reason": reason});
+        ada.send("POST /moderation/actions", action).await.is(201);
         let page = bert.get("/me/actions").await;
         assert_eq!(page["items"][0]["reason"], reason);
         assert_eq!(page["items"][0]["reason_key"].as_str(), key);

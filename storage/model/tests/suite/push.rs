@@ -102,7 +102,7 @@ fn a_message_is_pushed_only_while_it_is_unread_and_wanted() {
         ("alice", mute(false), Some("second")),
         ("alice", block(true), None),
         ("alice", block(false), Some("second")),
-        ("alice", message(user, "a reply"), None),
+        ("alice", crate::messages::keeping_unread(user, None), None),
         ("bob", message(alice, "third"), Some("third")),
         ("alice", MarkRead { peer, up_to }.into(), None),
         ("bob", message(alice, "this one has its own entry"), None),
@@ -112,6 +112,18 @@ fn a_message_is_pushed_only_while_it_is_unread_and_wanted() {
         let pushed = push::unread_message(&world.memory, alice, user, id).unwrap();
         assert_eq!(pushed.map(|it| it.1.text).as_deref(), expected, "{step}");
     }
+}
+
+#[test]
+fn an_answer_cancels_the_push_of_earlier_messages() {
+    let (mut world, alice, bob) = two_users();
+    let Reply::Sent { message: id, .. } = world.run("bob", message(alice, "first")) else {
+        panic!("the message was rejected");
+    };
+    world.run("alice", message(bob, "an answer"));
+    world.run("bob", message(alice, "this one has its own entry"));
+    let pushed = push::unread_message(&world.memory, alice, bob, id).unwrap();
+    assert!(pushed.is_none());
 }
 
 #[test]
