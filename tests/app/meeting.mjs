@@ -18,6 +18,7 @@ export async function meetingStory({ browser, home, second, out, step }) {
     await Promise.all([ada.watches(), ben.watches()]);
     const watched = await ada.video.getAttribute("aria-label");
     await ada.button("Like").click();
+    await ada.page.getByRole("dialog", { name: "Log in to like this video" }).waitFor();
     await ada.signUp("ada");
     await ada.video.locator(".like[aria-pressed='true']", { hasText: "5" }).waitFor();
     assert.equal(await ada.video.getAttribute("aria-label"), watched);

@@ -123,7 +123,7 @@ async function faultsOf(page) {
   return [...(width > page.viewportSize().width ? [`the page is ${width} px wide`] : []), ...(await audit(page))];
 }
 
-/** Runs in the page. Returns what is too wide, the names without room, and the feed's controls that overlap. */
+/** Runs in the page. Returns what is too wide, the names without room, and the feed's controls that are misplaced. */
 export function layoutFaults() {
   const isShown = (it) => it.clientHeight && !it.closest("[inert]") && it.checkVisibility({ opacityProperty: true });
   const all = (selector) => [...document.querySelectorAll(selector)].filter(isShown);
@@ -136,6 +136,7 @@ export function layoutFaults() {
   const faults = {
     "too wide": all("nav, dialog, .page, .scroll, .inbox, .sheet, .card, .button, .caption, .tiles li").filter(isCut),
     "no room": all(".author, .rows b, .menu b").filter((it) => isCut(it) && it.clientWidth < 100),
+    "beside the video": all(".sound").filter((it) => !all(".overlay").some((video) => overlap(it, video))),
     covered: controls.filter((one) => controls.some((other) => one !== other && overlap(one, other))),
   };
   return Object.entries(faults).flatMap(([name, found]) => found.map((it) => `${name}: ${it.outerHTML.slice(0, 80)}`));

@@ -78,7 +78,7 @@ function Notices({ isActivity, isRequests }) {
         <${LinkRow} to="settings/status" icon="shield" text=${t("accountStatus")} count=${unseen} />
       `
       }
-      ${useStore(isModerator) && html`<${LinkRow} to="moderation" icon="shield" text=${t("moderation")} isOnlyOnPhone />`}
+      ${useStore(isModerator) && html`<${LinkRow} to="moderation" icon="flag" text=${t("moderation")} isOnlyOnPhone />`}
     </ul>
   `;
 }
