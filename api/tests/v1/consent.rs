@@ -233,8 +233,8 @@ async fn consent_follows_a_failed_conversion_but_lifts_no_limit_and_no_review() 
     assert_eq!(consent(&anna, &undecodable).await["status"], "held");
 }
 
-/// Publishes a file as release 0.12.0 did if it found hidden parts, rightly or not.
-async fn expose(cluster: &Cluster, author: &Api, title: &str, file: Vec<u8>) -> Value {
+/// Publishes a file with the `need` that an earlier release has found, rightly or not.
+async fn expose(cluster: &Cluster, author: &Api, title: &str, file: Vec<u8>, need: Need) -> Value {
     let blob = |key: String| BlobRef {
         key,
         bytes: file.len() as u64,
@@ -246,7 +246,7 @@ async fn expose(cluster: &Cluster, author: &Api, title: &str, file: Vec<u8>) -> 
         video: blob(format!("v/{title}")),
         cover: blob(format!("c/{title}")),
         properties: Properties {
-            need: Need::Exposed,
+            need,
             ..Properties::default()
         },
         ..Publish::default()
@@ -270,8 +270,14 @@ async fn an_upgrade_withholds_the_hidden_parts_that_were_published_without_conse
     let cluster = start_before_upgrade().await;
     let guest = Api::new(cluster.client());
     let anna = guest.register("anna").await;
-    let exposed = expose(&cluster, &anna, "edited", edited()).await;
-    let ordinary = expose(&cluster, &anna, "recorded", WEBM.to_vec()).await;
+    let mut videos = Vec::new();
+    // An upload to 0.12.0, an import that it has cleaned, and an upload to 0.9.0.
+    for need in [Need::Exposed, Need::Playable, Need::Nothing] {
+        let title = |kind| format!("{kind}-{need:?}");
+        let exposed = expose(&cluster, &anna, &title("edited"), edited(), need).await;
+        let ordinary = expose(&cluster, &anna, &title("recorded"), WEBM.to_vec(), need).await;
+        videos.push((exposed, ordinary));
+    }
     let mut jobs = api::background::jobs(&cluster.first().app, 0);
     let cleaner = jobs
         .iter_mut()
@@ -279,12 +285,14 @@ async fn an_upgrade_withholds_the_hidden_parts_that_were_published_without_conse
     let cleaner = cleaner.unwrap();
     for level in [level::V0_12, level::LATEST] {
         cluster.propose(level::raise(level)).await;
-        for _ in 0..2 {
+        for _ in 0..2 * videos.len() {
             cleaner.work().await.unwrap();
         }
         assert_eq!(cleaner.work().await.unwrap(), Progress::Done);
     }
-    assert_hidden(&guest, &exposed).await;
-    assert_eq!(status(&anna, &exposed).await, "needs_consent");
-    assert_eq!(status(&guest, &ordinary).await, "ready");
+    for (exposed, ordinary) in videos {
+        assert_hidden(&guest, &exposed).await;
+        assert_eq!(status(&anna, &exposed).await, "needs_consent");
+        assert_eq!(status(&guest, &ordinary).await, "ready");
+    }
 }

@@ -232,7 +232,8 @@ mod tests {
         // Bookkeeping, which gives nobody access.
         "Watermarks Request OwnBackup BlobHolds Transcoding UsedKey RetiredBlob QueuedJob FeedTraffic Imported Moderated
          NameForm NamesIndexed VideosCounted UsedToday Outbox ViewProgress ViewBatch PushQueue QueuedPush Warned
-         FailedJob Transcribing PlayBatch StatisticsOf QueuedReview ChangeQueue QueuedChange DeliveryProgress",
+         FailedJob Transcribing PlayBatch StatisticsOf QueuedReview ChangeQueue QueuedChange DeliveryProgress
+         Unexamined",
     ];
 
     #[test]

@@ -379,7 +379,7 @@ impl Worker {
     }
 }
 
-/// Removes private metadata from imported videos, one at a time. It withholds those with hidden parts, and the uploads
+/// Removes private metadata from imported videos, one at a time. It withholds those with hidden parts, and the videos
 /// that an earlier release has published with such parts.
 ///
 /// It needs no lease: the log accepts only the first result for a video.
@@ -410,11 +410,12 @@ impl Job for CleanVideos {
                 self.level = level;
                 self.after = VideoId(0);
             }
-            let is_due =
-                |it: &Video| it.needs_cleaning() || (level >= level::V0_13 && it.is_exposed());
+            let mut is_due = false;
             let mut last = None;
             for entry in video::records(&view, self.after).take(SCANNED_MAX) {
-                if is_due(&last.insert(entry?).1) {
+                let (video, record) = last.insert(entry?);
+                is_due = video::consent::awaits_examination(&view, level, *video, record)?;
+                if is_due {
                     break;
                 }
             }
@@ -426,7 +427,7 @@ impl Job for CleanVideos {
                 return Ok(Progress::Done);
             };
             let mut progress = Progress::More;
-            if is_due(&record) {
+            if is_due {
                 match self.shared.processor.clean(&record).await {
                     Ok((cleaned, mut properties)) => {
                         // Older nodes must understand the need. An exposed video is examined again after the upgrade.

@@ -404,6 +404,8 @@ keys! {
     0xfe53 Scheduled { at: Timestamp, video: VideoId } => () [Custom, Derived];
     /// The videos that their schedules have published, by their positions in the following feed.
     0xfe54 ReleasedBy { author: UserId, position: Newest<u64> } => VideoId [User, Derived, List];
+    /// A video from before level 14 whose file has yet to be examined for hidden parts.
+    0xfe55 Unexamined { video: VideoId } => () [Video, Temporary];
 
     /// The origin and the signing key of federation.
     0xfe70 FederationSite {} => site::Site [Global, Secret];

@@ -117,6 +117,9 @@ impl RaiseLevel {
             crate::moderation::bar::upgrade(tx)?;
             crate::cluster::setting::limit_imports(tx)?;
         }
+        if reaches_v0_13 {
+            crate::video::consent::upgrade(tx)?;
+        }
         if reaches_v0_12 || reaches_v0_13 {
             // Level 13 withdraws the answers to comments that never left the site, and level 14 withdraws members
             // from search.

@@ -75,6 +75,7 @@ pub(crate) fn delete_video(
     for task in Task::ALL.into_iter().filter(|it| *it != Task::Fingerprint) {
         job::cancel(tx, task.of(author, video))?;
     }
+    video::consent::unmark(tx, video)?;
     purge::enqueue(tx, PurgeId::of_video(author, video))?;
     Ok(true)
 }

@@ -211,7 +211,7 @@ pub(super) fn video<V: View>(
 fn withhold<V: View>(tx: &mut Transaction<'_, V>, latest: &V, video: VideoId) -> Result<(), Error> {
     if tx.has_v0_13()
         && let Some((old, new)) = both_videos(tx, latest, video)?
-        && (old.needs_cleaning() || old.is_exposed())
+        && video::consent::awaits_examination(&tx.db, tx.totals.level, video, &old)?
         && let Some(media) = new.media.filter(Media::is_withheld)
     {
         let cleaning = RecordCleaning {

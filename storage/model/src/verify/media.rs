@@ -2,6 +2,7 @@
 use super::Audit;
 use crate::engine::key::{self, Key};
 use crate::engine::read::Read;
+use crate::engine::record::Video;
 use crate::engine::view::View;
 use crate::error::Fault;
 use crate::privacy::visibility::VideoState;
@@ -72,7 +73,22 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         absent(audit, &key::UsedAvatar { key: key.clone() })?;
         absent(audit, &key::RetiredBlob { key })?;
     }
+    unexamined(audit)?;
     captions(audit)
+}
+
+fn unexamined<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    for entry in audit.view.list((), None) {
+        let (key @ key::Unexamined { video }, ()) = entry?;
+        let claim = "a video that no transcoder has examined";
+        audit.expect_that(
+            &key,
+            &key::VideoById { video },
+            claim,
+            Video::may_be_exposed,
+        )?;
+    }
+    Ok(())
 }
 
 fn captions<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {

@@ -6,11 +6,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
-use crate::engine::key;
 use crate::engine::read::Read;
 use crate::engine::record::Video;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
+use crate::engine::{key, level};
 use crate::error::Fault;
 use crate::id::VideoId;
 use crate::privacy::visibility::{Access, Audience, VideoState};
@@ -47,6 +47,43 @@ pub fn is_needed(
     }
 }
 
+/// Returns whether a video awaits a [`RecordCleaning`](super::media::RecordCleaning) at the feature level `level`.
+pub fn awaits_examination(
+    view: &impl View,
+    level: u32,
+    video: VideoId,
+    record: &Video,
+) -> Result<bool, Fault> {
+    Ok(record.needs_cleaning()
+        || (level >= level::V0_13 && record.is_exposed())
+        || (record.may_be_exposed() && view.has(&key::Unexamined { video })?))
+}
+
+/// Marks the videos in which earlier releases may have overlooked hidden parts. It reads the record of every video.
+pub(crate) fn upgrade(tx: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
+    let mut videos = Vec::new();
+    for entry in video::records(&tx.db, VideoId(0)) {
+        let (video, record) = entry?;
+        if record.may_be_exposed() {
+            videos.push(video);
+        }
+    }
+    for video in videos {
+        tx.db.put(&key::Unexamined { video }, &());
+    }
+    Ok(())
+}
+
+/// Removes the mark that [`upgrade`] has set. Returns whether the video had one.
+pub(crate) fn unmark(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Result<bool, Fault> {
+    let key = key::Unexamined { video };
+    let is_marked = tx.db.has(&key)?;
+    if is_marked {
+        tx.db.delete(&key);
+    }
+    Ok(is_marked)
+}
+
 /// Returns the access by which the visibility rule judges a video.
 pub(crate) fn restrict(access: Access, media: Option<&Media>) -> Access {
     match media.is_some_and(Media::is_undecided) {
@@ -81,10 +118,22 @@ impl Video {
     }
 
     /// Returns whether an earlier release has published the file with hidden parts, without asking its author.
-    #[must_use]
-    pub fn is_exposed(&self) -> bool {
+    fn is_exposed(&self) -> bool {
         let is_served = |it: &Media| it.original.need == Need::Exposed && it.renditions.is_empty();
         self.media.as_ref().is_some_and(is_served) && self.access.state != VideoState::Deleted
+    }
+
+    /// Returns whether the file is served although no transcoder has examined it. Release 0.9.0, and the cleaning of
+    /// imports before level 14, did not record hidden parts.
+    pub(crate) fn may_be_exposed(&self) -> bool {
+        let is_unproven = |it: &Media| {
+            !it.is_current
+                && matches!(
+                    it.original.need,
+                    Need::Nothing | Need::Smaller | Need::Playable
+                )
+        };
+        self.media.as_ref().is_some_and(is_unproven) && self.access.state != VideoState::Deleted
     }
 }
 

@@ -152,6 +152,7 @@ impl Transcoded {
         record: &mut Video,
     ) -> Result<(), Error> {
         let media = record.media.as_mut().ok_or(Rejection::JobTaken)?;
+        video::consent::unmark(tx, video)?;
         if media.is_unavailable() {
             // The earlier comparison saw the upload, and not the part that is published.
             copies::compare(tx, video)?;

@@ -174,7 +174,8 @@ impl Media {
 /// The video stays ready meanwhile, unless it is [`Need::Undecided`].
 ///
 /// From feature level 14, it also accepts a [`Need::Exposed`] video. Release 0.12.0 gave that need to some files
-/// without hidden parts, so each one is examined again.
+/// without hidden parts, so each one is examined again. It accepts a [`key::Unexamined`] video too, which keeps its
+/// status and its jobs unless it has hidden parts and no rendition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordCleaning {
     pub video: VideoId,
@@ -286,30 +287,16 @@ impl RecordCleaning {
             .read(&key)?
             .filter(|it| it.access.state != VideoState::Deleted);
         let mut record = record.ok_or(Rejection::VideoNotFound)?;
-        if record.media.is_some() && !(tx.has_v0_13() && record.is_exposed()) {
+        if !consent::awaits_examination(&tx.db, tx.totals.level, video, &record)? {
             return Err(Rejection::JobTaken.into());
         }
-        let author = record.author;
-        let id = |task| JobId {
-            task,
-            author,
-            video,
-        };
-        let is_cover_chosen = tx.db.has(&id(Task::Cover).key())?
-            || tx
-                .db
-                .list::<key::FormerFile>(video, None)
-                .next()
-                .transpose()?
-                .is_some();
 
-        // The import could not decode such a file, so its cover may be a placeholder.
-        if properties.need == Need::Playable && !is_cover_chosen {
-            job::enqueue(tx, id(Task::Cover), None);
-        }
-        job::cancel(tx, id(Task::Backfill))?;
-        if properties.need != Need::Nothing {
-            job::enqueue(tx, id(Task::Backfill), None);
+        let was_marked = consent::unmark(tx, video)?;
+        let has_hidden_parts = properties.need == Need::Undecided;
+        match &mut record.media {
+            Some(_) if was_marked && !has_hidden_parts => {}
+            Some(media) if !media.renditions.is_empty() => media.original.need = Need::Withheld,
+            _ => describe(tx, video, &mut record, properties)?,
         }
         if let Some(cleaned) = cleaned {
             // A takedown now bars the cleaned file instead, which is what an upload would become.
@@ -319,18 +306,43 @@ impl RecordCleaning {
             }
             replace(tx, video, &mut record.video, cleaned)?;
         }
-        let mut status = Status::Ready;
-        if properties.need == Need::Undecided {
-            status = Status::Processing;
+        if has_hidden_parts {
             outbox::push(tx, Hook::Cdn, outbox::Subject::VideoHidden(video))?;
         }
-        record.media = Some(Media::new(properties, status));
         tx.db.put(&key, &record);
         consent::ask(tx, video, &record)?;
         moderation::track(tx, video, &record)?;
         tx.emit(Event::VideoEdited { video });
         Ok(Reply::Done)
     }
+}
+
+/// Gives a video without renditions the status and the jobs that a file with these `properties` needs.
+fn describe(
+    tx: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    record: &mut record::Video,
+    properties: Properties,
+) -> Result<(), Fault> {
+    let id = |task: Task| task.of(record.author, video);
+    let former = tx.db.list::<key::FormerFile>(video, None).next();
+    let is_cover_chosen = former.transpose()?.is_some() || tx.db.has(&id(Task::Cover).key())?;
+    // The import could not decode such a file, so its cover may be a placeholder.
+    if properties.need == Need::Playable && !is_cover_chosen {
+        job::enqueue(tx, id(Task::Cover), None);
+    }
+    for task in [Task::Transcode, Task::Backfill] {
+        job::cancel(tx, id(task))?;
+    }
+    if properties.need != Need::Nothing {
+        job::enqueue(tx, id(Task::Backfill), None);
+    }
+    let status = match properties.need == Need::Undecided {
+        true => Status::Processing,
+        false => Status::Ready,
+    };
+    record.media = Some(Media::new(properties, status));
+    Ok(())
 }
 
 impl ChooseCover {

@@ -99,6 +99,11 @@ fn world() -> World {
     crate::abuse::add_data(&mut world, users[1], videos[3]);
     crate::federation::add_data(&mut world);
     crate::remote::add_data(&mut world, users[2], videos[5]);
+    // Only an upgrade writes this key.
+    let mark = key::Unexamined { video: videos[5] }.encode();
+    world
+        .memory
+        .commit(Changes::from([(mark, Some(Record::encode(&())))]));
 
     world
 }
@@ -275,6 +280,7 @@ const ALONE: &[&str] = &[
     "RotatedKeys",
     "Transcoding",
     "Transcribing",
+    "Unexamined",
     "UsedKey",
     "Warned",
     "VideosCounted",

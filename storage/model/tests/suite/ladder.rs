@@ -130,7 +130,7 @@ fn claim(world: &mut World, video: VideoId, task: Task) -> job::JobId {
     job
 }
 
-fn finish(world: &mut World, video: VideoId, task: Task, result: JobResult) {
+pub(crate) fn finish(world: &mut World, video: VideoId, task: Task, result: JobResult) {
     let job = claim(world, video, task);
     world.run(
         "",

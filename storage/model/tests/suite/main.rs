@@ -11,6 +11,7 @@ mod admin;
 mod bars;
 mod codes;
 mod comments;
+mod consent;
 mod corruption;
 mod dates;
 mod deletion;

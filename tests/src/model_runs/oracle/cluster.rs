@@ -42,6 +42,9 @@ impl Oracle {
                     self.upgrade_bars();
                     self.limit_imports();
                 }
+                if self.level < 14 && it.to >= 14 {
+                    self.mark_unexamined();
+                }
                 self.level = self.level.max(it.to);
                 Ok(Reply::Done)
             }
