@@ -4,6 +4,7 @@ use api_common::http::error::{ApiError, Code};
 use api_common::http::route::{Route, RouteClass, SESSION, Tag};
 use api_common::limits::rate_limit::{Allowance, Cost, LimitKey, LimitScope, UNIT_BYTES};
 use api_common::limits::rejections::OVERLOAD;
+use http::request::Parts;
 use model::account::token::TokenHash;
 use model::engine::command::Operation;
 use model::id::UserId;
@@ -17,12 +18,12 @@ use crate::service::session::Caller;
 const PUBLISH_BYTES_INCLUDED: u64 = 1_024;
 
 impl Call {
-    /// Checks what can be checked without the body or the state, so that a rejection is cheap.
+    /// Checks what can be checked without the body or the leader, so that a rejection is cheap.
     ///
     /// # Errors
     /// [`Code::Overloaded`] when requests wait too long for this node, or it gets more than it should.
     /// [`Code::RateLimited`] when this client's address has to wait.
-    pub(super) fn admit(&self) -> Result<(), ApiError> {
+    pub(super) fn admit(&self, head: &Parts) -> Result<(), ApiError> {
         let Some(route) = self.trace.steps().route else {
             return Ok(());
         };
@@ -31,8 +32,14 @@ impl Call {
             return Err(ApiError::from(Code::Overloaded).by(OVERLOAD));
         }
         // The client's own limit comes first, so that its rejected requests consume no shared limit.
-        if let Some(scope) = scope_per_address(route) {
-            self.limit_address(scope)?;
+        if let Some(scope) = scope_per_address(route)
+            && let Err(limited) = self.limit_address(scope)
+        {
+            if scope != LimitScope::WritePerAddress || !self.may_try_withdrawal(head)? {
+                return Err(limited);
+            }
+            self.exceeded_limit.get_or_init(|| Box::new(limited));
+            return Ok(());
         }
         self.limit(LimitScope::Requests, LimitKey::AllClients, Cost::Request)?;
         let nodes = self.app.parts.edge.living();
@@ -77,6 +84,7 @@ impl Call {
 
     /// As [`Call::authenticate`], and counts against the limit of the user's writes.
     pub(crate) async fn authenticate_writer(&self) -> Result<Caller, ApiError> {
+        self.check_write_limit()?;
         let caller = self.authenticate().await?;
         self.limit_user(LimitScope::WritePerUser, caller)?;
         Ok(caller)
@@ -92,7 +100,8 @@ impl Call {
         Ok(caller)
     }
 
-    /// Fails if this request has exceeded the write limit in [`Call::authenticate_for_withdrawal`].
+    /// Fails if this request has exceeded the write limit of its address, or that of its user in
+    /// [`Call::authenticate_for_withdrawal`].
     ///
     /// # Errors
     /// [`Code::RateLimited`].

@@ -109,7 +109,7 @@ impl Call {
             exceeded_limit: OnceLock::new(),
             app: app.clone(),
         };
-        call.admit()?;
+        call.admit(head)?;
         Ok(call)
     }
 

@@ -8,20 +8,24 @@ use std::time::Duration;
 use api_common::http::error::ApiError;
 use api_common::limits::keyed_limit::KeyedLimit;
 use api_common::limits::keyed_semaphore::KeyedSemaphore;
-use api_common::limits::rate_limit::LimitScope;
+use api_common::limits::rate_limit::{Cost, LimitKey, LimitScope};
+use futures_util::FutureExt as _;
+use http::request::Parts;
 use model::account::regain::Means;
-use model::account::token::TokenHash;
+use model::account::token::{self, TokenHash};
 use model::engine::command::Operation;
 use model::engine::event::Event;
 use model::id::UserId;
 use model::privacy::withdrawal::{ends_sessions, is_withdrawal};
 use model::video::viewing::TuneFeed;
+use raft::interface::Consistency;
 use raft::subscriber::{Subscriber, Update};
 use storage::state::SharedView;
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::service::app::AppState;
 use crate::service::call::Call;
+use crate::service::session::UnverifiedToken;
 
 /// The delay of each withdrawal beyond the limit. A user with a million likes can thus remove only 600 a minute.
 const DELAY: Duration = Duration::from_millis(100);
@@ -50,6 +54,34 @@ impl Default for Withdrawals {
 }
 
 impl Call {
+    /// Returns whether a request beyond the write limit of its address may continue as a possible withdrawal, because
+    /// others at that address may have used up the limit.
+    ///
+    /// The header or the query must have a token that this node knows. Each user's attempts are counted at the rate of
+    /// that limit, so a flood still costs only one local read for each request.
+    pub(super) fn may_try_withdrawal(&self, head: &Parts) -> Result<bool, ApiError> {
+        let Some(token) = token_of(head) else {
+            return Ok(false);
+        };
+        let replica = &self.app.parts.replica;
+        let Some(Ok(reading)) = replica
+            .read(Consistency::Local, Duration::ZERO)
+            .now_or_never()
+        else {
+            return Ok(false);
+        };
+        let Some(record) = token::valid(&reading.view, token.hash)? else {
+            return Ok(false);
+        };
+        let key = LimitKey::User(record.user);
+        let nodes = self.app.parts.edge.living();
+        let options = self.app.options();
+        let counted = options
+            .limiter
+            .count(LimitScope::WritePerAddress, key, Cost::Request, nodes);
+        Ok(counted.is_ok())
+    }
+
     /// Admits `operation` beyond a limit if it is a withdrawal. Hold the permit until the write has ended. Returns
     /// `None` if it is no withdrawal, or if too many others of this user are ahead of it.
     pub(super) async fn admit_withdrawal(
@@ -109,4 +141,13 @@ pub(super) async fn refund_recovered_accounts(app: Weak<AppState>, mut updates: 
             }
         }
     }
+}
+
+/// Returns the token in the `Authorization` header, or else in the query, where Douyin clients send it.
+fn token_of(head: &Parts) -> Option<UnverifiedToken> {
+    let in_query = || {
+        let mut fields = head.uri.query()?.split('&');
+        fields.find_map(|it| it.strip_prefix("token="))
+    };
+    UnverifiedToken::parse(UnverifiedToken::bearer(&head.headers).or_else(in_query)?)
 }

@@ -107,6 +107,7 @@ struct FeedPreferencesUpdate {
     responses((status = 202, description = "The views will be stored within about a second"))
 )]
 pub(super) async fn report_views(call: V1Call) -> HandlerResult {
+    call.check_write_limit()?;
     let reader = call.read().await?;
     let ViewReports { views } = call.json()?;
     if views.len() > REPORTS_MAX {

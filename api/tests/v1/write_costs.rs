@@ -598,6 +598,7 @@ async fn a_new_password_restores_the_allowance_but_does_not_lift_the_limit() {
     let (cluster, guest) = start(40).await;
     let mut member = Member::new(&cluster, &guest, "anna").await;
     let mut password = "secret-anna".to_owned();
+    let mut code = Value::Null;
     for round in 0..6 {
         let request = member.request("PUT", "/v1/videos/{id}/captions/{language}");
         guest.client.send(request.body(captions(63))).await.is(204);
@@ -606,13 +607,70 @@ async fn a_new_password_restores_the_allowance_but_does_not_lift_the_limit() {
         let old_password = std::mem::replace(&mut password, format!("password {round}"));
         let reset = json!({"old_password": old_password, "new_password": password});
         let secured = member.api.send("POST /me/security-reset", reset).await;
-        secured.is(201);
+        code = secured.is(201)["recovery_codes"][0].take();
         let login = json!({"name": "anna", "password": password});
         let session = guest.send("POST /sessions", login).await.is(201);
         let user = member.api.user.as_mut().unwrap();
         user.token = session["token"].as_str().unwrap().to_owned();
     }
     assert!(member.wait_s().await > 60);
+
+    // A thief may have made those changes, so a reset with a code is counted apart from them.
+    let reset = json!({"name": "anna", "code": code, "new_password": "the owner's"});
+    guest.send("POST /password-resets", reset).await.is(204);
+    let login = json!({"name": "anna", "password": "the owner's"});
+    let session = guest.send("POST /sessions", login).await.is(201);
+    let user = member.api.user.as_mut().unwrap();
+    user.token = session["token"].as_str().unwrap().to_owned();
+    member
+        .api
+        .run(format!("PUT /videos/{}/like", member.video))
+        .await;
+}
+
+#[tokio::test]
+async fn others_at_an_address_cannot_prevent_a_withdrawal() {
+    let mut options = options();
+    options.limits.write_per_address = Rate {
+        per_second: 1,
+        burst: 20,
+    };
+    let cluster = Cluster::with(1, options).await;
+    cluster.propose(level::raise(level::LATEST)).await;
+    let guest = Api::new(cluster.client());
+    let member = Member::new(&cluster, &guest, "anna").await;
+    let anna = &member.api;
+    let video = &member.video;
+    let after_flood = async |request: RequestBuilder| {
+        for _ in 0..1_000 {
+            if guest.call("PATCH /me").await.status == 429 {
+                return guest.client.send(request).await;
+            }
+        }
+        panic!("the address is not limited");
+    };
+
+    let like = format!("PUT /videos/{video}/like");
+    anna.run(like.clone()).await;
+    for route in [&like, "POST /views", "PATCH /me"] {
+        // The address regains a write each second.
+        let mut statuses = Vec::new();
+        for _ in 0..4 {
+            statuses.push(after_flood(anna.request(route)).await.status);
+        }
+        assert!(
+            statuses.iter().any(|it| *it == 429),
+            "{route}: {statuses:?}"
+        );
+    }
+    let token = &anna.user.as_ref().unwrap().token;
+    let unlike = format!("/douyin/favorite/action/?video_id={video}&action_type=2&token={token}");
+    after_flood(guest.client.request(reqwest::Method::POST, &unlike))
+        .await
+        .ok();
+    after_flood(anna.request(&format!("DELETE /videos/{video}")))
+        .await
+        .is(204);
 }
 
 #[tokio::test]
