@@ -2,6 +2,5 @@
 pub(crate) mod embed;
 pub(crate) mod lists;
 pub(crate) mod page;
-pub(crate) mod reasons;
 pub(crate) mod share;
 pub(crate) mod site;

@@ -29,6 +29,7 @@ pub(crate) mod password;
 pub(crate) mod precheck;
 pub(crate) mod profile;
 pub(crate) mod ranking;
+pub(crate) mod reasons;
 pub(crate) mod resumable;
 pub(crate) mod role;
 pub mod search;

@@ -312,7 +312,7 @@ pub fn app_file(name: &str) -> Option<Cow<'static, [u8]>> {
 }
 
 /// Returns the tags of the app's languages.
-pub(super) fn languages() -> impl Iterator<Item = String> {
+fn languages() -> impl Iterator<Item = String> {
     WebFiles::iter().filter_map(|name| language(&name).map(str::to_owned))
 }
 

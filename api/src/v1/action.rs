@@ -11,7 +11,7 @@ use model::privacy::visibility::{Labels, Role};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::pages::reasons;
+use crate::service::reasons;
 use crate::service::session::{Caller, Reader};
 use crate::service::text;
 use crate::v1::call::{V1Call, created, ok};

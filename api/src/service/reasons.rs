@@ -5,19 +5,22 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use rust_embed::Embed;
 use serde_json::{Map, Value};
 
-use crate::pages::page;
+#[derive(Embed)]
+#[folder = "web/locales"]
+struct Locales;
 
 /// The names of the standard reasons in a locale begin with one of these.
 const PREFIXES: [&str; 2] = ["reason.", "reasonFor."];
 
 /// The key of each wording, in all languages.
 static KEYS: LazyLock<BTreeMap<String, String>> = LazyLock::new(|| {
-    // `app_file` logs a translation that is not valid JSON.
-    page::languages()
-        .filter_map(|tag| page::app_file(&format!("locales/{tag}.json")))
-        .filter_map(|file| serde_json::from_slice::<Map<String, Value>>(&file).ok())
+    // A translation that is not valid JSON is logged when it is served.
+    Locales::iter()
+        .filter_map(|name| Locales::get(&name))
+        .filter_map(|file| serde_json::from_slice::<Map<String, Value>>(&file.data).ok())
         .flatten()
         .filter(|(key, _)| PREFIXES.iter().any(|prefix| key.starts_with(prefix)))
         .filter_map(|(key, text)| Some((text.as_str()?.to_owned(), key)))
