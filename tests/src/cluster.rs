@@ -6,7 +6,6 @@ use harness::client::{Client, provide_tls};
 use harness::cluster::{Node, S3, command};
 use harness::process::{path, words, yin};
 use harness::wait::{self, TIMEOUT};
-use model::engine::level::LATEST;
 use tempfile::TempDir;
 use toml::{Table, Value};
 
@@ -135,9 +134,13 @@ impl Cluster {
         self.voters(count.min(3)).await;
         // A new cluster raises its feature level shortly after its start. Other builds have other levels.
         if self.nodes.iter().all(|node| node.program.is_none()) {
+            // The binary states its level, so that a new test can be tried on an earlier release.
+            let (_, version, _) = run(&words(&["--version"]));
             for node in &self.nodes {
                 wait::until("the latest feature level", TIMEOUT, || async {
-                    (node.query("status").ok()?["level"] == LATEST).then_some(())
+                    let status = node.query("status").ok()?;
+                    let level = format!("feature level {})", status["level"]);
+                    version.contains(&level).then_some(())
                 })
                 .await;
             }

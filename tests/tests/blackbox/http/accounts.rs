@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 use tests::cluster::Cluster;
 
 use crate::durability::backups::{files_below, run, start};
+use crate::operations::traces::metric_value;
 
 async fn log_in(node: &Node, password: &str) -> String {
     let body = json!({"name": "anna", "password": password});
@@ -88,6 +89,53 @@ async fn reset_password(node: &Node, code: &str, password: &str) {
 }
 
 #[tokio::test]
+async fn the_owner_regains_the_account_and_its_name_after_a_thief_and_a_moderator() {
+    let cluster = Cluster::start_without_transcoding().await;
+    let node = &cluster.nodes[0];
+    let warden = node.client().register("warden").await;
+    node.yin(&["user", "role", "warden", "moderator"]).await;
+    let body = json!({"name": "anna", "password": "password 1"});
+    node.call("", "POST /users", body, 201).await;
+    let token = log_in(node, "password 1").await;
+    let body = json!({"password": "password 1"});
+    let codes = node
+        .call(&token, "POST /me/recovery-codes", body, 201)
+        .await;
+
+    let body = json!({"name": "stolen", "password": "password 1"});
+    let me = node.call(&token, "PUT /me/name", body, 200).await;
+    let body = json!({"kind": "reset_name", "user_id": me["id"], "reason": "spam"});
+    node.call(&warden.token, "POST /moderation/actions", body, 201)
+        .await;
+
+    let code = codes["recovery_codes"][0].as_str().expect("a code");
+    reset_password(node, code, "password 2").await;
+    let token = log_in(node, "password 2").await;
+    let body = json!({"name": "anna", "password": "password 2"});
+    node.call(&token, "PUT /me/name", body, 200).await;
+}
+
+/// Requests far more reset mails than an account may get, and asserts that the surplus does not enter the log.
+async fn check_surplus_reset_mails(cluster: &Cluster) {
+    // A node works on up to 64 requests at once, all of which may enter the log before the first has its effect.
+    const REQUESTS: u32 = 200;
+    let leader = &cluster.nodes[cluster.leader().await];
+    let commands = async || {
+        let metrics = leader.admin_output("metrics").await;
+        metric_value(&metrics, "yin_raft_entry_commands_sum")
+    };
+    let before = commands().await;
+    for _ in 0..REQUESTS {
+        let body = json!({"name": "anna"});
+        leader
+            .call("", "POST /password-reset-requests", body, 202)
+            .await;
+    }
+    let logged = commands().await - before;
+    assert!(logged < f64::from(REQUESTS / 2), "{logged} commands");
+}
+
+#[tokio::test]
 async fn slow_an_account_is_recovered_and_ended_sessions_fail_on_all_nodes() {
     let dir = tempfile::tempdir().expect("a directory");
     let maildir = dir.path().join("mail");
@@ -118,6 +166,7 @@ async fn slow_an_account_is_recovered_and_ended_sessions_fail_on_all_nodes() {
             .await;
     }
     let code = mailed_code(&maildir, "reset-password").await;
+    check_surplus_reset_mails(&cluster).await;
     assert_valid(&cluster, &token, true).await;
     reset_password(one, &code, "password 2").await;
     assert_valid(&cluster, &token, false).await;

@@ -36,6 +36,13 @@ async fn a_hangup_ends_nothing() {
     cluster.nodes[0].ready().await;
 }
 
+#[tokio::test]
+async fn a_node_starts_with_a_file_that_sets_only_one_of_the_raft_times() {
+    let times = "[raft]\nheartbeat_ms = 250\n";
+    let cluster = Cluster::start_with_defaults(1, times, |_, _| {}).await;
+    cluster.nodes[0].ready().await;
+}
+
 /// Returns the warning about conversions in the status of `node`, if it has one.
 fn conversion_warning(node: &Node) -> Option<String> {
     let status = node.query("status").expect("a status");

@@ -170,6 +170,8 @@ async fn check_wrong_node(wrong: usize, right: usize) {
         let data = path(&site.cluster.nodes[wrong].data);
         let (status, ..) = run(&words(&["bucket", "claim", "--force", "--data", data]));
         assert!(!status.success());
+        let (_, listed, errors) = run(&words(&["verify", "--blobs", "--data", data]));
+        assert!(listed.contains("/v/"), "no missing video: {listed}{errors}");
         assert_eq!(files(&site.bucket(bucket)), before);
         site.restart(wrong, "yin").await;
         site.publish(wrong, clip()).await;
@@ -284,4 +286,13 @@ async fn slow_a_corrupt_file_is_reported_and_not_served_until_it_is_put_back() {
         let response = get(&site, n).send().await.unwrap();
         assert!(response.bytes().await.unwrap() == video);
     }
+
+    // A missing file comes back with another size.
+    std::fs::remove_file(&file).unwrap();
+    let data = path(&site.cluster.nodes[LEADER].data);
+    let (status, ..) = run(&words(&["verify", "--blobs", "--data", data]));
+    assert!(!status.success());
+    std::fs::write(&file, clip()).unwrap();
+    until_warning(&site.cluster.nodes[LEADER], "do not match their SHA-256").await;
+    assert_eq!(status_of(get(&site, LEADER)).await, 404);
 }
