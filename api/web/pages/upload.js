@@ -175,7 +175,7 @@ function Preview(current) {
         <${Trimmer} ...${measured} trim=${trim} disabled=${step !== "editing"} onChange=${(trim) => edit({ trim })} />
       `
       }
-      ${file && html`<${DraftState} ...${current} />`}
+      <${DraftState} ...${current} />
     </div>
   `;
 }
@@ -200,11 +200,13 @@ function DraftButtons({ source: { name, recording }, url }) {
 }
 
 /** Says whether the file would survive the closing of the app. */
-function DraftState({ source, isKept }) {
+function DraftState({ file, source, sent, isKept }) {
   const isTooLarge = source.size > useStore(site)?.max_upload_bytes;
-  if (isTooLarge) return null;
-  if (isKept === false)
-    return html`<div class="warning" role="status"><${Icon} name="warning" />${t("draft.notKept")}</div>`;
+  if (isTooLarge || (!file && sent === 0)) return null;
+  if (isKept === false) {
+    const text = t(file ? "draft.notKept" : "draft.onlyUploaded");
+    return html`<div class="warning" role="status"><${Icon} name="warning" />${text}</div>`;
+  }
   if (source.recording && !source.size)
     return html`<div class="note"><${Icon} name="info" />${t("record.interrupted")}</div>`;
   return html`<small>${t(isKept ? "draft.kept" : "draft.keeping")}</small>`;
