@@ -56,6 +56,21 @@ async fn a_read_index_covers_what_was_written_elsewhere_before_it() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_leader_does_not_take_one_slow_round_for_a_lost_quorum() {
+    let cluster = Cluster::of(3).await;
+    let id = cluster.leader().await;
+    let replica = &cluster.node(id).replica;
+    // Its last contact with another leader must be old.
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    cluster.isolate(id);
+    for (wait_ms, is_lost) in [(300, false), (5_000, true)] {
+        let read = replica.read(Consistency::Linearizable, Duration::from_millis(wait_ms));
+        assert!(read.await.is_err());
+        assert_eq!(replica.lacks_leader(), is_lost, "after {wait_ms} ms");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_cut_off_leader_gives_no_read_index() {
     let cluster = Cluster::of(3).await;
     let old = cluster.leader().await;
