@@ -10,7 +10,7 @@
     lib/changes.js lib/code.js lib/list.js lib/outage.js lib/texts.js lib/times.js lib/video.js
     playback/link.js playback/policy.js playback/scheduler.js playback/stream.js
     ui/cover.js ui/html.js ui/icon.js ui/later.js ui/modal.js ui/navigation.js ui/notice.js ui/share.js
-    lib/direction.js lib/links.js lib/visits.js ui/avatar.js ui/scroll.js ui/text.js ui/theme.js
+    lib/direction.js lib/links.js lib/visits.js ui/avatar.js ui/scroll.js ui/subpage.js ui/text.js ui/theme.js
   `
     .trim()
     .split(/\s+/);

@@ -11,7 +11,7 @@ import { importModule } from "./lib/code.js";
 import { isolated } from "./lib/direction.js";
 import { isCutOff } from "./lib/outage.js";
 import { knownUser, knownVideo, nameOf, useRecords } from "./lib/records.js";
-import { decoded, openPanel, query, route } from "./lib/route.js";
+import { canGoBack, decoded, openPanel, query, route } from "./lib/route.js";
 import { siteName } from "./lib/site.js";
 import { useStore } from "./lib/store.js";
 import { language, locale, t, textsLoaded } from "./lib/texts.js";
@@ -23,6 +23,7 @@ import { Boundary, Later } from "./ui/later.js";
 import { closeModal, modal } from "./ui/modal.js";
 import { Navigation, unread } from "./ui/navigation.js";
 import { Notice } from "./ui/notice.js";
+import { BackButton } from "./ui/subpage.js";
 import "./ui/scroll.js";
 import "./ui/theme.js";
 
@@ -147,7 +148,10 @@ function LinkedVideo({ id, parameters }) {
     if (link.isNew && linked) openPanel("comments");
     link.isNew = false;
   }, []);
-  return html`<${Feed} list=${list} linked=${linked} />`;
+  return html`
+    ${canGoBack() && html`<${BackButton} parent="/" variant="leave round" />`}
+    <${Feed} list=${list} linked=${linked} />
+  `;
 }
 
 function skipToMain(event) {

@@ -58,6 +58,7 @@ type Options<Sent> = {
   signal?: AbortSignal;
   keepalive?: boolean;
   isFresh?: boolean;
+  expiresAt?: number;
   isSlow?: boolean;
   isOnce?: boolean;
 };
@@ -142,6 +143,31 @@ declare global {
     message?: Schemas["Message"];
     session?: Schemas["Session"];
     [name: string]: any;
+  };
+
+  /** A message or comment in lib/outbox.js. Times are values of `Date.now()`. */
+  type OutboxEntry = {
+    /** Its idempotency key. */
+    key: string;
+    /** The id of its account. */
+    writer: string;
+    /** Where `body` is posted, below `/v1/`. */
+    path: string;
+    body: { text?: string; video_id?: string; key?: string; reply_to?: string };
+    /** What the user has typed. */
+    text: string;
+    /** For a reply: the id of the comment that begins its thread. */
+    thread?: string;
+    /** Its id will be higher than this one. */
+    after?: number;
+    /** Orders the entries. */
+    writtenAt: number;
+    /** When it was first sent. From then on, the cluster may have it. */
+    attemptedAt?: number;
+    /** It is `unconfirmed` if the cluster may have it, and may have forgotten its key. */
+    state: "pending" | "rejected" | "unconfirmed";
+    /** Why it was rejected, as a sentence. If it is pending: what it waits for, "network" or "server". */
+    reason?: string;
   };
 
   /** A result of import/read.js. It has the path of a `file`, or a `url`. Other fields are named as in the API. */

@@ -1,4 +1,5 @@
 // Finds web addresses, hashtags and mentions in a user's text.
+import { pathInSite } from "./server.js";
 
 /** An address ends at a space, a quotation mark, an emoji, an invisible character, or punctuation outside ASCII. */
 const WEB = /(?<![a-z\d])https?:\/\/(?:[!#-;=?-_a-~\p{L}\p{N}\p{M}]|\u200c)+/u;
@@ -12,6 +13,15 @@ const KINDS = ["web", "account", "mention", "tag"];
 /** These scripts put no space between an address and the next word. */
 const NEXT_WORD = /^([!-~]*[a-z\d])[\p{sc=Han}\p{sc=Hira}\p{sc=Kana}\p{sc=Hang}\p{sc=Thai}].*/iu;
 const BRACKETS = { "(": ")", "[": "]", "{": "}" };
+/** The site's share URLs, and the start of the route of each. The first group is the rest of that route. */
+const SHARE_URLS = new Map([
+  [/^(?:v|embed|#\/video)\/(\d+(?:\?[^#]*)?)(?:#.*)?$/, "/video/"],
+  [/^@([^/?#]+)(?:[?#].*)?$/, "/name/"],
+  [/^(terms|privacy)$/, "/about/"],
+  [/^(about)$/, "/"],
+  // Copied from the address bar. Routes that act on the account, such as a reset link, stay ordinary links.
+  [/^#\/((?:user|name|tag)\/.+)$/, "/"],
+]);
 
 /** Returns the candidates for links, each as `{ kind, start, text }`. `kind` is one of `KINDS`. */
 export function tokensOf(text) {
@@ -58,6 +68,15 @@ export function sharedTag(text, tags) {
   return tags.find((tag) => found.some((it) => it.text.slice(1).toLowerCase() === tag.toLowerCase()));
 }
 
+/** Returns the route for a share URL of any node of this site, such as "/video/7?key=k", or else `undefined`. */
+export function routeOfUrl(url) {
+  const path = /\s/.test(url) ? undefined : pathInSite(url);
+  for (const [pattern, start] of SHARE_URLS) {
+    const rest = path?.match(pattern)?.[1];
+    if (rest) return start + rest;
+  }
+}
+
 /** Removes what belongs to the sentence: the next word, a bracket that was opened before, and final punctuation. */
 function trimmed(candidate) {
   const expected = [];
@@ -76,7 +95,8 @@ function webLink(address) {
     const { href, origin, username, password } = new URL(address);
     // "https://bank.example@evil.example"
     if (username || password) return null;
-    return { href, text: origin + address.replace(/^\w+:[/\\]+[^/\\?#]*/, "") };
+    const route = routeOfUrl(href);
+    return { href: route ? `#${route}` : href, text: origin + address.replace(/^\w+:[/\\]+[^/\\?#]*/, "") };
   } catch {
     // A malformed address is ordinary text.
     return null;

@@ -12,6 +12,7 @@
 //   #/name/ada             redirects to the profile with this name; /@ada leads here
 //   #/user/5/video/7       the videos of a user, from this one on; also /liked/7
 //   #/messages/5           a conversation; #/messages/requests and /declined list those with strangers
+//   #/messages/unsent      the messages and comments that have not been sent
 //   #/settings             also /profile, /password, /recovery-codes, /email, /sessions, /privacy, /reports and more
 //   #/reset-password       links in emails add ?name=…&code=…
 //   #/verify-email         likewise
@@ -70,6 +71,11 @@ export function rename(path) {
  */
 export function claimRoute() {
   history.replaceState({ ...history.state, owner: ownerId() }, "");
+}
+
+/** Returns whether another page of the app has led to this one. */
+export function canGoBack() {
+  return depth > (isOnPanel ? 1 : 0);
 }
 
 /** Goes back within the app, or to `fallback` if this was its first page. */

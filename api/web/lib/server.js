@@ -23,6 +23,7 @@ const REPEATS_MAX = 2;
 const BACKOFF_MAX_MS = 5_000;
 /** A node whose data may be older than this counts as cut off. An ordinary election is shorter. */
 const STALENESS_MAX_MS = 3_000;
+export const REQUEST_EXPIRED = 3010;
 const PATH_UNKNOWN = 4001;
 /** All nodes use the same mail server, and each attempt counts against the account's limit of codes. */
 const MAIL_FAILED = 5009;
@@ -80,13 +81,14 @@ export class Failure extends Error {
  * Sends a request with failover. Returns the response body (`{}` if there is none), or throws a [Failure].
  *
  * `body` is a Blob or is sent as JSON. `key` is the idempotency key. With `keepalive`, the request outlives the page.
- * With `isFresh`, a read sees every committed write. The other options are those of [withFailover].
+ * With `isFresh`, a read sees every committed write. No attempt begins after `expiresAt`, a value of `Date.now()`:
+ * a device can sleep between two attempts until the key is forgotten. The other options are those of [withFailover].
  * @type {Send<"/">}
  */
 export function request(
   method,
   path,
-  { query = {}, body, token, key, keepalive, isFresh, ...options } = /** @type {any} */ ({}),
+  { query = {}, body, token, key, keepalive, isFresh, expiresAt, ...options } = /** @type {any} */ ({}),
 ) {
   const search = new URLSearchParams(given(query)).toString();
   const isJson = body !== undefined && !(body instanceof Blob);
@@ -101,6 +103,7 @@ export function request(
   const sent = { method, headers, keepalive, body: isJson ? JSON.stringify(body) : body };
   const asked = new Set();
   const send = (node, signal) => {
+    if (Date.now() > expiresAt) return Promise.reject(new Failure({ status: 409, code: REQUEST_EXPIRED }));
     const cache = cacheMode(node, asked.has(node));
     asked.add(node);
     return bodyOf(node + path + (search && `?${search}`), { ...sent, cache, signal });
@@ -206,8 +209,14 @@ export function checked(status, body, retryAfter) {
 
 /** Returns the address of a video or picture at the node that responds now. A CDN's address stays as it is. */
 export function reachable(url) {
+  const path = pathInSite(url);
+  return path === undefined ? url : currentNode.value + path;
+}
+
+/** Returns `url` without the address of its node, or `undefined` if it belongs to no node of this site. */
+export function pathInSite(url) {
   const node = [...nodes, homeAlias].find((node) => url.startsWith(node));
-  return node ? currentNode.value + url.slice(node.length) : url;
+  return node && url.slice(node.length);
 }
 
 /** Continues at `node`, which has responded, because the current node has failed. */

@@ -75,9 +75,9 @@ export function Playlist({ list, start, to, parent }) {
     if (video.spoken && video.duration_ms) playerAt(list.place).seek(video.spoken.start_ms / 1_000);
   };
   if (place === null) return null;
-  if (place < 0 && !list.failure) return html`<div class="page"><${Empty} title=${t("videoGone")} /></div>`;
+  const gone = place < 0 && !list.failure && html`<div class="page"><${Empty} title=${t("videoGone")} /></div>`;
   return html`
     <${BackButton} parent=${parent} variant="leave round" />
-    <${Feed} list=${list} onWatch=${onWatch} />
+    ${gone || html`<${Feed} list=${list} onWatch=${onWatch} />`}
   `;
 }

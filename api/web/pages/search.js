@@ -3,6 +3,7 @@ import { Grid, Playlist } from "./grid.js";
 import { feedItem } from "./reach.js";
 import { FoundPerson, SUGGESTED, SuggestedPeople, Suggestions } from "./suggestions.js";
 import { videosAt } from "../feed/videos.js";
+import { routeOfUrl } from "../lib/links.js";
 import { cacheUser, useRecords } from "../lib/records.js";
 import { decoded, go, query } from "../lib/route.js";
 import { site } from "../lib/site.js";
@@ -24,6 +25,11 @@ export function Search({ id, tab: start }) {
   const q = new URLSearchParams(useStore(query)).get("q") ?? "";
   if (start) return html`<${Playlist} ...${videosFor(q)} start=${start} parent=${routeOf(kind, q)} />`;
   const show = (kind, q) => go(routeOf(kind, q), { isReplacing: true });
+  const search = (text) => {
+    const linked = routeOfUrl(text);
+    if (linked) go(linked);
+    else show(kind, text);
+  };
   const onTab = (kind) => (event) => {
     event.preventDefault();
     show(kind, q);
@@ -31,7 +37,7 @@ export function Search({ id, tab: start }) {
   return html`
     <div class="page search">
       <h1 class="off-screen">${t("search")}</h1>
-      <${SearchField} label=${t("searchHint")} value=${q} onSearch=${(q) => show(kind, q)} />
+      <${SearchField} label=${t("searchHint")} value=${q} onSearch=${search} />
       <div class="tabs">
         ${Object.keys(KINDS).map(
           (name) => html`

@@ -4,6 +4,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { Excess, excessOf } from "./excess.js";
 import { html } from "./html.js";
 import { Icon } from "./icon.js";
+import { routeOfUrl } from "../lib/links.js";
 import { t } from "../lib/texts.js";
 
 const PAUSE_MS = 250;
@@ -28,7 +29,7 @@ export function SearchField({ label, value, onSearch }) {
   const search = (text, delay) => {
     setText(text);
     clearTimeout(timer.current);
-    if (excessOf(text.trim(), CHARACTERS_MAX) > 0) return;
+    if (excessOf(wordsOf(text), CHARACTERS_MAX) > 0) return;
     timer.current = setTimeout(() => {
       searched.current = text.trim();
       latest.current(text.trim());
@@ -57,6 +58,11 @@ export function SearchField({ label, value, onSearch }) {
       `
       }
     </form>
-    <${Excess} text=${text.trim()} max=${CHARACTERS_MAX} />
+    <${Excess} text=${wordsOf(text)} max=${CHARACTERS_MAX} />
   `;
+}
+
+/** Returns the part of a text to which the limit applies. A link to this site is not searched for. */
+function wordsOf(text) {
+  return routeOfUrl(text.trim()) ? "" : text.trim();
 }
