@@ -181,8 +181,7 @@ async function reportAndMute({ mira, theo, moderator, step }) {
     await moderator.call("POST", `conversations/${id}/messages`, { text: "Welcome back!" });
     await theo.open(`#/messages/${moderator.id}`);
     await theo.sees("Welcome back!");
-    await theo.choose("Report a message");
-    await theo.button("Report message").click();
+    await theo.chooseForMessage("Welcome back!", "Report message");
     await report();
     await theo.openFeed("Latest");
     await theo.button("Comments").click();

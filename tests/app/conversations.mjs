@@ -66,19 +66,17 @@ export async function conversationsStory({ browser, home, out, sample, step }) {
   await step("each deletes a message, and it disappears for both", async () => {
     await lin.write("Message…", "Behind my house, at 12 Pier Road.");
     await emil.page.getByRole("log").getByText("12 Pier Road").waitFor();
-    await lin.choose("Delete a message");
-    await lin.button("Delete message").click();
+    await lin.chooseForMessage("12 Pier Road", "Delete message");
     await lin.press("Delete");
     for (const { page } of [lin, emil]) await page.getByRole("log").getByText("Message deleted").waitFor();
     await emil.page.locator(".inbox").getByText("Message deleted").waitFor();
     await glanceAt(lin, "deleted-message", out);
-    await emil.page.getByRole("log").getByText("Where is that lake?").click();
-    await emil.button("Delete message").click();
+    await emil.chooseForMessage("Where is that lake?", "Delete message");
     await emil.press("Delete");
     await lin.page.getByText("Where is that lake?").waitFor({ state: "detached" });
     // His only message is deleted, and she can still report it.
-    await lin.choose("Report a message");
-    await lin.page.locator(".is-picking-report .line .report").waitFor();
+    await lin.chooseForMessage("Message deleted", "Report message");
+    await lin.button("Send report").waitFor();
   });
   for (const person of [lin, emil]) {
     person.hasNoErrors();

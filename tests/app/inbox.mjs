@@ -22,9 +22,11 @@ export async function inboxStory({ browser, home, third, out, sample, step }) {
     const write = (person, text) => person.call("POST", `conversations/${elsewhere.id}/messages`, { text });
     await write(sample.lin, "Welcome, Dora!");
     const first = await write(eric, "Note 1");
-    for (let number = 2; number <= 70; number++) await write(eric, `Note ${number}`);
+    for (let number = 2; number < 70; number++) await write(eric, `Note ${number}`);
+    await elsewhere.call("PUT", `conversations/${eric.id}/read`, {});
+    await write(eric, "Note 70");
     await dora.menu("Inbox").click();
-    await dora.page.getByRole("navigation").getByLabel("71 unread").waitFor();
+    await dora.page.getByRole("navigation").getByLabel("2 unread", { exact: true }).waitFor();
     await lookAt(dora, "inbox", out);
     await dora.link("eric").click();
     await dora.sees("Note 70");
@@ -48,6 +50,7 @@ export async function inboxStory({ browser, home, third, out, sample, step }) {
     assert.equal(await log.locator(".bubble").count(), 70);
     const local = new Date(first.created_at).toLocaleTimeString("en-US", { timeZone: FAR_ZONE, timeStyle: "short" });
     assert.ok((await log.locator("time").first().textContent()).includes(local.split(/\s/)[0]), `it was ${local}`);
+    await dora.button("Back").click();
     await dora.page.getByRole("navigation").getByLabel("1 unread", { exact: true }).waitFor();
     const { items } = await elsewhere.call("GET", "conversations");
     assert.deepEqual(

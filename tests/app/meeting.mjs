@@ -94,7 +94,7 @@ export async function meetingStory({ browser, home, second, out, step }) {
     const sendTimed = async (text) => {
       const began = Date.now();
       await ben.page.keyboard.press("Enter");
-      await ben.page.locator(".bubble.is-own", { hasText: text }).waitFor();
+      await ben.page.locator(".bubble.is-own:not(.is-unsent)", { hasText: text }).waitFor();
       return Date.now() - began;
     };
     await ben.page.getByRole("textbox", { name: "Message…" }).fill("Lucky you.");
@@ -122,6 +122,7 @@ export async function meetingStory({ browser, home, second, out, step }) {
   });
 
   await step("a text that ada had begun is there after a reload", async () => {
+    await ada.button("Back").click();
     await ada.openFeed("Latest");
     await ada.watches();
     await ada.button("Comments").click();

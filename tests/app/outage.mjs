@@ -69,7 +69,7 @@ export async function outageStory({ browser, home, second, third, out, sample, s
     await emil.page.getByText(NOTICE).waitFor({ state: "detached" });
     await emil.video.locator(".like[aria-pressed=true]").waitFor();
     await emil.page.getByRole("textbox").press("Enter");
-    await emil.page.locator(".comments").getByText("Still here.").waitFor();
+    await emil.page.locator(".comment:not(.is-unsent)").getByText("Still here.").waitFor();
     const [newest] = await listAt(home, sample.emil, `videos/${video.id}/comments`)();
     assert.deepEqual([newest.text, newest.author.name], ["Still here.", "emil"]);
   });

@@ -225,6 +225,14 @@ export class Person {
     await this.press(item);
   }
 
+  /** Chooses an item from the menu of the first message that contains `text`. */
+  async chooseForMessage(text, item) {
+    const line = this.page.locator(".line:not(:has(.is-unsent))", { hasText: text }).first();
+    await line.locator(".bubble").click();
+    await line.getByRole("button", { name: "Message options" }).click();
+    await this.press(item);
+  }
+
   /** Presses a button of the open dialog. */
   press(name) {
     return this.page.getByRole("dialog").getByRole("button", { name, exact: true }).click();

@@ -43,7 +43,7 @@ const SCREENS = {
     await person.page.locator(".bubble").first().waitFor();
   },
   upload: async (person) => {
-    await person.menu("Upload").click();
+    await person.open("#/upload");
     const clip = new URL("clips/lanterns.mp4", import.meta.url).pathname;
     await person.page.locator("input[type=file]").setInputFiles(clip);
     await person.page.getByLabel("Title").fill("Another wish");

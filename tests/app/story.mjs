@@ -9,6 +9,7 @@
 import { abuseStory } from "./abuse.mjs";
 import { accountStory, upgradeStory } from "./accounts.mjs";
 import { captionsStory } from "./captions.mjs";
+import { chatStory } from "./chat.mjs";
 import { communityStory } from "./community.mjs";
 import { conversationsStory } from "./conversations.mjs";
 import { creatorsStory } from "./creators.mjs";
@@ -36,6 +37,7 @@ const STORIES = {
   abuse: [abuseStory],
   accounts: [accountStory],
   captions: [captionsStory],
+  chat: [chatStory],
   community: [communityStory],
   consent: [consentStory],
   conversations: [conversationsStory, readingStory],

@@ -1,6 +1,7 @@
 // The lists of the account's conversations and of their messages.
-import { readPage } from "./account.js";
+import { account, call, readPage } from "./account.js";
 import { onAnyChange } from "./changes.js";
+import { partsOf } from "./links.js";
 import { List } from "./list.js";
 import { cacheUser } from "./records.js";
 import { hasFeature, site } from "./site.js";
@@ -9,6 +10,9 @@ import { hasFeature, site } from "./site.js";
 const MOVES = ["folder", "unread", "* me/message-requests/*", "* users/*/follow", "* users/*/block"];
 /** Messages may have been deleted, also while there was no connection. */
 const DELETIONS = ["message_deleted", "reset", "resumed"];
+/** Scrolling through many messages sends at most one read mark in this time. */
+const MARK_INTERVAL_MS = 500;
+const MARK_FAILURES_MAX = 6;
 
 export const inbox = folderOf("accepted");
 /** The conversations that strangers began, by the name of their folder. */
@@ -31,6 +35,45 @@ export function messagesWith(peer) {
     growsAfter: [...MOVES, "message", "read", `POST ${path}`],
     staleAfter: DELETIONS,
   });
+}
+
+/** Returns the body of a message. The first link to a video of this site shares it, and alone needs no text. */
+export function messageBody(text) {
+  const parts = partsOf(text);
+  const link = parts.map((part) => part.href?.match(/^#\/video\/(\d+)(.*)/)).find(Boolean);
+  if (!link) return { text };
+  const parameters = new URLSearchParams(link[2]);
+  const video = { video_id: link[1], key: parameters.get("key") ?? undefined };
+  return parts.length === 1 && !parameters.has("comment") ? video : { text, ...video };
+}
+
+/**
+ * Returns a function that marks the messages of `peer` as read up to an id. It sends one request at a time, also after
+ * the conversation was left, and gives up after a rejection or `MARK_FAILURES_MAX` failures.
+ */
+export function readMarker(peer) {
+  const reader = account.value?.id;
+  let wanted = 0;
+  let marked = 0;
+  let isSending = false;
+  return async (id) => {
+    wanted = Math.max(wanted, Number(id));
+    if (isSending) return;
+    isSending = true;
+    let failures = 0;
+    while (marked < wanted && failures < MARK_FAILURES_MAX && account.value?.id === reader) {
+      const sent = wanted;
+      try {
+        await call("PUT", `conversations/${peer}/read`, { body: { message_id: String(sent) } });
+        marked = sent;
+      } catch (failure) {
+        if (failure.isRejection && failure.status !== 429) break;
+        failures += 1;
+      }
+      await new Promise((resolve) => setTimeout(resolve, MARK_INTERVAL_MS * 2 ** failures));
+    }
+    isSending = false;
+  };
 }
 
 function folderOf(name) {

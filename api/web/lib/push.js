@@ -29,12 +29,14 @@ export async function setPush(isOn) {
   await unsubscribe();
 }
 
-/** Closes the system notifications with this `tag`, or all without one. Never fails. */
-export async function closeNotifications(tag) {
+/** Closes the system notifications with these `tags`, or else all. Never fails. */
+export async function closeNotifications(tags) {
   if (!isSupported) return;
   try {
     const registration = await ownRegistration();
-    for (const shown of (await registration?.getNotifications({ tag })) ?? []) shown.close();
+    for (const shown of (await registration?.getNotifications()) ?? []) {
+      if (!tags || tags.includes(shown.tag)) shown.close();
+    }
   } catch (error) {
     console.warn(error);
   }

@@ -49,9 +49,7 @@ export function persistentStore(name, fallback) {
     const value = readStored(name) ?? fallback;
     if (JSON.stringify(value) !== JSON.stringify(store.value)) store.value = value;
   };
-  // There is no key if all was cleared. A page in the back/forward cache gets no such events.
-  addEventListener("storage", ({ key }) => (key === null || key === PREFIX + name) && load());
-  addEventListener("pageshow", ({ persisted }) => persisted && load());
+  onStorage((changed) => changed === name, load);
   return store;
 }
 
@@ -65,24 +63,43 @@ export function readStored(name) {
   }
 }
 
-/** Keeps a value; `null` deletes it. */
+/** Keeps a value; `null` deletes it. Returns false if the browser forbids this, or its storage is full. */
 export function keep(name, value) {
   try {
     if (value === null) localStorage.removeItem(PREFIX + name);
     else localStorage.setItem(PREFIX + name, JSON.stringify(value));
+    return true;
   } catch {
-    // A browser can forbid this. Then the value lives as long as the page.
+    return false;
   }
 }
 
-/** Returns the names of the kept values. */
+/** Returns the names of all kept values. */
 export function storedNames() {
   try {
-    return Object.keys(localStorage).flatMap((key) => (key.startsWith(PREFIX) ? key.slice(PREFIX.length) : []));
+    const keys = Object.keys(localStorage).filter((key) => key.startsWith(PREFIX));
+    return keys.map((key) => key.slice(PREFIX.length));
   } catch {
     // A browser that forbids this has kept nothing.
     return [];
   }
+}
+
+/**
+ * Calls `listener` when another tab may have changed a kept value whose name passes `test`. Returns a function that
+ * cancels it.
+ */
+export function onStorage(test, listener) {
+  // There is no key if all was cleared. A page in the back/forward cache gets no such events.
+  const onChange = ({ key }) =>
+    (key === null || (key.startsWith(PREFIX) && test(key.slice(PREFIX.length)))) && listener();
+  const onShow = ({ persisted }) => persisted && listener();
+  addEventListener("storage", onChange);
+  addEventListener("pageshow", onShow);
+  return () => {
+    removeEventListener("storage", onChange);
+    removeEventListener("pageshow", onShow);
+  };
 }
 
 /** Deletes the kept values whose names pass `test`. */

@@ -7,6 +7,7 @@ import "./suspension.js";
 import "../lib/live.js";
 import "../lib/push.js";
 import "../lib/unread.js";
+import "../ui/unsent.js";
 
 /** Sets the language of the account's mails. After a failure, the previous one stays. */
 function sendLanguage() {

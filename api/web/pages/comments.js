@@ -1,18 +1,19 @@
 // The comments of a video, beside it or, on a phone, over its lower part. Each comment has one level of replies.
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 
-import { account, asUser, call } from "../lib/account.js";
+import { account } from "../lib/account.js";
 import { markCommentRead } from "../lib/activity.js";
 import { onChanges } from "../lib/changes.js";
 import { commentsOf, ownRepliesTo, repliesTo, threadOf } from "../lib/comments.js";
+import { enqueue, isListed, newestId } from "../lib/outbox.js";
 import { likeComment } from "../lib/reactions.js";
-import { hostOf, nameOf, useRecords } from "../lib/records.js";
+import { hostOf, knownUser, nameOf, useRecords } from "../lib/records.js";
 import { closePanel } from "../lib/route.js";
 import { useFeature } from "../lib/site.js";
 import { explain, short, t } from "../lib/texts.js";
 import { ago, moment } from "../lib/times.js";
 import { reloadVideo } from "../lib/video.js";
-import { Avatar } from "../ui/avatar.js";
+import { Avatar, hasPhoto } from "../ui/avatar.js";
 import { CompletingArea } from "../ui/completion.js";
 import { Composer } from "../ui/composer.js";
 import { html } from "../ui/html.js";
@@ -21,6 +22,7 @@ import { showDialog } from "../ui/later.js";
 import { Empty, ListEnd, joined, useKeptList, useResource } from "../ui/lists.js";
 import { RemoteTag } from "../ui/person.js";
 import { NO_NAMES, UserLine, UserText } from "../ui/text.js";
+import { SendStatus, useOutbox } from "../ui/unsent.js";
 
 /** A longer thread shows only the reply that a link names, until the others are requested. It is one page. */
 const UNFOLDED_MAX = 20;
@@ -35,9 +37,17 @@ export function Comments({ video, linked }) {
   const comments = useKeptList(`comments ${video.id}`, () => commentsOf(video.id));
   const thread = useLinkedThread(video.id, linked?.video === video.id ? linked.comment : null);
   const sorted = comments.items.toSorted((one, other) => +other.pinned - +one.pinned);
+  const shown = joined(thread.items.slice(0, 1), sorted);
+  const path = `videos/${video.id}/comments`;
+  const unsent = useOutbox(path);
+  // A reply is here too if its thread is deleted, or not loaded.
+  const unsentOnTop = unsent.filter((entry) => !isListed(entry, shown) && !shown.some(({ id }) => id === entry.thread));
   // The comment that is being replied to.
   const [target, setTarget] = useState(null);
-  useEffect(() => onChanges(["DELETE videos/*/comments/*"], () => setTarget(null)), []);
+  useEffect(() => {
+    const cancelReply = (_, id) => [target?.id, target?.reply_to].includes(id) && setTarget(null);
+    return onChanges([`DELETE ${path}/*`], cancelReply);
+  }, [target]);
   useEffect(
     () => onChanges(["PUT videos/*/comments/*/pin"], () => panel.current?.querySelector(".scroll").scrollTo(0, 0)),
     [],
@@ -49,11 +59,10 @@ export function Comments({ video, linked }) {
     return () => before?.focus?.({ preventScroll: true });
   }, []);
 
-  const send = async (text, key) => {
+  const send = (text) => {
     const body = { text, reply_to: target?.id };
-    const posted = await asUser(() => call("POST", `videos/${video.id}/comments`, { body, key }));
-    if (posted) setTarget(null);
-    return Boolean(posted);
+    enqueue({ path, text, body, thread: target?.reply_to ?? target?.id, after: newestId(shown) });
+    setTarget(null);
   };
 
   return html`
@@ -68,15 +77,17 @@ export function Comments({ video, linked }) {
         ${thread.failure && !comments.failure && html`<${ListEnd} ...${thread} />`}
         ${
           comments.isEmpty &&
-          thread.items.length === 0 &&
+          shown.length + unsent.length === 0 &&
           html`
           <${Empty} title=${t("noComments")} hint=${video.comments_enabled && t("noCommentsHint")} />
         `
         }
         <ul class="comments">
-          ${joined(thread.items.slice(0, 1), sorted).map(
+          ${unsentOnTop.toReversed().map((entry) => html`<li key=${entry.key}><${UnsentComment} entry=${entry} /></li>`)}
+          ${shown.map(
             (comment) => html`
             <${Thread} key=${comment.id} comment=${comment} video=${video} onReply=${setTarget}
+              unsent=${unsent.filter((entry) => entry.thread === comment.id)}
               linked=${comment === thread.items[0] ? thread.items.at(-1) : null} />
           `,
           )}
@@ -101,8 +112,8 @@ function Writing({ video, target, send, onCancel }) {
   if (!video.comments_enabled) return html`<p class="footnote">${t("commentsOff")}</p>`;
   const draft = `comment.${video.id}${target ? `.${target.id}` : ""}`;
   return html`
-    <${Composer} key=${draft} name=${draft} label=${t(target ? "writeReply" : "writeComment")} send=${send}
-      as=${CompletingArea} quota="comments" isFocused=${target}>
+    <${Composer} name=${draft} label=${t(target ? "writeReply" : "writeComment")} send=${send}
+      as=${CompletingArea} isFocused=${target}>
       ${target?.remote_url && account.value && html`<${ReplyHint} comment=${target} video=${video} />`}
       ${
         target &&
@@ -138,10 +149,10 @@ function ReplyHint({ comment, video }) {
 }
 
 /**
- * `linked` is the comment itself or the reply to highlight, if any.
+ * `linked` is the comment itself or the reply to highlight, if any. `unsent` has its replies that are in the outbox.
  * @param {Props} props
  */
-function Thread({ comment, video, linked, onReply }) {
+function Thread({ comment, video, linked, unsent, onReply }) {
   const replies = useKeptList(`replies ${comment.id}`, () => repliesTo(video.id, comment.id));
   const written = useKeptList(`written ${comment.id}`, () => ownRepliesTo(video.id, comment.id));
   const [isLoading, setLoading] = useState(false);
@@ -167,6 +178,7 @@ function Thread({ comment, video, linked, onReply }) {
           <${Comment} key=${reply.id} comment=${reply} isLinked=${reply === linked} video=${video} onReply=${onReply} />
         `,
         )}
+        ${unsent.map((entry) => !isListed(entry, shown) && html`<${UnsentComment} key=${entry.key} entry=${entry} />`)}
         ${replies.failure && html`<p class="problem" role="alert">${explain(replies.failure)}</p>`}
         ${
           hidden > 0 &&
@@ -178,6 +190,25 @@ function Thread({ comment, video, linked, onReply }) {
         }
       </div>
     </li>
+  `;
+}
+
+/** @param {{ entry: OutboxEntry }} props */
+function UnsentComment({ entry }) {
+  const author = knownUser(entry.writer) ?? account.value;
+  const element = useRef(null);
+  useLayoutEffect(() => {
+    if (entry.state === "pending") reveal(element.current);
+  }, []);
+  return html`
+    <div class="comment is-unsent" ref=${element}>
+      <${Avatar} user=${author} isDefault=${!author.avatar_url || !hasPhoto(author)} />
+      <div>
+        <div class="byline"><${UserLine} class="author" text=${nameOf(author)} /></div>
+        <${UserText} text=${entry.text} />
+        <${SendStatus} entry=${entry} canCancel />
+      </div>
+    </div>
   `;
 }
 

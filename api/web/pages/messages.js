@@ -3,9 +3,12 @@ import { useEffect } from "preact/hooks";
 
 import { Conversation } from "./conversation.js";
 import { Activity } from "./notifications.js";
+import { Unsent } from "./unsent.js";
 import { account } from "../lib/account.js";
 import { REQUESTS, inbox } from "../lib/inbox.js";
 import { notices, refreshNotices } from "../lib/notices.js";
+import { outbox } from "../lib/outbox.js";
+import { closeNotifications } from "../lib/push.js";
 import { nameOf } from "../lib/records.js";
 import { useFeature } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
@@ -15,6 +18,7 @@ import { Avatar } from "../ui/avatar.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Invitation } from "../ui/invitation.js";
+import { showDialog } from "../ui/later.js";
 import { Empty, ListEnd, useSharedList } from "../ui/lists.js";
 import { LinkRow } from "../ui/menu.js";
 import { isModerator, unread } from "../ui/navigation.js";
@@ -24,7 +28,8 @@ import { UserLine } from "../ui/text.js";
 export function Messages({ id }) {
   const own = useStore(account);
   if (REQUESTS.has(id)) return html`<${Frame} current=${id} pane=${html`<${Requests} name=${id} />`} />`;
-  const conversation = id && own && html`<${Conversation} peer=${id} own=${own.id} key="${own.id} ${id}" />`;
+  if (id === "unsent") return html`<${Frame} current=${id} pane=${html`<${Unsent} />`} />`;
+  const conversation = id && own && html`<${Conversation} peer=${id} key="${own.id} ${id}" />`;
   return html`<${Frame} current=${id} pane=${conversation} />`;
 }
 
@@ -39,8 +44,13 @@ function Frame({ current, isActivity, pane }) {
   return html`
     <div class="messages ${pane ? "is-open" : ""}" key=${own.id}>
       <section class="inbox" aria-labelledby="inbox-title">
-        <h1 id="inbox-title">${t("inbox")}</h1>
-        <${Notices} isActivity=${isActivity} isRequests=${REQUESTS.has(current)} />
+        <header class="bar">
+          <h1 id="inbox-title">${t("inbox")}</h1>
+          <button class="button small last" onClick=${() => showDialog("pages/recipients#NewMessage")}>
+            <${Icon} name="pencil" />${t("newMessage")}
+          </button>
+        </header>
+        <${Notices} isActivity=${isActivity} isRequests=${REQUESTS.has(current)} isUnsent=${current === "unsent"} />
         <${Conversations} folder=${inbox} current=${current}>
           <${Empty} title=${t("noConversations")} hint=${t("noConversationsHint")} />
         <//>
@@ -50,9 +60,12 @@ function Frame({ current, isActivity, pane }) {
   `;
 }
 
-function Notices({ isActivity, isRequests }) {
+function Notices({ isActivity, isRequests, isUnsent }) {
   const { requests, decisions, unseen } = useStore(notices);
   const { notifications, requests: count } = useStore(unread);
+  const entries = useStore(outbox);
+  // Not during an ordinary send, which would move the list each time.
+  const hasUnsent = entries.some((entry) => entry.state !== "pending" || entry.reason);
   useEffect(() => {
     refreshNotices();
   }, []);
@@ -64,6 +77,12 @@ function Notices({ isActivity, isRequests }) {
         html`
         <${LinkRow} to="messages/requests" icon="mail" text=${t("folder.requests")} value=${count > 0 && short(count)}
           isCurrent=${isRequests} />
+      `
+      }
+      ${
+        hasUnsent &&
+        html`
+        <${LinkRow} to="messages/unsent" icon="warning" text=${t("outbox.title")} count=${entries.length} isCurrent=${isUnsent} />
       `
       }
       ${
@@ -104,6 +123,11 @@ function Requests({ name }) {
 /** `children` replace an empty list. */
 function Conversations({ folder, current, children }) {
   const { items, isEmpty, isComplete, failure } = useSharedList(folder);
+  // They may have been read on another device.
+  useEffect(() => {
+    if (folder.isLoading) return;
+    closeNotifications(items.filter((item) => !item.unread_count).map((item) => `conversation-${item.user.id}`));
+  }, [items]);
   if (isEmpty && !failure) return children;
   return html`
     <ul class="rows">

@@ -4,6 +4,7 @@ import { useEffect, useState } from "preact/hooks";
 import { call } from "../lib/account.js";
 import { activity, routeOf, timeOf } from "../lib/activity.js";
 import { pushEndpoint, pushObstacle, setPush } from "../lib/push.js";
+import { closeNotifications } from "../lib/push.js";
 import { nameOf, useRecords } from "../lib/records.js";
 import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
@@ -66,6 +67,9 @@ function List() {
     // After a failure, they stay unread.
     call("PUT", "notifications/read", { body: { up_to } }).catch(() => {});
   }, [up_to]);
+  useEffect(() => {
+    closeNotifications(list.items.filter((item) => item.read).map((item) => `notification-${item.id}`));
+  }, [list.items]);
   if (list.isEmpty) return html`<${Empty} icon="bell" title=${t("noActivity")} hint=${t("noActivityHint")} />`;
   return html`
     <ul class="rows">

@@ -3,6 +3,7 @@ import { Suspension } from "./suspension.js";
 import { autoplay, quality } from "../feed/players.js";
 import { account } from "../lib/account.js";
 import { logOut } from "../lib/credentials.js";
+import { outbox } from "../lib/outbox.js";
 import { useMe } from "../lib/me.js";
 import { notices } from "../lib/notices.js";
 import { nameOf } from "../lib/records.js";
@@ -172,10 +173,12 @@ function LogOut() {
   const ask = () =>
     confirmFirst({ title: t("logOutUnsaved"), text: t("codesPurpose"), action: t("logOut"), run: logOut });
   const onClick = useStore(hasUnsavedCodes) ? ask : logOut;
+  const count = useStore(outbox).length;
   return html`
     <ul class="sheet menu">
       <li><button class="is-grave" onClick=${onClick}><${Icon} name="exit" /><b>${t("logOut")}</b></button></li>
     </ul>
+    ${count > 0 && html`<p class="hint erased">${t("outbox.erased", { count })}</p>`}
   `;
 }
 

@@ -1,78 +1,60 @@
-// The input for a comment or a message. The text survives navigation, reloads and node failures until the cluster
-// has acknowledged it. All attempts to send one text have the same idempotency key.
-import { useLayoutEffect, useRef, useState } from "preact/hooks";
+// The field for a comment or a message. Its text survives navigation and reloads, until Enter moves it to the outbox.
+import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 
 import { isComposing } from "./completion.js";
+import { Excess, excessOf } from "./excess.js";
 import { html } from "./html.js";
 import { Icon } from "./icon.js";
-import { account } from "../lib/account.js";
-import { newKey } from "../lib/keys.js";
-import { Store, keep, readStored } from "../lib/store.js";
+import { account, isLoggedIn } from "../lib/account.js";
+import { keep, onStorage, readStored } from "../lib/store.js";
 import { explain, t } from "../lib/texts.js";
 
 export const CHARACTERS_MAX = 500;
 
-/** The key of the text that was sent last. */
-const sentKey = new Store(null);
-
 /**
- * `send(text, key)` returns whether the text was sent. `name` identifies the draft, and `quota` is passed to
- * `explain`. `as` replaces the text area, and `children` precede it.
+ * `send(text)` takes the text at once; if it throws, the text stays. `name` identifies the draft, and can change while
+ * the field keeps the focus. `as` replaces the text area, and `children` precede it.
  */
-export function Composer({ name, label, send, quota, isFocused, as = "textarea", children }) {
-  const draft = useRef(null);
-  draft.current ??= keptDraft(name) ?? { text: "" };
-  const [text, setText] = useState(draft.current.text);
-  const [isSending, setSending] = useState(false);
+export function Composer({ name, label, send, isFocused, as = "textarea", children }) {
+  const [text, setText] = useDraft(`draft.${name}`);
   const [failure, setFailure] = useState(null);
   const field = useRef(null);
-
-  const change = (text, key) => {
-    draft.current = { text, key, writer: account.value?.id };
-    keep(`draft.${name}`, text ? draft.current : null);
-    setText(text);
-  };
-  // This field may be a new one: its page was left and opened again while the text was being sent.
-  useLayoutEffect(
-    () =>
-      sentKey.subscribe((key) => {
-        if (draft.current.key === key) change("");
-      }),
-    [],
-  );
   useLayoutEffect(() => {
     if (isFocused) field.current.focus();
   }, [isFocused]);
+
   const submit = async (event) => {
     event.preventDefault();
-    if (!text.trim() || isSending) return;
-    const key = draft.current.key ?? newKey();
-    change(text, key);
-    setSending(true);
-    setFailure(null);
+    const element = field.current;
+    const typed = element.value;
+    if (!canSend(typed)) return;
+    // Only comments offer this field to a guest.
+    if (!account.value && !(await isLoggedIn("logInTo.comment"))) return;
     try {
-      if (await send(text.trim(), key)) {
-        if (readStored(`draft.${name}`)?.key === key) keep(`draft.${name}`, null);
-        sentKey.value = key;
-      }
-    } catch (error) {
-      setFailure(explain(error, quota));
+      send(normalized(typed));
+    } catch (failure) {
+      return setFailure(failure);
     }
-    setSending(false);
-    field.current?.focus();
+    setFailure(null);
+    setText("");
+    // The next key can arrive before the next render.
+    element.value = "";
+    element.focus();
   };
   const onKeyDown = (event) => {
     if (event.key === "Enter" && !event.shiftKey && !isComposing(event)) submit(event);
   };
+  // If the button took the focus, a phone would close its keyboard.
+  const keepFocus = (event) => event.preventDefault();
   return html`
-    <form class="composer" onSubmit=${submit} aria-busy=${isSending}>
-      ${failure && html`<p class="problem" role="alert">${failure}</p>`}
+    <form class="composer" onSubmit=${submit}>
+      ${failure && html`<p class="problem" role="alert">${explain(failure)}</p>`}
       ${children}
-      <div class="field">
-        <${as} dir="auto" rows="1" maxlength=${CHARACTERS_MAX} enterkeyhint="send" placeholder=${label} aria-label=${label}
-          value=${text} readonly=${isSending} ref=${field}
-          onInput=${(event) => change(event.target.value)} onKeyDown=${onKeyDown} />
-        <button class="send" aria-label=${t("send")} disabled=${!text.trim() || isSending}>
+      <${Excess} text=${normalized(text)} max=${CHARACTERS_MAX} />
+      <div class="field" key="field">
+        <${as} dir="auto" rows="1" enterkeyhint="send" placeholder=${label} aria-label=${label} value=${text} ref=${field}
+          onInput=${(event) => setText(event.target.value)} onKeyDown=${onKeyDown} />
+        <button class="send" aria-label=${t("send")} disabled=${!canSend(text)} onMouseDown=${keepFocus}>
           <${Icon} name="send" />
         </button>
       </div>
@@ -80,8 +62,38 @@ export function Composer({ name, label, send, quota, isFocused, as = "textarea",
   `;
 }
 
+/** The server rejects tabs, which a pasted text can contain. */
+function normalized(text) {
+  return text.trim().replaceAll("\t", " ");
+}
+
+function canSend(text) {
+  return normalized(text) !== "" && excessOf(normalized(text), CHARACTERS_MAX) === 0;
+}
+
+/** Like `useState`, for the text stored under `name`. A text that came from another tab follows that tab. */
+function useDraft(name) {
+  const draft = useMemo(() => ({ text: storedText(name), isEdited: false }), [name]);
+  const [, draw] = useState({});
+  useLayoutEffect(() => {
+    const follow = () => {
+      if (!draft.text || draft.isEdited) return;
+      draft.text = storedText(name);
+      draw({});
+    };
+    return onStorage((changed) => changed === name, follow);
+  }, [name]);
+  const change = (text) => {
+    keep(name, text ? { text, writer: account.value?.id } : null);
+    draft.isEdited = true;
+    draft.text = text;
+    draw({});
+  };
+  return [draft.text, change];
+}
+
 /** Returns what was written before, but not to another person at this browser. */
-function keptDraft(name) {
-  const draft = readStored(`draft.${name}`);
-  return draft?.writer && draft.writer !== account.value?.id ? null : draft;
+function storedText(name) {
+  const { text = "", writer } = readStored(name) ?? {};
+  return writer && writer !== account.value?.id ? "" : text;
 }

@@ -3,8 +3,8 @@ import { currentVisit, onVisitEnd, storePositions } from "../lib/visits.js";
 
 /** The list of conversations. It stays in place while one after another is opened beside it. */
 const SIDEBAR = "main .inbox";
-/** The elements that scroll. A feed has the `place` of its list instead. */
-const AREAS = ["main .page", "main .scroll", SIDEBAR];
+/** The elements that scroll. A feed has the `place` of its list instead, and a conversation has pages/reading.js. */
+const AREAS = ["main .page", "main .scroll:not([role=log])", SIDEBAR];
 
 /** By area: the `{ offset, height }` to restore, until the content has that height again or the user takes over. */
 const pending = new Map();
@@ -17,8 +17,7 @@ function save(visit) {
   for (const area of AREAS) {
     const element = document.querySelector(area);
     if (pending.has(area)) visit.positions[area] = pending.get(area);
-    else if (element?.clientHeight)
-      visit.positions[area] = { offset: converted(element, element.scrollTop), height: element.scrollHeight };
+    else if (element?.clientHeight) visit.positions[area] = { offset: element.scrollTop, height: element.scrollHeight };
   }
 }
 
@@ -33,7 +32,7 @@ function apply() {
   for (const [area, { offset, height }] of pending) {
     const element = document.querySelector(area);
     if (!element?.clientHeight) continue;
-    element.scrollTop = converted(element, offset);
+    element.scrollTop = offset;
     applied.set(element, element.scrollTop);
     if (element.scrollHeight >= height) pending.delete(area);
   }
@@ -43,11 +42,6 @@ function apply() {
 function cancel() {
   pending.clear();
   observer.disconnect();
-}
-
-/** Converts between `scrollTop` and an offset. A conversation loads upwards, so its offset is from the end. */
-function converted(element, distance) {
-  return element.matches("[role=log]") ? element.scrollHeight - element.clientHeight - distance : distance;
 }
 
 function onScroll({ target }) {

@@ -24,6 +24,11 @@ export async function load(...names) {
   return Object.assign({}, ...(await Promise.all(names.map((name) => import(`${copy}/${name}.js`)))));
 }
 
+/** Returns a second instance of a module, which shares its imports and the storage with the first. */
+export function loadAgain(name) {
+  return import(`${copy}/${name}.js?again`);
+}
+
 /** Advances the clock, and runs all that is due. */
 export async function elapse(ms) {
   const end = now + ms;
