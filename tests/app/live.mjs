@@ -92,7 +92,7 @@ export async function liveStory({ browser, home, out, sample, step }) {
       () => sample.lin.call("GET", "me/notification-preferences"),
       ({ likes }) => !likes,
     );
-    if (!lin.usesFirefox) await receivePush(lin, home.url);
+    if (!lin.usesFirefox) await receivePush(lin, home.url, maya.id);
     await glanceAt(lin, "notification-settings", out);
   });
   lin.hasNoErrors();
@@ -110,7 +110,7 @@ export async function liveStory({ browser, home, out, sample, step }) {
 }
 
 /** No push service is reachable, so the subscription is made up, and the message comes from the developer tools. */
-async function receivePush({ page, context }, origin) {
+async function receivePush({ page, context }, origin, peer) {
   await context.grantPermissions(["notifications"]);
   await page.addInitScript(replacePushService);
   await page.reload();
@@ -152,6 +152,14 @@ async function receivePush({ page, context }, origin) {
     });
   assert.deepEqual(await until(shown, (all) => all.length > 0), [["noa and 2 others liked your video", "#/inbox"]]);
   assert.ok(await page.getByLabel("Push notifications").isChecked());
+
+  // Reading a conversation closes its notification, and no other.
+  await worker.evaluate((tag) => registration.showNotification("maya", { tag, data: {} }), `conversation-${peer}`);
+  await until(shown, (all) => all.length === 2);
+  await page.goto(`${origin}/#/messages/${peer}`);
+  await until(shown, (all) => all.length === 1 && all[0][0] !== "maya");
+  await page.goBack();
+  await page.getByLabel("Push notifications").waitFor();
 }
 
 /** Runs in the page. */

@@ -42,7 +42,7 @@ export function useReading(list, peer) {
   update.current = () => {
     if (isOpening || !ref.current) return;
     const before = [position.seenId, position.unseenCount].join();
-    position.restore(unseen[0]?.id);
+    position.restore(unseen);
     // A message that was just sent is shown before the list has those that precede it.
     if (!document.hidden && !isCovered) position.noteSeen(messages.filter(({ id }) => list.entries.has(id)));
     position.noteUnseen(unseen);
@@ -95,6 +95,10 @@ class Position {
   #scrollTop = 0;
   /** The highest possible `scrollTop` at the last `restore`. */
   #end = undefined;
+  /** The peer's messages that were unseen at the last `restore`. */
+  #unseen = [];
+  /** The ids of those that the user has skipped by going to the end. */
+  #passed = new Set();
 
   /** Calls `onChange` whenever other messages may be in view, until the returned function is called. */
   attach(log, onChange) {
@@ -120,11 +124,15 @@ class Position {
 
   /** Takes over the position to which the user has scrolled. */
   noteScrolling() {
-    if (this.#log && this.isOpen && this.#log.scrollTop !== this.#scrollTop) this.#measure();
+    if (!this.#log || !this.isOpen || this.#log.scrollTop === this.#scrollTop) return;
+    this.#measure();
+    if (!this.#anchor) this.#passed = new Set(this.#unseen.map(({ id }) => id));
   }
 
-  /** Returns to the anchor. Without one, goes to the end, but not beyond the message with the id `firstUnseen`. */
-  restore(firstUnseen) {
+  /** Returns to the anchor. Without one, goes to the end, but not beyond the first of the `unseen` messages. */
+  restore(unseen) {
+    this.#unseen = unseen;
+    const firstUnseen = unseen.find(({ id }) => !this.#passed.has(id))?.id;
     const log = this.#log;
     const end = log.scrollHeight - log.clientHeight;
     const anchored = this.#anchor && this.#topOf(this.#anchor.id, this.#anchor.offset);
