@@ -158,7 +158,7 @@ declare global {
     text: string;
     /** For a reply: the id of the comment that begins its thread. */
     thread?: string;
-    /** Its id will be higher than this one. */
+    /** Its id will be higher than this one. Absent if its list was not loaded. */
     after?: number;
     /** Orders the entries. */
     writtenAt: number;

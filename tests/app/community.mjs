@@ -183,7 +183,7 @@ async function reportAndMute({ mira, theo, moderator, step }) {
     await theo.sees("Welcome back!");
     await theo.chooseForMessage("Welcome back!", "Report message");
     await report();
-    await theo.openFeed("Latest");
+    await theo.open("#/latest");
     await theo.button("Comments").click();
     await theo.button("Options for the comment by emil").click();
     await theo.press("Report comment");

@@ -76,7 +76,7 @@ export async function conversationsStory({ browser, home, out, sample, step }) {
     await lin.page.getByText("Where is that lake?").waitFor({ state: "detached" });
     // His only message is deleted, and she can still report it.
     await lin.chooseForMessage("Message deleted", "Report message");
-    await lin.button("Send report").waitFor();
+    await lin.page.getByRole("dialog", { name: "Report message" }).waitFor();
   });
   for (const person of [lin, emil]) {
     person.hasNoErrors();

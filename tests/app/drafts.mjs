@@ -162,7 +162,7 @@ async function leave(maya, { out, step }) {
     assert.ok((await download(maya)).equals(readFileSync(CLIP)));
     await maya.open("#/settings");
     // The upload's code is never loaded in the page that logs out.
-    await maya.page.route("**/lib/drafts.js", (route) => route.fulfill({ status: 404 }));
+    await maya.page.route("**/lib/uploads.js", (route) => route.fulfill({ status: 404 }));
     await maya.page.reload();
     await maya.button("Log out").click();
     await untilStored(maya, isErased);

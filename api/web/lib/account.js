@@ -2,7 +2,7 @@
 import { announce, logicalTime, setReadTime } from "./changes.js";
 import { isCutOff, watchingNode } from "./outage.js";
 import { Failure, request } from "./server.js";
-import { Store, databaseOf, persistentStore, readStored, removeStored } from "./store.js";
+import { Store, databaseOf, keep, persistentStore, readStored, removeStored } from "./store.js";
 import { t, textsLoaded } from "./texts.js";
 import { showNotice } from "../ui/notice.js";
 
@@ -51,6 +51,10 @@ const OF_BROWSER = [
   "sound",
   "theme",
 ];
+/** The stored values that outlast an expired session. */
+const UNSENT = /^(outbox\.|draft\.|owner$)/;
+/** How far this device's clock may be behind that of the cluster. */
+const CLOCK_ERROR_MS = 5 * 60_000;
 
 /** Counts the accounts that have left. Components below a key with this value lose their state. */
 export const departures = new Store(0);
@@ -80,6 +84,7 @@ export async function withToken(send) {
     // The node may have missed the login.
     if (failure.status === 401 && token && isCutOff.value) throw unavailable();
     if (failure.status === 401 && token && account.value?.token === token) {
+      if (isExpiryDue()) keep("owner", { id: account.value.id, hasExpired: true });
       endedName.value = account.value.name;
       account.value = null;
       textsLoaded.then(() => showNotice(t("sessionEnded")));
@@ -160,6 +165,19 @@ export function inOrder(name, send) {
   return task.finally(() => queues.get(name) === task && queues.delete(name));
 }
 
+/** Stores when the session expires, unless that is known. A 401 does not distinguish an expiry from a revocation. */
+export async function noteExpiry() {
+  if (readStored("owner")?.expiresAt && !isExpiryDue()) return;
+  const { items } = await read("me/sessions", { limit: 100 });
+  const session = items.find((it) => it.current);
+  const owner = readStored("owner");
+  if (session && owner) keep("owner", { ...owner, expiresAt: Date.parse(session.expires_at) });
+}
+
+function isExpiryDue() {
+  return Date.now() + CLOCK_ERROR_MS > readStored("owner")?.expiresAt;
+}
+
 async function get(path, options) {
   if (account.value && isCutOff.value) return (OF_NODES.test(path) ? getWhileCutOff : getAsGuest)(path, options);
   const isFresh = ANNOUNCED.test(path) && performance.now() - announcedAt < LAG_MAX_MS;
@@ -232,33 +250,62 @@ function isConfirmed() {
   });
 }
 
-/** Discards all that belongs to the account. Every way of leaving, in every tab, ends here. */
-function discardState(user) {
+/** Discards all that the page holds for the account. Every way of leaving, in every tab, ends here. */
+function discardState() {
   presence.abort();
   presence = new AbortController();
   queues.clear();
   linkKeys.clear();
   confirmationRequest.value?.(false);
-  removeStored((name) => !OF_BROWSER.includes(name));
-  removeDatabases(user).catch(console.warn);
   announce({ kind: "left" });
   departures.value += 1;
 }
 
-/** Deletes the database of `user`, and those that remain because the browser was closed during a logout. */
-async function removeDatabases(user) {
-  if (user) globalThis.indexedDB?.deleteDatabase(databaseOf(user));
+/**
+ * Erases what an earlier session has stored, unless another tab has done so: this one may have slept through a logout
+ * and a login. `before` is the account that has just left this tab, if any.
+ *
+ * The stored value `owner` is `{ id, token, expiresAt }`, or `{ id, hasExpired }` until the login after an expiry.
+ */
+function handOverStorage(before) {
+  const own = account.value;
+  const owner = readStored("owner");
+  if (own && owner?.token === own.token) return;
+  const keepsUnsent = owner?.hasExpired && (!own || own.id === owner.id);
+  const stays = (name) =>
+    OF_BROWSER.includes(name) || (keepsUnsent && UNSENT.test(name)) || (!before && isGuestDraft(name));
+  // Releases up to 0.12.0 stored no owner.
+  if (before || owner || !own) removeStored((name) => !stays(name));
+  const former = before ?? owner;
+  if (former && !keepsUnsent) removeDatabase(databaseOf(former.id)).catch(console.warn);
+  if (own) keep("owner", { id: own.id, token: own.token });
+}
+
+/** A guest's own comments have no `writer`. */
+function isGuestDraft(name) {
+  return name.startsWith("draft.comment.") && !readStored(name)?.writer;
+}
+
+async function removeDatabase(name) {
+  globalThis.indexedDB?.deleteDatabase(name);
+}
+
+/** Deletes the databases that remain because the browser was closed during a logout. */
+async function removeForeignDatabases() {
   for (const { name } of (await globalThis.indexedDB?.databases()) ?? []) {
-    if (name.startsWith(databaseOf("")) && name !== databaseOf(account.value?.id)) indexedDB.deleteDatabase(name);
+    const owner = readStored("owner") ?? account.value;
+    if (name.startsWith(databaseOf("")) && name !== databaseOf(owner?.id)) await removeDatabase(name);
   }
 }
 
-removeDatabases().catch(console.warn);
+handOverStorage();
+removeForeignDatabases().catch(console.warn);
 account.subscribe((own) => {
   const before = current;
   current = own;
   if (before?.token === own?.token) return;
-  if (before) discardState(before.id);
+  handOverStorage(before);
+  if (before) discardState();
   if (own) endedName.value = undefined;
   if (own) announce({ kind: "viewer" });
 });
@@ -266,6 +313,3 @@ isCutOff.subscribe((isOn) => {
   if (!isOn && hasReadAsGuest) announce({ kind: "viewer" });
   hasReadAsGuest = false;
 });
-// Release 0.10.0 kept drafts after a logout. A guest's own comments have no `writer`.
-const isGuestDraft = (name) => name.startsWith("draft.comment.") && !readStored(name)?.writer;
-if (!account.value) removeStored((name) => !OF_BROWSER.includes(name) && !isGuestDraft(name));

@@ -30,6 +30,11 @@ export async function listDrafts() {
     .sort((one, other) => Number(!one.source) - Number(!other.source) || other.savedAt - one.savedAt);
 }
 
+/** Returns whether any draft has a video. */
+export function hasVideoDraft() {
+  return storedNames().some((name) => name.startsWith(PREFIX) && readStored(name)?.source);
+}
+
 /** @param {Draft} draft */
 export function saveDraft({ id, title, access, trim, source, stored }) {
   const record = { id, title, access, trim, source, stored, savedAt: Date.now() };

@@ -7,7 +7,7 @@ import { account, call, endedName, isLoggedIn } from "./account.js";
 import { onChanges } from "./changes.js";
 import { newKey } from "./keys.js";
 import { Failure, REQUEST_EXPIRED, request } from "./server.js";
-import { hasFeature, loadSite, site } from "./site.js";
+import { hasFeature, site } from "./site.js";
 import { Store, keep, onStorage, readStored, storedNames } from "./store.js";
 import { explain } from "./texts.js";
 
@@ -20,6 +20,7 @@ const PAUSE_MIN_MS = 1_000;
 const PAUSE_MAX_MS = 15_000;
 /** If another tab makes no progress for this time, this one sends too. That tab may be closed or frozen. */
 const TAKEOVER_MS = 5_000;
+const VIDEO_NOT_FOUND = 3002;
 const RATE_LIMITED = 4004;
 
 /** @type {Store<OutboxEntry[]>} The account's entries, oldest first. */
@@ -31,7 +32,7 @@ export const lastFailed = new Store(null);
 const unstored = new Map();
 /** By the path that this tab is sending to: a function that ends the current pause. */
 const senders = new Map();
-/** The entries of a session that has ended without a logout. They are only in memory, until the next login. */
+/** The entries of a session that was revoked. They are only in memory, until the next login. */
 let interrupted = [];
 let takeover;
 
@@ -60,8 +61,10 @@ export function discard({ key }) {
 }
 
 /** Returns the body of a message that leaves the read mark alone, since its sender may not have seen all messages. */
-export function keepingUnread(body) {
-  return hasFeature("keep_unread") ? { ...body, keep_unread: true } : body;
+export async function keepingUnread(body) {
+  // Nodes of release 0.12 reject the field. Their upgrade may have ended since the site was loaded.
+  const { features } = hasFeature("keep_unread") ? site.value : await request("GET", "v1/site");
+  return features.includes("keep_unread") ? { ...body, keep_unread: true } : body;
 }
 
 /** Returns the highest id of these messages or comments, as the `after` of an entry. */
@@ -115,21 +118,21 @@ function firstOf(path) {
 
 /** Sends an entry once, and records the outcome. Returns the failure if it is temporary. */
 async function attempt(entry) {
-  const { key, path, body } = entry;
+  const { key, path } = entry;
+  let { body } = entry;
   // The clock may have been set back.
   if (Math.abs(Date.now() - entry.attemptedAt) > KEY_LIFETIME_MS) return stop(key, { state: "unconfirmed" });
   try {
     // An attempt without a network would leave the outcome in doubt. A local node can work without one.
-    if (navigator.onLine === false || !site.value) await request("GET", "v1/site");
-    if (!site.value) await loadSite();
+    if (navigator.onLine === false) await request("GET", "v1/site");
+    if (isMessage(entry)) body = await keepingUnread(body);
   } catch (failure) {
     return postpone(entry, failure);
   }
   const attemptedAt = entry.attemptedAt ?? Date.now();
   if (!update(key, { attemptedAt })) return;
   try {
-    const sent = isMessage(entry) ? keepingUnread(body) : body;
-    const { id } = await call("POST", path, { body: sent, key, expiresAt: attemptedAt + KEY_LIFETIME_MS });
+    const { id } = await call("POST", path, { body, key, expiresAt: attemptedAt + KEY_LIFETIME_MS });
     remove(key);
     update(firstOf(path)?.key, { after: Number(id) });
   } catch (failure) {
@@ -139,12 +142,14 @@ async function attempt(entry) {
 
 function handleFailure(entry, failure) {
   const { key, text, body } = entry;
+  // The only request was rejected, so there is no doubt. After an expiry, `update` would not find the entry.
+  if (failure.status === 401 && !failure.isRepeated && readStored(PREFIX + key)) keep(PREFIX + key, entry);
   if (failure.status === 401) isLoggedIn();
   const hasSessionEnded = failure.status === 401 || failure.text === "sessionEnded";
   const isTemporary = failure.status === 408 || [RATE_LIMITED, REQUEST_EXPIRED].includes(failure.code);
   if (hasSessionEnded || isTemporary || !failure.isRejection) return postpone(entry, failure);
   // A link to a video that cannot be shared is ordinary text.
-  if (body.video_id && failure.isNotFound) update(key, { body: { text } });
+  if (body.video_id && failure.code === VIDEO_NOT_FOUND) update(key, { body: { text } });
   else stop(key, { state: "rejected", reason: explain(failure, isMessage(entry) ? "conversations" : "comments") });
 }
 
@@ -194,8 +199,8 @@ function reload() {
 }
 
 onChanges(["left"], () => {
-  const isLogout = !account.value && !endedName.value;
-  interrupted = isLogout ? [] : outbox.value;
+  const isErased = ({ key }) => !readStored(PREFIX + key);
+  interrupted = endedName.value && !account.value ? outbox.value.filter(isErased) : [];
   unstored.clear();
   lastFailed.value = null;
   reload();
@@ -215,5 +220,5 @@ onStorage(
   },
 );
 addEventListener("online", sendAll);
-addEventListener("beforeunload", (event) => unstored.size > 0 && event.preventDefault());
+addEventListener("beforeunload", (event) => unstored.size + interrupted.length > 0 && event.preventDefault());
 sendAll();

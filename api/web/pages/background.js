@@ -1,5 +1,5 @@
 // What runs on every page while an account is logged in.
-import { account, call, inOrder } from "../lib/account.js";
+import { account, call, inOrder, noteExpiry } from "../lib/account.js";
 import { me } from "../lib/me.js";
 import { hasFeature } from "../lib/site.js";
 import { language, locale } from "../lib/texts.js";
@@ -16,9 +16,16 @@ function sendLanguage() {
   inOrder("me/language", send).catch(console.warn);
 }
 
+/** After a failure, the next load of the profile tries again. */
+function learnExpiry(loaded) {
+  if (loaded && !loaded.suspended) noteExpiry().catch(console.warn);
+}
+
 // Not at each start, because two devices would replace each other's choice.
 me.subscribe((loaded) => loaded && !loaded.language && !loaded.suspended && sendLanguage());
 locale.subscribe(sendLanguage);
+me.subscribe(learnExpiry);
+learnExpiry(me.value);
 
 /** Lets `Later` load this module. */
 export function Background() {

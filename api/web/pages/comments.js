@@ -61,7 +61,8 @@ export function Comments({ video, linked }) {
 
   const send = (text) => {
     const body = { text, reply_to: target?.id };
-    enqueue({ path, text, body, thread: target?.reply_to ?? target?.id, after: newestId(shown) });
+    const after = comments.firstPage && !target ? newestId(shown) : undefined;
+    enqueue({ path, text, body, thread: target?.reply_to ?? target?.id, after });
     setTarget(null);
   };
 

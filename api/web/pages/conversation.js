@@ -37,7 +37,7 @@ export function Conversation({ peer }) {
   }, [Boolean(loaded)]);
 
   const send = (text) => {
-    enqueue({ path, text, body: messageBody(text), after: newestId(list.items) });
+    enqueue({ path, text, body: messageBody(text), after: loaded ? newestId(list.items) : undefined });
     showEnd();
   };
   const name = user ? nameOf(user) : "";

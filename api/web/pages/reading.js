@@ -27,7 +27,7 @@ const SEARCHED_MAX = 3_000;
 export function useReading(list, peer) {
   const ref = useRef(null);
   const position = useKept(`position ${peer}`, () => new Position());
-  const isOpening = useFirstUnread(list, position);
+  const isOpening = useFirstUnread(list, position, peer);
   const messages = isOpening ? [] : list.items.toReversed();
   const received = messages.filter((message) => message.sender_id === peer);
   const unseen = received.filter((message) => Number(message.id) > position.seenId);
@@ -60,11 +60,12 @@ export function useReading(list, peer) {
 }
 
 /** Loads pages until the list has the first unread message. Returns whether it still lacks that. */
-function useFirstUnread(list, position) {
+function useFirstUnread(list, position, peer) {
   const { firstPage, items } = list;
-  // A node of release 0.12 does not report the mark.
+  // A node of release 0.12 does not report the mark. What the user has answered then counts as read.
   const isUnknown = !useFeature("keep_unread") && site.value && !position.isOpen;
-  const mark = Number(firstPage?.read_up_to ?? (isUnknown ? newestId(items) : 0));
+  const answers = items.filter(({ id, sender_id }) => sender_id !== peer && list.entries.has(id));
+  const mark = Number(firstPage?.read_up_to ?? (isUnknown ? newestId(answers) : 0));
   position.seenId = Math.max(position.seenId, mark);
   const isMissing = !list.isComplete && items.length < SEARCHED_MAX && Number(items.at(-1)?.id) > position.seenId;
   useEffect(() => {

@@ -3,6 +3,7 @@ import { Suspension } from "./suspension.js";
 import { autoplay, quality } from "../feed/players.js";
 import { account } from "../lib/account.js";
 import { logOut } from "../lib/credentials.js";
+import { hasVideoDraft } from "../lib/drafts.js";
 import { outbox } from "../lib/outbox.js";
 import { useMe } from "../lib/me.js";
 import { notices } from "../lib/notices.js";
@@ -178,6 +179,7 @@ function LogOut() {
     <ul class="sheet menu">
       <li><button class="is-grave" onClick=${onClick}><${Icon} name="exit" /><b>${t("logOut")}</b></button></li>
     </ul>
+    ${hasVideoDraft() && html`<p class="hint erased">${t("draft.erased")}</p>`}
     ${count > 0 && html`<p class="hint erased">${t("outbox.erased", { count })}</p>`}
   `;
 }

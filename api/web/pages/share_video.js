@@ -47,8 +47,8 @@ function Recipient({ user, video }) {
   const send = async () => {
     if (step !== "send") return;
     setState({ step: "sending" });
-    const body = keepingUnread({ video_id: video.id, key: linkKeys.get(video.id) });
-    const request = call("POST", `conversations/${user.id}/messages`, { body, key });
+    const post = (body) => call("POST", `conversations/${user.id}/messages`, { body, key });
+    const request = keepingUnread({ video_id: video.id, key: linkKeys.get(video.id) }).then(post);
     setState(
       await request.then(
         () => ({ step: "sent" }),

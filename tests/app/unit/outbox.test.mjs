@@ -4,7 +4,7 @@ import { beforeEach, test } from "node:test";
 
 import { delay, elapse, load, loadAgain, refusal, reply, serve, silence } from "./browser.mjs";
 
-const app = await load("lib/account", "lib/inbox", "lib/links", "lib/outbox", "lib/site", "lib/texts");
+const app = await load("lib/account", "lib/inbox", "lib/links", "lib/outbox", "lib/site", "lib/store", "lib/texts");
 await app.textsLoaded;
 
 const CHAT = "conversations/2/messages";
@@ -97,7 +97,7 @@ test("what was written offline is sent when the network returns, at any age, and
   assert.deepEqual(texts, ["a"]);
 });
 
-test("unsent text leaves the storage with its session, and only its writer can continue after an expiry", async () => {
+test("unsent text leaves the storage with its session, and only its writer can continue after a revocation", async () => {
   for (const [isLogout, next, expected] of [
     [true, "1", []],
     [false, "3", []],
@@ -117,6 +117,55 @@ test("unsent text leaves the storage with its session, and only its writer can c
   }
 });
 
+test("a session that expires leaves its texts and drafts in the storage, until another user logs in", async () => {
+  for (const [next, expected] of [
+    ["1", ["hush"]],
+    ["3", []],
+  ]) {
+    serve(() => reply(200, { items: [{ current: true, expires_at: new Date(Date.now() + HOUR_MS).toISOString() }] }));
+    await app.noteExpiry();
+    sleptMs += HOUR_MS;
+    cluster(() => reply(401, { code: 2002 }));
+    app.keep("draft.video.1", "recorded");
+    write("hush");
+    await elapse(5_000);
+    assert.deepEqual([app.account.value, states()], [null, []]);
+    assert.match(JSON.stringify(localStorage), /hush/);
+    // A rejected attempt leaves no doubt, however late the login is.
+    sleptMs += 2 * HOUR_MS;
+    const texts = cluster();
+    logIn(next);
+    await elapse(60_000);
+    assert.deepEqual(texts, expected);
+    assert.doesNotMatch(JSON.stringify(localStorage), /hush/);
+    assert.equal(app.readStored("draft.video.1"), next === "1" ? "recorded" : null);
+  }
+});
+
+test("a tab that has slept through a logout and a login neither sends old texts nor erases new ones", async () => {
+  cluster(silence);
+  write("new");
+  const later = { ...localStorage };
+  app.account.value = null;
+  await elapse(1);
+  logIn("1");
+  write("old");
+  app.removeStored(() => true);
+  Object.assign(localStorage, later);
+  const texts = cluster();
+  dispatchEvent(Object.assign(new Event("pageshow"), { persisted: true }));
+  await elapse(60_000);
+  assert.deepEqual(texts, ["new"]);
+});
+
+test("a page that was opened during an upgrade learns that it must keep messages unread", async () => {
+  app.site.value = { ...SITE, features: [] };
+  const texts = cluster((apply, body) => (body.keep_unread ? apply() : refusal()));
+  write("a");
+  await elapse(0);
+  assert.deepEqual(texts, ["a"]);
+});
+
 test("the outbox works without storage, and is bounded", async (context) => {
   context.mock.method(Object.getPrototypeOf(localStorage), "setItem", () => assert.fail("the storage is full"));
   const texts = cluster();
@@ -133,6 +182,7 @@ test("a message that the list has loaded before its response is not shown twice,
   const listed = () => app.outbox.value.map((entry) => app.isListed(entry, items));
   write("ok");
   write("ok");
+  await elapse(0);
   assert.deepEqual(listed(), [true, false]);
   await elapse(400);
   assert.deepEqual(listed(), [false]);
@@ -153,7 +203,7 @@ test("share URLs of any node become routes, and a video's is sent as that video 
   for (const [url, route] of Object.entries(routes)) assert.equal(app.routeOfUrl(url), route, url);
   assert.deepEqual(app.messageBody("http://b/v/7?key=k"), { video_id: "7", key: "k" });
   assert.deepEqual(app.messageBody("See http://a/v/7!"), { text: "See http://a/v/7!", video_id: "7", key: undefined });
-  const texts = cluster((apply, body) => (body.video_id ? reply(404, { code: 3001 }) : apply()));
+  const texts = cluster((apply, body) => (body.video_id ? reply(404, { code: 3002 }) : apply()));
   write("http://a/v/7");
   await elapse(0);
   assert.deepEqual(texts, ["http://a/v/7"]);
