@@ -1,7 +1,7 @@
 //! Finds the running nodes for `yin recover`.
 //!
 //! A node counts as dead only if packets were sent to it and it did not respond. If this machine cannot send to it,
-//! it may lead a working cluster, or hold the only copy of a write.
+//! or one side refuses the connection, it may lead a working cluster, or hold the only copy of a write.
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
@@ -25,6 +25,8 @@ pub(super) struct Survey {
     tried: BTreeSet<SocketAddr>,
     /// The addresses to which nothing could be sent, with the reason.
     unsent: BTreeMap<SocketAddr, String>,
+    /// The addresses that responded but gave no connection, with the reason.
+    refused: BTreeMap<SocketAddr, String>,
 }
 
 impl Survey {
@@ -50,6 +52,10 @@ impl Survey {
                 Err(NoNode::Unsent(reason)) => {
                     self.unsent.insert(address, reason);
                 }
+                Err(NoNode::Refused(reason)) => {
+                    let reason = format!("it responds, but the handshake failed: {reason}");
+                    self.refused.insert(address, reason);
+                }
                 Err(NoNode::Absent(_)) => {}
             }
         }
@@ -58,7 +64,7 @@ impl Survey {
     /// Checks that each of `named` was asked, and each of `members` that is not in `without`.
     ///
     /// # Errors
-    /// When this machine could not send to one of them, and it did not respond at another address.
+    /// When this machine could not send to one of them or was refused, and it did not respond at another address.
     pub(super) fn check_complete(
         &self,
         members: &[(NodeId, SocketAddr)],
@@ -66,6 +72,11 @@ impl Survey {
         without: &BTreeSet<NodeId>,
     ) -> Result<()> {
         for peer in named {
+            if let Some(reason) = peer.addresses().iter().find_map(|it| self.refused.get(it)) {
+                bail!(
+                    "--peer {peer} could not be asked ({reason}): stop that node, or correct the address"
+                );
+            }
             let reasons = peer.addresses().iter().map(|it| self.unsent.get(it));
             if let Some(reasons) = reasons.collect::<Option<Vec<_>>>() {
                 bail!(
@@ -75,11 +86,12 @@ impl Survey {
                 );
             }
         }
+        let obstacle = |address| self.unsent.get(address).or(self.refused.get(address));
         let unknown: BTreeMap<NodeId, &String> = members
             .iter()
             .filter(|(node, _)| !self.running.contains_key(&PeerId(node.0)))
             .filter(|(node, _)| !without.contains(node))
-            .filter_map(|(node, address)| Some((*node, self.unsent.get(address)?)))
+            .filter_map(|(node, address)| Some((*node, obstacle(address)?)))
             .collect();
         let reasons = unknown.iter().map(|(id, why)| format!("node {id}: {why}"));
         let ids = unknown.keys().map(NodeId::to_string);

@@ -31,7 +31,10 @@ pub enum NoNode {
     /// This machine cannot send there, so nothing is known about that address.
     #[error("{0}")]
     Unsent(String),
-    /// The packets were sent, but no node of this cluster responded.
+    /// A response came, possibly from a node of this cluster, but one side refused the connection.
+    #[error("{0}")]
+    Refused(String),
+    /// The packets were sent, and nobody responded, or only with a certificate that is not from this cluster.
     #[error("{0}")]
     Absent(String),
 }
@@ -41,6 +44,8 @@ pub(crate) struct DialFailure {
     pub(crate) reason: String,
     /// A response came, but not with the certificate that was requested.
     pub(crate) is_outsider: bool,
+    /// The handshake timed out.
+    is_silent: bool,
 }
 
 impl From<String> for DialFailure {
@@ -48,6 +53,7 @@ impl From<String> for DialFailure {
         Self {
             reason,
             is_outsider: false,
+            is_silent: false,
         }
     }
 }
@@ -119,6 +125,7 @@ impl Dialler {
             return Err(DialFailure {
                 reason,
                 is_outsider,
+                is_silent: false,
             });
         }
         self.counters.count_dialled(peer);
@@ -151,7 +158,11 @@ impl Dialler {
         if connected.is_err() {
             socket::check_silence(&socket, address).map_err(unsent)?;
         }
-        let (connection, proven) = connected.map_err(|failure| NoNode::Absent(failure.reason))?;
+        let (connection, proven) =
+            connected.map_err(|failure| match failure.is_silent || failure.is_outsider {
+                true => NoNode::Absent(failure.reason),
+                false => NoNode::Refused(failure.reason),
+            })?;
         connection.close(close_codes::BYE, b"");
         Ok(proven.peer)
     }
@@ -187,11 +198,16 @@ impl Dialler {
             .map_err(|error| error.to_string())?;
         let connection = timeout(DIAL_TIME, connecting)
             .await
-            .map_err(|_| format!("{address} does not respond"))?
+            .map_err(|_| DialFailure {
+                reason: format!("{address} does not respond"),
+                is_outsider: false,
+                is_silent: true,
+            })?
             .map_err(|error| DialFailure {
                 reason: format!("{address}: {error}"),
                 // This side ended the handshake.
                 is_outsider: matches!(error, ConnectionError::TransportError(_)),
+                is_silent: matches!(error, ConnectionError::TimedOut),
             })?;
         match self.proven_peer(&connection) {
             Ok(proven) => Ok((connection, proven)),

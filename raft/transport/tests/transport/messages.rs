@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::{Instant, timeout};
 use transport::NoNode;
+use transport::access::Access;
 use transport::network::{Network as _, PeerId};
 
 use crate::support::*;
@@ -75,6 +76,22 @@ async fn a_node_that_claims_an_address_does_not_get_its_messages() {
     assert!(matches!(unsent, Err(NoNode::Unsent(_))), "{unsent:?}");
     let mapped = format!("[::ffff:127.0.0.1]:{}", two.local_addr().port());
     assert_eq!(bounded(found(mapped.parse().unwrap())).await, Ok(PeerId(2)));
+}
+
+#[tokio::test]
+async fn a_node_with_a_rejected_certificate_is_not_absent_but_a_foreign_one_is() {
+    let cluster = Cluster::new();
+    let one = cluster.node(1);
+    let two = cluster.node(2);
+    one.set_access(Access {
+        renewals: [(PeerId(2), 2)].into(),
+        ..Access::default()
+    });
+    let refused = bounded(one.node_at(two.local_addr())).await;
+    assert!(matches!(refused, Err(NoNode::Refused(_))), "{refused:?}");
+    let foreign = Cluster::new().node(2);
+    let absent = bounded(one.node_at(foreign.local_addr())).await;
+    assert!(matches!(absent, Err(NoNode::Absent(_))), "{absent:?}");
 }
 
 #[tokio::test]
