@@ -1,6 +1,7 @@
 //! The work of media jobs: downloads a video from the bucket, cleans or transcodes it, and stores the result.
 //! [`jobs`] decides what runs when, and [`backlog`] measures what waits.
 pub mod backlog;
+mod cleaning;
 mod error;
 pub mod jobs;
 
@@ -17,7 +18,7 @@ use futures_util::TryStreamExt;
 use futures_util::future::BoxFuture;
 pub use media::pausable;
 use media::worker::CoverWorker;
-use media::{Cleaned, Codec, Container, Input, InvalidVideo, Target, Transcoder};
+use media::{Codec, Container, Input, InvalidVideo, Target, Transcoder};
 use model::engine::key;
 use model::engine::read::Read as _;
 use model::engine::record::Video;
@@ -63,6 +64,7 @@ pub trait Processor: Send + Sync + 'static {
     fn transcribes(&self) -> bool;
 
     /// Removes private metadata. Returns a copy with the same samples, or `None` if the file is already clean.
+    /// A video with [`Media`] was cleaned earlier, and is only inspected.
     fn clean<'a>(
         &'a self,
         video: &'a Video,
@@ -300,15 +302,12 @@ impl Processor for MediaProcessor {
     ) -> BoxFuture<'a, Result<(Option<BlobRef>, Properties), ProcessError>> {
         Box::pin(async move {
             let old = self.download(&video.video).await?;
-            let new = self.uploads.spool.scratch()?;
-            let (clip, new) = in_background(move || match media::clean_file(&old, &new)? {
-                Cleaned::Already => Ok((media::inspect(&old)?, None)),
-                Cleaned::Written => {
-                    media::compare_samples(&old, &new)?;
-                    Ok((media::inspect(&new)?, Some(new)))
-                }
-            })
-            .await?;
+            let (clip, new) = if video.media.is_some() {
+                (in_background(move || media::inspect(&old)).await?, None)
+            } else {
+                let new = self.uploads.spool.scratch()?;
+                in_background(move || cleaning::clean(&old, new)).await?
+            };
             let cleaned = match new {
                 Some(new) => Some(self.store(&new, clip.kind).await?),
                 None => None,

@@ -233,7 +233,7 @@ mod tests {
         "Watermarks Request OwnBackup BlobHolds Transcoding UsedKey RetiredBlob QueuedJob FeedTraffic Imported Moderated
          NameForm NamesIndexed VideosCounted UsedToday Outbox ViewProgress ViewBatch PushQueue QueuedPush Warned
          FailedJob Transcribing PlayBatch StatisticsOf QueuedReview ChangeQueue QueuedChange DeliveryProgress
-         Unexamined",
+         ExamineBelow Examined",
     ];
 
     #[test]

@@ -76,6 +76,7 @@ impl MediaJobs {
                 after: VideoId(0),
                 level: level::UNSET,
                 retry: None,
+                skipped: Some(0),
             }),
         ];
         let running = Running::new(workers, self.cpus);
@@ -392,6 +393,27 @@ struct CleanVideos {
     level: u32,
     /// When to start again from the first video, because some were skipped.
     retry: Option<Instant>,
+    /// How many videos this pass has skipped. `None` once its end is logged.
+    skipped: Option<u64>,
+}
+
+impl CleanVideos {
+    fn begin_pass(&mut self) {
+        self.after = VideoId(0);
+        self.skipped = Some(0);
+    }
+
+    fn end_pass(&mut self) {
+        if let Some(skipped) = self.skipped.take()
+            && self.level >= level::V0_13
+            && self.after != VideoId(0)
+        {
+            tracing::info!(skipped, "the examination of stored videos has ended");
+        }
+        if self.retry.take_if(|time| *time <= Instant::now()).is_some() {
+            self.begin_pass();
+        }
+    }
 }
 
 impl Job for CleanVideos {
@@ -408,7 +430,7 @@ impl Job for CleanVideos {
             let level = level::of(&view)?;
             if level != self.level {
                 self.level = level;
-                self.after = VideoId(0);
+                self.begin_pass();
             }
             let mut is_due = false;
             let mut last = None;
@@ -421,9 +443,7 @@ impl Job for CleanVideos {
             }
             drop(view);
             let Some((video, record)) = last else {
-                if self.retry.take_if(|time| *time <= Instant::now()).is_some() {
-                    self.after = VideoId(0);
-                }
+                self.end_pass();
                 return Ok(Progress::Done);
             };
             let mut progress = Progress::More;
@@ -450,6 +470,7 @@ impl Job for CleanVideos {
                     Err(error) => {
                         tracing::warn!(video = video.0, %error, "a video could not be cleaned: it is served unchanged");
                         self.retry.get_or_insert(Instant::now() + RECLEAN_AFTER);
+                        self.skipped = self.skipped.map(|it| it + 1);
                         progress = Progress::Done;
                     }
                 }

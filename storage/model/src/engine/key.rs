@@ -404,8 +404,10 @@ keys! {
     0xfe53 Scheduled { at: Timestamp, video: VideoId } => () [Custom, Derived];
     /// The videos that their schedules have published, by their positions in the following feed.
     0xfe54 ReleasedBy { author: UserId, position: Newest<u64> } => VideoId [User, Derived, List];
-    /// A video from before level 14 whose file has yet to be examined for hidden parts.
-    0xfe55 Unexamined { video: VideoId } => () [Video, Temporary];
+    /// Videos with lower ids are from before level 14, so their files may have hidden parts that were overlooked.
+    0xfe55 ExamineBelow {} => VideoId [Global, Impersonal];
+    /// A video below `ExamineBelow` in which no hidden parts were found, until a transcoder has examined it.
+    0xfe56 Examined { video: VideoId } => () [Video, Temporary];
 
     /// The origin and the signing key of federation.
     0xfe70 FederationSite {} => site::Site [Global, Secret];

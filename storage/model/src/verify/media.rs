@@ -73,13 +73,13 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         absent(audit, &key::UsedAvatar { key: key.clone() })?;
         absent(audit, &key::RetiredBlob { key })?;
     }
-    unexamined(audit)?;
+    examined(audit)?;
     captions(audit)
 }
 
-fn unexamined<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+fn examined<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list((), None) {
-        let (key @ key::Unexamined { video }, ()) = entry?;
+        let (key @ key::Examined { video }, ()) = entry?;
         let claim = "a video that no transcoder has examined";
         audit.expect_that(
             &key,

@@ -8,6 +8,7 @@ use crate::engine::command::Reply;
 use crate::engine::event::Event;
 use crate::engine::read::Read;
 use crate::engine::record::Video;
+use crate::engine::slot;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::engine::{key, level};
@@ -56,32 +57,46 @@ pub fn awaits_examination(
 ) -> Result<bool, Fault> {
     Ok(record.needs_cleaning()
         || (level >= level::V0_13 && record.is_exposed())
-        || (record.may_be_exposed() && view.has(&key::Unexamined { video })?))
+        || is_unexamined(view, video, record)?)
 }
 
-/// Marks the videos in which earlier releases may have overlooked hidden parts. It reads the record of every video.
-pub(crate) fn upgrade(tx: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
-    let mut videos = Vec::new();
-    for entry in video::records(&tx.db, VideoId(0)) {
-        let (video, record) = entry?;
-        if record.may_be_exposed() {
-            videos.push(video);
-        }
+/// Returns whether an earlier release may have overlooked hidden parts in a video, and nobody has looked since.
+fn is_unexamined(view: &impl View, video: VideoId, record: &Video) -> Result<bool, Fault> {
+    if !record.may_be_exposed() {
+        return Ok(false);
     }
-    for video in videos {
-        tx.db.put(&key::Unexamined { video }, &());
+    let end = view.read(&key::ExamineBelow {})?;
+    Ok(end.is_some_and(|end| video < end) && !view.has(&key::Examined { video })?)
+}
+
+/// Records which videos are from earlier releases. It reads none of them.
+pub(crate) fn upgrade(tx: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
+    if tx.totals.videos > 0 {
+        let end = VideoId(slot::id(tx.totals.videos + 1, 0)?);
+        tx.db.put(&key::ExamineBelow {}, &end);
     }
     Ok(())
 }
 
-/// Removes the mark that [`upgrade`] has set. Returns whether the video had one.
-pub(crate) fn unmark(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Result<bool, Fault> {
-    let key = key::Unexamined { video };
-    let is_marked = tx.db.has(&key)?;
-    if is_marked {
+/// Marks a video as examined, unless its new `record` or its id shows that already.
+pub(super) fn mark(
+    tx: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    record: &Video,
+) -> Result<(), Fault> {
+    if is_unexamined(&tx.db, video, record)? {
+        tx.db.put(&key::Examined { video }, &());
+    }
+    Ok(())
+}
+
+/// Removes the [`mark`] of a video that is transcoded or deleted.
+pub(crate) fn unmark(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Result<(), Fault> {
+    let key = key::Examined { video };
+    if tx.db.has(&key)? {
         tx.db.delete(&key);
     }
-    Ok(is_marked)
+    Ok(())
 }
 
 /// Returns the access by which the visibility rule judges a video.

@@ -174,8 +174,8 @@ impl Media {
 /// The video stays ready meanwhile, unless it is [`Need::Undecided`].
 ///
 /// From feature level 14, it also accepts a [`Need::Exposed`] video. Release 0.12.0 gave that need to some files
-/// without hidden parts, so each one is examined again. It accepts a [`key::Unexamined`] video too, which keeps its
-/// status and its jobs unless it has hidden parts and no rendition.
+/// without hidden parts, so each one is examined again. It accepts a video below [`key::ExamineBelow`] once, which
+/// keeps its status and its jobs unless it has hidden parts and no rendition. A failed video always keeps them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordCleaning {
     pub video: VideoId,
@@ -291,13 +291,17 @@ impl RecordCleaning {
             return Err(Rejection::JobTaken.into());
         }
 
-        let was_marked = consent::unmark(tx, video)?;
+        let is_described = record.may_be_exposed();
         let has_hidden_parts = properties.need == Need::Undecided;
         match &mut record.media {
-            Some(_) if was_marked && !has_hidden_parts => {}
+            Some(_) if is_described && !has_hidden_parts => {}
             Some(media) if !media.renditions.is_empty() => media.original.need = Need::Withheld,
+            Some(media) if matches!(media.status, Status::Failed(_)) => {
+                media.original.need = properties.need;
+            }
             _ => describe(tx, video, &mut record, properties)?,
         }
+        consent::mark(tx, video, &record)?;
         if let Some(cleaned) = cleaned {
             // A takedown now bars the cleaned file instead, which is what an upload would become.
             if record.access.state == VideoState::TakenDown {

@@ -3,11 +3,11 @@ use model::engine::command::Reply;
 use model::engine::level;
 use model::engine::record::Video;
 use model::error::Rejection;
-use model::id::VideoId;
+use model::id::{NodeId, VideoId};
 use model::privacy::deletion::DeleteVideo;
 use model::privacy::visibility::VideoState;
-use model::video::consent::GiveConsent;
-use model::video::job::{JobResult, Task};
+use model::video::consent::{GiveConsent, TOO_LONG};
+use model::video::job::{self, AnnounceTranscoder, JobResult, Task};
 use model::video::ladder::Transcoded;
 use model::video::media::{Need, RecordCleaning, Status};
 use model::video::{self, Publish};
@@ -20,6 +20,12 @@ use crate::world::World;
 fn site(level: u32, need: Need) -> (World, VideoId) {
     let mut world = World::at(1000);
     world.run("", level::raise(level));
+    let video = publish(&mut world, need);
+    (world, video)
+}
+
+/// Registers alice, and publishes her first video.
+fn publish(world: &mut World, need: Need) -> VideoId {
     world.register("alice");
     let publish = Publish {
         video: blob("v", "video/mp4"),
@@ -30,7 +36,7 @@ fn site(level: u32, need: Need) -> (World, VideoId) {
     let Reply::Published { video, .. } = world.run("alice", publish.into()) else {
         panic!("the video was rejected");
     };
-    (world, video)
+    video
 }
 
 fn upgraded(need: Need) -> (World, VideoId) {
@@ -65,8 +71,47 @@ fn an_ordinary_file_of_an_earlier_release_is_examined_once_and_stays_as_it_is() 
 }
 
 #[test]
-fn an_unexamined_video_can_be_deleted() {
+fn a_video_from_after_the_upgrade_is_not_examined() {
+    let (mut world, _) = upgraded(Need::Nothing);
+    let video = world.publish("alice", "next");
+    let reply = examine(&mut world, video, Need::Undecided);
+    assert_eq!(reply, Reply::Rejected(Rejection::JobTaken));
+}
+
+#[test]
+fn a_failed_video_is_withheld_and_stays_failed() {
+    let mut world = World::at(1000);
+    world.run("", level::raise(level::V0_12));
+    let transcoder = AnnounceTranscoder {
+        node: NodeId(1),
+        is_available: true,
+    };
+    world.run("", transcoder.into());
+    let video = publish(&mut world, Need::Playable);
+    finish(
+        &mut world,
+        video,
+        Task::Transcode,
+        JobResult::Failed(TOO_LONG.to_owned()),
+    );
+    world.run("", level::raise(level::LATEST));
+    examine(&mut world, video, Need::Undecided);
+    world.run("alice", GiveConsent { video }.into());
+
+    let record = record(&world, video);
+    assert!(record.is_undecided());
+    assert_eq!(
+        record.media.unwrap().status,
+        Status::Failed(TOO_LONG.to_owned())
+    );
+    let backfill = Task::Backfill.of(record.author, video);
+    assert!(job::get(&world.memory, backfill).unwrap().is_none());
+}
+
+#[test]
+fn an_examined_video_can_be_deleted() {
     let (mut world, video) = upgraded(Need::Nothing);
+    examine(&mut world, video, Need::Nothing);
     world.run("alice", DeleteVideo { video }.into());
     assert_eq!(record(&world, video).access.state, VideoState::Deleted);
 }

@@ -99,13 +99,18 @@ fn world() -> World {
     crate::abuse::add_data(&mut world, users[1], videos[3]);
     crate::federation::add_data(&mut world);
     crate::remote::add_data(&mut world, users[2], videos[5]);
-    // Only an upgrade writes this key.
-    let mark = key::Unexamined { video: videos[5] }.encode();
-    world
-        .memory
-        .commit(Changes::from([(mark, Some(Record::encode(&())))]));
+    add_examination(&mut world, videos[5]);
 
     world
+}
+
+/// Adds the keys that only an upgraded site has.
+fn add_examination(world: &mut World, video: VideoId) {
+    let end = VideoId(video.0 + 1);
+    world.memory.commit(Changes::from([
+        (key::ExamineBelow {}.encode(), Some(Record::encode(&end))),
+        (key::Examined { video }.encode(), Some(Record::encode(&()))),
+    ]));
 }
 
 /// Cleans a video of `author` and gives it a rendition, and adds a video that is processing.
@@ -261,6 +266,8 @@ const ALONE: &[&str] = &[
     "BlobHolds",
     "BucketKnown",
     "Erasure",
+    "ExamineBelow",
+    "Examined",
     "FavoriteEnded",
     "FeedRevision",
     "FeedTraffic",
@@ -280,7 +287,6 @@ const ALONE: &[&str] = &[
     "RotatedKeys",
     "Transcoding",
     "Transcribing",
-    "Unexamined",
     "UsedKey",
     "Warned",
     "VideosCounted",

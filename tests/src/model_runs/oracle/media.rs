@@ -205,6 +205,12 @@ impl Oracle {
             self.media(it.video)?.original.need = Need::Withheld;
             return Ok(());
         }
+        if let Some(media) = &mut self.video(it.video)?.media
+            && matches!(media.status, Status::Failed(_))
+        {
+            media.original.need = it.properties.need;
+            return Ok(());
+        }
         let is_queued = |job: &JobId| (job.task, job.video) == (Task::Cover, it.video);
         let is_chosen =
             self.video(it.video)?.covers.len() > 1 || self.processing.jobs.keys().any(is_queued);
