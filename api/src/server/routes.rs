@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 use api_common::http::error::{ApiError, Code};
 use api_common::http::route;
 use api_common::http::route::RouteClass::{File, Health, Read, Write};
-use api_common::http::route::{Route, Row, Tag, row};
+use api_common::http::route::{PUBLIC, Route, Row, Tag, row};
 use axum::Router;
 use axum::handler::Handler;
 use axum::response::Response;
@@ -48,8 +48,8 @@ fn own_routes() -> Vec<Row<App>> {
         row(File, Method::GET,  "/app/{version}/{*file}", app_file),
         row(File, Method::GET,  "/media/{kind}/{file}",   files::media).tag(Tag::Media),
         row(File, Method::GET,  "/static/{kind}/{file}",  files::picture),
-        row(Write, Method::POST, "/ap/inbox",             inbox::post),
-        row(Write, Method::POST, "/ap/users/{id}/inbox",  inbox::post),
+        row(Write, Method::POST, "/ap/inbox",             inbox::post).needs(PUBLIC),
+        row(Write, Method::POST, "/ap/users/{id}/inbox",  inbox::post).needs(PUBLIC),
     ]
 }
 

@@ -1,7 +1,7 @@
 //! Admission control: checks the node's load first, then the rate limits.
 use api_common::http::address::subnet;
 use api_common::http::error::{ApiError, Code};
-use api_common::http::route::{Route, RouteClass, SESSION, Tag};
+use api_common::http::route::{PUBLIC, Route, RouteClass, SESSION, Tag};
 use api_common::limits::rate_limit::{Allowance, Cost, LimitKey, LimitScope, UNIT_BYTES};
 use api_common::limits::rejections::OVERLOAD;
 use http::request::Parts;
@@ -35,11 +35,11 @@ impl Call {
         if let Some(scope) = scope_per_address(route)
             && let Err(limited) = self.limit_address(scope)
         {
-            if scope != LimitScope::WritePerAddress || !self.may_try_withdrawal(head)? {
+            let may_withdraw = scope == LimitScope::WritePerAddress && route.access != PUBLIC;
+            if !may_withdraw || !self.may_try_withdrawal(head)? {
                 return Err(limited);
             }
             self.exceeded_limit.get_or_init(|| Box::new(limited));
-            return Ok(());
         }
         self.limit(LimitScope::Requests, LimitKey::AllClients, Cost::Request)?;
         let nodes = self.app.parts.edge.living();

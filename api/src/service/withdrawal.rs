@@ -8,7 +8,7 @@ use std::time::Duration;
 use api_common::http::error::ApiError;
 use api_common::limits::keyed_limit::KeyedLimit;
 use api_common::limits::keyed_semaphore::KeyedSemaphore;
-use api_common::limits::rate_limit::{Cost, LimitKey, LimitScope};
+use api_common::limits::rate_limit::LimitScope;
 use futures_util::FutureExt as _;
 use http::request::Parts;
 use model::account::regain::Means;
@@ -29,6 +29,8 @@ use crate::service::session::UnverifiedToken;
 
 /// The delay of each withdrawal beyond the limit. A user with a million likes can thus remove only 600 a minute.
 const DELAY: Duration = Duration::from_millis(100);
+/// The burst and the interval of a user's requests beyond the write limit of an address.
+const ATTEMPTS: (u32, Duration) = (100, DELAY);
 /// Clearing the watch history always changes the state, so it exceeds the limit only at this rate.
 const HISTORY_CLEARINGS: (u32, Duration) = (1, Duration::from_secs(60));
 /// The number of writes that an account has at least after its password was replaced.
@@ -42,6 +44,7 @@ pub(crate) struct Withdrawals {
     /// [end sessions](ends_sessions) have their own queue, so that the owner does not wait behind a thief.
     queues: KeyedSemaphore<(UserId, bool)>,
     history_clearings: KeyedLimit<UserId>,
+    attempts: KeyedLimit<UserId>,
 }
 
 impl Default for Withdrawals {
@@ -49,6 +52,7 @@ impl Default for Withdrawals {
         Self {
             queues: KeyedSemaphore::new(1),
             history_clearings: KeyedLimit::new(LimitScope::WritePerUser.name(), HISTORY_CLEARINGS),
+            attempts: KeyedLimit::new(LimitScope::WritePerAddress.name(), ATTEMPTS),
         }
     }
 }
@@ -57,8 +61,8 @@ impl Call {
     /// Returns whether a request beyond the write limit of its address may continue as a possible withdrawal, because
     /// others at that address may have used up the limit.
     ///
-    /// The header or the query must have a token that this node knows. Each user's attempts are counted at the rate of
-    /// that limit, so a flood still costs only one local read for each request.
+    /// The header or the query must have a token that this node knows. Each user's attempts are limited to
+    /// [`ATTEMPTS`], so a flood still costs only one local read for each request.
     pub(super) fn may_try_withdrawal(&self, head: &Parts) -> Result<bool, ApiError> {
         let Some(token) = token_of(head) else {
             return Ok(false);
@@ -73,13 +77,7 @@ impl Call {
         let Some(record) = token::valid(&reading.view, token.hash)? else {
             return Ok(false);
         };
-        let key = LimitKey::User(record.user);
-        let nodes = self.app.parts.edge.living();
-        let options = self.app.options();
-        let counted = options
-            .limiter
-            .count(LimitScope::WritePerAddress, key, Cost::Request, nodes);
-        Ok(counted.is_ok())
+        Ok(self.app.withdrawals.attempts.count(&record.user).is_ok())
     }
 
     /// Admits `operation` beyond a limit if it is a withdrawal. Hold the permit until the write has ended. Returns

@@ -652,18 +652,24 @@ async fn others_at_an_address_cannot_prevent_a_withdrawal() {
 
     let like = format!("PUT /videos/{video}/like");
     anna.run(like.clone()).await;
-    for route in [&like, "POST /views", "PATCH /me"] {
+    let token = &anna.user.as_ref().unwrap().token;
+    let inbox = format!("/ap/inbox?token={token}");
+    for request in [
+        anna.request(&like),
+        anna.request("POST /views"),
+        anna.request("PATCH /me"),
+        guest.client.request(reqwest::Method::POST, &inbox),
+    ] {
         // The address regains a write each second.
         let mut statuses = Vec::new();
         for _ in 0..4 {
-            statuses.push(after_flood(anna.request(route)).await.status);
+            statuses.push(after_flood(request.try_clone().unwrap()).await.status);
         }
         assert!(
             statuses.iter().any(|it| *it == 429),
-            "{route}: {statuses:?}"
+            "{request:?}: {statuses:?}"
         );
     }
-    let token = &anna.user.as_ref().unwrap().token;
     let unlike = format!("/douyin/favorite/action/?video_id={video}&action_type=2&token={token}");
     after_flood(guest.client.request(reqwest::Method::POST, &unlike))
         .await
