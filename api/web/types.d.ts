@@ -154,6 +154,8 @@ declare global {
     /** Where `body` is posted, below `/v1/`. */
     path: string;
     body: { text?: string; video_id?: string; key?: string; reply_to?: string };
+    /** The name of its recipient, or the title of its video. Empty if that was unknown. */
+    title: string;
     /** What the user has typed. */
     text: string;
     /** For a reply: the id of the comment that begins its thread. */
@@ -166,8 +168,10 @@ declare global {
     attemptedAt?: number;
     /** It is `unconfirmed` if the cluster may have it, and may have forgotten its key. */
     state: "pending" | "rejected" | "unconfirmed";
-    /** Why it was rejected, as a sentence. If it is pending: what it waits for, "network" or "server". */
-    reason?: string;
+    /** Why its last attempt failed, if it is pending. */
+    waitsFor?: "network" | "server";
+    /** The members of its `Failure`, if it is rejected. */
+    rejection?: object;
   };
 
   /** A result of import/read.js. It has the path of a `file`, or a `url`. Other fields are named as in the API. */

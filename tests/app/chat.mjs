@@ -112,7 +112,7 @@ async function writingSteps({ emil, field, log, linReads }, { out, step, video, 
     await emil.link("Not sent").click();
     await emil.button("Retry").waitFor();
     await glanceAt(emil, "not-sent", out);
-    await emil.page.locator(".unsent").getByRole("link", { name: "Message" }).click();
+    await emil.page.locator(".unsent").getByRole("link", { name: "Lin Xiaoyu" }).click();
     await log.getByRole("button", { name: "Retry" }).click();
     await until(linReads, ({ items }) => items[0].text === "Are you coming?");
   });

@@ -165,6 +165,7 @@ async function leave(maya, { out, step }) {
     await maya.page.route("**/lib/uploads.js", (route) => route.fulfill({ status: 404 }));
     await maya.page.reload();
     await maya.button("Log out").click();
+    await maya.press("Log out");
     await untilStored(maya, isErased);
     await maya.page.unrouteAll({ behavior: "wait" });
     await maya.open("#/upload");
@@ -179,6 +180,7 @@ async function leave(maya, { out, step }) {
       indexedDB.deleteDatabase = () => {};
     });
     await maya.button("Log out").click();
+    await maya.press("Log out");
     await maya.open("#/upload");
     await logIn(maya, "noa");
     assert.equal((await maya.page.evaluate(readStorage)).files, 1);

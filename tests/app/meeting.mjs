@@ -127,9 +127,10 @@ export async function meetingStory({ browser, home, second, out, step }) {
     await ada.watches();
     await ada.button("Comments").click();
     await ada.page.getByRole("textbox", { name: "Add a comment…" }).fill("I was about to say");
+    await ada.button("Reply").click();
     await ada.page.reload();
     await ada.button("Comments").click();
-    assert.equal(await ada.page.getByRole("textbox", { name: "Add a comment…" }).inputValue(), "I was about to say");
+    assert.equal(await ada.page.getByRole("textbox", { name: "Add a reply…" }).inputValue(), "I was about to say");
   });
 
   ada.hasNoErrors();

@@ -94,6 +94,7 @@ export async function viewersStory({ browser, home, out, sample, step }) {
   });
 
   await step("ivo mutes a hashtag and a word, and the feeds that he has loaded omit them", async () => {
+    await ivo.button("Back").click();
     await ivo.openFeed("Latest");
     await ivo.video.getByText("The lake festival").waitFor();
     await ivo.open("#/settings");

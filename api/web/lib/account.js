@@ -2,7 +2,7 @@
 import { announce, logicalTime, setReadTime } from "./changes.js";
 import { isCutOff, watchingNode } from "./outage.js";
 import { Failure, request } from "./server.js";
-import { Store, databaseOf, keep, persistentStore, readStored, removeStored } from "./store.js";
+import { Store, databaseOf, keep, persistentStore, readStored, removeStored, storedNames } from "./store.js";
 import { t, textsLoaded } from "./texts.js";
 import { showNotice } from "../ui/notice.js";
 
@@ -84,10 +84,11 @@ export async function withToken(send) {
     // The node may have missed the login.
     if (failure.status === 401 && token && isCutOff.value) throw unavailable();
     if (failure.status === 401 && token && account.value?.token === token) {
+      const hasUnsent = storedNames().some((name) => name.startsWith("outbox."));
       if (isExpiryDue()) keep("owner", { id: account.value.id, hasExpired: true });
       endedName.value = account.value.name;
       account.value = null;
-      textsLoaded.then(() => showNotice(t("sessionEnded")));
+      textsLoaded.then(() => showNotice(t(hasUnsent ? "sessionEndedUnsent" : "sessionEnded")));
     }
     throw failure;
   }

@@ -70,7 +70,10 @@ export function sharedTag(text, tags) {
 
 /** Returns the route for a share URL of any node of this site, such as "/video/7?key=k", or else `undefined`. */
 export function routeOfUrl(url) {
-  const path = /\s/.test(url) ? undefined : pathInSite(url);
+  if (/\s/.test(url)) return;
+  // Nodes on one machine, as in the demo, have both names.
+  const spellings = ["//localhost:", "//127.0.0.1:"].map((host) => url.replace(/\/\/(localhost|127\.0\.0\.1):/, host));
+  const path = spellings.map(pathInSite).find(Boolean);
   for (const [pattern, start] of SHARE_URLS) {
     const rest = path?.match(pattern)?.[1];
     if (rest) return start + rest;

@@ -9,7 +9,7 @@ import { newKey } from "./keys.js";
 import { Failure, REQUEST_EXPIRED, request } from "./server.js";
 import { hasFeature, site } from "./site.js";
 import { Store, keep, onStorage, readStored, storedNames } from "./store.js";
-import { explain } from "./texts.js";
+import { explain, t } from "./texts.js";
 
 const PREFIX = "outbox.";
 const ENTRIES_MAX = 200;
@@ -20,6 +20,7 @@ const PAUSE_MIN_MS = 1_000;
 const PAUSE_MAX_MS = 15_000;
 /** If another tab makes no progress for this time, this one sends too. That tab may be closed or frozen. */
 const TAKEOVER_MS = 5_000;
+const USER_NOT_FOUND = 3001;
 const VIDEO_NOT_FOUND = 3002;
 const RATE_LIMITED = 4004;
 
@@ -39,7 +40,7 @@ let takeover;
 /**
  * Adds an entry for the account that is logged in, and begins to send it.
  * Throws a [Failure] if the outbox already has `ENTRIES_MAX` entries.
- * @param {Pick<OutboxEntry, "path" | "text" | "body" | "after" | "thread">} written
+ * @param {Pick<OutboxEntry, "path" | "title" | "text" | "body" | "after" | "thread">} written
  */
 export function enqueue(written) {
   if (reload().length >= ENTRIES_MAX) throw Object.assign(new Failure({}), { text: "outbox.full" });
@@ -50,7 +51,7 @@ export function enqueue(written) {
 /** Sends a rejected or unconfirmed entry again. A rejected one moves to the end, since others have passed it. */
 export function retry({ key, state, writtenAt }) {
   const time = state === "rejected" ? nextTime() : writtenAt;
-  update(key, { state: "pending", writtenAt: time, attemptedAt: undefined, reason: undefined });
+  update(key, { state: "pending", writtenAt: time, attemptedAt: undefined, waitsFor: undefined });
   sendAll();
 }
 
@@ -58,6 +59,13 @@ export function retry({ key, state, writtenAt }) {
 export function discard({ key }) {
   remove(key);
   sendAll();
+}
+
+/** Returns why an entry was rejected, in the current language. */
+export function explainRejection(entry) {
+  // A user who blocks the writer looks like a missing one, although the conversation has their name.
+  if (entry.rejection.code === USER_NOT_FOUND) return t("outbox.unreachable");
+  return explain(entry.rejection, isMessage(entry) ? "conversations" : "comments");
 }
 
 /** Returns the body of a message that leaves the read mark alone, since its sender may not have seen all messages. */
@@ -150,11 +158,15 @@ function handleFailure(entry, failure) {
   if (hasSessionEnded || isTemporary || !failure.isRejection) return postpone(entry, failure);
   // A link to a video that cannot be shared is ordinary text.
   if (body.video_id && failure.code === VIDEO_NOT_FOUND) update(key, { body: { text } });
-  else stop(key, { state: "rejected", reason: explain(failure, isMessage(entry) ? "conversations" : "comments") });
+  else
+    stop(key, {
+      state: "rejected",
+      rejection: { ...failure, message: failure.message, retryAt: Number(failure.retryAt) },
+    });
 }
 
 function postpone({ key }, failure) {
-  update(key, { reason: failure.code ? "server" : "network" });
+  update(key, { waitsFor: failure.code ? "server" : "network" });
   return failure;
 }
 

@@ -1,10 +1,13 @@
 // The menu of a comment, and the dialog that edits it.
+import { useLayoutEffect, useState } from "preact/hooks";
+
 import { blockItem } from "./relations.js";
 import { showReport } from "./report.js";
 import { account, asUser, call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { change } from "../lib/records.js";
 import { hasFeature } from "../lib/site.js";
+import { keep, readStored } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { isOwn } from "../lib/video.js";
 import { CompletingArea } from "../ui/completion.js";
@@ -65,6 +68,16 @@ function itemsOf({ comment, video }) {
 
 /** @param {Props} props */
 function EditComment({ comment, video }) {
+  // The edit survives a reload, until the dialog is closed.
+  const draft = `draft.edit.${comment.id}`;
+  const [initial] = useState(() => readStored(draft) ?? comment.text);
+  useLayoutEffect(() => {
+    document.querySelector("dialog").querySelector("textarea")?.setSelectionRange(initial.length, initial.length);
+  }, []);
+  const close = () => {
+    keep(draft, null);
+    closeModal();
+  };
   const save = async ({ text }) => {
     const send = () =>
       call("PATCH", `videos/${video.id}/comments/${comment.id}`, { body: { text: text.trim() }, key: newKey() });
@@ -72,10 +85,11 @@ function EditComment({ comment, video }) {
     if (edited) change(comment, { text: edited.text, mentions: edited.mentions, edited_at: edited.edited_at });
   };
   return html`
-    <${Dialog} title=${t("editComment")} isSticky>
-      <${Form} action=${t("save")} onSubmit=${save} onDone=${closeModal} isEditor>
+    <${Dialog} title=${t("editComment")} onClose=${close} isSticky>
+      <${Form} action=${t("save")} onSubmit=${save} onDone=${close} isEditor>
         <${Field} label=${t("target.comment")} name="text" as=${CompletingArea} rows="4" maxlength=${CHARACTERS_MAX} required autofocus
-          defaultValue=${comment.text} hint=${comment.pinned && !isOwn(video) ? t("editUnpins") : undefined} />
+          defaultValue=${initial} onInput=${(event) => keep(draft, event.target.value)}
+          hint=${comment.pinned && !isOwn(video) ? t("editUnpins") : undefined} />
       <//>
     <//>
   `;

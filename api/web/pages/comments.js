@@ -10,6 +10,7 @@ import { likeComment } from "../lib/reactions.js";
 import { hostOf, knownUser, nameOf, useRecords } from "../lib/records.js";
 import { closePanel } from "../lib/route.js";
 import { useFeature } from "../lib/site.js";
+import { keep, readStored } from "../lib/store.js";
 import { explain, short, t } from "../lib/texts.js";
 import { ago, moment } from "../lib/times.js";
 import { reloadVideo } from "../lib/video.js";
@@ -42,8 +43,7 @@ export function Comments({ video, linked }) {
   const unsent = useOutbox(path);
   // A reply is here too if its thread is deleted, or not loaded.
   const unsentOnTop = unsent.filter((entry) => !isListed(entry, shown) && !shown.some(({ id }) => id === entry.thread));
-  // The comment that is being replied to.
-  const [target, setTarget] = useState(null);
+  const [target, setTarget] = useReplyTarget(video.id);
   useEffect(() => {
     const cancelReply = (_, id) => [target?.id, target?.reply_to].includes(id) && setTarget(null);
     return onChanges([`DELETE ${path}/*`], cancelReply);
@@ -62,7 +62,7 @@ export function Comments({ video, linked }) {
   const send = (text) => {
     const body = { text, reply_to: target?.id };
     const after = comments.firstPage && !target ? newestId(shown) : undefined;
-    enqueue({ path, text, body, thread: target?.reply_to ?? target?.id, after });
+    enqueue({ path, title: video.title, text, body, thread: target?.reply_to ?? target?.id, after });
     setTarget(null);
   };
 
@@ -100,6 +100,16 @@ export function Comments({ video, linked }) {
   `;
 }
 
+/** Like `useState`, for the comment that is being replied to. It is restored only together with a draft. */
+function useReplyTarget(video) {
+  const name = `draft.comment.${video}.target`;
+  const [target, setTarget] = useState(() => readStored(`draft.comment.${video}`) && readStored(name)?.comment);
+  useLayoutEffect(() => {
+    keep(name, target ? { comment: target, writer: account.value?.id } : null);
+  }, [target]);
+  return [target, setTarget];
+}
+
 function useLinkedThread(video, comment) {
   useEffect(() => {
     // A push message leads here directly. After a failure, its notification stays unread.
@@ -111,9 +121,8 @@ function useLinkedThread(video, comment) {
 /** @param {Props} props */
 function Writing({ video, target, send, onCancel }) {
   if (!video.comments_enabled) return html`<p class="footnote">${t("commentsOff")}</p>`;
-  const draft = `comment.${video.id}${target ? `.${target.id}` : ""}`;
   return html`
-    <${Composer} name=${draft} label=${t(target ? "writeReply" : "writeComment")} send=${send}
+    <${Composer} name="comment.${video.id}" label=${t(target ? "writeReply" : "writeComment")} send=${send}
       as=${CompletingArea} isFocused=${target}>
       ${target?.remote_url && account.value && html`<${ReplyHint} comment=${target} video=${video} />`}
       ${

@@ -36,17 +36,18 @@ export function Conversation({ peer }) {
     if (!loaded || !user) read(`users/${peer}`).then(cacheUser, () => {});
   }, [Boolean(loaded)]);
 
+  // After a reload without a network, only the outbox has the name.
+  const name = user ? nameOf(user) : (unsent[0]?.title ?? "");
   const send = (text) => {
-    enqueue({ path, text, body: messageBody(text), after: loaded ? newestId(list.items) : undefined });
+    enqueue({ path, title: name, text, body: messageBody(text), after: loaded ? newestId(list.items) : undefined });
     showEnd();
   };
-  const name = user ? nameOf(user) : "";
   const receipts = receiptsOf(messages, peer, loaded?.peer_read_up_to);
   // A pending message already says that the connection is missing.
   const showsFailure = failure && (failure.isRejection || !unsent.some((entry) => entry.state === "pending"));
   return html`
     <section class="conversation chat" aria-label=${t("conversation", { name })}>
-      <${Head} user=${user} />
+      <${Head} user=${user} name=${name} />
       <div class="scroll" role="log" tabindex="0" aria-label=${t("messages")} ref=${ref}>
         <div class="lines">
           ${isOpening && !failure && html`<${Spinner} />`}
@@ -134,11 +135,12 @@ function Request({ peer, user, isDeclined, onAccepted }) {
 }
 
 /** @param {Props} props */
-function Head({ user }) {
+function Head({ user, name }) {
   const openMenu = () => showMenu(nameOf(user), userItems(user));
   return html`
     <header class="bar">
       <${BackButton} parent="/messages" variant="plain back" />
+      ${!user && html`<${UserLine} as="b" text=${name} />`}
       ${
         user &&
         html`

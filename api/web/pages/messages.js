@@ -65,7 +65,7 @@ function Notices({ isActivity, isRequests, isUnsent }) {
   const { notifications, requests: count } = useStore(unread);
   const entries = useStore(outbox);
   // Not during an ordinary send, which would move the list each time.
-  const hasUnsent = entries.some((entry) => entry.state !== "pending" || entry.reason);
+  const hasUnsent = entries.some((entry) => entry.state !== "pending" || entry.waitsFor);
   useEffect(() => {
     refreshNotices();
   }, []);

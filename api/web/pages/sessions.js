@@ -1,6 +1,6 @@
 // The devices on which the account is logged in.
+import { confirmLogOut } from "./log_out.js";
 import { call } from "../lib/account.js";
-import { logOut } from "../lib/credentials.js";
 import { explain, t } from "../lib/texts.js";
 import { day, moment } from "../lib/times.js";
 import { html } from "../ui/html.js";
@@ -44,7 +44,7 @@ export function Sessions() {
           .toSorted((one, other) => +other.current - +one.current)
           .map(
             (session) => html`
-          <${Session} key=${session.id} session=${session} onEnd=${session.current ? logOut : () => end(session)} />
+          <${Session} key=${session.id} session=${session} onEnd=${session.current ? confirmLogOut : () => end(session)} />
         `,
           )}
       </ul>

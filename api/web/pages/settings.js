@@ -1,10 +1,8 @@
 // The settings of the account, and of this browser.
 import { Suspension } from "./suspension.js";
 import { autoplay, quality } from "../feed/players.js";
+import { confirmLogOut } from "./log_out.js";
 import { account } from "../lib/account.js";
-import { logOut } from "../lib/credentials.js";
-import { hasVideoDraft } from "../lib/drafts.js";
-import { outbox } from "../lib/outbox.js";
 import { useMe } from "../lib/me.js";
 import { notices } from "../lib/notices.js";
 import { nameOf } from "../lib/records.js";
@@ -20,7 +18,7 @@ import { Icon } from "../ui/icon.js";
 import { Invitation } from "../ui/invitation.js";
 import { Later } from "../ui/later.js";
 import { ListEnd } from "../ui/lists.js";
-import { LinkRow, confirmFirst } from "../ui/menu.js";
+import { LinkRow } from "../ui/menu.js";
 import { Subpage } from "../ui/subpage.js";
 import { UserLine } from "../ui/text.js";
 import { theme } from "../ui/theme.js";
@@ -169,18 +167,11 @@ export function Security({ me }) {
   `;
 }
 
-/** The reminder to save the recovery codes ends with the session, so this is its last occasion. */
 function LogOut() {
-  const ask = () =>
-    confirmFirst({ title: t("logOutUnsaved"), text: t("codesPurpose"), action: t("logOut"), run: logOut });
-  const onClick = useStore(hasUnsavedCodes) ? ask : logOut;
-  const count = useStore(outbox).length;
   return html`
     <ul class="sheet menu">
-      <li><button class="is-grave" onClick=${onClick}><${Icon} name="exit" /><b>${t("logOut")}</b></button></li>
+      <li><button class="is-grave" onClick=${confirmLogOut}><${Icon} name="exit" /><b>${t("logOut")}</b></button></li>
     </ul>
-    ${hasVideoDraft() && html`<p class="hint erased">${t("draft.erased")}</p>`}
-    ${count > 0 && html`<p class="hint erased">${t("outbox.erased", { count })}</p>`}
   `;
 }
 

@@ -1,10 +1,11 @@
 // All entries of the outbox. Some have no other place: a first message, or a comment on a video that was deleted.
 import { t } from "../lib/texts.js";
+import { ago } from "../lib/times.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Empty } from "../ui/lists.js";
 import { BackButton } from "../ui/subpage.js";
-import { UserText } from "../ui/text.js";
+import { UserLine, UserText } from "../ui/text.js";
 import { SendStatus, useOutbox } from "../ui/unsent.js";
 
 export function Unsent() {
@@ -27,10 +28,14 @@ export function Unsent() {
 function Row({ entry }) {
   const [collection, id] = entry.path.split("/");
   const isComment = collection === "videos";
+  const time = new Date(entry.writtenAt).toISOString();
   return html`
     <li>
       <a href="#/${isComment ? "video" : "messages"}/${id}">
-        ${t(isComment ? "target.comment" : "target.message")}<${Icon} name="forward" />
+        <${Icon} name=${isComment ? "film" : "person"} />
+        <${UserLine} as="b" text=${entry.title || t(isComment ? "target.comment" : "target.message")} />
+        <time datetime=${time}>${ago(time)}</time>
+        <${Icon} name="forward" />
       </a>
       <${UserText} text=${entry.text} />
       <${SendStatus} entry=${entry} canCancel />

@@ -12,8 +12,8 @@ import { explain, t } from "../lib/texts.js";
 export const CHARACTERS_MAX = 500;
 
 /**
- * `send(text)` takes the text at once; if it throws, the text stays. `name` identifies the draft, and can change while
- * the field keeps the focus. `as` replaces the text area, and `children` precede it.
+ * `send(text)` takes the text at once; if it throws, the text stays. `name` identifies the draft.
+ * `as` replaces the text area, and `children` precede it.
  */
 export function Composer({ name, label, send, isFocused, as = "textarea", children }) {
   const [text, setText] = useDraft(`draft.${name}`);

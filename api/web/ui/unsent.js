@@ -5,7 +5,7 @@ import { html } from "./html.js";
 import { Icon } from "./icon.js";
 import { showNotice } from "./notice.js";
 import { copy } from "./share.js";
-import { discard, lastFailed, outbox, retry } from "../lib/outbox.js";
+import { discard, explainRejection, lastFailed, outbox, retry } from "../lib/outbox.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 
@@ -34,7 +34,7 @@ export function SendStatus({ entry, canCancel }) {
   const isRejected = entry.state === "rejected";
   return html`
     <small class="send-status is-failed">
-      <span role="alert">${isRejected ? t("outbox.rejected", entry) : t("outbox.unconfirmed")}</span>
+      <span role="alert">${isRejected ? t("outbox.rejected", { reason: explainRejection(entry) }) : t("outbox.unconfirmed")}</span>
       <button onClick=${() => retry(entry)}>${t(isRejected ? "outbox.retry" : "outbox.resend")}</button>
       <button onClick=${() => copyText(entry.text)}>${t("copy")}</button>
       ${remove}
@@ -54,7 +54,7 @@ export async function copyText(text) {
 /** An entry waits for whatever the first one of its path waits for. */
 function delayOf({ path }) {
   const first = outbox.value.find((entry) => entry.path === path && entry.state !== "rejected");
-  return first?.state === "unconfirmed" ? "held" : first?.reason;
+  return first?.state === "unconfirmed" ? "held" : first?.waitsFor;
 }
 
 function report(entry) {

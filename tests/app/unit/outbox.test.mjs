@@ -54,7 +54,7 @@ test("a rejected text stays with its reason, lets later ones pass, and can be re
   await elapse(60_000);
   assert.deepEqual(states(), ["a: rejected", "c: rejected"]);
   const [first, last] = app.outbox.value;
-  assert.equal(first.reason, "a filtered word");
+  assert.equal(app.explainRejection(first), "a filtered word");
   isFiltered = false;
   app.retry(first);
   app.discard(last);
