@@ -125,7 +125,7 @@ declare global {
     edits?: Record<string, (items: any[], result: any, id: string) => any[]>;
     /** These changes make all loaded pages stale. */
     staleAfter?: string[];
-    /** These make only the beginning stale, whatever other rules match. */
+    /** These make only the beginning stale, whatever other rules match. Their `edits` may only add items. */
     growsAfter?: string[];
     /** These empty the list at once. */
     restartsAfter?: string[];

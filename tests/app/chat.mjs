@@ -154,7 +154,7 @@ async function typeThroughFaults({ emil, field, log, linReads }, { home, out }) 
   }
   for (const page of [emil.page, otherTab]) {
     const shown = () => page.locator(".bubble.is-own:not(.is-unsent)").allTextContents();
-    assert.deepEqual((await until(shown, (texts) => texts.at(-1) === TYPED.at(-1))).slice(1), TYPED);
+    assert.deepEqual((await until(shown, (texts) => texts.length > TYPED.length)).slice(1), TYPED);
     await page.locator(".send-status").waitFor({ state: "detached" });
   }
   const arrived = async () => (await linReads(`?after=${before[0].id}&limit=50`)).items.map((item) => item.text);

@@ -29,6 +29,8 @@ export class List {
   #loading = null;
   /** Grows with each change that a response on its way could undo. */
   #version = 0;
+  /** The edits that have added items during the current load. Discarding its response for each would starve the list. */
+  #additions = [];
   #watchers = new Set();
   #timer;
 
@@ -116,7 +118,7 @@ export class List {
     if (change.kind === "left") return this.#clear([]);
     if (concerns?.(change) === false) return;
     if (isIn(restartsAfter)) return this.restart();
-    const isEdited = this.#edit(change);
+    const isEdited = this.#edit(change, isIn(growsAfter));
     if (!this.firstPage && !this.#loading && !this.failure) return;
     if (isRanked) {
       if (isNewViewer || (isEdited && change.isUncertain)) this.restart(this.items.slice(this.place, this.place + 1));
@@ -130,20 +132,27 @@ export class List {
   };
 
   /** Applies `removes` and `edits`. Returns whether one of them matches. */
-  #edit(change) {
+  #edit(change, isAddition) {
     const { removes = {}, edits = {}, key } = this.#rules;
-    const before = this.#version;
+    let isEdited = false;
     for (const [pattern, rule] of Object.entries({ ...removes, ...edits })) {
       const ids = match(pattern, change);
       if (!ids) continue;
-      this.#version += 1;
+      isEdited = true;
+      if (!isAddition) this.#version += 1;
       if (change.isUncertain) continue;
       const stays = (item) => !rule(item, ids.at(-1), this.entries.get(key(item)));
       if (!edits[pattern]) this.#show(this.items.filter(stays));
-      else if (change.result)
-        this.#show(this.#unique(edits[pattern](this.items, change.result, ids.at(-1))), this.place);
+      if (!edits[pattern] || !change.result) continue;
+      const edit = (items) => edits[pattern](items, change.result, ids.at(-1));
+      if (isAddition && this.#loading) this.#additions.push(edit);
+      this.#show(this.#unique(edit(this.items)), this.place);
     }
-    return this.#version !== before;
+    return isEdited;
+  }
+
+  #withAdditions(loaded) {
+    return this.#unique(this.#additions.reduce((items, edit) => edit(items), loaded));
   }
 
   #clear(kept) {
@@ -168,6 +177,7 @@ export class List {
     clearTimeout(this.#timer);
     while (wanted === this.#wanted && (wanted.reload || (wanted.more && !this.isComplete))) {
       const stale = wanted.reload ? this.#stale : NOTHING;
+      this.#additions = [];
       try {
         await (wanted.reload ? this.#reload() : this.#append());
       } catch (failure) {
@@ -187,7 +197,7 @@ export class List {
     this.#wanted.more = false;
     this.firstPage ??= page;
     this.#continueAfter(page);
-    this.#show(this.#unique([...this.items, ...this.#keep(page.items, this.entries)]), this.place);
+    this.#show(this.#withAdditions([...this.items, ...this.#keep(page.items, this.entries)]), this.place);
   }
 
   /** Reads as many items as there are. If only the head is stale, stops at a page that ends with a known item. */
@@ -214,7 +224,7 @@ export class List {
     else items.push(...this.items.slice(joint + 1));
     this.entries = joint < 0 ? entries : new Map([...this.entries, ...entries]);
     [this.firstPage, this.failure] = [pages[0], null];
-    this.#show(this.#unique(items));
+    this.#show(this.#withAdditions(items));
   }
 
   #fail(failure, stale) {

@@ -10,6 +10,9 @@ import { cutOffNodes, isCutOff } from "./outage.js";
 import { currentNode } from "./server.js";
 import { followStream } from "./stream.js";
 
+/** The writes of the outbox. Every tab shows their entries, and needs the result to replace one. */
+const OF_OUTBOX = /^POST (conversations\/\d+\/messages|videos\/\d+\/comments)$/;
+
 const channel = new BroadcastChannel("yin.events");
 /** The id of the last event. */
 let position;
@@ -62,9 +65,10 @@ function reconnect() {
 }
 
 channel.addEventListener("message", ({ data }) => receive(data));
-// The other tabs learn of this one's writes, without the results, which may be secret.
-onAnyChange(({ kind, isOwn, isUncertain }) => {
-  if (isOwn && account.value) channel.postMessage({ user: account.value.id, event: { kind, isUncertain } });
+// The other tabs learn of this one's writes, but of few results: those may be secret.
+onAnyChange(({ kind, isOwn, isUncertain, result }) => {
+  const event = { kind, isUncertain, result: OF_OUTBOX.test(kind) ? result : undefined };
+  if (isOwn && account.value) channel.postMessage({ user: account.value.id, event });
 });
 isCutOff.subscribe((isOn) => isOn || reconnect());
 currentNode.subscribe(() => isReading && cutOffNodes.size > 0 && reconnect());

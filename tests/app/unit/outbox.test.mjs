@@ -4,7 +4,16 @@ import { beforeEach, test } from "node:test";
 
 import { delay, elapse, load, loadAgain, refusal, reply, serve, silence } from "./browser.mjs";
 
-const app = await load("lib/account", "lib/inbox", "lib/links", "lib/outbox", "lib/site", "lib/store", "lib/texts");
+const app = await load(
+  "lib/account",
+  "lib/changes",
+  "lib/inbox",
+  "lib/links",
+  "lib/outbox",
+  "lib/site",
+  "lib/store",
+  "lib/texts",
+);
 await app.textsLoaded;
 
 const CHAT = "conversations/2/messages";
@@ -186,6 +195,28 @@ test("a message that the list has loaded before its response is not shown twice,
   assert.deepEqual(listed(), [true, false]);
   await elapse(400);
   assert.deepEqual(listed(), [false]);
+});
+
+test("a conversation keeps loading while one message after another is sent, and loses none of them", async () => {
+  const stored = [];
+  const add = (text) => stored.unshift({ id: String(stored.length + 1), text });
+  serve(({ method, body }) => {
+    if (method === "GET") return delay(500, reply(200, { items: stored }));
+    add(JSON.parse(body).text);
+    return delay(200, reply(201, stored[0]));
+  });
+  const list = app.messagesWith("2");
+  const stops = [list.watch(), app.onAnyChange(list.apply)];
+  const shown = () => list.items.map(({ text }) => text);
+  for (let number = 1; number <= 20; number++) write(String(number));
+  await elapse(1_000);
+  add("answer");
+  for (let number = 6; number <= 15; number++) {
+    await elapse(200);
+    assert.equal(shown().filter(Number).at(-number), String(number));
+  }
+  assert.ok(shown().includes("answer"));
+  for (const stop of stops) stop();
 });
 
 test("share URLs of any node become routes, and a video's is sent as that video if possible", async () => {
