@@ -118,7 +118,7 @@ async function writingSteps({ emil, field, log, linReads }, { out, step, video, 
   });
 
   await step("a long press opens a message's menu", async () => {
-    await emil.sees("Sent");
+    await log.locator(".send-status").waitFor({ state: "detached" });
     const { x, y } = await log.getByText("Hello?").boundingBox();
     const devtools = await emil.context.newCDPSession(emil.page);
     await devtools.send("Input.dispatchTouchEvent", { type: "touchStart", touchPoints: [{ x: x + 20, y: y + 20 }] });
