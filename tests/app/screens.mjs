@@ -27,6 +27,9 @@ const SCREENS = {
   },
   profile: async (person) => {
     await person.button("Close").click();
+    // The link moves while the video returns to its size, and a click beside it would pause the video.
+    await person.page.locator(".panel").waitFor({ state: "detached" });
+    await settled(person.page);
     await person.page.locator("article[tabindex='0'] .author").click();
     await person.page.locator(".grid img").first().waitFor();
   },
