@@ -295,6 +295,8 @@ def late(yin, work, family):
         for node in [2, 3]:
             cluster.network.connect(node)
         until("the URLs of all nodes", has_found_address)
+        until("the voter's restart with its address", lambda: cluster.log(2).count('"serving"') == 3)
+        cluster.wait_until_ready(2)
         cluster.kill(1)
         register(cluster.urls[2], "ann")
 
@@ -320,6 +322,8 @@ def renumbered(yin, work):
         until("the new node to be ready", lambda: cluster.on_host(3, "status", "--ready")[0])
         until("its report", lambda: "http://[::1]:8080" in cluster.members(0))
         until("the new URL", lambda: cluster.offered(0) == set(cluster.urls[:3]))
+        until("the restart with the new address", lambda: cluster.log(2).count('"serving"') >= 2)
+        cluster.wait_until_ready(2)
         cluster.kill(1)
         register(cluster.urls[2], "ann")
 
