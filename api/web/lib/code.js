@@ -35,7 +35,7 @@ export async function fetchFile(name, isIdle = false) {
 /**
  * Returns the text of a file at `node`. The other options are those of `fetch`.
  *
- * A node of another release refuses later scripts, and marks its version of other files for revalidation. That is an
+ * A node of another release responds 404 for later scripts, and marks its version of other files for revalidation. That is an
  * error too, unless `isAnyRelease`: a proxy may mark every file so.
  */
 export async function fetchFileAt(node, name, { isAnyRelease = false, ...options }) {

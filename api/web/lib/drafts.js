@@ -5,11 +5,11 @@
 // tabs, and works when the database is full. But browsers flush it late, so only the database survives a crash.
 import { account } from "./account.js";
 import { newKey } from "./keys.js";
-import { databaseOf, keep, readStored, storedNames } from "./store.js";
+import { databaseOf, keep, onStorage, readStored, storedNames } from "./store.js";
 
 const PREFIX = "draft.video.";
 const LOCK = "yin.draft.";
-/** After this time, a database that does not open counts as refused. */
+/** After this time, a database that does not open counts as unavailable. */
 const OPEN_MS = 15_000;
 
 /**
@@ -82,11 +82,11 @@ export function lockDraft(id) {
 /** Calls `listener` with the draft `currentId()` when another tab may have changed it, and with `null` if it is gone. */
 export function watchDraft(currentId, listener) {
   const load = () => {
+    if (!currentId()) return;
     const draft = readStored(PREFIX + currentId());
     listener(draft?.isDeleted ? null : draft);
   };
-  addEventListener("storage", ({ key }) => key?.endsWith(PREFIX + currentId()) && load());
-  addEventListener("pageshow", ({ persisted }) => persisted && currentId() && load());
+  onStorage((name) => name === PREFIX + currentId(), load);
 }
 
 /**

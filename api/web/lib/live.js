@@ -65,7 +65,7 @@ function reconnect() {
 }
 
 channel.addEventListener("message", ({ data }) => receive(data));
-// The other tabs learn of this one's writes, but of few results: those may be secret.
+// The other tabs learn of this one's writes, without their results, which may be secret, except for `OF_OUTBOX`.
 onAnyChange(({ kind, isOwn, isUncertain, result }) => {
   const event = { kind, isUncertain, result: OF_OUTBOX.test(kind) ? result : undefined };
   if (isOwn && account.value) channel.postMessage({ user: account.value.id, event });

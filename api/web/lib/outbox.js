@@ -29,7 +29,7 @@ export const outbox = new Store([]);
 /** @type {Store<OutboxEntry>} The entry that this tab has last stopped sending. */
 export const lastFailed = new Store(null);
 
-/** The entries that the browser has refused to store, by key. They last as long as the page. */
+/** The entries that the browser could not store, by key. They last as long as the page. */
 const unstored = new Map();
 /** By the path that this tab is sending to: a function that ends the current pause. */
 const senders = new Map();

@@ -76,7 +76,7 @@ export function Conversation({ peer }) {
   `;
 }
 
-/** Returns the names of the receipts, by message. An answer implies that the messages before it were read. */
+/** Returns the names of the receipts, by message. A reply implies that the messages before it were read. */
 function receiptsOf(messages, peer, readUpTo = "0") {
   if (messages.at(-1)?.sender_id === peer) return new Map();
   const lastRead = messages.findLast((message) => message.sender_id !== peer && Number(message.id) <= Number(readUpTo));

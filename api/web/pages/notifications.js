@@ -3,8 +3,7 @@ import { useEffect, useState } from "preact/hooks";
 
 import { call } from "../lib/account.js";
 import { activity, routeOf, timeOf } from "../lib/activity.js";
-import { pushEndpoint, pushObstacle, setPush } from "../lib/push.js";
-import { closeNotifications } from "../lib/push.js";
+import { closeNotifications, pushEndpoint, pushObstacle, setPush } from "../lib/push.js";
 import { nameOf, useRecords } from "../lib/records.js";
 import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";

@@ -1,7 +1,7 @@
 //! Finds the running nodes for `yin recover`.
 //!
 //! A node counts as dead only if packets were sent to it and it did not respond. If this machine cannot send to it,
-//! or one side refuses the connection, it may lead a working cluster, or hold the only copy of a write.
+//! or one side rejects the connection, it may lead a working cluster, or hold the only copy of a write.
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 

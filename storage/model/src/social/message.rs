@@ -307,7 +307,7 @@ impl SendMessage {
         self.send(tx, Some(VideoRef { id, link }))
     }
 
-    /// Returns the sender, if the recipient accepts this message and the sender would accept an answer.
+    /// Returns the sender, if the recipient accepts this message and the sender would accept a reply.
     fn sender(&self, tx: &Transaction<'_, impl View>) -> Result<UserId, Error> {
         let from = tx.active_actor()?;
         let to = self.to;
