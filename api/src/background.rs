@@ -16,9 +16,9 @@ use crate::federation::status;
 use crate::notify::mail::alerts::MailAlerts;
 use crate::notify::push::job::Push;
 use crate::notify::webhooks::Deliver;
+use crate::service::account::names::NameIndexer;
 use crate::service::app::App;
-use crate::service::names::NameIndexer;
-use crate::service::{details, views};
+use crate::service::video::{details, views};
 
 /// Returns the jobs of this crate and of `api_video`, with their production intervals, except the sweep of the bucket.
 /// Up to `media_jobs_max` media jobs run concurrently; with 0, or without ffmpeg, this node does not transcode.

@@ -28,13 +28,16 @@ pub use crate::server::certificate::{HttpsFiles, UnusableCertificate};
 pub use crate::server::https::Https;
 pub use crate::server::serve::{Bounds, bbr_advice, serve, track_requests};
 pub use crate::server::starting::starting;
+pub use crate::service::account::login::attempts as login_attempts;
+pub use crate::service::account::login::oidc::provider::{OidcOptions, OidcProvider};
+pub use crate::service::account::login::settings::LoginSupport;
+pub use crate::service::account::{codes, names};
 pub use crate::service::app::{ApiMemory, App, Load, NodeParts};
+pub use crate::service::call::role::service_token;
+pub use crate::service::discovery::search;
 pub use crate::service::health::{Health, Readiness, ReadyFor, knows_lag, staleness};
-pub use crate::service::login::attempts as login_attempts;
-pub use crate::service::login::oidc::provider::{OidcOptions, OidcProvider};
-pub use crate::service::login::settings::LoginSupport;
-pub use crate::service::role::service_token;
-pub use crate::service::{codes, import, names, operator, search, views};
+pub use crate::service::video::views;
+pub use crate::service::{import, operator};
 
 /// Returns the router for all HTTP requests of a node, and its state. Serve the router with [`serve`].
 ///

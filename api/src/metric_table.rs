@@ -12,7 +12,7 @@ use metrics::{Unit, counter, describe_counter, describe_gauge, describe_histogra
 use model::moderation::outbox::Hook;
 
 use crate::server::routes;
-use crate::service::indexes;
+use crate::service::discovery::indexes;
 use crate::{federation, v1};
 
 /// Codes from this one on do not depend on what an endpoint does, so pages and files can have them, too.

@@ -16,9 +16,9 @@ use crate::douyin::Douyin;
 use crate::douyin::json::Json;
 use crate::douyin::params::Params;
 use crate::douyin::wire::{self, RenderContext, Shape};
+use crate::service::call::session::Caller;
 use crate::service::call::{Call, Credential};
-use crate::service::media_access::MediaUrls;
-use crate::service::session::Caller;
+use crate::service::video::media_access::MediaUrls;
 
 pub(crate) struct DouyinCall {
     pub(crate) shared: Call,

@@ -12,7 +12,7 @@ use crate::douyin::call::DouyinCall;
 use crate::douyin::list::{self, Listing};
 use crate::douyin::wire::Shape;
 use crate::service;
-use crate::service::session::Caller;
+use crate::service::call::session::Caller;
 
 /// The field of both responses; null after a deletion.
 const COMMENT: &str = "comment";
@@ -30,7 +30,7 @@ pub(crate) async fn action(call: DouyinCall) -> HandlerResult {
 
 async fn add(call: &DouyinCall, caller: Caller, video: VideoId) -> HandlerResult {
     let text = call.params.input("comment_text")?;
-    let item = service::comment::add(call, caller, video.into(), None, text).await?;
+    let item = service::video::comment::add(call, caller, video.into(), None, text).await?;
     call.respond_with(COMMENT, |context, json| item.write(context, json))
 }
 

@@ -15,7 +15,7 @@ use crate::douyin::feed_cache::FirstPage;
 use crate::douyin::json::Json;
 use crate::douyin::number::Moment;
 use crate::douyin::wire;
-use crate::service::session::Reader;
+use crate::service::call::session::Reader;
 
 const VIDEOS_MAX: usize = 30;
 /// A request for the current second may arrive this much after its end.

@@ -27,7 +27,7 @@ use model::video::VideoItem;
 
 use crate::douyin::json::Json;
 use crate::douyin::wire::{self, RenderContext};
-use crate::service::feed::{PageCache, SharedVideos};
+use crate::service::discovery::feed::{PageCache, SharedVideos};
 
 /// The length of `false`, the longer value of a flag.
 const FLAG_BYTES: usize = 5;
@@ -106,7 +106,7 @@ mod tests {
     use model::video::{BlobRef, Publish, feed};
 
     use super::*;
-    use crate::service::media_access::MediaUrls;
+    use crate::service::video::media_access::MediaUrls;
 
     /// A state and the number of its last change.
     #[derive(Default)]

@@ -30,7 +30,7 @@ use crate::douyin::call::DouyinCall;
 use crate::douyin::json::Json;
 use crate::douyin::wire::{self, RenderContext, Shape};
 use crate::service::app::App;
-use crate::service::media_access::MediaUrls;
+use crate::service::video::media_access::MediaUrls;
 
 /// Read on the async thread: a few milliseconds at most.
 const FIRST_PAGE: usize = 100;

@@ -14,7 +14,7 @@ use crate::douyin::list;
 use crate::douyin::number::Moment;
 use crate::douyin::seconds::{MESSAGES_PER_SECOND, WholeSeconds};
 use crate::service;
-use crate::service::session::{Caller, Reader};
+use crate::service::call::session::{Caller, Reader};
 
 /// Read on the async thread: most polls find nothing new.
 const INLINE_MAX: usize = 50;

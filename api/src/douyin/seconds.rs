@@ -18,7 +18,7 @@ use model::time::{self, Timestamp};
 use parking_lot::Mutex;
 use raft::clock::Clock;
 
-use crate::service::precheck::CLOCK_AHEAD_MS_MAX;
+use crate::service::call::precheck::CLOCK_AHEAD_MS_MAX;
 
 /// A conversation has at most one message in each millisecond.
 pub(crate) const MESSAGES_PER_SECOND: usize = 1_000;

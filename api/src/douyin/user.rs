@@ -7,14 +7,15 @@ use serde::Serialize;
 use crate::douyin::call::{DouyinCall, respond};
 use crate::douyin::wire::Shape;
 use crate::service;
-use crate::service::user::{FirstMethod, NewSession};
+use crate::service::account::user::{FirstMethod, NewSession};
 
 /// `POST /douyin/user/register/`
 pub(crate) async fn register(call: DouyinCall) -> HandlerResult {
     let name = call.params.input("username")?;
     let password = call.params.input("password")?;
     let session =
-        service::user::register(&call, name, FirstMethod::Password(password), None, &[]).await?;
+        service::account::user::register(&call, name, FirstMethod::Password(password), None, &[])
+            .await?;
     respond_with_session(session)
 }
 
@@ -22,7 +23,7 @@ pub(crate) async fn register(call: DouyinCall) -> HandlerResult {
 pub(crate) async fn login(call: DouyinCall) -> HandlerResult {
     let name = call.params.input("username")?;
     let password = call.params.input("password")?;
-    respond_with_session(service::user::login(&call, name, password, None).await?)
+    respond_with_session(service::account::user::login(&call, name, password, None).await?)
 }
 
 /// `GET /douyin/user/`: any user's profile, or without `user_id` the caller's own.

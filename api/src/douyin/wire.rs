@@ -13,7 +13,7 @@ use model::video::VideoItem;
 use serde::Serialize;
 
 use crate::douyin::json::Json;
-use crate::service::media_access::MediaUrls;
+use crate::service::video::media_access::MediaUrls;
 
 #[cfg(test)]
 mod shapes;

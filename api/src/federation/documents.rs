@@ -22,8 +22,8 @@ use serde_json::Value;
 
 use crate::federation::urls::{Local, Urls};
 use crate::service::identity::Identity;
-use crate::service::media_access::MediaUrls;
 use crate::service::video::labelled_title;
+use crate::service::video::media_access::MediaUrls;
 
 /// The handle of the site's actor. No member's handle has a dot.
 pub(crate) const SITE_HANDLE: &str = "site.actor";

@@ -210,7 +210,7 @@ fn page_owner(site: &Site<'_>, url: &str) -> Result<Option<UserId>, Fault> {
         return Ok(None);
     };
     let name = percent_decode_str(name).decode_utf8_lossy();
-    Ok(service::user::named(site.view, None, &name)?.map(|it| it.id))
+    Ok(service::account::user::named(site.view, None, &name)?.map(|it| it.id))
 }
 
 /// Responds for a user who is not federated. While deletions are undelivered, their recipients may need the key.

@@ -17,10 +17,10 @@ use url::Url;
 
 use crate::federation::context::Context;
 use crate::federation::urls::{Local, Urls};
+use crate::service::account::profile::{BIO_CHARACTERS_MAX, DISPLAY_NAME_CHARACTERS_MAX};
 use crate::service::app::App;
-use crate::service::comment::TEXT_CHARACTERS_MAX;
-use crate::service::profile::{BIO_CHARACTERS_MAX, DISPLAY_NAME_CHARACTERS_MAX};
 use crate::service::text::REPORT_CHARACTERS_MAX;
+use crate::service::video::comment::TEXT_CHARACTERS_MAX;
 
 /// Returns `None` for an action that is not supported, names nothing here, or does not embed its object.
 pub(super) fn activity(context: &Context, action: &Action) -> Result<Option<Activity>, Fault> {

@@ -18,11 +18,11 @@ use serde_json::json;
 use crate::pages::page::{Content, policy_sources};
 use crate::pages::share::{author_name, document, find_video, label, measures};
 use crate::service::app::App;
+use crate::service::call::session::Reader;
 use crate::service::call::{Call, admit};
 use crate::service::identity::Identity;
-use crate::service::media_access::MediaUrls;
-use crate::service::session::Reader;
 use crate::service::video::labelled_title;
+use crate::service::video::media_access::MediaUrls;
 
 /// The default limit of a frame's width and height, in pixels.
 const SIDE_MAX: u64 = 640;

@@ -21,13 +21,13 @@ use quick_xml::events::{BytesDecl, BytesText, Event};
 use storage::state::SharedView;
 
 use crate::pages::share::{author_name, document, label, measures, published, summary};
+use crate::service::account::user;
 use crate::service::app::App;
 use crate::service::call::{Call, admit};
+use crate::service::discovery::search::{SearchRequest, Target};
 use crate::service::identity::Identity;
-use crate::service::media_access::MediaUrls;
-use crate::service::search::{SearchRequest, Target};
-use crate::service::user;
 use crate::service::video::labelled_title;
+use crate::service::video::media_access::MediaUrls;
 
 /// The number of videos in a feed, and of the newest ones from which they are chosen.
 const FEED_VIDEOS: usize = 30;

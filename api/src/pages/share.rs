@@ -26,13 +26,14 @@ use crate::federation::routes::negotiate;
 use crate::federation::urls::{Local, Urls};
 use crate::pages::page::Content;
 use crate::pages::{embed, page, site};
+use crate::service::account::user;
 use crate::service::app::App;
+use crate::service::call::session::Reader;
 use crate::service::call::{Call, admit};
+use crate::service::discovery::ranking;
 use crate::service::identity::Identity;
-use crate::service::media_access::MediaUrls;
-use crate::service::session::Reader;
 use crate::service::video::labelled_title;
-use crate::service::{ranking, user};
+use crate::service::video::media_access::MediaUrls;
 use crate::v1::source::sources;
 
 /// The home page does not wait longer for its first video. The app then requests it.

@@ -56,7 +56,7 @@ mod tests {
     use crate::server::middleware::{
         NODE_HEADER, OUTCOME_HEADER, REQUEST_ID_HEADER, STALENESS_HEADER,
     };
-    use crate::service::session::POSITION_HEADER;
+    use crate::service::call::session::POSITION_HEADER;
 
     #[test]
     fn scripts_may_read_all_headers_of_a_node() {

@@ -39,7 +39,7 @@ use storage::breaker::OUTAGE_AFTER;
 use storage::state::SharedView;
 
 use crate::service::app::{App, RequestSlot};
-use crate::service::media_access::Grant;
+use crate::service::video::media_access::Grant;
 
 /// A file never changes, but it may be deleted or restricted. After an hour, caches revalidate it by its `ETag`.
 const PUBLIC: HeaderValue = HeaderValue::from_static("public, max-age=3600");

@@ -32,7 +32,7 @@ use crate::edge::hint;
 use crate::server::streamed::{StreamedBody, StreamedRequest};
 use crate::server::{cors, nearest, routes};
 use crate::service::app::App;
-use crate::service::session::POSITION_HEADER;
+use crate::service::call::session::POSITION_HEADER;
 use crate::{federation, v1};
 
 pub(crate) const NODE_HEADER: HeaderName = HeaderName::from_static("x-yin-node");

@@ -1,6 +1,13 @@
 //! Changes of the name and the password, recovery codes, the email address, and password resets.
 //!
 //! Every password check here counts against the same limit as logins for that name.
+pub mod codes;
+pub(crate) mod login;
+pub mod names;
+pub(crate) mod password;
+pub(crate) mod profile;
+pub(crate) mod user;
+
 use api_common::http::error::{ApiError, Code};
 use lettre::Address;
 use model::account::rename::{self, ChangeName};
@@ -19,19 +26,19 @@ use raft::interface::{Consistency, Written};
 
 use crate::notify::mail::texts::Language;
 use crate::notify::mail::{MailKind, Mailer};
-use crate::service::app::App;
-use crate::service::call::Call;
-use crate::service::codes;
-use crate::service::identity::Identity;
-use crate::service::login::attempts;
-use crate::service::login::attempts::PendingLogin;
-use crate::service::names;
-use crate::service::session::Caller;
-use crate::service::text::{Input, check_direction, check_line};
-use crate::service::user::{
+use crate::service::account::codes;
+use crate::service::account::login::attempts;
+use crate::service::account::login::attempts::PendingLogin;
+use crate::service::account::names;
+use crate::service::account::user::{
     NAME_CHARACTERS_MAX, PASSWORD_CHARACTERS_MAX, check_new_password, hash_password, owner_of,
     unusable_hash,
 };
+use crate::service::app::App;
+use crate::service::call::Call;
+use crate::service::call::session::Caller;
+use crate::service::identity::Identity;
+use crate::service::text::{Input, check_direction, check_line};
 
 /// The longest address that SMTP can carry (RFC 5321, section 4.5.3.1.3).
 const EMAIL_BYTES_MAX: usize = 254;

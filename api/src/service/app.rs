@@ -44,19 +44,19 @@ use crate::edge::Edge;
 use crate::federation::Federation;
 use crate::federation::client::HttpClient;
 use crate::notify::mail::Mailer;
-use crate::service::feed::NewestVideos;
+use crate::service::account::login::attempts::Logins;
+use crate::service::account::login::oidc::provider::OidcProvider;
+use crate::service::account::password::Hasher;
+use crate::service::account::profile::AVATAR_BYTES_MAX;
+use crate::service::call::withdrawal::{Withdrawals, refund_recovered_accounts};
+use crate::service::discovery::feed::NewestVideos;
+use crate::service::discovery::search::Searcher;
 use crate::service::health::Health;
 use crate::service::listeners::Listeners;
 use crate::service::live_options;
 use crate::service::live_options::{LiveOptions, ParsedOptions};
-use crate::service::login::attempts::Logins;
-use crate::service::login::oidc::provider::OidcProvider;
 use crate::service::operator::Operator;
-use crate::service::password::Hasher;
-use crate::service::profile::AVATAR_BYTES_MAX;
-use crate::service::search::Searcher;
-use crate::service::views::Views;
-use crate::service::withdrawal::{Withdrawals, refund_recovered_accounts};
+use crate::service::video::views::Views;
 
 /// The parts of the node that the API uses.
 #[derive(Clone)]

@@ -1,4 +1,11 @@
 //! A request as all APIs see it: authentication, consistent reads, and writes through the log.
+pub(crate) mod admission;
+pub(crate) mod idempotency;
+pub(crate) mod precheck;
+pub(crate) mod role;
+pub(crate) mod session;
+pub(crate) mod withdrawal;
+
 use std::net::IpAddr;
 use std::sync::OnceLock;
 use std::time::Instant;
@@ -23,9 +30,9 @@ use raft::position::Position;
 use storage::state::SharedView;
 
 use crate::service::app::{App, RequestSlot};
-use crate::service::idempotency::idempotency_key;
-use crate::service::role::check_scope;
-use crate::service::session::{
+use crate::service::call::idempotency::idempotency_key;
+use crate::service::call::role::check_scope;
+use crate::service::call::session::{
     self, Caller, ConsistencyLevel, POSITION_HEADER, Reader, UnverifiedToken,
 };
 

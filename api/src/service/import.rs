@@ -11,8 +11,8 @@ use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use model::video::BlobRef;
 use model::video::media::{Properties, Trim};
 
+use crate::service::account::password::imported;
 use crate::service::app::App;
-use crate::service::password::imported;
 
 /// Hashes are scheduled by client address. All imports count as one client.
 const HERE: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);

@@ -12,7 +12,7 @@ use api_common::options::{InvalidSetting, Options, WordAction};
 use api_common::words::WordFilter;
 use jiff::tz::TimeZone;
 
-use crate::service::password::Hasher;
+use crate::service::account::password::Hasher;
 
 /// The current options, and what is derived from them.
 pub(crate) struct LiveOptions {

@@ -8,7 +8,7 @@ use model::social::message::SendMessage;
 use raft::interface::Written;
 
 use crate::service::call::Call;
-use crate::service::session::Caller;
+use crate::service::call::session::Caller;
 use crate::service::text::{self, Input};
 use crate::service::video::with_link;
 

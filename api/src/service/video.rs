@@ -1,6 +1,13 @@
 //! Publishing a video: receives a multipart form, stores the video, and writes the command.
+mod bar;
+pub(crate) mod comment;
 mod commit;
+pub(crate) mod dates;
+pub(crate) mod details;
 pub(crate) mod form;
+pub(crate) mod media_access;
+pub(crate) mod resumable;
+pub mod views;
 
 use std::convert::Infallible;
 use std::net::IpAddr;
@@ -38,14 +45,14 @@ use tokio::time;
 use self::commit::{earlier_import, earlier_reply, write};
 use self::form::{UploadForm, body_error, not_a_form};
 use crate::service::app::App;
-use crate::service::bar::check_bar;
 use crate::service::call::Call;
-use crate::service::dates::Dates;
-use crate::service::details;
-use crate::service::idempotency::fingerprint_of;
-use crate::service::resumable::Resumable;
-use crate::service::session::Caller;
+use crate::service::call::idempotency::fingerprint_of;
+use crate::service::call::session::Caller;
 use crate::service::text::check_line;
+use crate::service::video::bar::check_bar;
+use crate::service::video::dates::Dates;
+use crate::service::video::details;
+use crate::service::video::resumable::Resumable;
 
 const TITLE_CHARACTERS_MAX: usize = 100;
 /// The maximum size of a text field. A description may have 2,200 characters of four bytes.

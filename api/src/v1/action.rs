@@ -11,8 +11,8 @@ use model::privacy::visibility::{Labels, Role};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use crate::service::call::session::{Caller, Reader};
 use crate::service::reasons;
-use crate::service::session::{Caller, Reader};
 use crate::service::text;
 use crate::v1::call::{V1Call, created, ok};
 use crate::v1::paging::{Paging, page};

@@ -17,11 +17,11 @@ use model::video::{job, ladder};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::service::codes;
-use crate::service::login::settings::LoginSupport;
+use crate::service::account::codes;
+use crate::service::account::login::settings::LoginSupport;
+use crate::service::account::profile::AVATAR_BYTES_MAX;
+use crate::service::call::session::Reader;
 use crate::service::operator::CommunitySetting;
-use crate::service::profile::AVATAR_BYTES_MAX;
-use crate::service::session::Reader;
 use crate::v1::V1;
 use crate::v1::call::{V1Call, created, ok};
 use crate::v1::me::Image;

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::service::account::confirm_password;
-use crate::service::session::NewToken;
+use crate::service::call::session::NewToken;
 use crate::service::text::Input;
 use crate::v1::call::{V1Call, created, ok};
 use crate::v1::scalar::Time;

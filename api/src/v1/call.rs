@@ -21,7 +21,7 @@ use utoipa::IntoParams;
 use utoipa::openapi::path::{Parameter, ParameterIn};
 
 use crate::service::call::Call;
-use crate::service::session::{Caller, Reader};
+use crate::service::call::session::{Caller, Reader};
 use crate::v1::V1;
 use crate::v1::openapi::parameter;
 use crate::v1::scalar::parse_id;

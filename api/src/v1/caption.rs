@@ -10,7 +10,7 @@ use model::video::details::{Captions, Cues, SetCaptions};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::service::details;
+use crate::service::video::details;
 use crate::v1::V1;
 use crate::v1::call::V1Call;
 

@@ -13,7 +13,7 @@ use utoipa::ToSchema;
 
 use crate::service;
 use crate::service::call::Call;
-use crate::service::session::Reader;
+use crate::service::call::session::Reader;
 use crate::service::text::Input;
 use crate::service::video::with_link;
 use crate::v1::call::{Link, V1Call, created, ok};
@@ -211,7 +211,7 @@ pub(super) async fn create_comment(call: V1Call) -> HandlerResult {
         .map(|id| parse_id("reply_to", &id).map(CommentId))
         .transpose()?;
     let text = Input::new("text", &text);
-    let added = service::comment::add(&call, caller, video, reply_to, text).await;
+    let added = service::video::comment::add(&call, caller, video, reply_to, text).await;
     let item = added.map_err(|error| match error.code {
         Code::CommentNotFound | Code::ThreadFull => error.about("reply_to"),
         _ => error,
@@ -254,7 +254,8 @@ pub(super) async fn update_comment(call: V1Call) -> HandlerResult {
     let video = call.video()?;
     let id = call.id("comment_id", CommentId)?;
     let CommentUpdate { text } = call.json()?;
-    let item = service::comment::edit(&call, caller, video, id, Input::new("text", &text)).await?;
+    let item =
+        service::video::comment::edit(&call, caller, video, id, Input::new("text", &text)).await?;
     let view = call.read_locally().await?.view;
     Ok(ok(&Comment::new(
         &call,

@@ -13,7 +13,7 @@ use utoipa::ToSchema;
 
 use crate::service;
 use crate::service::call::Call;
-use crate::service::session::Reader;
+use crate::service::call::session::Reader;
 use crate::service::text::Input;
 use crate::v1::call::{V1Call, created, ok};
 use crate::v1::paging::{Paging, page};

@@ -22,9 +22,9 @@ use model::video::viewing::{self, MuteWords, Signal, TuneFeed};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::service::feed::Muted;
-use crate::service::ranking::{self, Walk};
-use crate::service::session::Reader;
+use crate::service::call::session::Reader;
+use crate::service::discovery::feed::Muted;
+use crate::service::discovery::ranking::{self, Walk};
 use crate::service::text;
 use crate::v1::call::{V1Call, ok};
 use crate::v1::paging::{Paging, invalid_cursor};

@@ -28,8 +28,8 @@ use tokio::time::{self, Instant};
 pub(super) use self::cursor::Event;
 use self::cursor::{Cursor, EventId};
 use crate::service::call::Call;
+use crate::service::call::session::{Caller, Reader};
 use crate::service::listeners::Listener;
-use crate::service::session::{Caller, Reader};
 use crate::v1::V1;
 use crate::v1::call::V1Call;
 

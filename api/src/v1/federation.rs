@@ -14,7 +14,7 @@ use model::privacy::visibility::Role;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::service::names;
+use crate::service::account::names;
 use crate::service::text::Input;
 use crate::v1::call::{V1Call, ok};
 use crate::v1::scalar::Time;

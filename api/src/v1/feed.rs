@@ -21,9 +21,9 @@ use serde::Serialize;
 use storage::state::SharedView;
 
 use crate::service::call::Call;
-use crate::service::feed::{PageCache, SharedVideos};
-use crate::service::media_access::MediaUrls;
-use crate::service::session::Reader;
+use crate::service::call::session::Reader;
+use crate::service::discovery::feed::{PageCache, SharedVideos};
+use crate::service::video::media_access::MediaUrls;
 use crate::v1::call::{V1Call, write_json};
 use crate::v1::discovery::FeedReason;
 use crate::v1::paging::Paging;

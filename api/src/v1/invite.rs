@@ -5,7 +5,7 @@ use model::privacy::visibility::Role;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::service::codes;
+use crate::service::account::codes;
 use crate::service::text::check_line;
 use crate::v1::call::{V1Call, created, ok};
 use crate::v1::paging::{Paging, page};

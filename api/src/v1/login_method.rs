@@ -6,8 +6,8 @@ use qrcodegen::{QrCode, QrCodeEcc};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::service::login::{self, passkey, totp};
-use crate::service::session::Caller;
+use crate::service::account::login::{self, passkey, totp};
+use crate::service::call::session::Caller;
 use crate::service::text::{Input, check_line};
 use crate::v1::account::{PasswordConfirmation, RecoveryCodes};
 use crate::v1::call::{V1Call, created, ok};

@@ -13,8 +13,8 @@ use raft::interface::Written;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::service::profile::{self, AVATAR_BYTES_MAX};
-use crate::service::session::{Caller, Reader};
+use crate::service::account::profile::{self, AVATAR_BYTES_MAX};
+use crate::service::call::session::{Caller, Reader};
 use crate::service::text::Input;
 use crate::v1::V1;
 use crate::v1::call::{V1Call, ok};

@@ -21,7 +21,7 @@ use storage::blob::ByteRange;
 use storage::state::SharedView;
 use utoipa::ToSchema;
 
-use crate::service::session::Reader;
+use crate::service::call::session::Reader;
 use crate::v1::action::Action;
 use crate::v1::call::{V1Call, ok};
 use crate::v1::paging::{Paging, page};

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::service::call::Call;
-use crate::service::session::Reader;
+use crate::service::call::session::Reader;
 use crate::v1::call::{V1Call, ok};
 use crate::v1::comment::Comment;
 use crate::v1::paging::{Paging, page};

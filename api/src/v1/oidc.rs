@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::service::account::confirm_password;
-use crate::service::login::{self, oidc};
+use crate::service::account::login::{self, oidc};
+use crate::service::account::user::FirstMethod;
 use crate::service::text::Input;
-use crate::service::user::FirstMethod;
 use crate::v1::account::{self, Registration};
 use crate::v1::call::{V1Call, created};
 use crate::v1::login_method;

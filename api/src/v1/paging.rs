@@ -11,7 +11,7 @@ use utoipa::IntoParams;
 use utoipa::openapi::path::{Parameter, ParameterIn};
 use utoipa::openapi::{KnownFormat, ObjectBuilder, SchemaFormat, Type};
 
-use crate::service::session::Reader;
+use crate::service::call::session::Reader;
 use crate::v1::call::V1Call;
 use crate::v1::openapi::parameter;
 

@@ -18,8 +18,8 @@ use serde::Deserialize;
 use utoipa::ToSchema;
 
 use crate::service::call::Call;
-use crate::service::dates::{self, Dates};
-use crate::service::session::Caller;
+use crate::service::call::session::Caller;
+use crate::service::video::dates::{self, Dates};
 use crate::service::video::form::UploadForm;
 use crate::service::video::{publish, publish_resumable};
 use crate::v1::V1;

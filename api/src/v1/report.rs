@@ -13,7 +13,7 @@ use model::moderation::{self, FileReport, Subject};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::service::session::Reader;
+use crate::service::call::session::Reader;
 use crate::service::text;
 use crate::v1::call::{V1Call, created, ok};
 use crate::v1::paging::{Paging, page};

@@ -10,9 +10,9 @@ use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 use utoipa::ToSchema;
 
-use crate::service::search::{Candidates, SearchRequest, Target};
-use crate::service::session::Reader;
-use crate::service::suggestions::{self, SUGGESTIONS_MAX};
+use crate::service::call::session::Reader;
+use crate::service::discovery::search::{Candidates, SearchRequest, Target};
+use crate::service::discovery::suggestions::{self, SUGGESTIONS_MAX};
 use crate::v1::call::{V1Call, ok};
 use crate::v1::caption::SpokenMatch;
 use crate::v1::paging::{Paging, invalid_cursor, page};

@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::service;
-use crate::service::session::{Caller, UnverifiedToken};
+use crate::service::account::user::NewSession;
+use crate::service::call::session::{Caller, UnverifiedToken};
 use crate::service::text::Input;
-use crate::service::user::NewSession;
 use crate::v1::call::{V1Call, created, ok};
 use crate::v1::paging::{Paging, page};
 use crate::v1::scalar::Time;
@@ -78,7 +78,7 @@ pub(super) async fn create_session(call: V1Call) -> HandlerResult {
     let password = Input::new("password", &password);
     respond(
         &call,
-        service::user::login(&call, name, password, code.as_deref()).await?,
+        service::account::user::login(&call, name, password, code.as_deref()).await?,
     )
     .await
 }

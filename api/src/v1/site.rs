@@ -10,8 +10,8 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::federation::urls::Urls;
+use crate::service::account::user::PASSWORD_CHARACTERS_MIN;
 use crate::service::identity::Identity;
-use crate::service::user::PASSWORD_CHARACTERS_MIN;
 use crate::v1::call::{V1Call, ok};
 use crate::v1::scalar::Time;
 

@@ -4,7 +4,7 @@ use model::video::{BlobRef, VideoItem};
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use crate::service::media_access::MediaUrls;
+use crate::service::video::media_access::MediaUrls;
 
 /// One file of a video.
 #[derive(Serialize, ToSchema)]

@@ -20,7 +20,7 @@ use tokio::time;
 
 use crate::service::app::App;
 use crate::service::call::Call;
-use crate::service::resumable::Resumable;
+use crate::service::video::resumable::Resumable;
 use crate::v1::V1;
 use crate::v1::call::V1Call;
 use crate::v1::scalar::parse_id;

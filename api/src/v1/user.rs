@@ -12,9 +12,9 @@ use utoipa::ToSchema;
 
 use crate::federation::documents;
 use crate::service;
+use crate::service::account::user::NewSession;
 use crate::service::call::Call;
-use crate::service::session::Reader;
-use crate::service::user::NewSession;
+use crate::service::call::session::Reader;
 use crate::v1::call::{V1Call, ok};
 use crate::v1::paging::{Paging, page};
 use crate::v1::scalar::Id;
@@ -175,7 +175,7 @@ pub(super) async fn find_users(call: V1Call) -> HandlerResult {
         .query("name")?
         .ok_or_else(|| ApiError::missing("name"))?;
     let found = call.find(Code::UserNotFound, |view, viewer| {
-        service::user::named(view, viewer, name)
+        service::account::user::named(view, viewer, name)
     });
     match found.await {
         Ok((reader, profile)) => respond(&call, &reader, None, vec![profile]),

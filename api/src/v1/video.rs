@@ -20,8 +20,8 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::service::call::Call;
-use crate::service::media_access::MediaUrls;
-use crate::service::session::{Caller, Reader};
+use crate::service::call::session::{Caller, Reader};
+use crate::service::video::media_access::MediaUrls;
 use crate::service::video::with_link;
 use crate::v1::call::{Link, V1Call, ok};
 use crate::v1::caption::{CaptionTrack, SpokenMatch};

@@ -20,8 +20,8 @@ use model::video::schedule::PublishAt;
 use serde::{Deserialize, Deserializer};
 use utoipa::ToSchema;
 
-use crate::service::dates::{self, Dates};
-use crate::service::details::checked;
+use crate::service::video::dates::{self, Dates};
+use crate::service::video::details::checked;
 use crate::service::video::{checked_title, new_link};
 use crate::v1::call::{V1Call, ok};
 use crate::v1::privacy::AUDIENCES;

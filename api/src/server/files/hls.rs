@@ -19,7 +19,7 @@ use model::video::media::{Fragments, Media, Rendition, tag};
 use storage::state::SharedView;
 
 use super::{FileRequest, Located, PRIVATE, REVALIDATED, granted, send, serve};
-use crate::service::media_access::Grant;
+use crate::service::video::media_access::Grant;
 
 /// The limit of a rendition's bytes before its first fragment. An hour of video has about 3 MB.
 const HEAD_BYTES_MAX: usize = 64 << 20;

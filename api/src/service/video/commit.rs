@@ -9,10 +9,10 @@ use model::video;
 use model::video::import::{self, Source};
 use raft::interface::Written;
 
-use crate::service::bar::check_bar;
 use crate::service::call::Call;
-use crate::service::resumable::Resumable;
-use crate::service::session::Caller;
+use crate::service::call::session::Caller;
+use crate::service::video::bar::check_bar;
+use crate::service::video::resumable::Resumable;
 
 /// Returns the reply of the request that has published the upload `id`, if any.
 pub(super) async fn earlier_reply(

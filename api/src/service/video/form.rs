@@ -12,7 +12,7 @@ use model::video::details::Changes;
 use model::video::media::Trim;
 
 use crate::service::call::Call;
-use crate::service::dates::Dates;
+use crate::service::video::dates::Dates;
 
 /// An API's upload form. Its fields may arrive in any order, and unknown fields are ignored.
 pub(crate) trait UploadForm: Send + Sync + 'static {

@@ -15,8 +15,8 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::service::call::Call;
+use crate::service::call::session::Reader;
 use crate::service::listeners::Changes;
-use crate::service::session::Reader;
 use crate::v1::call::write_json;
 use crate::v1::conversation::{FOLDERS, Message};
 use crate::v1::notification::{Notification, Unread};

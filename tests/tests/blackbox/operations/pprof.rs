@@ -12,7 +12,7 @@ use reqwest::Method;
 use tests::cluster::Cluster;
 
 /// Where passwords are hashed, which takes most of the time of a registration.
-const BUSY: &str = "api::service::password";
+const BUSY: &str = "api::service::account::password";
 
 /// Requests a profile and returns the status and the file.
 async fn get(client: &Client, profile: &str, token: &str) -> (u16, Vec<u8>) {

@@ -11,7 +11,7 @@ use model::id::UserId;
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::service::call::Call;
-use crate::service::session::Caller;
+use crate::service::call::session::Caller;
 
 /// The limit for uploads covers this much of the command that publishes a video. The write limit thus cannot reject
 /// an ordinary video after it has been received.
@@ -90,7 +90,7 @@ impl Call {
         Ok(caller)
     }
 
-    /// As [`Call::authenticate_writer`], for a request that may be a [withdrawal](crate::service::withdrawal). Beyond
+    /// As [`Call::authenticate_writer`], for a request that may be a [withdrawal](crate::service::call::withdrawal). Beyond
     /// the limit, only [`Call::write`] rejects it, so the handler must do nothing expensive before that.
     pub(crate) async fn authenticate_for_withdrawal(&self) -> Result<Caller, ApiError> {
         let caller = self.authenticate().await?;

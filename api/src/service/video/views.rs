@@ -21,7 +21,7 @@ use tokio::sync::Notify;
 
 use crate::service::app::{App, NodeParts};
 use crate::service::call::Call;
-use crate::service::indexes::Followed;
+use crate::service::discovery::indexes::Followed;
 
 /// The maximum number of signals that wait for the next flush, in all and per user.
 const WAITING_MAX: usize = 20 * BATCH_MAX;

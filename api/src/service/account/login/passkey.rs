@@ -23,12 +23,12 @@ use webauthn_rs::prelude::{
 };
 
 use super::{Ceremony, Holder, Verified, to_json};
+use crate::service::account::login;
+use crate::service::account::user::NewSession;
 use crate::service::account::{confirm_password, name_of};
 use crate::service::call::Call;
-use crate::service::login;
-use crate::service::session::Caller;
+use crate::service::call::session::Caller;
 use crate::service::text::Input;
-use crate::service::user::NewSession;
 
 pub(super) const NEEDS_PUBLIC_URL: &str =
     "login.passkey_domain needs known origins: the operator must set api.public_url on every node";

@@ -7,10 +7,10 @@ use model::cluster::site;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use totp_rs::{Builder, Secret};
 
+use crate::service::account::login;
 use crate::service::account::{confirm_password, name_of};
 use crate::service::call::Call;
-use crate::service::login;
-use crate::service::session::Caller;
+use crate::service::call::session::Caller;
 use crate::service::text::Input;
 
 const DIGITS: usize = 6;

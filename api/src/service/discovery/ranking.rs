@@ -16,8 +16,8 @@ use model::video::{VideoItem, feed, viewing};
 use storage::state::SharedView;
 
 use crate::service::app::App;
-use crate::service::feed::Muted;
-use crate::service::session::Reader;
+use crate::service::call::session::Reader;
+use crate::service::discovery::feed::Muted;
 
 /// A feed ends after this many videos, because its cursor lists them all.
 pub(crate) const SHOWN_MAX: usize = 400;

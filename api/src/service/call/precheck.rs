@@ -15,7 +15,7 @@ use model::video::job;
 use storage::state::SharedView;
 
 use crate::service::call::Call;
-use crate::service::session::Caller;
+use crate::service::call::session::Caller;
 
 /// The leader stamps a command at least every 30 s, so a clock that is further ahead of the last stamp is wrong.
 pub(crate) const CLOCK_AHEAD_MS_MAX: u64 = 60_000;

@@ -31,12 +31,12 @@ use sha2::{Digest as _, Sha256};
 use storage::state::SharedView;
 use url::Url;
 
+use crate::service::account::codes;
+use crate::service::account::login::attempts::PendingLogin;
+use crate::service::account::user::{NewSession, user_agent};
 use crate::service::call::Call;
-use crate::service::codes;
-use crate::service::login::attempts::PendingLogin;
-use crate::service::session::{Caller, NewToken};
+use crate::service::call::session::{Caller, NewToken};
 use crate::service::text::Input;
-use crate::service::user::{NewSession, user_agent};
 
 /// An account whose first proof this node has verified.
 pub(crate) struct Verified {
@@ -98,7 +98,7 @@ pub(crate) async fn change(
         return Ok(Vec::new());
     }
     // The factor is active. After an error response, its owner might discard it and be locked out.
-    let issued = super::account::issue_recovery_codes(call, caller, verified_hash).await;
+    let issued = super::issue_recovery_codes(call, caller, verified_hash).await;
     Ok(issued.unwrap_or_else(|error| {
         tracing::warn!(
             user = caller.user.0,

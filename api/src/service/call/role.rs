@@ -13,9 +13,9 @@ use model::privacy::visibility::{self, Role, VideoRef};
 use raft::interface::Consistency;
 use storage::state::SharedView;
 
+use crate::service::account::user::unusable_hash;
 use crate::service::call::Call;
-use crate::service::session::{Caller, ConsistencyLevel, NewToken, Reader};
-use crate::service::user::unusable_hash;
+use crate::service::call::session::{Caller, ConsistencyLevel, NewToken, Reader};
 
 impl Call {
     /// Returns a view for a caller who has at least the role `needed`. The view has every committed write, so a

@@ -21,10 +21,10 @@ use url::Url;
 
 use self::provider::{Authorization, OidcProvider};
 use super::{Ceremony, Holder, Verified, to_json};
+use crate::service::account::login;
+use crate::service::account::user::NewSession;
 use crate::service::call::Call;
-use crate::service::login;
 use crate::service::text::Input;
-use crate::service::user::NewSession;
 
 /// Where the provider sends the browser back to, below the app's URL.
 const CALLBACK: &str = "v1/oidc/callback";

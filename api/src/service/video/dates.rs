@@ -9,7 +9,7 @@ use model::video::import::Source;
 use serde::Serialize;
 
 use crate::service::call::Call;
-use crate::service::session::Caller;
+use crate::service::call::session::Caller;
 use crate::service::text::check_line;
 
 const KEY_CHARACTERS_MAX: usize = 200;

@@ -15,7 +15,7 @@ use raft::interface::Written;
 use sha2::{Digest, Sha256};
 
 use crate::service::call::Call;
-use crate::service::session::Caller;
+use crate::service::call::session::Caller;
 
 const IDEMPOTENCY_HEADER: HeaderName = HeaderName::from_static("idempotency-key");
 

@@ -9,7 +9,7 @@ use model::social::comment::{self, AddComment, AddReply, CommentItem};
 use raft::interface::Written;
 
 use crate::service::call::Call;
-use crate::service::session::Caller;
+use crate::service::call::session::Caller;
 use crate::service::text::{self, Input};
 use crate::service::video::with_link;
 

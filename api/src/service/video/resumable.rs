@@ -22,7 +22,7 @@ use storage::state::SharedView;
 use tokio::time;
 
 use crate::service::call::Call;
-use crate::service::session::Caller;
+use crate::service::call::session::Caller;
 
 /// Received bytes are stored when there are this many. It bounds a request's memory, and the loss if its node dies.
 const PIECE_BYTES: usize = 4 << 20;

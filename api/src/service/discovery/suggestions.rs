@@ -8,9 +8,9 @@ use model::error::Fault;
 use model::video::{VideoItem, details};
 
 use crate::service::app::App;
-use crate::service::ranking::{self, Walk};
-use crate::service::search::{SearchRequest, Target};
-use crate::service::session::Reader;
+use crate::service::call::session::Reader;
+use crate::service::discovery::ranking::{self, Walk};
+use crate::service::discovery::search::{SearchRequest, Target};
 
 /// The maximum length of a list of suggestions, over all its pages.
 pub(crate) const SUGGESTIONS_MAX: usize = 50;

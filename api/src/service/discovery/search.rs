@@ -11,7 +11,7 @@ use raft::position::Position;
 use serde::{Deserialize, Serialize};
 
 use crate::service::app::NodeParts;
-use crate::service::indexes::Followed;
+use crate::service::discovery::indexes::Followed;
 
 /// The order of variants is a wire format: append only.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]

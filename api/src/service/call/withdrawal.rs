@@ -25,7 +25,7 @@ use tokio::sync::OwnedSemaphorePermit;
 
 use crate::service::app::AppState;
 use crate::service::call::Call;
-use crate::service::session::UnverifiedToken;
+use crate::service::call::session::UnverifiedToken;
 
 /// The delay of each withdrawal beyond the limit. A user with a million likes can thus remove only 600 a minute.
 const DELAY: Duration = Duration::from_millis(100);

@@ -6,7 +6,7 @@ use model::engine::idempotency::fingerprint;
 use raft::interface::Written;
 
 use crate::service::call::Call;
-use crate::service::session::Caller;
+use crate::service::call::session::Caller;
 use crate::service::text::{self, Input};
 
 pub(crate) const DISPLAY_NAME_CHARACTERS_MAX: usize = 50;
@@ -69,7 +69,7 @@ pub(crate) async fn set_avatar(
         .map(|blob| SetAvatar { image: Some(blob) }.into());
     call.write_checked(
         caller,
-        super::idempotency::fingerprint_of(&[image]),
+        crate::service::call::idempotency::fingerprint_of(&[image]),
         operation,
     )
     .await

@@ -16,12 +16,12 @@ use model::federation::member;
 use model::id::UserId;
 use raft::interface::Written;
 
+use crate::service::account::login::attempts::PendingLogin;
+use crate::service::account::login::{self, Verified, attempts, totp};
+use crate::service::account::{codes, names};
 use crate::service::call::Call;
-use crate::service::login::attempts::PendingLogin;
-use crate::service::login::{self, Verified, attempts, totp};
-use crate::service::session::NewToken;
+use crate::service::call::session::NewToken;
 use crate::service::text::{Input, check_direction, check_line, check_password};
-use crate::service::{codes, names};
 
 pub(super) const NAME_CHARACTERS_MAX: usize = 32;
 pub(crate) const PASSWORD_CHARACTERS_MAX: usize = 128;
