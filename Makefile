@@ -1,4 +1,4 @@
-# `make help` lists the common targets, and CONTRIBUTING.md the others.
+# `make help` lists the common targets, and tests/README.md the others.
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
@@ -61,7 +61,7 @@ Test in depth
   make chaos       injects faults into a real cluster; needs root (SECONDS=600)
   make bench       runs benchmarks (NAME=list shows them)
 
-CONTRIBUTING.md describes the other targets.
+CONTRIBUTING.md and tests/README.md describe the other targets.
 endef
 
 help:
