@@ -41,7 +41,7 @@ struct Rule<V> {
 /// Takes the restored state, the latest state and the key.
 type Apply<V> = fn(&mut Transaction<'_, V>, &V, &[u8]) -> Result<(), Error>;
 
-/// Returns all rules. Every other kind of key is rolled back, and must be listed in this module's test.
+/// Returns a rule for each kind of key that declares [`key::Restore::Rule`], in the order in which they run.
 fn rules<V: View>() -> Vec<Rule<V>> {
     macro_rules! rules {
         ($($key:ident => $apply:path, $description:literal;)*) => {
@@ -212,40 +212,12 @@ mod tests {
     use super::*;
     use crate::engine::memory::Memory;
 
-    const WITHOUT_RULE: [&str; 4] = [
-        // The journal or the rule of another key maintains these.
-        "UserCount UserByName SessionOf Expiry SessionStart AvatarOf UsedAvatar UserByIdentity VideoCount PublishedBy
-         Feed UsedBlob ReplacedBlob FormerFile FeedRevision ReplyTo Following Follower Friend FollowEnded FollowRequest
-         MessageIn QueuedPurge CommentBy Journal LegalHold SuspensionEnd Waiting BarredFile SizeOf StoredBy
-         Staff BeforeAction FingerprintOf CaptionsOf RepostBy DeletedMessage DeletedAge ConfiguredAt ProviderLogin
-         FormerIdentity UserByFormerIdentity ImportOf DatedCount DatedBy Scheduled ReleasedBy UserByHandle
-         PublicationBy ReachEnded UserByPreviousName",
-        // The new cluster replaces or discards these.
-        "ClusterIdentity Member Joining BucketKnown Renewed CurrentTimeline Backups Erasure UploadOf UploadExpiry Acme
-         KeysOfNode",
-        // Ordinary writes of users and staff, which a restore is meant to undo.
-        "Favorite FavoriteBy FavoriteEnded CommentLike CommentLikeBy BookmarkBy MutedWordsOf FolderOf ConversationOf
-         Inbox UnreadFrom NotificationSummary UnreadNotification ReadNotification CaseById OpenCase CopiedText
-         ReportById ReportIn ReportBy ActionById ActionOn Notice AppealOf OpenCaseOf EvidenceOf EvidenceAge IconTag
-         IconFile ServiceAccount InvitedWith AdmissionOf Approved LanguageOf RemoteByUrl RemoteFollower ReceiptOf
-         EdgeById FlagBy NoteOf NoteAge FormerlyShared EndedBy RecheckOf",
-        // Bookkeeping, which gives nobody access.
-        "Watermarks Request OwnBackup BlobHolds Transcoding UsedKey RetiredBlob QueuedJob FeedTraffic Imported Moderated
-         NameForm NamesIndexed VideosCounted UsedToday Outbox ViewProgress ViewBatch PushQueue QueuedPush Warned
-         FailedJob Transcribing PlayBatch StatisticsOf QueuedReview ChangeQueue QueuedChange DeliveryProgress
-         ExamineBelow Examined",
-    ];
-
     #[test]
-    fn every_kind_of_key_has_a_rule_or_a_reason() {
-        let listed = Vec::from_iter(WITHOUT_RULE.iter().flat_map(|it| it.split_whitespace()));
+    fn the_rules_are_those_that_the_key_table_declares() {
+        let rules = rules::<Memory>();
         for row in key::TABLE {
-            assert!(
-                rules::<Memory>().iter().any(|it| it.tag == row.tag) != listed.contains(&row.name),
-                "{}: add it to `rules` if an earlier value could grant access or show withdrawn content, and \
-                 otherwise to `WITHOUT_RULE`",
-                row.name
-            );
+            let has_rule = rules.iter().any(|it| it.tag == row.tag);
+            assert_eq!(has_rule, row.restore == key::Restore::Rule, "{}", row.name);
         }
     }
 }

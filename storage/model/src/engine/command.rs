@@ -11,6 +11,7 @@ use crate::engine::idempotency::IdempotencyKey;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::Rejection;
+use crate::federation::receive::Receive;
 use crate::id::{CommentId, MessageId, NodeId, UserId, VideoId};
 use crate::moderation::admin::Administer;
 use crate::social::comment::PostedComment;
@@ -34,12 +35,31 @@ pub struct Command {
     pub operation: Operation,
 }
 
-/// Generates [`Operation`] from rows `TAG Command in module`. The command is a struct with an `apply` method. A row
+/// Whether the command `C` is accepted when a single node's disk is full. This does not affect how it is applied.
+enum Need<C> {
+    /// It frees space, withdraws something, protects a user, keeps the site safe and reachable, or records a delivery
+    /// that would otherwise be repeated. It may use the disk reserve.
+    Essential,
+    EssentialIf(fn(&C) -> bool),
+    Ordinary,
+}
+
+impl<C> Need<C> {
+    fn is_essential(&self, command: &C) -> bool {
+        match self {
+            Self::Essential => true,
+            Self::EssentialIf(condition) => condition(command),
+            Self::Ordinary => false,
+        }
+    }
+}
+
+/// Generates [`Operation`] from rows `TAG Command in module: Need`. The command is a struct with an `apply` method. A row
 /// `TAG Name of Command` adds a [`compat::Form`]; the last one that the command needs is used. `[since LEVEL]` names a
 /// constant in [`crate::engine::level`].
 macro_rules! commands {
     (
-        $($tag:literal $name:ident in $($module:ident)::+ $([since $level:ident])?,)*
+        $($tag:literal $name:ident in $($module:ident)::+: $need:ident $(($condition:expr))? $([since $level:ident])?,)*
         forms: $($form_tag:literal $form:ident of $of:ident $([since $form_level:ident])?,)*
     ) => {
         /// The operation that a [`Command`] performs.
@@ -71,6 +91,14 @@ macro_rules! commands {
                 match self.tag() {
                     $(Tag::$name => stringify!($name),)*
                     $(Tag::$form => stringify!($form),)*
+                }
+            }
+
+            /// Returns whether the operation may use a single node's disk reserve.
+            #[must_use]
+            pub fn is_essential(&self) -> bool {
+                match self {
+                    $(Self::$name(it) => Need::<crate::$($module::)+$name>::$need$(($condition))?.is_essential(it),)*
                 }
             }
 
@@ -142,161 +170,162 @@ impl<'de> Deserialize<'de> for Operation {
 
 // The tags are the log format. A new row takes the number after the highest one; missing numbers are retired.
 commands! {
-    2 Logout in account::user,
-    4 Like in social::favorite,
-    5 Unlike in social::favorite,
-    6 AddComment in social::comment,
-    7 DeleteComment in social::comment,
-    8 Follow in social::relation,
-    9 Unfollow in social::relation,
-    10 SendMessage in social::message,
-    11 RetireBlob in engine::sweep,
-    12 Sweep in engine::sweep,
-    13 Bootstrap in cluster,
-    14 CreateJoinToken in cluster,
-    15 AdmitNode in cluster,
-    16 RetireNode in cluster,
-    18 RaiseLevel in engine::level,
-    19 AdvanceClock in time,
-    20 MarkBucket in cluster::bucket,
-    21 ClaimBucket in engine::compat,
-    22 RenewNode in cluster,
-    23 WithdrawJoinToken in cluster,
-    24 Idempotent in engine::idempotency,
-    25 ReportTraffic in cluster::traffic,
-    26 ChangeSettings in cluster::setting,
-    27 Import in cluster::import,
-    28 StartTimeline in cluster::timeline,
-    29 ReportBackup in cluster::backup,
-    31 Login in account::user,
-    32 EndSession in account::token,
-    33 EditProfile in account::profile,
-    34 SetAvatar in account::profile,
-    35 ChangePassword in account,
-    36 SetRecoveryCodes in account,
-    37 SetEmail in account,
-    38 VerifyEmail in account,
-    39 IssueResetCode in account,
-    40 ResetPassword in account,
-    41 AddReply in social::comment,
-    42 EditTitle in engine::compat,
-    43 MarkRead in social::conversation,
-    45 RecordCleaning in video::media,
-    46 ChooseCover in video::media,
-    47 AnnounceTranscoder in video::job,
-    48 ClaimJob in video::job,
-    49 RenewJob in video::job,
-    50 FinishJob in video::job,
-    51 SettleJobs in video::job,
-    52 HoldBlobs in video::replaced,
+    2 Logout in account::user: Essential,
+    4 Like in social::favorite: Ordinary,
+    5 Unlike in social::favorite: Essential,
+    6 AddComment in social::comment: Ordinary,
+    7 DeleteComment in social::comment: Essential,
+    8 Follow in social::relation: Ordinary,
+    9 Unfollow in social::relation: Essential,
+    10 SendMessage in social::message: Ordinary,
+    11 RetireBlob in engine::sweep: Essential,
+    12 Sweep in engine::sweep: Essential,
+    13 Bootstrap in cluster: Essential,
+    14 CreateJoinToken in cluster: Essential,
+    15 AdmitNode in cluster: Ordinary,
+    16 RetireNode in cluster: Essential,
+    18 RaiseLevel in engine::level: Essential,
+    19 AdvanceClock in time: Essential,
+    20 MarkBucket in cluster::bucket: Essential,
+    21 ClaimBucket in engine::compat: Ordinary,
+    22 RenewNode in cluster: Essential,
+    23 WithdrawJoinToken in cluster: Essential,
+    24 Idempotent in engine::idempotency: EssentialIf(|it| it.operation.is_essential()),
+    25 ReportTraffic in cluster::traffic: Ordinary,
+    26 ChangeSettings in cluster::setting: Essential,
+    27 Import in cluster::import: Ordinary,
+    28 StartTimeline in cluster::timeline: Essential,
+    29 ReportBackup in cluster::backup: Essential,
+    31 Login in account::user: Essential,
+    32 EndSession in account::token: Essential,
+    33 EditProfile in account::profile: Essential,
+    34 SetAvatar in account::profile: EssentialIf(|it| it.image.is_none()),
+    35 ChangePassword in account: Essential,
+    36 SetRecoveryCodes in account: Essential,
+    37 SetEmail in account: EssentialIf(|it| it.pending.is_none()),
+    38 VerifyEmail in account: Ordinary,
+    39 IssueResetCode in account: Essential,
+    40 ResetPassword in account: Essential,
+    41 AddReply in social::comment: Ordinary,
+    42 EditTitle in engine::compat: Ordinary,
+    43 MarkRead in social::conversation: Essential,
+    45 RecordCleaning in video::media: Ordinary,
+    46 ChooseCover in video::media: Ordinary,
+    47 AnnounceTranscoder in video::job: Ordinary,
+    48 ClaimJob in video::job: Ordinary,
+    49 RenewJob in video::job: Ordinary,
+    50 FinishJob in video::job: Ordinary,
+    51 SettleJobs in video::job: Ordinary,
+    52 HoldBlobs in video::replaced: Essential,
 
     // Privacy.
-    53 Publish in video,
-    54 EditVideo in video,
-    55 WithLink in privacy,
-    56 SetPrivacy in privacy,
-    57 SetBlock in privacy::block,
-    58 SetMute in privacy::block,
-    59 AcceptFollower in social::relation,
-    60 RemoveFollower in social::relation,
+    53 Publish in video: Ordinary,
+    54 EditVideo in video: Essential,
+    55 WithLink in privacy: EssentialIf(|it| it.operation.is_essential()),
+    56 SetPrivacy in privacy: Essential,
+    57 SetBlock in privacy::block: Essential,
+    58 SetMute in privacy::block: Essential,
+    59 AcceptFollower in social::relation: Ordinary,
+    60 RemoveFollower in social::relation: Essential,
 
     // Deletion.
-    61 DeleteVideo in privacy::deletion,
-    62 DeleteAccount in privacy::deletion,
-    63 ForceDelete in privacy::deletion,
-    64 Purge in privacy::purge,
+    61 DeleteVideo in privacy::deletion: Essential,
+    62 DeleteAccount in privacy::deletion: Essential,
+    63 ForceDelete in privacy::deletion: Essential,
+    64 Purge in privacy::purge: Essential,
 
     // Erasure.
-    65 ReportErasure in privacy::erasure,
+    65 ReportErasure in privacy::erasure: Essential,
 
     // Moderation.
-    66 FileReport in moderation,
-    67 Decide in moderation,
-    68 FileAppeal in moderation,
-    69 IssueServiceToken in moderation,
+    66 FileReport in moderation: Essential,
+    67 Decide in moderation: Essential,
+    68 FileAppeal in moderation: Essential,
+    69 IssueServiceToken in moderation: Essential,
 
     // Registration, quotas and webhooks.
-    70 Register in account::registration,
-    71 IndexNames in account::registration,
-    72 CreateInvitation in account::registration,
-    73 WithdrawInvitation in account::registration,
-    74 CountVideos in engine::compat,
-    75 SetWebhook in moderation::outbox,
-    76 AckEvents in moderation::outbox,
+    70 Register in account::registration: Ordinary,
+    71 IndexNames in account::registration: Ordinary,
+    72 CreateInvitation in account::registration: EssentialIf(|it| it.is_operator),
+    73 WithdrawInvitation in account::registration: Essential,
+    74 CountVideos in engine::compat: Ordinary,
+    75 SetWebhook in moderation::outbox: Essential,
+    76 AckEvents in moderation::outbox: Essential,
 
     // Views and feeds.
-    77 RecordViews in video::viewing,
-    78 CountViews in video::viewing,
-    79 TuneFeed in video::viewing,
+    77 RecordViews in video::viewing: Ordinary,
+    78 CountViews in video::viewing: Ordinary,
+    79 TuneFeed in video::viewing: Essential,
 
     // Notifications.
-    80 ReadNotifications in social::notification,
-    81 SetNotifications in social::notification,
+    80 ReadNotifications in social::notification: Essential,
+    81 SetNotifications in social::notification: Essential,
 
     // Web Push.
-    83 SubscribePush in social::push,
-    84 UnsubscribePush in social::push,
-    85 SettlePushes in social::push,
+    83 SubscribePush in social::push: Ordinary,
+    84 UnsubscribePush in social::push: Essential,
+    85 SettlePushes in social::push: Essential,
 
     // Resumable uploads.
-    86 CreateUpload in video::upload,
-    87 AppendUpload in video::upload,
-    88 EndUpload in video::upload,
+    86 CreateUpload in video::upload: Ordinary,
+    87 AppendUpload in video::upload: Ordinary,
+    88 EndUpload in video::upload: Essential,
 
     // Automatic HTTPS.
-    90 UpdateAcme in cluster::acme,
+    90 UpdateAcme in cluster::acme: Essential,
 
     // Key rotation.
-    119 RequestRotation in cluster::secrets [since V0_11],
-    120 RotateKeys in cluster::secrets [since V0_11],
-    121 MarkExposedTotp in cluster::secrets [since V0_11],
-    122 RecordNodeKey in cluster::secrets [since V0_11],
-    123 CreateExportLink in account::export_link [since V0_11],
+    119 RequestRotation in cluster::secrets: Essential [since V0_11],
+    120 RotateKeys in cluster::secrets: Essential [since V0_11],
+    121 MarkExposedTotp in cluster::secrets: Essential [since V0_11],
+    122 RecordNodeKey in cluster::secrets: Essential [since V0_11],
+    123 CreateExportLink in account::export_link: Essential [since V0_11],
 
-    93 RemoveSpam in moderation::spam [since V0_10],
-    94 SecureAccount in account [since V0_10],
-    95 AckMail in account::alert [since V0_10],
-    97 QueueJobs in video::ladder [since V0_10],
-    98 Administer in moderation::admin [since V0_10],
-    99 ReportWarnings in moderation::admin [since V0_10],
-    100 LimitReach in privacy::reach [since V0_10],
-    102 SetCaptions in video::details [since V0_10],
-    103 AnnounceTranscriber in video::details [since V0_10],
+    93 RemoveSpam in moderation::spam: Essential [since V0_10],
+    94 SecureAccount in account: Essential [since V0_10],
+    95 AckMail in account::alert: Essential [since V0_10],
+    97 QueueJobs in video::ladder: Ordinary [since V0_10],
+    98 Administer in moderation::admin:
+        EssentialIf(|it| !matches!(it, Administer::Icon(Some(_)) | Administer::RetryJobs(_))) [since V0_10],
+    99 ReportWarnings in moderation::admin: Essential [since V0_10],
+    100 LimitReach in privacy::reach: Essential [since V0_10],
+    102 SetCaptions in video::details: EssentialIf(|it| it.captions.cues.0.is_empty()) [since V0_10],
+    103 AnnounceTranscriber in video::details: Ordinary [since V0_10],
 
     // Login methods and API tokens.
-    105 ConsumeChallenge in account::login [since V0_10],
-    106 ConfirmSession in account::login [since V0_10],
-    107 ChangeLoginMethod in account::methods [since V0_10],
-    109 LinkIdentity in account::methods [since V0_10],
-    110 CreateApiToken in account::api_token [since V0_10],
+    105 ConsumeChallenge in account::login: Essential [since V0_10],
+    106 ConfirmSession in account::login: Essential [since V0_10],
+    107 ChangeLoginMethod in account::methods: Essential [since V0_10],
+    109 LinkIdentity in account::methods: Essential [since V0_10],
+    110 CreateApiToken in account::api_token: Ordinary [since V0_10],
 
-    111 SetSaved in social::saved [since V0_10],
-    112 MuteWords in video::viewing [since V0_10],
-    114 LikeComment in social::comment::change [since V0_10],
-    115 EditComment in social::comment::change [since V0_10],
-    116 PinComment in social::comment::change [since V0_10],
-    117 DeleteMessage in social::message [since V0_10],
-    118 ResolveMessageRequest in social::conversation [since V0_10],
+    111 SetSaved in social::saved: EssentialIf(|it| !it.is_on) [since V0_10],
+    112 MuteWords in video::viewing: Essential [since V0_10],
+    114 LikeComment in social::comment::change: EssentialIf(|it| !it.is_on) [since V0_10],
+    115 EditComment in social::comment::change: Ordinary [since V0_10],
+    116 PinComment in social::comment::change: EssentialIf(|it| !it.is_on) [since V0_10],
+    117 DeleteMessage in social::message: Essential [since V0_10],
+    118 ResolveMessageRequest in social::conversation: Essential [since V0_10],
 
     // Membership through an OpenID provider.
-    127 IssueTicket in account::ticket [since V0_11],
-    128 ReleaseIdentity in account::former_identity [since V0_11],
+    127 IssueTicket in account::ticket: Essential [since V0_11],
+    128 ReleaseIdentity in account::former_identity: Essential [since V0_11],
 
-    139 SetLanguage in account::profile [since V0_11],
-    168 ChangeName in account::rename [since V0_12],
-    143 PublishDue in video::schedule [since V0_11],
+    139 SetLanguage in account::profile: Ordinary [since V0_11],
+    168 ChangeName in account::rename: Essential [since V0_12],
+    143 PublishDue in video::schedule: Essential [since V0_11],
 
     // Federation.
-    153 Federate in federation::member [since V0_11],
-    154 SetFederationKey in federation::site [since V0_11],
-    155 ReviewPosts in federation::review [since V0_11],
-    156 SettleDeliveries in federation::delivery [since V0_11],
-    160 Receive in federation::receive [since V0_11],
-    161 CheckNotes in federation::note [since V0_11],
-    162 AddHost in federation::delivery [since V0_12],
-    171 SetSearchable in federation::member [since V0_13],
+    153 Federate in federation::member: EssentialIf(|it| it.handle.is_none()) [since V0_11],
+    154 SetFederationKey in federation::site: Essential [since V0_11],
+    155 ReviewPosts in federation::review: Essential [since V0_11],
+    156 SettleDeliveries in federation::delivery: Essential [since V0_11],
+    160 Receive in federation::receive: EssentialIf(Receive::is_essential) [since V0_11],
+    161 CheckNotes in federation::note: Essential [since V0_11],
+    162 AddHost in federation::delivery: Essential [since V0_12],
+    171 SetSearchable in federation::member: EssentialIf(|it| !it.is_on) [since V0_13],
 
-    170 GiveConsent in video::consent [since V0_13],
+    170 GiveConsent in video::consent: Ordinary [since V0_13],
 
     forms:
     82 SendVideo of SendMessage,
@@ -349,53 +378,6 @@ impl Operation {
                 | Self::AnnounceTranscoder(_)
                 | Self::AnnounceTranscriber(_)
         )
-    }
-
-    /// Returns whether the operation may use a single node's disk reserve: it frees space, withdraws something,
-    /// protects a user, or keeps the site safe and reachable. This does not affect how it is applied.
-    #[must_use]
-    #[rustfmt::skip]
-    pub fn is_essential(&self) -> bool {
-        use Operation as O;
-        match self {
-            // Freeing space.
-            O::DeleteVideo(_) | O::DeleteAccount(_) | O::DeleteComment(_) | O::ForceDelete(_) | O::EndUpload(_)
-            | O::DeleteMessage(_) | O::Purge(_) | O::Sweep(_) | O::RetireBlob(_) | O::HoldBlobs(_) | O::MarkBucket(_)
-            // Access to accounts.
-            | O::Login(_) | O::Logout(_) | O::EndSession(_) | O::ChangePassword(_)
-            | O::IssueResetCode(_) | O::ResetPassword(_) | O::SetRecoveryCodes(_) | O::IssueServiceToken(_)
-            | O::ConsumeChallenge(_) | O::ConfirmSession(_) | O::ChangeLoginMethod(_)
-            | O::LinkIdentity(_) | O::IssueTicket(_) | O::ReleaseIdentity(_)
-            // Privacy and moderation.
-            | O::EditVideo(_) | O::SetPrivacy(_) | O::SetBlock(_) | O::RemoveFollower(_) | O::UnsubscribePush(_)
-            | O::LimitReach(_) | O::FileReport(_) | O::Decide(_) | O::WithdrawInvitation(_) | O::SetWebhook(_)
-            | O::RemoveSpam(_) | O::SecureAccount(_) | O::ReportWarnings(_) | O::ChangeName(_)
-            | O::FileAppeal(_) | O::EditProfile(_) | O::Unlike(_) | O::Unfollow(_) | O::CreateExportLink(_)
-            // What a user does not want to see.
-            | O::SetMute(_) | O::MuteWords(_) | O::TuneFeed(_) | O::ResolveMessageRequest(_) | O::SetNotifications(_)
-            | O::MarkRead(_) | O::ReadNotifications(_)
-            // Without these, webhooks and push messages would be sent again and again.
-            | O::AckEvents(_) | O::SettlePushes(_) | O::AckMail(_)
-            // Withdrawals from other servers, and the replacement of a stolen key.
-            | O::ReviewPosts(_) | O::SettleDeliveries(_) | O::SetFederationKey(_) | O::CheckNotes(_) | O::AddHost(_)
-            // Settings, certificates, clocks, membership and backups.
-            | O::ChangeSettings(_) | O::UpdateAcme(_) | O::RenewNode(_) | O::AdvanceClock(_) | O::PublishDue(_)
-            | O::RequestRotation(_) | O::RotateKeys(_) | O::MarkExposedTotp(_) | O::RecordNodeKey(_)
-            | O::RaiseLevel(_) | O::Bootstrap(_) | O::CreateJoinToken(_) | O::WithdrawJoinToken(_) | O::RetireNode(_)
-            | O::ReportBackup(_) | O::ReportErasure(_) | O::StartTimeline(_) => true,
-            O::CreateInvitation(it) => it.is_operator,
-            O::Administer(it) => !matches!(it, Administer::Icon(Some(_)) | Administer::RetryJobs(_)),
-            O::SetAvatar(it) => it.image.is_none(),
-            O::SetEmail(it) => it.pending.is_none(),
-            O::Federate(it) => it.handle.is_none(),
-            O::SetSearchable(it) => !it.is_on,
-            O::Receive(it) => it.is_essential(),
-            O::SetSaved(it) => !it.is_on,
-            O::LikeComment(it) => !it.is_on,
-            O::PinComment(it) => !it.is_on,
-            O::SetCaptions(it) => it.captions.cues.0.is_empty(),
-            other => other.inner().is_some_and(Self::is_essential),
-        }
     }
 }
 

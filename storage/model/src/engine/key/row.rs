@@ -7,7 +7,7 @@ macro_rules! keys {
     ($(
         #[doc = $doc:literal]
         $tag:literal $name:ident { $($part:ident: $type:ty),* } => $value:ty
-            [$owner:ident, $export:ident $(($path:literal))? $(, $paging:ident)*];
+            [$owner:ident, $export:ident $(($path:literal))?, $restore:ident $(, $paging:ident)*];
     )*) => {
         $(
             #[doc = $doc]
@@ -39,6 +39,7 @@ macro_rules! keys {
                 purpose: $doc,
                 owner: Owner::$owner,
                 export: Export::$export $(($path))?,
+                restore: Restore::$restore,
                 paging: &[$(Paging::$paging),*],
                 describe: |bytes| $name::decode(bytes).ok().map(|key| format!("{key:?}")),
                 describe_value: |bytes| {
@@ -68,6 +69,7 @@ pub struct Row {
     pub purpose: &'static str,
     pub owner: Owner,
     pub export: Export,
+    pub restore: Restore,
     pub paging: &'static [Paging],
     /// Returns the key as text if the bytes are a key of this kind.
     pub describe: fn(&[u8]) -> Option<String>,
@@ -108,6 +110,21 @@ pub enum Export {
     Deleted,
     /// Data of an account on another server.
     Remote,
+}
+
+/// What the restore of an earlier moment does with later changes of a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Restore {
+    /// An earlier value could grant access or show withdrawn content, so the key has a rule in [`crate::restore`].
+    Rule,
+    /// The journal or the rule of another key maintains it.
+    Indirect,
+    /// The new cluster replaces or discards it.
+    Replaced,
+    /// It holds ordinary writes of users or staff, which a restore is meant to undo.
+    Undone,
+    /// It is rolled back, which gives nobody access.
+    Bookkeeping,
 }
 
 /// The role of a key in lists that requests scan, and whose entries can be hidden or deleted: see [`crate::page::gap`].
@@ -181,7 +198,7 @@ pub fn describe(key: &[u8]) -> String {
 #[cfg(test)]
 #[allow(unreachable_pub, reason = "`keys!` generates public items")]
 mod tests {
-    use crate::engine::key::{Export, Key, KeyBytes, KeyPart, Owner, Paging, Row, tag};
+    use crate::engine::key::{Export, Key, KeyBytes, KeyPart, Owner, Paging, Restore, Row, tag};
     use crate::engine::memory::Memory;
     use crate::engine::overlay::Changes;
     use crate::engine::read::Read as _;
@@ -190,11 +207,11 @@ mod tests {
 
     keys! {
         /// Its tag is the second byte of the next one.
-        0x01 Short { user: UserId } => () [User, Derived];
+        0x01 Short { user: UserId } => () [User, Derived, Undone];
         /// A list with a two-byte tag.
-        0xfe01 Long { user: UserId, number: u64 } => () [User, Derived, List];
+        0xfe01 Long { user: UserId, number: u64 } => () [User, Derived, Undone, List];
         /// The last possible tag.
-        0xfeff Last { user: UserId, number: u64 } => () [User, Derived, OneList];
+        0xfeff Last { user: UserId, number: u64 } => () [User, Derived, Undone, OneList];
     }
 
     #[test]
