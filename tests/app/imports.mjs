@@ -6,7 +6,7 @@ import { dirname } from "node:path";
 import { promisify } from "node:util";
 
 import { PASSWORD, PHONE, arrivePaused } from "./people.mjs";
-import { register, until } from "./sample.mjs";
+import { register } from "./sample.mjs";
 import { glanceAt } from "./screens.mjs";
 import { SECRET, instagramExport, zipOf } from "./zip.mjs";
 
@@ -15,10 +15,6 @@ const run = promisify(execFile);
 
 export async function importsStory({ browser, home, out, step }) {
   const client = await register(home.url, "mei");
-  await until(
-    () => client.call("GET", "site"),
-    (site) => site.features.includes("import"),
-  );
   const mei = await arrivePaused(browser, `${home.url}/#/import`, PHONE, client);
   const files = instagramExport(await tinyClip(out), ["Noodles\nwith @lin", "Dumplings", "", "Not this one"]);
   const listed = async (...names) => (await videosOf(client)).map((it) => names.map((name) => it[name]).join(" "));

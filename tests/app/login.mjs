@@ -22,10 +22,6 @@ const yin = (...words) =>
 const step = (name, run) => (console.log(name), run());
 
 traceFailures(out);
-await until(
-  () => call(learner, null, "GET", "site"),
-  (site) => site.features.includes("login_methods"),
-);
 yin("config", "set", "login.passkey_domain", "site.localhost");
 const provider = await startProvider();
 const browser = await openBrowser(program);

@@ -200,7 +200,7 @@ async function startSite(name) {
         (it) => it.features,
         () => [],
       );
-    return until(features, (it) => it.includes("import") && it.includes("conversion"));
+    return until(features, (it) => it.includes("conversion"));
   };
   const restart = async (meanwhile) => {
     node.kill("SIGKILL");

@@ -20,8 +20,8 @@ const COMMENTS = [
 
 export async function addSample(node) {
   // A new cluster raises its feature level shortly after its start.
-  for (let tries = 0; !(await call(node, undefined, "GET", "site")).features.includes("everyday"); tries++) {
-    assert.ok(tries < 900, "the feature `everyday` stays unavailable");
+  for (let tries = 0; !(await call(node, undefined, "GET", "site")).features.includes("keep_unread"); tries++) {
+    assert.ok(tries < 900, "the feature `keep_unread` stays unavailable");
     await sleep(100);
   }
   const people = {};

@@ -32,14 +32,6 @@ execFileSync("ffmpeg", [
 const buffer = readFileSync(path);
 assert.ok(buffer.length > 8 * CHUNK, `the clip has only ${buffer.length} bytes`);
 
-for (
-  let tries = 0;
-  !(await call(nodes[0].url, undefined, "GET", "site")).features.includes("resumable_uploads");
-  tries++
-) {
-  assert.ok(tries < 900, "the feature `resumable_uploads` stays unavailable");
-  await sleep(100);
-}
 const { id, name, token } = await register(nodes[0].url, "ada");
 
 /** Relays connections to the node that `pick` returns. Once `passes(bytes, node)` is false, one stays silent. */

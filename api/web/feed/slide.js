@@ -11,7 +11,6 @@ import { bookmark, follow, like } from "../lib/reactions.js";
 import { change, nameOf } from "../lib/records.js";
 import { openPanel } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
-import { useFeature } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { short, t } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
@@ -330,14 +329,9 @@ function Actions({ video, reason }) {
       <button class="action" onClick=${() => openPanel("comments")}>
         <${Icon} name="comment" /><span class="off-screen">${t("comments")}</span> ${short(video.comment_count)}
       </button>
-      ${
-        useFeature("everyday") &&
-        html`
-        <button class="action bookmark" aria-pressed=${video.bookmarked} onClick=${() => bookmark(video, !video.bookmarked)}>
-          <${Icon} name="bookmark" />${t("bookmark")}
-        </button>
-      `
-      }
+      <button class="action bookmark" aria-pressed=${video.bookmarked} onClick=${() => bookmark(video, !video.bookmarked)}>
+        <${Icon} name="bookmark" />${t("bookmark")}
+      </button>
       <button class="action" onClick=${openShare}>
         <${Icon} name="share" />${t("share")}
       </button>

@@ -2,7 +2,6 @@
 import { account, call, linkKeys } from "../lib/account.js";
 import { onChanges } from "../lib/changes.js";
 import { isCutOff } from "../lib/outage.js";
-import { hasFeature } from "../lib/site.js";
 
 const REPORT_AFTER_MS = 5_000;
 /** If more views wait, because the cluster is unreachable, the oldest are dropped. */
@@ -79,7 +78,7 @@ export async function reportViews() {
   if (isCutOff.value) return queue([]);
   const views = waiting.splice(0);
   const [own, sentIn] = [account.value, generation];
-  if (views.length === 0 || !(own || hasFeature("everyday"))) return;
+  if (views.length === 0) return;
   try {
     await call("POST", "views", { body: { views }, keepalive: true, isOnce: !own });
   } catch (failure) {

@@ -26,15 +26,16 @@ const ROWS = 100;
 const STEPS = { choosing: Choosing, reading: Reading, reviewing: Reviewing, sending: Sending, done: Done };
 
 export function Import() {
-  const [own, current, features] = [useStore(account), useStore(job), useStore(site)?.features];
+  const own = useStore(account);
+  const current = useStore(job);
+  const hasLimits = Boolean(useStore(site));
   if (!own) return html`<${Invitation} icon="plus" text=${t("logInToUpload")} />`;
-  const unavailable = features ? html`<p class="note">${t("upgrading")}</p>` : html`<${Spinner} />`;
   return html`
     <${Subpage} title=${t("import")} parent="/upload" key=${current.step}>
       <${Suspension} />
       <div class="stack import">
         ${current.failure && html`<p class="problem" role="alert">${explain(current.failure)}</p>`}
-        ${features?.includes("import") ? html`<${STEPS[current.step]} ...${current} />` : unavailable}
+        ${hasLimits ? html`<${STEPS[current.step]} ...${current} />` : html`<${Spinner} />`}
       </div>
     <//>
   `;

@@ -4,10 +4,9 @@ import { onAnyChange } from "./changes.js";
 import { partsOf } from "./links.js";
 import { List } from "./list.js";
 import { cacheUser } from "./records.js";
-import { hasFeature, site } from "./site.js";
 
-/** These can move a conversation to another folder. Release 0.10.0 sends no "folder", but often "unread". */
-const MOVES = ["folder", "unread", "* me/message-requests/*", "* users/*/follow", "* users/*/block"];
+/** These can move a conversation to another folder. */
+const MOVES = ["folder", "* me/message-requests/*", "* users/*/follow", "* users/*/block"];
 /** Messages may have been deleted, also while there was no connection. */
 const DELETIONS = ["message_deleted", "reset", "resumed"];
 /** Scrolling through many messages sends at most one read mark in this time. */
@@ -17,10 +16,6 @@ const MARK_FAILURES_MAX = 6;
 export const inbox = folderOf("accepted");
 /** The conversations that strangers began, by the name of their folder. */
 export const REQUESTS = new Map(["requests", "declined"].map((name) => [name, folderOf(name)]));
-
-export function folderQuery(folder) {
-  return !site.value || hasFeature("everyday") ? { folder } : {};
-}
 
 /** Returns the messages to and from the user with the id `peer`, newest first. */
 export function messagesWith(peer) {
@@ -77,11 +72,18 @@ export function readMarker(peer) {
 }
 
 function folderOf(name) {
-  const list = new List((cursor) => readPage("conversations", cursor, { limit: 50, ...folderQuery(name) }), {
+  const list = new List((cursor) => readPage("conversations", cursor, { limit: 50, folder: name }), {
     keep: (item) => ({ ...item, user: cacheUser(item.user) }),
     key: (item) => item.user.id,
     removes: name === "accepted" ? {} : { "* me/message-requests/*": (item, peer) => item.user.id === peer },
-    staleAfter: [...MOVES, ...DELETIONS, "message", "* conversations/*/*", "DELETE conversations/*/messages/*"],
+    staleAfter: [
+      ...MOVES,
+      ...DELETIONS,
+      "message",
+      "unread",
+      "* conversations/*/*",
+      "DELETE conversations/*/messages/*",
+    ],
   });
   onAnyChange(list.apply);
   return list;

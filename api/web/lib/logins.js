@@ -1,7 +1,6 @@
 // Passkeys and OpenID Connect. Functions that log in return the new session; `begin` in lib/account.js adopts it.
 import { SLOW, call, needsReauthentication } from "./account.js";
 import { Failure, home, request } from "./server.js";
-import { hasFeature } from "./site.js";
 
 const STORED = "yin.oidc";
 
@@ -33,7 +32,7 @@ export async function addPasskey({ options, ceremony }, name) {
 
 /** Leaves for the provider, which returns to `#/oidc`. `purpose` is `login`, `link` or `confirm`. */
 export async function visitProvider(purpose) {
-  const asksAgain = hasFeature("reauthentication") && (purpose !== "login" || needsReauthentication.value);
+  const asksAgain = purpose !== "login" || needsReauthentication.value;
   const body = { app_url: home, reauthenticate: asksAgain || undefined };
   const { url, ceremony } = await request("POST", "v1/oidc/authorizations", { body, ...SLOW });
   if (!/^https?:/.test(url)) throw new Failure({});

@@ -72,7 +72,7 @@ export function Decision({ target, user, video, kinds = videoKinds(video), categ
   );
   const set = (changes) => setForm({ ...form, ...changes });
   const { kind, category, days, labels, reason = suggestReason(kind, category) } = form;
-  const hasScope = kind === "take_down" && !target.comment_id && hasFeature("bars");
+  const hasScope = kind === "take_down" && !target.comment_id;
   const { bars = !POST_CATEGORIES.includes(category) } = form;
   const key = useMemo(newKey, [form]);
   const send = async () => {

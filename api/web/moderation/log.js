@@ -6,7 +6,6 @@ import { call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { useMe } from "../lib/me.js";
 import { knownVideo, useRecords } from "../lib/records.js";
-import { useFeature } from "../lib/site.js";
 import { reasonOf, t, term } from "../lib/texts.js";
 import { day } from "../lib/times.js";
 import { useKeptState } from "../lib/visits.js";
@@ -27,7 +26,6 @@ export function Log({ user }) {
   const video = typed.match(/[1-9]\d*/)?.[0];
   return html`
     ${
-      useFeature("bars") &&
       !user &&
       html`
       <div class="filter">
@@ -86,7 +84,6 @@ function Entries({ query }) {
 function TakedownButtons({ id, isBarred, isAdmin }) {
   const [isDeleted, setDeleted] = useState(false);
   useRecords();
-  const hasBars = useFeature("bars");
   const hasFiles = !isDeleted && knownVideo(id)?.status === "taken_down";
   const open = (kind) => () => showDecision({ target: { video_id: id }, kinds: [kind] });
   const run = async () => {
@@ -101,7 +98,7 @@ function TakedownButtons({ id, isBarred, isAdmin }) {
     html`
     <div class="buttons">
       ${isBarred && html`<button class="button small" onClick=${open("lift_bar")}>${t("kind.lift_bar")}</button>`}
-      ${!isBarred && hasBars && html`<button class="button small" onClick=${open("take_down")}>${t("barFile")}</button>`}
+      ${!isBarred && html`<button class="button small" onClick=${open("take_down")}>${t("barFile")}</button>`}
       ${isAdmin && hasFiles && html`<button class="button small" onClick=${confirm}>${t("deleteVideo")}</button>`}
     </div>
   `

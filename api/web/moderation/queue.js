@@ -10,7 +10,6 @@ import { announce } from "../lib/changes.js";
 import { newKey } from "../lib/keys.js";
 import { cacheUser, cacheVideo, useRecords } from "../lib/records.js";
 import { reachable } from "../lib/server.js";
-import { hasFeature } from "../lib/site.js";
 import { explain, reasonOf, t, term } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
 import { reloadVideo } from "../lib/video.js";
@@ -202,11 +201,11 @@ function choicesOf({ target, user, video, appeal, reports }, queue) {
   if (queue === "review") return [{ kind: "approve", isMain: true }, takeDown];
   const dismiss = { kind: "dismiss" };
   if (target.kind === "comment") return [{ kind: "take_down", text: "removeComment", isMain: true }, dismiss];
-  const warn = hasFeature("bars") && { kind: "warn", isMain: true };
+  const warn = { kind: "warn", isMain: true };
   if (target.kind !== "video") return [user.name && !user.suspended ? { ...SUSPENSION, isMain: true } : warn, dismiss];
   if (!video || video.status === "taken_down") return [warn, dismiss];
   const label = { kind: "label", labels: [...video.labels, "sensitive"], text: "markSensitive" };
-  const mayBeStolen = hasFeature("bars") && reports.every(({ category }) => POST_CATEGORIES.includes(category));
+  const mayBeStolen = reports.every(({ category }) => POST_CATEGORIES.includes(category));
   const post = mayBeStolen && { kind: "take_down", scope: "post", text: "removePost", isMain: true };
   return [post, { ...takeDown, isMain: !post }, dismiss, !video.labels.includes("sensitive") && label];
 }
@@ -245,7 +244,7 @@ function Choices({ item, queue }) {
     }
   };
   const kinds = [...accountKinds(user), ...(video ? videoKinds(video) : []), "legal_hold"];
-  if (queue === "reports" && hasFeature("bars")) kinds.push("warn");
+  if (queue === "reports") kinds.push("warn");
   const more = () => showDecision({ target, user, video, kinds, category });
   return html`
     <${Field} label=${t("reasonShown")} rows="2" maxlength=${TEXT_MAX} value=${edited ?? suggest(choices[0].kind)}

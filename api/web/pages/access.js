@@ -26,7 +26,7 @@ export function accessOf({
  * label. With `canSchedule`, `publish_at` becomes a time or `undefined`. `wrap` gets all fields but the audience.
  */
 export function AccessFields({ access, savedLabels = [], canSchedule, onChange, disabled, wrap = (it) => it }) {
-  const hasSchedule = useFeature("scheduling") && canSchedule && (access.audience !== "private" || access.publish_at);
+  const hasSchedule = canSchedule && (access.audience !== "private" || access.publish_at);
   const toggle = (name) => html`
     <${Switch} label=${t(`access.${name}`)} isOn=${access[name]} disabled=${disabled || savedLabels.includes(name)}
       onChange=${(isOn) => onChange({ [name]: isOn })} />

@@ -1,7 +1,6 @@
 // What runs on every page while an account is logged in.
 import { account, call, inOrder, noteExpiry } from "../lib/account.js";
 import { me } from "../lib/me.js";
-import { hasFeature } from "../lib/site.js";
 import { language, locale } from "../lib/texts.js";
 import "./suspension.js";
 import "../lib/live.js";
@@ -11,7 +10,7 @@ import "../ui/unsent.js";
 
 /** Sets the language of the account's mails. After a failure, the previous one stays. */
 function sendLanguage() {
-  if (!account.value || !hasFeature("language")) return;
+  if (!account.value) return;
   const send = () => call("PUT", "me/language", { body: { language: language() } });
   inOrder("me/language", send).catch(console.warn);
 }

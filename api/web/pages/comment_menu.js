@@ -6,7 +6,6 @@ import { showReport } from "./report.js";
 import { account, asUser, call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { change } from "../lib/records.js";
-import { hasFeature } from "../lib/site.js";
 import { keep, readStored } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { isOwn } from "../lib/video.js";
@@ -48,12 +47,10 @@ function itemsOf({ comment, video }) {
   const edit = () => {
     modal.value = html`<${EditComment} comment=${comment} video=${video} />`;
   };
-  const canChange = hasFeature("everyday");
   return [
-    canChange &&
-      !comment.reply_to &&
+    !comment.reply_to &&
       isOwn(video) && { icon: "pin", text: t(comment.pinned ? "unpinComment" : "pinComment"), run: pin },
-    canChange && !isOthers && video.comments_enabled && { icon: "pencil", text: t("editComment"), run: edit },
+    !isOthers && video.comments_enabled && { icon: "pencil", text: t("editComment"), run: edit },
     (!isOthers || own === video.author.id) && {
       icon: "trash",
       text: t("deleteComment"),

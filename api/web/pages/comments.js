@@ -9,7 +9,6 @@ import { enqueue, isListed, newestId } from "../lib/outbox.js";
 import { likeComment } from "../lib/reactions.js";
 import { hostOf, knownUser, nameOf, useRecords } from "../lib/records.js";
 import { closePanel } from "../lib/route.js";
-import { useFeature } from "../lib/site.js";
 import { keep, readStored } from "../lib/store.js";
 import { explain, short, t } from "../lib/texts.js";
 import { ago, moment } from "../lib/times.js";
@@ -250,15 +249,10 @@ function Comment({ comment, video, isLinked, onReply }) {
           ${edited_at && html`<span class="edited" title=${moment(edited_at)}>${t("edited")}</span>`}
           ${video.comments_enabled && html`<button onClick=${() => onReply(comment)}>${t("reply")}</button>`}
           ${comment.remote_url && html`<a href=${comment.remote_url} target="_blank" rel="noopener nofollow ugc">${t("fediverse.original")}</a>`}
-          ${
-            useFeature("everyday") &&
-            html`
-            <button class="like" aria-pressed=${liked} onClick=${() => likeComment(video, comment, !liked)}>
-              <${Icon} name="heart" /><span class="off-screen">${t("likeComment", { name: nameOf(author) })}</span>
-              ${like_count > 0 && ` ${short(like_count)}`}
-            </button>
-          `
-          }
+          <button class="like" aria-pressed=${liked} onClick=${() => likeComment(video, comment, !liked)}>
+            <${Icon} name="heart" /><span class="off-screen">${t("likeComment", { name: nameOf(author) })}</span>
+            ${like_count > 0 && ` ${short(like_count)}`}
+          </button>
         </small>
       </div>
       <button class="plain" aria-label=${t("commentActions", { name: nameOf(author) })}

@@ -2,7 +2,7 @@
 import { useState } from "preact/hooks";
 
 import { captionLanguage, loadCues, showCaptions, trackOf } from "../feed/captions.js";
-import { site } from "../lib/site.js";
+import { useFeature } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { explain, language, t } from "../lib/texts.js";
 import { CompletingArea } from "../ui/completion.js";
@@ -37,7 +37,6 @@ export function languageOptions(...extra) {
 }
 
 export function DescriptionField({ value = "", onChange, disabled }) {
-  if (!useStore(site)?.features.includes("captions")) return null;
   return html`
     <${Field} label=${t("description")} name="description" as=${CompletingArea} rows="3" maxlength=${DESCRIPTION_MAX} value=${value}
       placeholder=${t("descriptionHint")} readonly=${disabled} onInput=${({ target }) => onChange({ description: target.value })} />
@@ -46,14 +45,11 @@ export function DescriptionField({ value = "", onChange, disabled }) {
 
 /** `values` are named as in the API. `onChange` gets an object with the changed field. */
 export function LanguageFields({ values: { language = "", automatic_captions = true }, onChange, disabled }) {
-  const features = useStore(site)?.features ?? [];
-  return (
-    features.includes("captions") &&
-    html`
+  return html`
     <${Select} label=${t("spokenLanguage")} value=${language} disabled=${disabled}
       options=${[["", t("languageUnset")], ...languageOptions(language)]} onChange=${(language) => onChange({ language })} />
     ${
-      features.includes("automatic_captions") &&
+      useFeature("automatic_captions") &&
       html`
       <div class="switches">
         <${Switch} label=${t("captions.allowAutomatic")} hint=${t("captions.allowAutomaticHint")} isOn=${automatic_captions}
@@ -61,8 +57,7 @@ export function LanguageFields({ values: { language = "", automatic_captions = t
       </div>
     `
     }
-  `
-  );
+  `;
 }
 
 /** @param {Props} props */

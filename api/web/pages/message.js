@@ -6,7 +6,6 @@ import { asUser, call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { cacheVideo, nameOf } from "../lib/records.js";
 import { reachable } from "../lib/server.js";
-import { hasFeature } from "../lib/site.js";
 import { t } from "../lib/texts.js";
 import { moment } from "../lib/times.js";
 import { isVeiled } from "../lib/video.js";
@@ -36,7 +35,7 @@ export function Message({ message, previous, peer, receipt, hasDivider }) {
   const items = [
     text && copyItem(text),
     video && { icon: "link", text: t("copyLink"), run: () => copyText(reachable(video.share_url)) },
-    isOwn && !isGone && hasFeature("everyday") && deleteItem(() => confirmDelete(peer, id)),
+    isOwn && !isGone && deleteItem(() => confirmDelete(peer, id)),
     // A deleted message can still be reported.
     !isOwn && { icon: "flag", text: t("report.message"), run: report, isGrave: true },
   ];

@@ -10,7 +10,6 @@ import { notices, refreshNotices } from "../lib/notices.js";
 import { outbox } from "../lib/outbox.js";
 import { closeNotifications } from "../lib/push.js";
 import { nameOf } from "../lib/records.js";
-import { useFeature } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { short, t } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
@@ -72,13 +71,8 @@ function Notices({ isActivity, isRequests, isUnsent }) {
   return html`
     <ul class="sheet menu">
       <${LinkRow} to="inbox" icon="bell" text=${t("activity")} count=${notifications} isCurrent=${isActivity} />
-      ${
-        useFeature("everyday") &&
-        html`
-        <${LinkRow} to="messages/requests" icon="mail" text=${t("folder.requests")} value=${count > 0 && short(count)}
-          isCurrent=${isRequests} />
-      `
-      }
+      <${LinkRow} to="messages/requests" icon="mail" text=${t("folder.requests")} value=${count > 0 && short(count)}
+        isCurrent=${isRequests} />
       ${
         hasUnsent &&
         html`

@@ -7,7 +7,6 @@ import { announce } from "../lib/changes.js";
 import { newKey } from "../lib/keys.js";
 import { me, useMe } from "../lib/me.js";
 import { cacheVideo, useRecords } from "../lib/records.js";
-import { useFeature } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { explain, t } from "../lib/texts.js";
 import { day, moment } from "../lib/times.js";
@@ -56,7 +55,6 @@ function Videos({ id, firstFilter }) {
   const hasStopped = useMe().me?.recovery?.video_count > 0;
   const filters = Object.keys(FILTERS).filter((name) => name !== "stopped" || hasStopped);
   const [ids, setIds] = useState(new Set());
-  const canImport = useFeature("import");
   useRecords();
   const shown = list.items.filter(FILTERS[filter]);
   const selected = shown.filter((video) => ids.has(video.id));
@@ -73,7 +71,7 @@ function Videos({ id, firstFilter }) {
     modal.value = html`<${Change} videos=${selected} isDeletion=${isDeletion} onEnd=${select} />`;
   };
   if (list.isEmpty) {
-    const action = canImport && html`<a class="button main" href="#/import">${t("import")}</a>`;
+    const action = html`<a class="button main" href="#/import">${t("import")}</a>`;
     return html`<${Empty} icon="film" title=${t("noUploads")}>${action}<//>`;
   }
   return html`

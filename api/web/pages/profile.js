@@ -11,7 +11,6 @@ import { account, read } from "../lib/account.js";
 import { notices } from "../lib/notices.js";
 import { cacheUser, hostOf, knownUser, nameOf, useRecords } from "../lib/records.js";
 import { decoded, go, route } from "../lib/route.js";
-import { useFeature } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { explain, short, t } from "../lib/texts.js";
 import { Avatar } from "../ui/avatar.js";
@@ -81,7 +80,7 @@ function cacheProfile(user) {
  */
 function Content({ user, tab, own }) {
   const { id } = user;
-  const ownTabs = useFeature("everyday") && own === id ? [...OWN_TABS.keys()] : [];
+  const ownTabs = own === id ? [...OWN_TABS.keys()] : [];
   if (user.blocked) return html`<${Empty} icon="ban" title=${t("youBlocked", user)} hint=${t("youBlockedHint")} />`;
   if (user.remote_url)
     return html`<${Empty} icon="globe" title=${t("fediverse.remote")} hint=${t("fediverse.remoteHint", { host: hostOf(user) })} />`;

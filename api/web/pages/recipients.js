@@ -2,7 +2,6 @@
 import { useEffect, useState } from "preact/hooks";
 
 import { account, readPage } from "../lib/account.js";
-import { folderQuery } from "../lib/inbox.js";
 import { routeOfUrl } from "../lib/links.js";
 import { cacheUser, nameOf } from "../lib/records.js";
 import { decoded } from "../lib/route.js";
@@ -63,7 +62,7 @@ async function findPeople(q) {
   const [recent, others] = await Promise.all(
     q
       ? [[], load("search/users", { q })]
-      : [load("conversations", folderQuery("accepted")), load(`users/${own}/following`)],
+      : [load("conversations", { folder: "accepted" }), load(`users/${own}/following`)],
   );
   const people = joined(
     recent.map((item) => item.user),

@@ -5,7 +5,7 @@ import { FileVideo, SaveLink, useFileUrl } from "./draft_file.js";
 import { QuotaWarning } from "./quota.js";
 import { Camera, DURATION_MIN_MS, canRecord } from "../lib/recording.js";
 import { goBack } from "../lib/route.js";
-import { site, useFeature } from "../lib/site.js";
+import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { clock } from "../lib/times.js";
@@ -23,7 +23,8 @@ const SPANS_MS = [15_000, 60_000, 180_000];
 /** Over plain HTTP, pages get no camera. Phones then open their camera app. */
 export function RecordButton() {
   const label = html`<${Icon} name="camera" />${t("record")}`;
-  if (!useFeature("everyday")) return null;
+  // A recording must end within the site's limits.
+  if (!useStore(site)) return null;
   if (canRecord()) return html`<a class="button" href="#/upload/record">${label}</a>`;
   const onChange = ({
     target: {

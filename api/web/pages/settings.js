@@ -77,7 +77,6 @@ function AccountPage({ id }) {
 
 function Overview({ own }) {
   const node = useStore(currentNode);
-  const canImport = useFeature("import");
   const { unseen } = useStore(notices);
   return html`
     <div class="page narrow settings">
@@ -104,7 +103,7 @@ function Overview({ own }) {
         html`
         <ul class="sheet menu">
           <${LinkRow} to="videos" icon="film" text=${t("own")} />
-          ${canImport && html`<${LinkRow} to="import" icon="archive" text=${t("import")} />`}
+          <${LinkRow} to="import" icon="archive" text=${t("import")} />
           <${Entry} to="storage" icon="disk" />
           <${Entry} to="export" icon="download" />
           <${Entry} to="delete" icon="trash" />
@@ -139,7 +138,7 @@ function Account({ name }) {
       ${hasFediverse && html`<${Entry} to="fediverse" icon="globe" value=${me && t(`value.${Boolean(me.federation_enabled)}`)} />`}
       <${Entry} to="notifications" icon="bell" />
       <${Entry} to="history" icon="sparkle" />
-      ${useFeature("everyday") && html`<${Entry} to="muted-words" icon="hash" />`}
+      <${Entry} to="muted-words" icon="hash" />
       <${Entry} to="security" icon="lock" />
     </ul>
   `;

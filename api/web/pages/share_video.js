@@ -7,7 +7,6 @@ import { newKey } from "../lib/keys.js";
 import { keepingUnread } from "../lib/outbox.js";
 import { repost } from "../lib/reactions.js";
 import { nameOf } from "../lib/records.js";
-import { hasFeature } from "../lib/site.js";
 import { explain, t } from "../lib/texts.js";
 import { isOwn, isPublic } from "../lib/video.js";
 import { Avatar } from "../ui/avatar.js";
@@ -36,7 +35,7 @@ function repostItem(video) {
     await repost(video, isOn);
     if (video.reposted === isOn) showNotice(t(isOn ? "reposted" : "repostRemoved"));
   };
-  const isOffered = hasFeature("everyday") && (video.reposted || (isPublic(video) && !isOwn(video)));
+  const isOffered = video.reposted || (isPublic(video) && !isOwn(video));
   return isOffered && { icon: "repost", text: t(isOn ? "repost" : "removeRepost"), run };
 }
 

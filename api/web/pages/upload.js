@@ -12,7 +12,7 @@ import { Trimmer } from "./trimmer.js";
 import { account } from "../lib/account.js";
 import { onChanges } from "../lib/changes.js";
 import { useMe } from "../lib/me.js";
-import { site, useFeature } from "../lib/site.js";
+import { site } from "../lib/site.js";
 import { persistentStore, useStore } from "../lib/store.js";
 import { explain, sizeOf, t } from "../lib/texts.js";
 import { moment } from "../lib/times.js";
@@ -61,7 +61,6 @@ export function Upload({ id }) {
 function Editor({ wantsCamera }) {
   const current = useStore(upload);
   const { source, file, step } = current;
-  const canImport = useFeature("import") && !source;
   const isRestored = useRestored(current.id, wantsCamera);
   const canReview = step === "editing" && file && source.recording;
   if (isRestored && wantsCamera && (!source || step === "recording" || canReview)) return html`<${Recorder} />`;
@@ -70,7 +69,7 @@ function Editor({ wantsCamera }) {
     <div class="page upload">
       <header>
         <h1>${t("upload")}</h1>
-        ${canImport && html`<a class="button small" href="#/import"><${Icon} name="archive" />${t("import")}</a>`}
+        ${!source && html`<a class="button small" href="#/import"><${Icon} name="archive" />${t("import")}</a>`}
       </header>
       <${Suspension} />
       ${
@@ -336,13 +335,7 @@ function Done({ video }) {
       <${Processing} video=${video} onDeleted=${resetUpload} />
       <div class="buttons">
         ${isReady && html`<a class="button main" href="#/video/${video.id}" onClick=${resetUpload}>${t("watchIt")}</a>`}
-        ${
-          isReady &&
-          site.value?.features.includes("captions") &&
-          html`
-          <a class="button" href="#/captions/${video.id}">${t("captions.edit")}</a>
-        `
-        }
+        ${isReady && html`<a class="button" href="#/captions/${video.id}">${t("captions.edit")}</a>`}
         ${
           video.audience === "unlisted" &&
           video.status !== "needs_consent" &&

@@ -7,7 +7,6 @@ import { showReport } from "./report.js";
 import { canFillScreen, isFullscreen, toggleFullscreen } from "../feed/fullscreen.js";
 import { SPEEDS, speed } from "../feed/speed.js";
 import { go } from "../lib/route.js";
-import { hasFeature, site } from "../lib/site.js";
 import { t } from "../lib/texts.js";
 import { isOwn } from "../lib/video.js";
 import { Choice } from "../ui/form.js";
@@ -48,14 +47,13 @@ function ownItems(video) {
   return [
     video.status === "taken_down" && { icon: "info", text: t("seeWhy"), run: () => go("/settings/status") },
     { icon: "pencil", text: t("editVideoAndPrivacy"), run: edit },
-    hasFeature("everyday") && { icon: "chart", text: t("statistics"), run: () => go(`/statistics/${video.id}`) },
+    { icon: "chart", text: t("statistics"), run: () => go(`/statistics/${video.id}`) },
     embedItem(video),
-    site.value?.features.includes("captions") &&
-      video.status !== "taken_down" && {
-        icon: "list",
-        text: t("captions.edit"),
-        run: () => go(`/captions/${video.id}`),
-      },
+    video.status !== "taken_down" && {
+      icon: "list",
+      text: t("captions.edit"),
+      run: () => go(`/captions/${video.id}`),
+    },
     { icon: "trash", text: t("deleteVideo"), run: () => confirmDelete(video), isGrave: true },
   ];
 }

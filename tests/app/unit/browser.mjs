@@ -88,7 +88,7 @@ export function serve(handle) {
 
 async function fetch(url, { method = "GET", headers = {}, body, signal, cache } = {}) {
   if (url.includes("/locales/")) return reply(200, JSON.parse(readFileSync(`${copy}/locales/en.json`)));
-  if (!network.handle) return reply(200, { name: "yin", features: ["everyday"] });
+  if (!network.handle) return reply(200, { name: "yin", features: [] });
   const [, node, path, search] = url.match(/^(http:..\w\/)(?:v1\/)?([^?]*)(.*)/);
   const named = Array.isArray(headers) ? Object.fromEntries(headers) : headers;
   const request = {
