@@ -53,7 +53,6 @@ function readArguments() {
 async function main() {
   const texts = JSON.parse(await readFile(new URL("../api/web/locales/en.json", import.meta.url), "utf8"));
   const { body: site } = await request("GET", "site");
-  if (!site.features.includes("import")) throw new Error("this site cannot import: upgrade all its nodes");
   const files = [];
   for (const [at, folder] of folders.entries()) {
     await addFiles(files, folder, (folders.length > 1 ? `${at + 1}/` : "") + basename(resolve(folder)));

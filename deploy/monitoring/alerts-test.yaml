@@ -248,12 +248,11 @@ tests:
       - { series: 'yin_https_certificate_lifetime_seconds{job="yin",instance="n1"}', values: '7776000x130' }
       - { series: 'yin_https_certificate_expires_seconds{job="yin",instance="n2"}', values: '259200x130' }
       - { series: 'yin_https_certificate_lifetime_seconds{job="yin",instance="n2"}', values: '518400x130' }
-      - { series: 'yin_https_certificate_expires_seconds{job="yin",instance="old"}', values: '777600x130' }
     promql_expr_test:
       - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 30m }
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 2h
-        exp_samples: [{ labels: '{alertname="YinHttpsCertificateExpiring"}', value: 2 }]
+        exp_samples: [{ labels: '{alertname="YinHttpsCertificateExpiring"}', value: 1 }]
   - name: YinRequestsFail
     interval: 1m
     input_series:

@@ -207,9 +207,8 @@ groups:
           description: "Nodes renew it after 30 of its 90 days, so renewal is failing. See the node's log for the cause."
 
       # Only nodes with HTTPS have this metric. The threshold is a quarter of the lifetime, and at most 10 days.
-      # Older builds do not report the lifetime.
       - alert: YinHttpsCertificateExpiring
-        expr: yin_https_certificate_expires_seconds - time() < (clamp_max(yin_https_certificate_lifetime_seconds / 4, 864000) or yin_https_certificate_expires_seconds * 0 + 864000)
+        expr: yin_https_certificate_expires_seconds - time() < clamp_max(yin_https_certificate_lifetime_seconds / 4, 864000)
         for: 1h
         labels: { severity: warning }
         annotations:

@@ -15,9 +15,9 @@ make bench NAME=… [OPTION=VALUE …]; see docs/guides/benchmarks.md
   discovery     the "for you" feed, search and views with 100,000 videos
   feed          the quality of the ranking, on a log of impressions or with simulated viewers
                   LOG=FILE.tsv[.xz] SET="NAME=VALUE …"
-  transcode     CPU time and bytes of renditions against 0.9.0
+  transcode     CPU time and bytes of renditions against the previous release
                   CLIPS="FILE …" ONLY=cpu|bytes BINARY=
-  playback      playback on slow and lossy links against 0.10.0; needs root
+  playback      playback on slow and lossy links against the previous release; needs root
                   ONLY=transfer,0.8,2,10,lossy,first,memory TRACES="FILE:RTT_MS …" VISITS= SEED= KEEP=1 BINARY=
   availability  outages under faults against 0.11.0 and etcd; needs root and strace
                   ONLY="FAULT …" ROUNDS= BINARY= ETCD=PATH
@@ -53,7 +53,7 @@ pass_yin() {
     flags+=(--yin "${BINARY:-$CARGO_TARGET_DIR/$1/yin}")
 }
 
-# pass_before COMMIT: adds an older build to the flags.
+# pass_before [COMMIT]: adds an older build to the flags, by default that of old-yin.sh.
 pass_before() {
     local before
     before=$(tests/scripts/old-yin.sh "$@")
@@ -109,7 +109,7 @@ feed)
     ;;
 transcode)
     pass_yin debug test-deps build
-    pass_before 5368dd1
+    pass_before
     pass ONLY
     pass_words "${CLIPS:-}"
     vmaf=$(tests/scripts/vmaf-ffmpeg.sh)
@@ -117,7 +117,7 @@ transcode)
     ;;
 playback)
     pass_yin debug test-deps build
-    pass_before a1bf339d
+    pass_before
     pass ONLY VISITS SEED
     pass_words "${TRACES:-}"
     browser=$(tests/scripts/chromium.sh)

@@ -133,7 +133,7 @@ def main():
         clients = install(f"http://127.0.0.1:{port}")
         pathlib.Path("nginx.conf").write_text(NGINX.format(work=work, port=port, node=cluster.urls[2]))
         running.enter_context(started("nginx", ["nginx", "-e", "stderr", "-c", f"{work}/nginx.conf"]))
-        until("nginx", lambda: "notifications" in v1(f"http://127.0.0.1:{port}", None, "GET", "/site")["features"])
+        until("nginx", lambda: v1(f"http://127.0.0.1:{port}", None, "GET", "/site"))
         ann, bob = (register(cluster.urls[0], name) for name in ["ann", "bob"])
         for name, command in clients.items():
             running.enter_context(started(name, command(bob["token"])))

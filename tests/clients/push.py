@@ -121,7 +121,7 @@ def main():
     origin = f"http://127.0.0.1:{service.server_port}"
     config = f'api.push_trusted_origins = ["{origin}"]\n'
     with tempfile.TemporaryDirectory() as work, Cluster(chosen.yin, work, 3, config) as cluster:
-        site_key = until("the feature level", lambda: v1(cluster.urls[0], None, "GET", "/site").get("push_public_key"))
+        site_key = v1(cluster.urls[0], None, "GET", "/site")["push_public_key"]
         if chosen.without_libraries:
             # Any point on the curve will do.
             story(cluster, origin, site_key)

@@ -19,7 +19,7 @@ import tempfile
 import time
 import urllib.parse
 
-from cluster import ROOT, Cluster, call, register, until
+from cluster import ROOT, Cluster, register
 from proxies import form
 
 BYTES_MAX = 30_000
@@ -110,7 +110,6 @@ def latencies(sender_port, stream, ann, bob):
 def measure(cluster, count):
     url, node = cluster.urls[0], cluster.processes["node2"]
     ports = [urllib.parse.urlsplit(it).port for it in cluster.urls]
-    until("notifications", lambda: "notifications" in call(f"{url}/v1/site")["features"])
     users = [register(url, f"idle{number}") for number in range(-(-count // PER_USER))]
     tokens = [users[number // PER_USER]["token"] for number in range(count)]
     ann, bob = register(url, "ann"), register(url, "bob")

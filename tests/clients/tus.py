@@ -21,7 +21,7 @@ import tempfile
 import threading
 import urllib.request
 
-from cluster import KEYS, ROOT, Cluster, call, free_port, register, until
+from cluster import KEYS, ROOT, Cluster, free_port, register, until
 from proxies import Proxy, use_tools
 from uploads import CLIP, run
 
@@ -46,7 +46,6 @@ def frames(source):
 
 class User:
     def __init__(self, url):
-        until("the feature", lambda: "resumable_uploads" in call(f"{url}/v1/site")["features"])
         self.token = register(url, "ada")["token"]
 
     def send(self, method, url, headers, body=None):

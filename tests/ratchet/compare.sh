@@ -2,9 +2,9 @@
 # Compares what a feed and a like cost in this tree and at an older commit. It counts the instructions and the
 # allocations of the thread that responds to a request. If there are over 3 % more here, it exits with 1.
 #
-#   tests/ratchet/compare.sh [COMMIT]    default: release 0.9.0
+#   tests/ratchet/compare.sh [COMMIT]    default: release 0.12.0
 #
-# Both trees must have the same crates around the API, because both run the program `reads` of this tree.
+# Each tree runs its own program `reads`, so both must have the same requests and sample data.
 set -euo pipefail
 shopt -s inherit_errexit
 
@@ -12,7 +12,7 @@ YIN_ROCKSDB=static
 export YIN_ROCKSDB
 source "$(dirname "${BASH_SOURCE[0]}")/../../deploy/env.sh"
 
-commit=${1:-5368dd1}
+commit=${1:-ea06af3f}
 more_max=3
 here=$YIN_ROOT
 old=$YIN_CACHE/compare/$commit
@@ -66,10 +66,6 @@ cost() {
 }
 
 "$here/tests/scripts/old-tree.sh" "$commit" "$old"
-cp -p "$here"/tests/ratchet/src/*.rs "$old/tests/ratchet/src/"
-if [ "$commit" = 5368dd1 ]; then
-    sed -i -f "$here/tests/ratchet/0.9.0.sed" "$old/tests/ratchet/src/lib.rs"
-fi
 # The files have the time of their commit, so cargo would take what it has built of another tree.
 find "$old" -name '*.rs' -exec touch {} +
 build "$old" "$scratch/before"

@@ -2,7 +2,7 @@
 //
 // CPU time is that of a node's child processes, from the response to the upload on. For quality, each clip is first
 // converted to a lossless SDR reference at 720p and 30 frames per second at most, and that is uploaded. Its renditions
-// are compared with the older build's x264 options at the same VMAF, interpolated between CRF values.
+// are compared with the plain options `X264` at the same VMAF, interpolated between CRF values.
 import { spawnSync } from "node:child_process";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { basename, resolve } from "node:path";
@@ -23,7 +23,7 @@ rmSync(dir, { recursive: true, force: true });
 const [before, now] = [await startSite(resolve(args.before), `${dir}/before`), await startSite(resolve(args.yin), `${dir}/now`)];
 now.admin("config set media.av1_views_min 1");
 if (args.only !== "bytes") await table(["Playable, s before", "now", "÷", "PeerTube ÷", "Ladder ÷", "PeerTube ÷", "Stored MB before", "now"], costs);
-if (args.only !== "cpu") await table(["VMAF before", "H.264", "AV1", "H.264 bytes ÷", "AV1 bytes ÷", "PeerTube ÷"], quality);
+if (args.only !== "cpu") await table(["VMAF of plain x264", "H.264", "AV1", "H.264 bytes ÷", "AV1 bytes ÷", "PeerTube ÷"], quality);
 
 async function table(names, measure) {
   printHeader("Clip", ...names);
