@@ -20,7 +20,8 @@ Exits with 1 if something could not be imported, and 2 after wrong arguments. Ru
 const AUDIENCES = ["private", "friends", "followers", "unlisted", "public"];
 const CHUNK_BYTES = 8 << 20;
 /** A site may be unavailable for about two minutes, as during a restart. */
-const [ATTEMPTS, PAUSE_MS] = [40, 3_000];
+const ATTEMPTS = 40;
+const PAUSE_MS = 3_000;
 const TUS = { "Tus-Resumable": "1.0.0" };
 /** What is skipped for these reasons is not a video post, so nothing is lost. */
 const HARMLESS = ["photo", "notPost", "noRow", "removed", "duplicate", "noVideos"];
@@ -38,7 +39,8 @@ function readArguments() {
       console.log(USAGE);
       process.exit(0);
     }
-    const [[url, ...folders], { unknown = "private" }] = [positionals, values];
+    const [url, ...folders] = positionals;
+    const { unknown = "private" } = values;
     if (!/^https?:\/\//.test(url) || folders.length === 0) throw new Error("specify the site's URL and a folder");
     if (!token) throw new Error("set YIN_API_TOKEN");
     if (!AUDIENCES.includes(unknown)) throw new Error(`no audience ${unknown}`);
@@ -74,7 +76,8 @@ async function main() {
 /** Follows no symbolic links: one in an unpacked archive could lead to another user's files. */
 async function addFiles(files, folder, prefix) {
   for (const entry of await readdir(folder, { withFileTypes: true })) {
-    const [location, path] = [join(folder, entry.name), `${prefix}/${entry.name}`];
+    const location = join(folder, entry.name);
+    const path = `${prefix}/${entry.name}`;
     if (entry.isDirectory()) await addFiles(files, location, path);
     else if (!entry.isFile()) print(`skipped ${path}: not a regular file`);
     else {
@@ -123,7 +126,8 @@ async function publish({ video, file }, fields) {
     request("POST", "uploads", { ...TUS, ...headersOf(video), "Upload-Length": file.size }),
   );
   const upload_id = created.headers.get("Location").split("/").pop();
-  const [path, body] = [`uploads/${upload_id}`, JSON.stringify({ ...fields, upload_id })];
+  const path = `uploads/${upload_id}`;
+  const body = JSON.stringify({ ...fields, upload_id });
   try {
     await retried(async () => {
       let start = Number((await request("HEAD", path, TUS)).headers.get("Upload-Offset"));
@@ -171,7 +175,8 @@ async function request(method, path, given = {}, sent = undefined) {
   };
   const options = { method, headers: { ...given, Authorization: `Bearer ${token}` }, body: sent };
   const response = await fetch(api + path, options).catch(lost);
-  const [{ status, headers }, text] = [response, await response.text().catch(lost)];
+  const { status, headers } = response;
+  const text = await response.text().catch(lost);
   const body = text && headers.get("Content-Type")?.includes("json") ? JSON.parse(text) : {};
   if (response.ok) return { headers, body };
   const isTransient =

@@ -18,7 +18,8 @@
   /** The app loads after this time, even if no video has begun. */
   const TIMEOUT_MS = 3_000;
   /** If a request with a token takes this long, the node may be cut off. The limit is that of lib/server.js. */
-  const [LATE_MS, STALENESS_MAX_MS] = [600, 3_000];
+  const LATE_MS = 600;
+  const STALENESS_MAX_MS = 3_000;
 
   const kept = (name) => {
     try {

@@ -68,7 +68,8 @@ class Release:
     """The chart as it is installed, and the pods of its voters."""
 
     def __init__(self, helm, machine):
-        self.helm, self.machine = helm, machine
+        self.helm = helm
+        self.machine = machine
         self.addresses = (f"{NETWORK}.{host}" for host in range(10, 250))
         self.pods = {}
 
@@ -125,7 +126,8 @@ class Client:
         response = subprocess.check_output(["curl", "--silent", "--noproxy", "*", *form, f"{url}/douyin/publish/action/"])
         require(json.loads(response)["status_code"] == 0, f"the upload was refused: {response}")
         self.video = call(url, "feed", token=self.token)["video_list"][0]["id"]
-        self.acknowledged, self.failures = [], []
+        self.acknowledged = []
+        self.failures = []
         threading.Thread(target=self.run, daemon=True).start()
 
     def any_pod(self):
@@ -219,7 +221,8 @@ def play(release):
     empty_disk_of_leader(release)
     client.require_nothing_lost("the leader's disk was emptied")
 
-    level, writes = release.statuses()[0]["level"], len(client.acknowledged)
+    level = release.statuses()[0]["level"]
+    writes = len(client.acknowledged)
     client.failures.clear()
     release.apply("new")
     roll_out(release)

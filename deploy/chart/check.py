@@ -152,7 +152,8 @@ def check_sets(objects):
     """What schemas do not see in the sets of pods."""
     scaled = {scaler["spec"]["scaleTargetRef"]["name"] for scaler in of_kind(objects, "HorizontalPodAutoscaler")}
     for found in of_kind(objects, "StatefulSet"):
-        name, spec = found["metadata"]["name"], found["spec"]
+        name = found["metadata"]["name"]
+        spec = found["spec"]
         pod = spec["template"]["spec"]
         labels = spec["template"]["metadata"]["labels"]
         require(selects(spec["selector"]["matchLabels"], labels), f"{name} does not select its own pods")

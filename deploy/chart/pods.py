@@ -38,7 +38,8 @@ class Machine:
     """A bridge, the names of the pods, images, and a folder for each Secret, ConfigMap and volume claim."""
 
     def __init__(self, work, namespace):
-        self.work, self.namespace = work, namespace
+        self.work = work
+        self.namespace = namespace
         self.names = {}
         self.names_lock = threading.Lock()
         self.hosts = work / "hosts"
@@ -49,7 +50,8 @@ class Machine:
     def add_image(self, name, yin):
         """Makes an image like that of deploy/Dockerfile: this machine's files, and `yin` in /usr/local/bin."""
         root = self.image(name)
-        upper, scratch = root.with_name("upper"), root.with_name("scratch")
+        upper = root.with_name("upper")
+        scratch = root.with_name("scratch")
         root.parent.mkdir(parents=True)
         shell(f"mount -t tmpfs tmpfs {root.parent}; mkdir {root} {upper} {scratch}")
         shell(f"mount -t overlay overlay -o lowerdir=/,upperdir={upper},workdir={scratch} {root}")
@@ -94,7 +96,8 @@ class Pod:
     NAME_DELAY_S = 3
 
     def __init__(self, machine, stateful_set, number, address):
-        self.machine, self.address = machine, address
+        self.machine = machine
+        self.address = address
         self.name = f"{stateful_set['metadata']['name']}-{number}"
         self.spec = stateful_set["spec"]["template"]["spec"]
         self.container = self.spec["containers"][0]

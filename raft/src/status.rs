@@ -32,8 +32,10 @@ pub(crate) fn now(core: &Core) -> Status {
     {
         // openraft reports a new leader only after it has synced the vote.
         status.leader = Some(NodeId(vote.leader_id.voted_for));
-        (status.term, status.role) = (vote.leader_id.term, at_rest(status.role));
-        (status.quorum_age_ms, status.replicated) = (None, BTreeMap::new());
+        status.term = vote.leader_id.term;
+        status.role = at_rest(status.role);
+        status.quorum_age_ms = None;
+        status.replicated = BTreeMap::new();
     }
     status.applied_index = core.applied.progress.applied();
     status.committed_index = status.committed_index.max(status.applied_index);

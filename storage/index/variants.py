@@ -24,7 +24,8 @@ def is_in(charset, letter):
     return bool(letter.encode(charset, "ignore"))
 
 
-simplified, steps = dictionary("TSCharacters"), {}
+simplified = dictionary("TSCharacters")
+steps = {}
 for name in ["JPShinjitaiCharacters", "HKVariantsRev", "TWVariantsRev", "TSCharacters"]:
     for old, candidates in dictionary(name).items():
         # Simplified characters stay: 芸 is Japanese for 藝, but a character of its own in Chinese.

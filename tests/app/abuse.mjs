@@ -110,7 +110,8 @@ async function unbar(browser, node, admin, out) {
 async function attack(node, admin) {
   await configure({ registration: "invite" });
   const { code } = await admin.call("POST", "invites", { uses: 100, note: "Poster" });
-  const [bots, videos] = [[], []];
+  const bots = [];
+  const videos = [];
   const {
     items: [honest],
   } = await admin.call("GET", "feeds/latest");

@@ -9,7 +9,9 @@ import { lookAt } from "./screens.mjs";
 
 /** It needs escaping in links. */
 const NAME = "fay & zoë";
-const [SECOND, THIRD, FOURTH] = ["battery staple", "another long one", "the last of them"];
+const SECOND = "battery staple";
+const THIRD = "another long one";
+const FOURTH = "the last of them";
 
 export async function accountStory({ browser, home, out, sample, step }) {
   const { items: videos } = await sample.lin.call("GET", "feeds/latest");
@@ -289,17 +291,17 @@ function copied(person) {
 
 /** Returns a BMP file of 10.3 MiB, which exceeds the API's limit: a sun in an orange sky, above a blue sea. */
 function photo() {
-  const [width, height, start] = [2400, 1500, 54];
+  const width = 2400;
+  const height = 1500;
+  const start = 54;
   const file = Buffer.alloc(start + width * height * 3);
   file.write("BM");
   const header = [file.length, 0, start, 40, width, height, 1 + (24 << 16)];
   header.forEach((number, at) => file.writeUInt32LE(number, 2 + 4 * at));
   // Rows run upwards, and colors are blue, green, red.
-  const [sea, sun, sky] = [
-    [130, 70, 30],
-    [200, 240, 255],
-    [70, 150, 250],
-  ];
+  const sea = [130, 70, 30];
+  const sun = [200, 240, 255];
+  const sky = [70, 150, 250];
   for (let y = 0; y < height; y++) {
     for (let x = 0; x < width; x++) {
       const isSun = (x - width / 2) ** 2 + (y - 700) ** 2 < 300 ** 2;

@@ -19,7 +19,8 @@ export async function creatorsStory({ browser, home, out, sample, step }) {
     await guest.video.locator("video").evaluate(
       (video) =>
         new Promise((resolve) => {
-          let [played, last] = [0, video.currentTime];
+          let played = 0;
+          let last = video.currentTime;
           video.addEventListener("timeupdate", () => {
             played += Math.max(0, video.currentTime - last);
             last = video.currentTime;

@@ -20,7 +20,8 @@ export async function importsStory({ browser, home, out, step }) {
   const listed = async (...names) => (await videosOf(client)).map((it) => names.map((name) => it[name]).join(" "));
 
   await step("mei imports an archive with a damaged entry, and only her choice leaves the phone", async () => {
-    const [zip, sent] = [await zipOf(files), recordRequests(mei)];
+    const zip = await zipOf(files);
+    const sent = recordRequests(mei);
     zip[zip.indexOf("reel-1.")] ^= 1;
     writeFileSync(`${out}/export.zip`, zip);
     await chooseFiles(mei, `${out}/export.zip`);

@@ -39,7 +39,8 @@ export async function inboxStory({ browser, home, third, out, sample, step }) {
         log.scrollTop = 0;
       });
       await dora.sees(`Note ${older}`);
-      const [frame, box] = [await log.boundingBox(), await log.getByText(`Note ${shown}`).boundingBox()];
+      const frame = await log.boundingBox();
+      const box = await log.getByText(`Note ${shown}`).boundingBox();
       assert.ok(box.y >= frame.y && box.y < frame.y + frame.height / 2, "what she was reading stays in view");
     }
     await dora.page.screenshot({ path: `${out}/older-messages.png` });

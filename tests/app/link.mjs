@@ -7,10 +7,12 @@ import { connect, createServer } from "node:net";
  * proxy's `port`, the `bytes` that it has sent downstream, and `close`.
  */
 export async function shape(port, roundTripMs, mbitsAt) {
-  const [queues, began] = [new Map(), performance.now()];
+  const queues = new Map();
+  const began = performance.now();
   const later = (action) => setTimeout(action, roundTripMs / 2);
   const server = createServer({ noDelay: true }, (client) => {
-    const [node, queue] = [connect({ port, host: "127.0.0.1", noDelay: true }), []];
+    const node = connect({ port, host: "127.0.0.1", noDelay: true });
+    const queue = [];
     queues.set(client, { queue, node });
     // TCP's handshake takes a round trip.
     setTimeout(() => client.on("data", (data) => later(() => node.write(data))), roundTripMs);
@@ -21,7 +23,8 @@ export async function shape(port, roundTripMs, mbitsAt) {
   });
   let last = began;
   const timer = setInterval(() => {
-    const [now, busy] = [performance.now(), [...queues].filter(([, it]) => it.queue.length > 0)];
+    const now = performance.now();
+    const busy = [...queues].filter(([, it]) => it.queue.length > 0);
     const share = Math.round((mbitsAt((now - began) / 1_000) * 125 * (now - last)) / busy.length);
     last = now;
     for (const [client, { queue, node }] of busy) {

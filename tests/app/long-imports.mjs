@@ -187,8 +187,10 @@ async function startSite(name) {
   await once(probe, "listening");
   const address = `127.0.0.1:${probe.address().port}`;
   probe.close();
-  const [url, flags] = [`http://${address}`, ["--http-listen", address, "--cluster-listen", address]];
-  let [node, printed] = [null, ""];
+  const url = `http://${address}`;
+  const flags = ["--http-listen", address, "--cluster-listen", address];
+  let node = null;
+  let printed = "";
   const start = () => {
     node = spawn(process.env.YIN_APP_PROGRAM, ["up", "--data", `${work}/${name}`, ...flags], {
       env: { PATH: process.env.PATH },

@@ -122,7 +122,8 @@ export async function playbackStory({ browser, home, second, out, sample, step }
       await route.fulfill({ headers: { "Access-Control-Allow-Origin": "*" }, json: { ...video, sources } });
     });
     await element().evaluate((it) => {
-      [globalThis.expire, it.currentTime] = [true, 10];
+      globalThis.expire = true;
+      it.currentTime = 10;
       release(it);
     });
     await reaches((it) => it.currentTime > 10.3);
@@ -186,7 +187,8 @@ export async function playbackStory({ browser, home, second, out, sample, step }
     await arrive(`http://127.0.0.1:${link.port}`, throughLink + HOLD);
     await reaches((it) => it.currentTime > 0.2);
     await element().evaluate((it) => {
-      [globalThis.isOffline, it.currentTime] = [true, 15];
+      globalThis.isOffline = true;
+      it.currentTime = 15;
       release(it);
     });
     await guest.button("Try again").waitFor();

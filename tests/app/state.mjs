@@ -31,11 +31,9 @@ export async function leavingStory({ browser, home, sample, step }) {
   await client.call("PUT", `videos/${liked.id}/like`);
   await client.call("POST", `conversations/${sample.lin.id}/messages`, { text: "hush message" });
   const una = await arrivePaused(browser, `${home.url}/#/me`, PHONE);
-  const [likes, own, chat] = [
-    `#/user/${client.id}/liked/${liked.id}`,
-    `#/video/${video.id}`,
-    `#/messages/${sample.lin.id}`,
-  ];
+  const likes = `#/user/${client.id}/liked/${liked.id}`;
+  const own = `#/video/${video.id}`;
+  const chat = `#/messages/${sample.lin.id}`;
   const ways = {
     "a logout": () => una.open("#/settings").then(() => una.button("Log out").click()),
     "a logout in another tab": async () => {

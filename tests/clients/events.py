@@ -89,7 +89,8 @@ def check(cluster, clients, ann, bob):
     def send(what):
         for _ in range(5):
             # Some parsers take U+2028 for the end of a line.
-            body, key = {"text": f"{what} {len(sent)} 好\u2028."}, {"Idempotency-Key": str(len(sent))}
+            body = {"text": f"{what} {len(sent)} 好\u2028."}
+            key = {"Idempotency-Key": str(len(sent))}
             path = f"/conversations/{bob['user_id']}/messages"
             sent.append(until("a message", lambda: v1(cluster.urls[0], ann, "POST", path, body, key))["text"])
 
@@ -122,7 +123,8 @@ def check(cluster, clients, ann, bob):
 def main():
     arguments = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     arguments.add_argument("--yin", default="yin", help="the binary")
-    yin, port = arguments.parse_args().yin, free_port()
+    yin = arguments.parse_args().yin
+    port = free_port()
     use_tools()
     with contextlib.ExitStack() as running:
         work = running.enter_context(tempfile.TemporaryDirectory())

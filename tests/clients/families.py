@@ -330,14 +330,17 @@ def renumbered(yin, work):
 
 def exec_without_ipv6(command):
     """Runs `command` as on a kernel with `ipv6.disable=1`: a seccomp filter fails socket(AF_INET6)."""
-    load, jump_if_equal, leave = 0x20, 0x15, 0x06
+    load = 0x20
+    jump_if_equal = 0x15
+    leave = 0x06
     steps = [
         (load, 0, 0, 0), (jump_if_equal, 0, 3, SOCKET_CALL[platform.machine()]),
         (load, 0, 0, 16), (jump_if_equal, 0, 1, socket.AF_INET6),
         (leave, 0, 0, 0x50000 | errno.EAFNOSUPPORT), (leave, 0, 0, 0x7FFF0000),
     ]
     code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in steps))
-    set_seccomp, filter_mode = 22, 2
+    set_seccomp = 22
+    filter_mode = 2
     assert ctypes.CDLL(None).prctl(set_seccomp, filter_mode, struct.pack("HP", len(steps), ctypes.addressof(code))) == 0
     os.execvp(command[0], command)
 

@@ -17,7 +17,8 @@ import { until } from "../app/sample.mjs";
 import { startSite } from "../bench/media/site.mjs";
 
 /** At 25 per second, so that the last segment has a single frame. */
-const [FRAMES, SECONDS] = [151, 6.04];
+const FRAMES = 151;
+const SECONDS = 6.04;
 const [yin, chromium, ...chosen] = process.argv.slice(2);
 const dir = mkdtempSync(`${tmpdir()}/yin-hls-`);
 const site = await startSite(resolve(yin), dir);
@@ -65,7 +66,8 @@ async function inBrowser(script, url, start) {
 /** Each returns the number of frames that it has played. */
 const players = {
   "hls.js": (url) => inBrowser("hls.js/dist/hls.min.js", url, async (url) => {
-    const [video, hls] = [document.querySelector("video"), new Hls({ subtitlePreference: { lang: "en" } })];
+    const video = document.querySelector("video");
+    const hls = new Hls({ subtitlePreference: { lang: "en" } });
     hls.loadSource(url);
     hls.attachMedia(video);
     await Promise.all([video.play(), new Promise((done) => (video.onended = done))]);
@@ -73,7 +75,8 @@ const players = {
     return [cue.startTime, cue.text];
   }),
   shaka: (url) => inBrowser("shaka-player/dist/shaka-player.compiled.js", url, async (url) => {
-    const [video, player] = [document.querySelector("video"), new shaka.Player()];
+    const video = document.querySelector("video");
+    const player = new shaka.Player();
     await player.attach(video);
     await player.load(url);
     player.selectTextTrack(player.getTextTracks()[0]);

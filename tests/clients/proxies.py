@@ -186,7 +186,8 @@ def rejects_early(phone):
     """An upload with an old token is refused before the phone has sent the video, since the proxy does not
     collect it first."""
     body, kind = form("yin1.1.old", "refused", b"")
-    size, piece = 100 << 20, bytes(64 << 10)
+    size = 100 << 20
+    piece = bytes(64 << 10)
     connection = phone.connect()
     # This reads the session tickets of TLS. Otherwise they would look like the response below.
     connection.request("GET", "/douyin/feed/")
@@ -265,7 +266,8 @@ def survives(phone, cluster, ann, video):
         # On a busy machine, the others may need a while until they have a leader.
         status = phone.send("GET", "/douyin/feed/")[0]
         assert status in [200, 503], f"a read failed: {status}"
-        text, key = f"{phone.port} {number}", {"Idempotency-Key": str(uuid.uuid4())}
+        text = f"{phone.port} {number}"
+        key = {"Idempotency-Key": str(uuid.uuid4())}
 
         def write(text=text, key=key):
             status, _, body = phone.send("POST", "/douyin/comment/action/", headers=key, token=ann["token"],

@@ -59,7 +59,8 @@ def story(cluster, origin, device_key):
     def leader(nodes):
         return until("a leader", lambda: [node for node in nodes if cluster.status(node)["role"] == "leader"])[0]
 
-    old, began = leader(range(3)), time.monotonic()
+    old = leader(range(3))
+    began = time.monotonic()
     for user, text in [(reader, "hello"), (away, "first"), (away, "你好 " + "😀" * 300)]:
         v1(url, ann, "POST", f"/conversations/{user['user_id']}/messages", {"text": text})
     v1(url, ann, "PUT", f"/users/{reader['user_id']}/follow")

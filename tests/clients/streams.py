@@ -93,7 +93,8 @@ def latencies(sender_port, stream, ann, bob):
     response()
     sender.request("GET", f"/v1/users/{ann['user_id']}/videos", None, headers)
     video = json.loads(response())["items"][0]["id"]
-    likes, messages = [], []
+    likes = []
+    messages = []
     for number in range(SAMPLES):
         began = time.perf_counter()
         sender.request("DELETE" if number % 2 else "PUT", f"/v1/videos/{video}/like", None, headers)
@@ -108,14 +109,17 @@ def latencies(sender_port, stream, ann, bob):
 
 
 def measure(cluster, count):
-    url, node = cluster.urls[0], cluster.processes["node2"]
+    url = cluster.urls[0]
+    node = cluster.processes["node2"]
     ports = [urllib.parse.urlsplit(it).port for it in cluster.urls]
     users = [register(url, f"idle{number}") for number in range(-(-count // PER_USER))]
     tokens = [users[number // PER_USER]["token"] for number in range(count)]
-    ann, bob = register(url, "ann"), register(url, "bob")
+    ann = register(url, "ann")
+    bob = register(url, "bob")
     [stream] = open_http1(ports[2], [bob["token"]])
     room = int(re.search(r'"connections":(\d+)', cluster.log(2))[1]) - 200
-    idle, costs = [], []
+    idle = []
+    costs = []
     for name, part, connect in [("HTTP/1.1", tokens[:room], open_http1), ("HTTP/2", tokens[room:], open_http2)]:
         if part:
             before = memory(node)

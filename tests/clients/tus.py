@@ -32,7 +32,8 @@ MEMORY_MAX = 32_000_000
 
 def make_video(work, size):
     """Returns a video of at least `size` bytes."""
-    noise, path = work / "noise.mp4", work / f"{size}.mp4"
+    noise = work / "noise.mp4"
+    path = work / f"{size}.mp4"
     run(["ffmpeg", "-y", "-f", "lavfi", "-i", "testsrc2=size=320x240:duration=1,noise=alls=99:allf=t", "-c:v", "libx264",
          "-preset", "ultrafast", "-qp", "4", "-pix_fmt", "yuv420p", noise], work)
     run(["ffmpeg", "-y", "-stream_loop", str(size // noise.stat().st_size + 1), "-i", noise, "-c", "copy", path], work)
@@ -68,7 +69,10 @@ class Relays:
     """Stand between the proxy and the nodes. They count the bytes, and kill the node that gets byte `fatal`."""
 
     def __init__(self, cluster, fatal):
-        self.cluster, self.fatal, self.count, self.killed = cluster, fatal, 0, None
+        self.cluster = cluster
+        self.fatal = fatal
+        self.count = 0
+        self.killed = None
         self.listeners = [socket.create_server(("127.0.0.1", free_port())) for _ in cluster.urls]
         self.addresses = [f"127.0.0.1:{it.getsockname()[1]}" for it in self.listeners]
         for node in range(len(cluster.urls)):
@@ -136,10 +140,12 @@ class OnVersity(Cluster):
 
 
 def memory(yin, work):
-    small, large = CLIP.read_bytes(), make_video(work, 200_000_000).read_bytes()
+    small = CLIP.read_bytes()
+    large = make_video(work, 200_000_000).read_bytes()
     for name, kind in {"embedded S3": Cluster, "versitygw": OnVersity}.items():
         with kind(yin, tempfile.mkdtemp(dir=work), 1) as cluster:
-            url, process = cluster.urls[0], pathlib.Path(f"/proc/{cluster.processes['node0'].pid}")
+            url = cluster.urls[0]
+            process = pathlib.Path(f"/proc/{cluster.processes['node0'].pid}")
             read = lambda field: 1024 * int(re.search(rf"{field}:\s+(\d+)", (process / "status").read_text())[1])
             user = User(url)
             # Loads the code with a clip that is too small to leave buffers behind, and resets the peak.
@@ -159,7 +165,8 @@ def expiry(yin, work):
     with Cluster(yin, work, 1, "[api.upload]\nresumable_lifetime_s = 15\n") as cluster:
         pieces = lambda: [it for it in (work / "s3/yin").glob("*/u/**/*") if it.is_file()]
         verify = lambda: json.loads(cluster.admin("verify", 0, "--blobs", "--output", "json"))
-        user, video = User(cluster.urls[0]), make_video(work, 5 << 20).read_bytes()
+        user = User(cluster.urls[0])
+        video = make_video(work, 5 << 20).read_bytes()
         user.upload(cluster.urls[0], video, 2 * len(video))
         count = len(pieces())
         assert count > 1 and verify()["orphaned"] == 0

@@ -131,7 +131,9 @@ def compare(url, folder):
     for library, command in installed.items():
         clients[library] = lambda *upload, command=command: run([*command, *upload], folder)
     login = register(url, f"uploads-{uuid.uuid4().hex[:8]}")
-    failed, digests, expected = 0, set(), (TITLE, duration(CLIP))
+    failed = 0
+    digests = set()
+    expected = (TITLE, duration(CLIP))
     for count, (library, upload) in enumerate(clients.items(), 1):
         response = json.loads(upload(f"{url}/douyin/publish/action/", login["token"], TITLE, str(CLIP)))
         found, title, digest, seconds = stored(url, login, folder) if response["status_code"] == 0 else [None] * 4

@@ -18,7 +18,8 @@ import urllib.request
 from cluster import ROOT, Cluster, free_port
 
 SOURCES = ROOT / "tests/clients/v1"
-CLIP, IMAGE = ROOT / "tests/fixtures/clip1.mp4", ROOT / "docs/images/app-phone.jpg"
+CLIP = ROOT / "tests/fixtures/clip1.mp4"
+IMAGE = ROOT / "docs/images/app-phone.jpg"
 CHECKS = "not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance"
 # Without rate limits, the requests reach their handlers.
 LIMITS = ["register_per_address", "login_per_address", "upload_per_address", "upload_per_user", "write_per_user"]

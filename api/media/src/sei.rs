@@ -114,7 +114,8 @@ fn message(bytes: &[u8], zeros: &mut u8) -> Option<(usize, bool)> {
             0
         };
         if *zeros >= 2 && bytes.get(at) == Some(&3) {
-            (at, *zeros) = (at + 1, 0);
+            at = at + 1;
+            *zeros = 0;
         }
         Some(byte)
     });

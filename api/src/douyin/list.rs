@@ -226,7 +226,8 @@ impl<L: Listing> Rest<L> {
             .map_err(|error| BrokenOff(error.to_string()))?
             .map_err(|error| BrokenOff(error.message))?;
         self.left -= count.min(self.left);
-        (self.after, self.is_empty) = (next, is_empty && count == 0);
+        self.after = next;
+        self.is_empty = is_empty && count == 0;
         let is_end = next.is_none() || self.left == 0;
         if is_end {
             text.raw(wire::LIST_END);

@@ -148,7 +148,8 @@ impl MeasuredClient {
             if !is_by_client && is_recent && is_close(last.round_trip, round_trip) {
                 // Full queues make a way longer, and nothing makes it shorter.
                 round_trip = round_trip.min(last.round_trip);
-                (at, is_news) = (last.at, false);
+                at = last.at;
+                is_news = false;
             }
             self.nodes.swap_remove(place);
         }

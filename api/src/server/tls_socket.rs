@@ -57,7 +57,8 @@ impl AsyncWrite for TlsSocket {
                 return Poll::Ready(Ok(written));
             }
         }
-        (self.held, self.skips_flush) = (0, false);
+        self.held = 0;
+        self.skips_flush = false;
         Pin::new(&mut self.stream).poll_write_vectored(context, buffers)
     }
 

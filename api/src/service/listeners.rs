@@ -100,7 +100,9 @@ impl Listeners {
                 // The missed events may concern anybody.
                 for mailbox in registry.by_user.values().flatten() {
                     mailbox.wake(|it| {
-                        (it.messages, it.notifications, it.lacks_readers) = (true, true, true);
+                        it.messages = true;
+                        it.notifications = true;
+                        it.lacks_readers = true;
                         it.has_ended |= has_ended;
                     });
                 }
@@ -149,7 +151,8 @@ impl Registry {
             }
             // Only the user who acted: the other one must not learn of a block or a mute by an event.
             Event::BarrierChanged { user, .. } => wake(user, None, &|it| {
-                (it.messages, it.notifications) = (true, true);
+                it.messages = true;
+                it.notifications = true;
             }),
             _ => {}
         }

@@ -64,7 +64,9 @@ impl<'a> Paging<'a> {
         };
         if let Some(cursor) = call.query("cursor")? {
             let (after, index, payload) = paging.decode(cursor).ok_or_else(invalid_cursor)?;
-            (paging.after, paging.index, paging.payload) = (Some(after), index, payload);
+            paging.after = Some(after);
+            paging.index = index;
+            paging.payload = payload;
         }
         Ok(paging)
     }

@@ -122,7 +122,8 @@ async fn find<T>(
             .await
             .ok_or(Code::SearchUnavailable)?;
         let count = found.videos.len() + found.users.len() + found.tags.len();
-        (page.next, request.after) = (found.next, found.next);
+        page.next = found.next;
+        request.after = found.next;
         let items = resolve(found)?;
         // Otherwise the index has ended the page, for its cost.
         let has_hidden = items.len() < count;

@@ -375,7 +375,8 @@ pub(super) fn fill<E>(
     let mut missing = unlisted(&page);
     while missing > 0 && page.next.is_some() && page.len() < model::page::SKIPPED_MAX {
         let more = read(page.next, missing)?;
-        (missing, page.next) = (unlisted(&more), more.next);
+        missing = unlisted(&more);
+        page.next = more.next;
         page.items.extend(more);
     }
     Ok(page)

@@ -210,7 +210,10 @@ async fn forbidden_servers_are_not_contacted() {
     let [moved, looping, upload, relay, alias] =
         ["a", "b", "c", "d", "e"].map(|it| site.remote("a.example", it));
     for (from, to) in [(&moved.id, "https://10.0.0.1/"), (&looping.id, "b")] {
-        internet.change(from, |it| (it.status, it.location) = (302, Some(to.into())));
+        internet.change(from, |it| {
+            it.status = 302;
+            it.location = Some(to.into());
+        });
     }
     internet.change(&upload.id, |it| it.content_type = "application/json".into());
     let mut document = relay.document();

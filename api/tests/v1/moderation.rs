@@ -38,7 +38,8 @@ impl Api {
     }
 
     async fn act(&self, kind: &str, mut body: Value) -> TestResponse {
-        (body["kind"], body["reason"]) = (kind.into(), "rule 3".into());
+        body["kind"] = kind.into();
+        body["reason"] = "rule 3".into();
         self.send("POST /moderation/actions", body).await
     }
 

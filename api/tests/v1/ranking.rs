@@ -102,7 +102,8 @@ impl Site for Nodes {
             title: format!("{number}{tag}"),
             ..Publish::default()
         };
-        (publish.video.key, publish.cover.key) = (format!("v{number}"), format!("c{number}"));
+        publish.video.key = format!("v{number}");
+        publish.cover.key = format!("c{number}");
         publish.properties.duration_ms = duration_ms;
         let proposal = Proposal {
             request: RequestId((number as u128).to_be_bytes()),

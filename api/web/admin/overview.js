@@ -54,7 +54,8 @@ function Overview({ me }) {
   useEffect(() => {
     loadSite();
   }, []);
-  const [{ value }, { value: counts }] = [health, stats];
+  const { value } = health;
+  const { value: counts } = stats;
   const tile = (text, name) => html`<li><b>${text}</b>${t(`count.${name}`)}</li>`;
   const failed = [health, stats].find((it) => it.failure);
   const warnings =

@@ -53,7 +53,8 @@ export async function loadCues({ url }) {
 
 /** `Captions`, if the viewer wants them. */
 export function FeedCaptions(props) {
-  const [mode, isOn] = [useStore(showCaptions), useStore(isLoud)];
+  const mode = useStore(showCaptions);
+  const isOn = useStore(isLoud);
   return (mode ? mode === "always" : !isOn) && html`<${Captions} ...${props} />`;
 }
 

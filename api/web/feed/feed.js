@@ -289,7 +289,8 @@ function Steps({ isFirst, isLast, move }) {
 
 function useSystemControls(list, items, box) {
   const { place } = list;
-  const [video, player] = [items[place], playerAt(place)];
+  const video = items[place];
+  const player = playerAt(place);
   // A hidden page has no animation frames, so it neither runs `useEffect` on time nor observes scrolling.
   useLayoutEffect(() => video && showMetadata(video, player.element), [video, video?.title, video?.isRevealed, player]);
   useLayoutEffect(() => {

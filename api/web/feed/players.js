@@ -56,7 +56,10 @@ class Player {
   /** `first` is what boot.js plays. */
   constructor(first = null) {
     const element = first?.element ?? document.createElement("video");
-    [this.element, this.firstId, this.stream, this.#source] = [element, first?.id, first?.stream, first?.source];
+    this.element = element;
+    this.firstId = first?.id;
+    this.stream = first?.stream;
+    this.#source = first?.source;
     Object.assign(element, { loop: true, playsInline: true, muted: true, preload: "auto", autoplay: false });
     element.disableRemotePlayback = true;
     element.addEventListener("playing", () => this.#playing());
@@ -100,7 +103,10 @@ class Player {
     if (video === this.video && !this.firstId && this.state.value !== UNREACHABLE) return;
     const isFirst = video && video.id === this.firstId;
     if (!isFirst) this.#unload();
-    [this.video, this.firstId, this.#failures, this.#resumeAt] = [video, null, 0, isFirst ? null : 0];
+    this.video = video;
+    this.firstId = null;
+    this.#failures = 0;
+    this.#resumeAt = isFirst ? null : 0;
     this.state.value = "loading";
     if (!isFirst) return;
     this.#measure();
@@ -243,13 +249,15 @@ class Player {
 
   /** Handles what no event reports. */
   check() {
-    const [{ stream, element }, now] = [this, performance.now()];
+    const { stream, element } = this;
+    const now = performance.now();
     const isStill = element.currentTime === this.#progress.position && !element.paused && element.playbackRate > 0;
     if (!isStill || !this.isAhead) this.#progress = { position: element.currentTime, at: now };
     if (stream?.failure === "gone") {
       // The buffer plays out, and a paused video stays paused.
       if (this.state.value !== "loading" && !(this.state.value === "playing" && stream.gap.ahead < 0.5)) return;
-      [this.#source, this.#dataAt] = [stream.sources[0], now];
+      this.#source = stream.sources[0];
+      this.#dataAt = now;
       this.#unload();
       this.state.value = GONE;
     } else if (this.#isAdaptive && (stream?.failure || now - this.#progress.at > STUCK_MS)) {
@@ -291,7 +299,8 @@ class Player {
   #measureBandwidth() {
     const { buffered, duration } = this.element;
     if (this.#loadedAt === null || !buffered.length || !this.#source.bytes) return;
-    const [bytes, ms] = [(this.#source.bytes * buffered.end(0)) / duration, performance.now() - this.#loadedAt];
+    const bytes = (this.#source.bytes * buffered.end(0)) / duration;
+    const ms = performance.now() - this.#loadedAt;
     if (bytes >= SAMPLE.bytes || ms >= SAMPLE.ms) scheduler.link.add(bytes, ms / 1_000);
     this.#loadedAt = null;
   }
@@ -349,12 +358,15 @@ export function playerAt(place) {
 /** Plays one video of a list, and later loads the next one. */
 export function watch(videos, place) {
   const player = playerAt(place);
-  const [next, last] = [playerAt(place + 1), playerAt(place + 2)];
+  const next = playerAt(place + 1);
+  const last = playerAt(place + 2);
   beginView(videos[place]);
   // In a hidden page, only the system's controls keep a video playing.
   const isAttended = !document.hidden || current?.element.paused === false;
   current = player;
-  [isShown, isActive, interrupted] = [true, false, !isAttended && autoplay.value ? player : null];
+  isShown = true;
+  isActive = false;
+  interrupted = !isAttended && autoplay.value ? player : null;
   for (const other of [next, last]) other.stop();
   player.load(videos[place]);
   if (!isAttended) player.element.pause();
@@ -373,7 +385,9 @@ export function expect(videos, place) {
 
 export function pauseAll() {
   beginView(null);
-  [isShown, isActive, interrupted] = [false, false, null];
+  isShown = false;
+  isActive = false;
+  interrupted = null;
   for (const player of players) player.stop();
   scheduler.schedule([]);
   document.getElementById("first").replaceChildren();
@@ -413,7 +427,8 @@ for (const player of players) {
   element.addEventListener("play", () => {
     if (element.paused || player.firstId) return;
     if (player !== current || !isShown) return element.pause();
-    [isActive, interrupted] = [true, null];
+    isActive = true;
+    interrupted = null;
     loadNext();
   });
   element.addEventListener("volumechange", () => {

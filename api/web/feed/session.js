@@ -35,7 +35,8 @@ export function acceptControls(player, { previous, next }) {
   });
   for (const [action, handler] of handlers) setHandler(action, handler);
   const stop = follow(player.element, ["durationchange", "playing", "pause", "seeked", "ratechange"], () => {
-    const [{ duration }, { currentTime, playbackRate }] = [player, player.element];
+    const { duration } = player;
+    const { currentTime, playbackRate } = player.element;
     mediaSession.setPositionState?.({
       duration,
       position: Math.min(currentTime, duration),

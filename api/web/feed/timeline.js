@@ -15,7 +15,8 @@ export function Timeline({ player }) {
   useLayoutEffect(() => {
     // The browser says this four times a second. In between, the style sheet moves the line.
     const show = () => {
-      const [{ duration }, { currentTime }] = [player, player.element];
+      const { duration } = player;
+      const { currentTime } = player.element;
       const text = t("positionValue", { time: clock(1_000 * currentTime), duration: clock(1_000 * duration) });
       Object.assign(slider.current, { max: duration, value: currentTime }).setAttribute("aria-valuetext", text);
       line.current.style.setProperty("--part", duration ? currentTime / duration : 0);

@@ -77,7 +77,8 @@ export async function reportViews() {
   timer = null;
   if (isCutOff.value) return queue([]);
   const views = waiting.splice(0);
-  const [own, sentIn] = [account.value, generation];
+  const own = account.value;
+  const sentIn = generation;
   if (views.length === 0) return;
   try {
     await call("POST", "views", { body: { views }, keepalive: true, isOnce: !own });

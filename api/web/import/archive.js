@@ -9,7 +9,8 @@ const OPTIONS = { useWebWorkers: false, checkCrc32: true, filenameValidation: "t
  * @param {File[]} chosen
  */
 export async function list(chosen) {
-  const [files, skipped] = [new Map(), []];
+  const files = new Map();
+  const skipped = [];
   for (const [number, file] of chosen.entries()) {
     const name = file.webkitRelativePath || file.name;
     const { size, lastModified: modified } = file;
@@ -56,7 +57,9 @@ class Extraction {
   #end = 0;
 
   constructor(entry, signal) {
-    [this.#entry, this.#signal, this.size] = [entry, signal, entry.uncompressedSize];
+    this.#entry = entry;
+    this.#signal = signal;
+    this.size = entry.uncompressedSize;
   }
 
   slice(start, end) {
@@ -89,7 +92,9 @@ class Extraction {
     await this.#reader?.cancel();
     let controller;
     const { readable, writable } = new TransformStream({ start: (it) => void (controller = it) });
-    [this.#reader, this.#pieces, this.#end] = [readable.getReader(), [], 0];
+    this.#reader = readable.getReader();
+    this.#pieces = [];
+    this.#end = 0;
     this.#finished = this.#entry.getData(writable, { signal: this.#signal });
     this.#finished.catch((error) => controller.error(error));
   }

@@ -11,7 +11,8 @@ import { t } from "../lib/texts.js";
 import { abandon, persistently, transfer } from "../lib/tus.js";
 import { showNotice } from "../ui/notice.js";
 
-const [SUSPENDED, RATE_LIMITED] = [2020, 4004];
+const SUSPENDED = 2020;
+const RATE_LIMITED = 4004;
 /** How long a node may take to check and store a video, before another one is asked. */
 const CHECK_MS = 120_000;
 /** The stored `{ key, size, id }` of the unfinished upload. */
@@ -58,7 +59,8 @@ export function nextBatch() {
 }
 
 export async function start() {
-  const [signal, batch] = [restart(), nextBatch().fitting];
+  const signal = restart();
+  const batch = nextBatch().fitting;
   for (const item of batch) item.failure = null;
   edit({ step: "sending", batch, failure: null });
   try {
@@ -161,7 +163,8 @@ async function loadUsage() {
 }
 
 async function ownVideos() {
-  const [videos, { id }] = [[], account.value];
+  const videos = [];
+  const { id } = account.value;
   let cursor;
   do {
     const page = await call("GET", `users/${String(id)}/videos`, { query: { cursor, limit: 100 }, isFresh: true });

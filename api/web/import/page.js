@@ -172,7 +172,8 @@ function Sending({ batch, current }) {
 
 function Progress({ batch, at }) {
   const { sent = 0, isWaiting } = useStore(progress);
-  const [value, max] = [bytesOf(batch.slice(0, at)) + sent, bytesOf(batch)];
+  const value = bytesOf(batch.slice(0, at)) + sent;
+  const max = bytesOf(batch);
   return html`
     <section class="card">
       <header>

@@ -2,7 +2,8 @@
 import { keyOfOwn } from "./formats/yin.js";
 import { read } from "./read.js";
 
-const [TITLE_MAX, DESCRIPTION_MAX] = [100, 2_200];
+const TITLE_MAX = 100;
+const DESCRIPTION_MAX = 2_200;
 const CAPTIONS_BYTES_MAX = 1 << 20;
 /** The API rejects earlier dates. */
 const EARLIEST = Date.UTC(1974, 0);
@@ -32,7 +33,8 @@ export async function plan(files, site, own) {
   const result = { items: [], links: [], known: 0, skipped };
   for (const video of videos) {
     if (video.audience === "friends" && !site.features.includes("friends")) video.audience = "private";
-    const [file, existing] = [byPath.get(video.file), byKey.get(video.key)];
+    const file = byPath.get(video.file);
+    const existing = byKey.get(video.key);
     const tracks = Object.entries(video.captions)
       .map(([tag, path]) => [tag, byPath.get(path)])
       .filter(([tag]) => !existing?.captions.some((it) => !it.automatic && canonical(it.language) === canonical(tag)));
@@ -48,7 +50,8 @@ export async function plan(files, site, own) {
 
 /** Returns the `items` that fit, in order, and the names of the quotas that exclude the others. */
 export function withinQuotas(items, quotas, usage) {
-  const [used, exceeded] = [{ ...usage }, new Set()];
+  const used = { ...usage };
+  const exceeded = new Set();
   const fitting = items.filter(({ video, file, id }) => {
     const costs = Object.entries(id ? {} : { stored_bytes: file.size, [dailyQuotaOf(video)]: 1 });
     const over = costs.find(([name, cost]) => used[name] + cost > (quotas[name] ?? Infinity));
@@ -89,7 +92,8 @@ export function fieldsOf(video, choices) {
 
 /** Returns texts that the API accepts. An empty title becomes the date, and a long one continues in the description. */
 export function textsOf(video) {
-  const [line, text] = [cleaned(video.title).replace(/\n+/g, " "), cleaned(video.description)];
+  const line = cleaned(video.title).replace(/\n+/g, " ");
+  const text = cleaned(video.description);
   let title = cut(line, TITLE_MAX);
   // Words and hashtags stay whole.
   if (/\S/.test(line[title.length] ?? "")) title = title.replace(/\s\S{0,30}$/u, "");

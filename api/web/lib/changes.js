@@ -33,7 +33,8 @@ export function onChanges(patterns, listener) {
 export function match(pattern, { kind }) {
   // Most patterns differ at one end.
   if (!["*", kind[0]].includes(pattern[0]) || !["*", kind.at(-1)].includes(pattern.at(-1))) return null;
-  const [wanted, parts] = [pattern.split(/[ /]/), kind.split(/[ /]/)];
+  const wanted = pattern.split(/[ /]/);
+  const parts = kind.split(/[ /]/);
   if (wanted.length !== parts.length || wanted.some((it, at) => it !== "*" && it !== parts[at])) return null;
   return parts.filter((_, at) => at > 0 && wanted[at] === "*");
 }

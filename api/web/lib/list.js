@@ -3,7 +3,9 @@ import { match } from "./changes.js";
 import { Store } from "./store.js";
 
 /** How much of a list is stale. */
-const [NOTHING, HEAD, ALL] = [0, 1, 2];
+const NOTHING = 0;
+const HEAD = 1;
+const ALL = 2;
 const RETRY_MS = 3_000;
 
 /** @template [T=any] */
@@ -202,16 +204,23 @@ export class List {
 
   /** Reads as many items as there are. If only the head is stale, stops at a page that ends with a known item. */
   async #reload() {
-    const [version, wanted, stale, { key }] = [this.#version, this.#wanted, this.#stale, this.#rules];
-    [this.#stale, wanted.reload] = [NOTHING, false];
+    const version = this.#version;
+    const wanted = this.#wanted;
+    const stale = this.#stale;
+    const { key } = this.#rules;
+    this.#stale = NOTHING;
+    wanted.reload = false;
     if (!this.firstPage) wanted.more = false;
-    const [pages, items, entries] = [[], [], new Map()];
+    const pages = [];
+    const items = [];
+    const entries = new Map();
     let joint = -1;
     do {
       const page = await this.#fetchPage(pages.at(-1)?.next_cursor);
       if (wanted !== this.#wanted) return;
       if (version !== this.#version) {
-        [this.#stale, wanted.reload] = [Math.max(this.#stale, stale), true];
+        this.#stale = Math.max(this.#stale, stale);
+        wanted.reload = true;
         return;
       }
       pages.push(page);
@@ -223,7 +232,8 @@ export class List {
     if (joint < 0) this.#continueAfter(pages.at(-1));
     else items.push(...this.items.slice(joint + 1));
     this.entries = joint < 0 ? entries : new Map([...this.entries, ...entries]);
-    [this.firstPage, this.failure] = [pages[0], null];
+    this.firstPage = pages[0];
+    this.failure = null;
     this.#show(this.#withAdditions(items));
   }
 
@@ -242,7 +252,9 @@ export class List {
   }
 
   #continueAfter({ next_cursor = undefined }) {
-    [this.#cursor, this.isComplete, this.failure] = [next_cursor, !next_cursor, null];
+    this.#cursor = next_cursor;
+    this.isComplete = !next_cursor;
+    this.failure = null;
   }
 
   #keep(listed, entries) {
@@ -260,7 +272,8 @@ export class List {
 
   #show(items, place = this.#placeIn(items)) {
     if (place !== this.place || items[place] !== this.items[place]) this.moves += 1;
-    [this.items, this.place] = [items, place];
+    this.items = items;
+    this.place = place;
     this.changes.value += 1;
   }
 

@@ -44,7 +44,8 @@ async function lookForNearest() {
 
 /** Returns the shortest time that a node took to respond; `Infinity` if it did not. */
 async function measure(node) {
-  let [time, id] = [Infinity, null];
+  let time = Infinity;
+  let id = null;
   try {
     const signal = AbortSignal.timeout(TIMEOUT_MS);
     for (let probe = 0; probe < PROBES; probe += 1) {

@@ -62,7 +62,8 @@ function versionOf({ id, appeal }) {
 
 /** Returns a function that calls `load`. Calls during a load cause one more load after it, so bursts are cheap. */
 function coalesced(load) {
-  let [running, queued] = [null, null];
+  let running = null;
+  let queued = null;
   const start = () => {
     queued = null;
     running = load().finally(() => {

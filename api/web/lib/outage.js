@@ -37,7 +37,8 @@ async function check() {
   const state = await probe(node);
   if (state === "current") recover();
   else if (node === currentNode.value && (state === "lagging" || isInDoubt || isCutOff.value)) await leave(node, state);
-  [isChecking, checkedAt] = [false, performance.now()];
+  isChecking = false;
+  checkedAt = performance.now();
   if (isCutOff.value || isInDoubt) timer = setTimeout(check, RECHECK_MS);
 }
 

@@ -10,7 +10,8 @@ const BITS_PER_SECOND = 3_000_000;
 const TYPES = ["video/webm", "video/mp4"];
 const CHUNK_MS = 500;
 /** A recording ends this far below the site's limits, because the encoder's output lags. */
-const [SPARE_MS, SPARE_BYTES] = [400, 1_000_000];
+const SPARE_MS = 400;
+const SPARE_BYTES = 1_000_000;
 /** A shorter recording may have no frame. */
 export const DURATION_MIN_MS = 1_000;
 /** The text for each error of `getUserMedia`. */
@@ -168,7 +169,8 @@ export class Camera extends Store {
 
   /** Fills the canvas with the middle of the picture. */
   #draw() {
-    const [{ width, height }, { videoWidth, videoHeight }] = [this.#canvas, this.#preview];
+    const { width, height } = this.#canvas;
+    const { videoWidth, videoHeight } = this.#preview;
     const scale = Math.max(width / videoWidth, height / videoHeight);
     const [drawnWidth, drawnHeight] = [videoWidth * scale, videoHeight * scale];
     const context = this.#canvas.getContext("2d", { alpha: false });

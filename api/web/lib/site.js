@@ -5,7 +5,8 @@ import { Store, useStore } from "./store.js";
 
 const RELOAD_MS = 10_000;
 /** The relative luminances between which WCAG's contrast of 4.5 holds on the light and dark backgrounds. */
-const [DARK_ENOUGH, LIGHT_ENOUGH] = [0.15, 0.3];
+const DARK_ENOUGH = 0.15;
+const LIGHT_ENOUGH = 0.3;
 
 /** @type {Store<Schemas["Site"]>} `null` until it is loaded. */
 export const site = new Store(null);

@@ -13,7 +13,8 @@ const STABLE_MS = 5_000;
 export async function followStream(position, onEvent, signal) {
   for (let failures = 0; !signal.aborted; ) {
     const node = nodes[(nodes.indexOf(currentNode.value) + failures) % nodes.length];
-    let [openedAt, backoffMs] = [Infinity, 0];
+    let openedAt = Infinity;
+    let backoffMs = 0;
     const deliver = (data, id) => {
       if (openedAt === Infinity && position() && !signal.aborted) onEvent({ kind: "resumed" });
       openedAt = Math.min(openedAt, performance.now());

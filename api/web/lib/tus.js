@@ -47,7 +47,9 @@ export async function transfer(file, id, { signal, report, creation = {} }) {
     if (!id) {
       const headers = { ...TUS, ...creation, "Upload-Length": file.size, "Idempotency-Key": newKey() };
       const created = await sendRequest((tus) => tus("POST", "v1/uploads", headers, null, { onSilence }));
-      [id, offset, isNew] = [created.getResponseHeader("Location").split("/").pop(), 0, true];
+      id = created.getResponseHeader("Location").split("/").pop();
+      offset = 0;
+      isNew = true;
       report({ id });
     }
     try {

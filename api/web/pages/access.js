@@ -17,7 +17,8 @@ export function accessOf({
   comments_enabled = true,
   labels = [],
 }) {
-  const [sensitive, ai_generated] = [labels.includes("sensitive"), labels.includes("ai_generated")];
+  const sensitive = labels.includes("sensitive");
+  const ai_generated = labels.includes("ai_generated");
   return { audience: publish_audience ?? audience, publish_at, comments_enabled, sensitive, ai_generated };
 }
 

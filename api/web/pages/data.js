@@ -29,7 +29,8 @@ export function Usage() {
   const names = newUntil ? [...QUOTAS, "new_account_actions_per_day"] : QUOTAS;
   // The server counts daily actions only if it limits them.
   const row = (name) => {
-    const [used, limit] = [usage.value[name], quotas[name]];
+    const used = usage.value[name];
+    const limit = quotas[name];
     const format = name === "stored_bytes" ? sizeOf : short;
     const label = t(`quota.${name}`);
     return html`

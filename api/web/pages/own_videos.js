@@ -164,7 +164,8 @@ function Change({ videos, isDeletion, onEnd }) {
 
 /** Continues after a video is rejected, but not when the site fails or limits the rate. Returns the unchanged `rest`. */
 async function forEach(videos, send, signal) {
-  const [waiting, failed] = [[...videos], []];
+  const waiting = [...videos];
+  const failed = [];
   let failure = null;
   const work = async () => {
     while (waiting.length > 0 && !signal.aborted) {

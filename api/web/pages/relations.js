@@ -56,7 +56,8 @@ export function confirmRemoveFollower(user) {
     change(user, { follows_you: false });
     showNotice(t("followerRemoved", user));
   };
-  const [title, text] = [t("confirmRemoveFollower", user), t("removeFollowerHint")];
+  const title = t("confirmRemoveFollower", user);
+  const text = t("removeFollowerHint");
   confirmFirst({ title, text, action: t("remove"), run });
 }
 

@@ -74,6 +74,7 @@ function Session({ session: { user_agent = "", created_at, expires_at, current }
 
 export function deviceOf(agent) {
   const find = (patterns) => Object.keys(patterns).find((name) => patterns[name].test(agent));
-  const [browser, system] = [find(BROWSERS), find(SYSTEMS)];
+  const browser = find(BROWSERS);
+  const system = find(SYSTEMS);
   return browser && system ? t("device", { browser, system }) : agent.split(" ")[0] || t("unknownDevice");
 }

@@ -30,7 +30,8 @@ function Content({ id }) {
     return html`<${Empty} icon="chart" title=${t("stats.unavailable")} hint=${t("stats.unavailableHint")} />`;
   }
   if (missing) return html`<${ListEnd} failure=${missing.failure} more=${missing.more} />`;
-  const [video, stats] = [loadedVideo.value, loadedStats.value];
+  const video = loadedVideo.value;
+  const stats = loadedStats.value;
   const tiles = [
     [t("stats.views"), short(viewsOf(stats))],
     [t("stats.average"), stats.average_watched_ms === undefined ? "–" : seconds(stats.average_watched_ms)],

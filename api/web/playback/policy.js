@@ -74,7 +74,8 @@ export function chooseReplacement(
  * late, and much later than the whole group in `lighterBytes`.
  */
 export function shouldAbandon({ missingBytes, lighterBytes, ahead }, { rate, latency }) {
-  const [staying, changing] = [missingBytes / rate, lighterBytes / rate + 2 * latency];
+  const staying = missingBytes / rate;
+  const changing = lighterBytes / rate + 2 * latency;
   return staying > ahead + 0.5 && staying > 1.5 * changing;
 }
 

@@ -33,7 +33,10 @@ export let link = new Link();
 const streams = new Map();
 /** The streams to load: that of the current video, and of the next ones. A video without a stream has `null`. */
 let wanted = [];
-let [errors, retryAt, timer, hasAv1] = [0, 0, null, false];
+let errors = 0;
+let retryAt = 0;
+let timer = null;
+let hasAv1 = false;
 
 // The headers of a video arrive together with its first data. Taking that wait for the latency would inflate the rate.
 for (const { requestStart, responseStart } of /** @type {PerformanceNavigationTiming[]} */ (
@@ -123,7 +126,8 @@ export function schedule(list) {
 
 /** Repeats failed and pending requests at once. */
 export function retry() {
-  [errors, retryAt] = [0, 0];
+  errors = 0;
+  retryAt = 0;
   for (const stream of streams.values()) stream.request?.abort();
   tick();
 }
@@ -221,7 +225,9 @@ function partOf(source, number, fragments = []) {
 
 /** If `part.isOptional`, playback does not depend on it. */
 async function send(stream, part) {
-  const [controller, url, meter] = [new AbortController(), options.resolve(part.source.url), link];
+  const controller = new AbortController();
+  const url = options.resolve(part.source.url);
+  const meter = link;
   const abort = (reason) => controller.abort(reason);
   stream.request = { ...part, dataAt: now(), abort };
   meter.begin(now());
@@ -259,7 +265,8 @@ async function receive(stream, url, signal) {
   else if (response.status === 200) stream.failure = "unsupported";
   else if (response.status !== 206) throw new Error(`status ${response.status}`);
   if (stream.failure) return;
-  const [bytes, reader] = [new Uint8Array(end - first), response.body.getReader()];
+  const bytes = new Uint8Array(end - first);
+  const reader = response.body.getReader();
   for (let chunk; (chunk = (await reader.read()).value); ) {
     signal.throwIfAborted();
     bytes.set(chunk, request.offset - first);

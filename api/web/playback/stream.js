@@ -18,10 +18,12 @@ export const typeOf = ({ codecs }) => `video/mp4; codecs="${codecs}"`;
 export function parseIndex(view, offset) {
   const groups = [];
   for (let at = 32, start = 0; at < view.byteLength; at += 12) {
-    const [bytes, end] = [view.getUint32(at), start + view.getUint32(at + 4) / view.getUint32(16)];
+    const bytes = view.getUint32(at);
+    const end = start + view.getUint32(at + 4) / view.getUint32(16);
     if (view.getUint8(at + 8) & 0x80) groups.push([]);
     groups.at(-1).push({ offset, bytes, start, end });
-    [offset, start] = [offset + bytes, end];
+    offset = offset + bytes;
+    start = end;
   }
   return groups;
 }
@@ -94,7 +96,8 @@ export class Stream {
 
   /** All groups from the current one on, each with the time until its start. Videos loop. */
   get #upcoming() {
-    const [groups, { position, duration }] = [this.#groups, this];
+    const groups = this.#groups;
+    const { position, duration } = this;
     const first = Math.max(
       0,
       groups.findLastIndex(({ start }) => start <= position),
@@ -136,7 +139,8 @@ export class Stream {
 
   /** Takes consecutive `fragments` of a group. If they begin it, they replace its content. */
   addFragments(source, number, fragments, bytes) {
-    const [group, all] = [this.#groups[number], source.groups[number]];
+    const group = this.#groups[number];
+    const all = source.groups[number];
     if (fragments[0] === all[0]) {
       if (this.#open) this.#open.content = null;
       Object.assign(group, { content: { source, count: 0, times: [] }, aheadMax: Infinity });
@@ -193,7 +197,8 @@ export class Stream {
   close() {
     this.request?.abort();
     if (this.objectUrl) URL.revokeObjectURL(this.objectUrl);
-    [this.#media, this.#queue] = [null, []];
+    this.#media = null;
+    this.#queue = [];
   }
 
   /** Prepares the buffer for fragments of `source`. */

@@ -13,7 +13,10 @@ from math import cos, sin, tau
 
 from compose import add_tune
 
-WIDTH, HEIGHT, SECONDS, RATE = 540, 960, 4, 20
+WIDTH = 540
+HEIGHT = 960
+SECONDS = 4
+RATE = 20
 # This clip has 720p, so yin makes smaller renditions of it.
 LARGE = "mountains1"
 # The zenith, the horizon and the foreground.
@@ -98,7 +101,9 @@ def mountains(n, t, between):
 
 
 def space(n, t, between):
-    colour, radius, tilt = ACCENTS[n], between(115, 165), between(-30, 30)
+    colour = ACCENTS[n]
+    radius = between(115, 165)
+    tilt = between(-30, 30)
     yield backdrop("#05061a", mix("#0b0c2e", ACCENTS[n - 2], 0.25), 1) + stars(between, HEIGHT) + glow(270, 440, radius * 2, colour)
     if n in (2, 5):
         yield oval(270, 1180, 560, 480, ACCENTS[n + 1], 0.25) + oval(270, 1190, 545, 470, mix(ACCENTS[n + 1], "#10205a", 0.5))
@@ -122,7 +127,8 @@ def space(n, t, between):
 
 
 def ocean(n, t, between):
-    water, dark = ("#35c4d1", "#27408f", "#62bdf0")[n % 3], mix("#03142e", SKIES[n][2], 0.4)
+    water = ("#35c4d1", "#27408f", "#62bdf0")[n % 3]
+    dark = mix("#03142e", SKIES[n][2], 0.4)
     yield backdrop(mix(water, SKIES[n][1], 0.25), mix(water, dark, 0.85), 0.9)
     for x in range(60, 600, 130):
         yield shape(f"M{x} 0h{between(30, 70)}L{x * 1.4 - 200} 900h-90", "#fff", 0.05)
@@ -132,7 +138,8 @@ def ocean(n, t, between):
         yield line(f"M{x} 920q28 {-step / 2} 0 {-step}" + f"t0 {-step}" * 3, mix(dark, ACCENTS[(n + x) % 7], 0.45), 13)
     yield ridge(between, 920, 50, dark)
     for k in range((5, 2, 1 + n // 3)[n % 3]):
-        colour, sway = ACCENTS[(n + k % 2) % 7], sin(t + 1.7 * k)
+        colour = ACCENTS[(n + k % 2) % 7]
+        sway = sin(t + 1.7 * k)
         if n % 3 == 0:
             body = shape(f"M-30 0l{-34 + 5 * sin(4 * t + k)}-24q10 24 0 48M-20-16q15-30 38-4", colour) + oval(0, 0, 44, 25, colour)
             marks = line("M10-20q7 20 0 40M-16-19q6 19 0 38", "#fff8ec", 7) + oval(29, -5, 4, 4, dark)
@@ -151,7 +158,8 @@ def ocean(n, t, between):
 def cats(n, t, between):
     top, horizon, dark = SKIES[n]
     fur = "#f0994a #e9e4ee #3b3a48 #f5dcb8 #c9743c #a7a9bd #54423c".split()[n]
-    shade, wall = mix(fur, dark, 0.25), mix(dark, ACCENTS[n], 0.3)
+    shade = mix(fur, dark, 0.25)
+    wall = mix(dark, ACCENTS[n], 0.3)
     yield sky(n, between)
     for x in range(0, WIDTH, 60):
         roof = round(between(440, 590))

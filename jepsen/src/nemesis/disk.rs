@@ -237,7 +237,8 @@ impl Fault for Traced {
 
     fn disruptions(&self, mut whole: Disruption) -> Vec<Disruption> {
         if matches!(self.kind, Kind::Slow) {
-            (whole.kind, whole.down) = (FaultKind::Grey, Vec::new());
+            whole.kind = FaultKind::Grey;
+            whole.down = Vec::new();
         }
         vec![whole]
     }

@@ -241,7 +241,8 @@ impl Fault for Transferred {
     }
 
     fn disruptions(&self, mut whole: Disruption) -> Vec<Disruption> {
-        (whole.kind, whole.down) = (FaultKind::Minor, Vec::new());
+        whole.kind = FaultKind::Minor;
+        whole.down = Vec::new();
         vec![whole]
     }
 

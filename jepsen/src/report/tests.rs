@@ -210,7 +210,9 @@ fn nobody_writes_into_the_page() {
     evidence.run.nodes[0] = text();
     evidence.phases[1].name = text();
     for event in &mut evidence.faults {
-        (event.fault, event.detail, event.targets) = (text(), text(), vec![text()]);
+        event.fault = text();
+        event.detail = text();
+        event.targets = vec![text()];
     }
     for sample in evidence.samples.iter_mut().step_by(3) {
         sample.node = text();
@@ -231,7 +233,8 @@ fn nobody_writes_into_the_page() {
     for event in evidence.histories.values_mut().flatten() {
         event.node = text();
         if let checkers::history::Action::Add { key, element } = &mut event.action {
-            (*key, *element) = (text(), text());
+            *key = text();
+            *element = text();
         }
     }
     let probes = [0, 9_000].map(|ms| Probe {

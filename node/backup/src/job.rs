@@ -363,7 +363,10 @@ impl Backups {
             };
             // Other servers reject a site that has lost its key, so a new one is archived at once.
             match federation_key(&job.source.replica).await {
-                Ok(key) if key != archived_key => (archived_key, latest) = (key, None),
+                Ok(key) if key != archived_key => {
+                    archived_key = key;
+                    latest = None;
+                }
                 Ok(_) => {}
                 Err(error) => tracing::debug!(%error, "checking for a new key of federation"),
             }

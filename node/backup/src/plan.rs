@@ -207,7 +207,8 @@ pub async fn follow(
             }
         }
         if segment.end > reach {
-            (reach, unreadable) = (segment.end, None);
+            reach = segment.end;
+            unreadable = None;
             chain.segments.push(segment.clone());
         }
     }

@@ -155,7 +155,8 @@ impl Scrub {
             let cursor = integrity.record.lock().cursor.clone();
             let cursor = self.check_page(cursor, Some(&throttle)).await?;
             let mut record = integrity.record.lock();
-            (is_due, record.cursor) = (cursor.is_some(), cursor);
+            is_due = cursor.is_some();
+            record.cursor = cursor;
             if !is_due {
                 record.completed_ms = manifest::now_ms();
             }

@@ -266,7 +266,8 @@ impl OrderCertificate {
             )
         });
         secrets.complete(open.key, unix_s(SystemTime::now()), lifetime_s);
-        (state.chain, state.failure) = (chain, failure);
+        state.chain = chain;
+        state.failure = failure;
         Ok(())
     }
 
@@ -420,7 +421,8 @@ async fn reason(order: &mut Order) -> Result<anyhow::Error> {
 fn record_failure(secrets: &mut Secrets, error: &anyhow::Error) -> String {
     if let Some(Error::Api(problem)) = error.downcast_ref() {
         if problem.r#type.as_deref() == Some("urn:ietf:params:acme:error:accountDoesNotExist") {
-            (secrets.account, secrets.order) = (None, None);
+            secrets.account = None;
+            secrets.order = None;
         } else if problem.status == Some(404) {
             secrets.order = None;
         }

@@ -168,7 +168,8 @@ impl Secrets {
             at_s: now_s,
             changes: former.map_or(0, |it| it.changes + 1),
         });
-        (self.order, self.failures) = (None, 0);
+        self.order = None;
+        self.failures = 0;
         // This limits the orders that a wrong clock or a wrong suggestion can cause.
         self.paused_until_s = now_s + (lifetime_s / 4).clamp(1, PAUSE_MAX_S / 2);
     }

@@ -143,7 +143,8 @@ pub(crate) async fn list(ReadyNode(admin): ReadyNode) -> Result<Json<SettingsRes
         let default = spec.default.unwrap_or_default();
         let mut shape = shape(spec, default.to_owned(), &stored);
         if let Some(value) = shape.cluster_value.clone() {
-            (shape.value, shape.origin) = (value, SettingOrigin::Cluster);
+            shape.value = value;
+            shape.origin = SettingOrigin::Cluster;
         }
         shape
     });

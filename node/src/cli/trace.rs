@@ -98,7 +98,9 @@ mod tests {
     #[test]
     fn operators_read_trees() {
         let mut failed = example();
-        (failed.root.is_failed, failed.status, failed.code) = (true, 503, 5_003);
+        failed.root.is_failed = true;
+        failed.status = 503;
+        failed.code = 5_003;
         failed.root.children[0].is_failed = true;
         failed.root.children[0].children.truncate(1);
         failed.began_us = 88_000_000;

@@ -149,7 +149,8 @@ mod tests {
     fn without_city_data_the_chart_reports_what_to_do() {
         let mut shape = summarize(&TrafficSummary::default(), 0, 23, &TimeZone::UTC);
         assert!(!text(&shape).contains("city_data"));
-        (shape.total, shape.unknown) = (5, 5);
+        shape.total = 5;
+        shape.unknown = 5;
         assert!(text(&shape).contains("city_data"));
     }
 }

@@ -205,7 +205,8 @@ impl Survivor<'_> {
         ) {
             (Operation::Bootstrap(it), None) => identity = Some(it.identity),
             (Operation::RotateKeys(it), Some(identity)) if it.rotation > completed => {
-                (completed, identity.sealed_ca_key) = (it.rotation, it.sealed_ca_key);
+                completed = it.rotation;
+                identity.sealed_ca_key = it.sealed_ca_key;
             }
             _ => {}
         })?;

@@ -49,7 +49,8 @@ impl GossipReporter {
             let current = self.round_trips();
             age += 1;
             if age >= current.len() {
-                (round_trips, age) = (current, 0);
+                round_trips = current;
+                age = 0;
             }
             self.gossip.report(self.node_report(round_trips.clone()));
             std::future::ready(Ok(()))

@@ -353,7 +353,8 @@ mod tests {
         silent.learners.clear();
         assert_eq!(next(&silent), None);
         let mut cut = standing(&[1, 2, 3], &[4]);
-        (cut.alive, cut.lost) = (ids(&[1, 4]), ids(&[2, 3]));
+        cut.alive = ids(&[1, 4]);
+        cut.lost = ids(&[2, 3]);
         assert_eq!(next(&cut), None);
     }
 
@@ -367,9 +368,11 @@ mod tests {
         // While both seem to be alive, the address proves nothing, nor does it before the new node is heard
         // of.
         assert_eq!(next(&wiped), None);
-        (wiped.alive, wiped.silent) = (ids(&[1, 2, 3]), ids(&[4]));
+        wiped.alive = ids(&[1, 2, 3]);
+        wiped.silent = ids(&[4]);
         assert_eq!(next(&wiped), None);
-        (wiped.alive, wiped.silent) = (ids(&[1, 2, 4]), ids(&[3]));
+        wiped.alive = ids(&[1, 2, 4]);
+        wiped.silent = ids(&[3]);
         wiped.replicated.insert(NodeId(4), 10);
         assert_eq!(next(&wiped), None, "it has not caught up");
         wiped.replicated.insert(NodeId(4), 5_000);
@@ -377,7 +380,8 @@ mod tests {
         // Node 4 never votes, so it cannot replace node 3: two voters are left.
         wiped.voteless = ids(&[4]);
         assert_eq!(voters(next(&wiped)), Some(ids(&[1, 2])));
-        (wiped.voters, wiped.learners) = (ids(&[1, 2]), ids(&[3, 4]));
+        wiped.voters = ids(&[1, 2]);
+        wiped.learners = ids(&[3, 4]);
         assert_eq!(next(&wiped), Some(Step::Remove(NodeId(3))));
     }
 
@@ -391,7 +395,8 @@ mod tests {
         let names = |names: [&str; 4]| (1..).map(NodeId).zip(names.map(str::to_owned)).collect();
         wiped.names = names(["a", "b", "c", "c"]);
         assert_eq!(next(&wiped), None, "both are alive");
-        (wiped.alive, wiped.silent) = (ids(&[1, 2, 4]), ids(&[3]));
+        wiped.alive = ids(&[1, 2, 4]);
+        wiped.silent = ids(&[3]);
         wiped.replicated.insert(NodeId(4), 10);
         assert_eq!(next(&wiped), None, "it has not caught up");
         let mut slow = wiped.clone();
@@ -404,7 +409,8 @@ mod tests {
         wiped.replicated.insert(NodeId(4), 5_000);
         assert_eq!(voters(next(&wiped)), Some(ids(&[1, 2, 4])));
         let mut after = wiped.clone();
-        (after.voters, after.learners) = (ids(&[1, 2, 4]), ids(&[3]));
+        after.voters = ids(&[1, 2, 4]);
+        after.learners = ids(&[3]);
         assert_eq!(next(&after), Some(Step::Remove(NodeId(3))));
 
         // A name proves nothing if several living nodes have it, or if the other one votes or never may.
@@ -412,7 +418,8 @@ mod tests {
         shared.names = names(["a", "c", "c", "c"]);
         assert_eq!(next(&shared), None);
         shared.names = names(["c", "c", "b", "d"]);
-        (shared.alive, shared.silent) = (ids(&[2, 3, 4]), ids(&[1]));
+        shared.alive = ids(&[2, 3, 4]);
+        shared.silent = ids(&[1]);
         assert_eq!(next(&shared), None);
         wiped.voteless = ids(&[4]);
         assert_eq!(next(&wiped), None);

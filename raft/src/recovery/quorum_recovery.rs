@@ -246,7 +246,8 @@ fn batch(
     for_each_unapplied(log, durability, |entry| {
         if let Payload::Normal(batch) = &entry.payload {
             for command in codec::decode_batch(batch)? {
-                (issued, stamp) = (issued.max(command.issued), command.stamp);
+                issued = issued.max(command.issued);
+                stamp = command.stamp;
             }
         }
         Ok(())

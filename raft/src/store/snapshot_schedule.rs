@@ -53,7 +53,8 @@ pub(crate) async fn run(core: Arc<Core>) {
         let is_due = since >= limits.snapshot_entries.saturating_mul(times)
             || (since > 0 && since_bytes >= limits.snapshot_bytes.saturating_mul(times));
         if is_due && let Ok(raft) = core.raft() {
-            (index, bytes) = (status.applied_index, applied_bytes);
+            index = status.applied_index;
+            bytes = applied_bytes;
             if let Err(error) = raft.trigger().snapshot().await {
                 tracing::warn!(%error, "could not build a snapshot");
             }

@@ -135,7 +135,8 @@ impl Stamps {
     pub(crate) fn jumped(&self, term: u64, to: ClockReading) {
         let mut term_clock = self.term_clock.lock();
         if let Some(term_clock) = term_clock.as_mut().filter(|it| it.term == term) {
-            (term_clock.base, term_clock.shown) = (to, to);
+            term_clock.base = to;
+            term_clock.shown = to;
         }
     }
 
@@ -143,7 +144,8 @@ impl Stamps {
     pub(crate) fn settle(&self, term: u64) {
         let mut term_clock = self.term_clock.lock();
         if let Some(term_clock) = term_clock.as_mut().filter(|it| it.term == term) {
-            (term_clock.is_open, term_clock.is_settled) = (true, true);
+            term_clock.is_open = true;
+            term_clock.is_settled = true;
         }
         self.opened.notify_one();
     }

@@ -121,7 +121,8 @@ impl FeedIndex {
     /// Adds a batch, whose id must not be less than that of any earlier one.
     pub fn add(&mut self, batch: Timestamp, groups: &[Group]) {
         self.rescale(self.tuning, batch.max(self.epoch));
-        (self.last, self.trending) = (batch, OnceLock::new());
+        self.last = batch;
+        self.trending = OnceLock::new();
         let mut viewed = Vec::new();
         for group in groups {
             let mut entries = self.users.remove(&group.user).unwrap_or_default();
@@ -152,7 +153,8 @@ impl FeedIndex {
         if expired <= self.expired {
             return;
         }
-        (self.expired, self.trending) = (expired, OnceLock::new());
+        self.expired = expired;
+        self.trending = OnceLock::new();
         let scale = (self.tuning, self.epoch);
         self.users.retain(|_, entries| {
             let count = entries.iter().take_while(|it| it.batch <= expired).count();
@@ -217,7 +219,8 @@ impl FeedIndex {
             if views.len() >= BATCH_MAX || size >= COUNTED_MAX {
                 break;
             }
-            (until, size) = (*batch, size + videos.len());
+            until = *batch;
+            size = size + videos.len();
             for (video, count) in videos {
                 *views.entry(*video).or_default() += count;
             }
@@ -318,7 +321,9 @@ impl FeedIndex {
             return;
         }
         let fading = growth(self.epoch, epoch, tuning.link_half_life_s()).min(UNIT) as f32;
-        (self.tuning, self.epoch, self.trending) = (tuning, epoch, OnceLock::new());
+        self.tuning = tuning;
+        self.epoch = epoch;
+        self.trending = OnceLock::new();
         let videos = &mut self.catalog.videos;
         let mut is_used = vec![false; videos.len()];
         videos.iter_mut().for_each(|it| it.trend = [0; 3]);
@@ -336,7 +341,8 @@ impl FeedIndex {
                 is_used[*other as usize]
             });
             if !is_used[slot as usize] {
-                (video.is_used, video.links) = (false, Vec::new());
+                video.is_used = false;
+                video.links = Vec::new();
                 self.catalog.free_if_unused(slot);
             }
         }

@@ -257,7 +257,8 @@ impl SetEmail {
             if recovery.email.is_some() {
                 Alert::EmailChanged.send(tx, user)?;
             }
-            (recovery.email, recovery.pending_email) = (None, None);
+            recovery.email = None;
+            recovery.pending_email = None;
             recovery.resets.clear();
         }
         store(tx, user, &recovery)?;
@@ -392,7 +393,8 @@ fn set_password(
     recovery.cancel_pending(tx, user)?;
     store(tx, user, &recovery)?;
     let mut methods = methods::of(&tx.db, user)?;
-    (methods.is_passwordless, methods.pending_totp) = (false, None);
+    methods.is_passwordless = false;
+    methods.pending_totp = None;
     methods::store(tx, user, &methods)
 }
 

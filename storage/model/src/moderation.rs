@@ -326,7 +326,8 @@ pub(crate) fn forget_report(
     tx.db.delete(key);
     let key = key::ReportById { report };
     let mut report = named(&tx.db, &key)?;
-    (report.reporter, report.text) = (None, String::new());
+    report.reporter = None;
+    report.text = String::new();
     tx.db.put(&key, &report);
     Ok(())
 }

@@ -126,7 +126,10 @@ impl Comparison {
         }
         match keys.last().filter(|_| keys.len() == limit) {
             Some(last) => self.from = [last.as_slice(), &[0]].concat(),
-            None => (self.rule, self.from) = (self.rule + 1, Vec::new()),
+            None => {
+                self.rule = self.rule + 1;
+                self.from = Vec::new();
+            }
         }
         crate::federation::review::enqueue_site(&mut tx)?;
         Ok(Some(tx.commit(&mut Vec::new()).into_changes()))

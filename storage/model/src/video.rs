@@ -399,7 +399,8 @@ impl Publish {
             && let Some(mut record) = record(&tx.db, video)?
             && let Some(media) = &mut record.media
         {
-            (media.trim, media.is_current) = (trim, media.original.need == Need::Nothing);
+            media.trim = trim;
+            media.is_current = media.original.need == Need::Nothing;
             tx.db.put(&key::VideoById { video }, &record);
             details::insert(tx, (video, &record), changes, captions)?;
             ladder::queue_missing(tx, video, &record)?;

@@ -44,7 +44,8 @@ const healthy = peers.filter(({ hangs }) => !hangs);
 const video = `videos/${(await mei.publish("Lanterns", CLIP)).id}`;
 await receive(healthy, "Lanterns");
 
-const [before, began] = [await status(), Date.now()];
+const before = await status();
+const began = Date.now();
 for (const title of ["First", "Second", "Third", "Fourth", "Fifth"]) {
   await mei.call("PATCH", video, { title });
   await receive(healthy, title);
@@ -102,7 +103,8 @@ async function follow(address, hangs) {
   const body = JSON.stringify({ id: `${id}/follow`, type: "Follow", actor: id, object: actor.id });
   const digest = `SHA-256=${createHash("sha256").update(body).digest("base64")}`;
   const headers = { ...TYPE, date: new Date().toUTCString(), digest };
-  const [{ host, pathname }, names] = [new URL(actor.inbox), "(request-target) host date digest"];
+  const { host, pathname } = new URL(actor.inbox);
+  const names = "(request-target) host date digest";
   const signature = sign("sha256", signingString(pathname, { ...headers, host }, names), keys.privateKey);
   headers.signature = `keyId="${publicKey.id}",headers="${names}",signature="${signature.toString("base64")}"`;
   assert.equal((await fetch(actor.inbox, { method: "POST", headers, body })).status, 202);

@@ -103,7 +103,8 @@ async function addAccount(federation) {
 
 /** Returns the ids of accepted follows, and the posts by id. Fedify passes on only what has a valid signature. */
 function addInbox(federation) {
-  const [accepted, notes] = [new Set(), new Map()];
+  const accepted = new Set();
+  const notes = new Map();
   const store = async (context, activity) => keep(context, await activity.getObject(context));
   const keep = async (context, note) => {
     if (!(note instanceof Note)) return;

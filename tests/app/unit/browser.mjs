@@ -195,7 +195,8 @@ const globals = {
   location: { hash: "" },
   history: {
     replaceState(state, _, hash = location.hash) {
-      [this.state, location.hash] = [state, hash];
+      this.state = state;
+      location.hash = hash;
     },
     pushState(...entry) {
       this.replaceState(...entry);

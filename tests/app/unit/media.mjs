@@ -26,12 +26,14 @@ class SourceBuffer extends EventTarget {
   appendBuffer(bytes) {
     if (this.heights.filter(Boolean).length >= this.capacity) throw new DOMException("full", "QuotaExceededError");
     for (let at = 0; at < bytes.length - INIT_BYTES; at += SIZES[10 * bytes[at]]) {
-      const [height, number] = [10 * bytes[at], bytes[at + 1]];
+      const height = 10 * bytes[at];
+      const number = bytes[at + 1];
       const isKey = number % GROUP_FRAGMENTS === 0;
       // Frames depend on their key frame, and are dropped after a discontinuity.
       if (isKey) this.heights.fill(0, number, number + GROUP_FRAGMENTS);
       else if (this.last !== number - 1 || this.heights[this.last] !== height) continue;
-      [this.heights[number], this.last] = [height, number];
+      this.heights[number] = height;
+      this.last = number;
     }
     this.#update();
   }

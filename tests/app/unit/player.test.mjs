@@ -6,7 +6,8 @@ import { elapse, load } from "./browser.mjs";
 import { Video, serveVideo } from "./media.mjs";
 
 const app = await load("feed/players", "feed/session", "feed/captions", "feed/speed");
-const [SLOW, FAST] = [75_000, 2_500_000];
+const SLOW = 75_000;
+const FAST = 2_500_000;
 const player = app.playerAt(0);
 const { element } = player;
 
@@ -115,7 +116,8 @@ test("the best quality applies to a video that is already loaded", async () => {
   await elapse(12_300);
   app.pauseAll();
   const position = element.currentTime;
-  [link.rate, app.quality.value] = [FAST, "best"];
+  link.rate = FAST;
+  app.quality.value = "best";
   app.watch([video], 0);
   assert.equal(element.currentTime, position);
   assert.deepEqual(await heights(9), [720]);
@@ -216,7 +218,8 @@ test("the lock screen names the video while it is shown, without a sensitive cov
 test("every short cue appears, at any speed", async () => {
   const cues = Array.from({ length: 25 }, (_, at) => ({ start: 0.16 * at, end: 0.16 * at + 0.08, text: `${at}` }));
   for (const playbackRate of [1, 2]) {
-    const [video, shown] = [Object.assign(new Video(), { playbackRate }), new Set()];
+    const video = Object.assign(new Video(), { playbackRate });
+    const shown = new Set();
     const stop = app.followCues(cues, video, (text) => text && shown.add(text));
     video.play();
     await elapse(4_000);

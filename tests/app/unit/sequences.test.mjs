@@ -50,7 +50,8 @@ async function run(seed) {
 
   serve(unreliable(site, pick));
   for (let step = 0; step < ACTIONS; step++) {
-    const [list, user] = [pick(Object.values(lists)), app.knownUser(pick(["1", "2"]))];
+    const list = pick(Object.values(lists));
+    const user = app.knownUser(pick(["1", "2"]));
     app.attempt(
       pick([list.more, list.refresh, () => app.block(user, !user.blocked), ...actions({ site, lists, user, pick })]),
     );

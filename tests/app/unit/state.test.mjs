@@ -101,7 +101,8 @@ scene("a burst of events costs two loads, and leaves older pages alone", async (
   for (let count = 0; count < 9; count++) site.addMessage();
   const list = app.messagesWith("1");
   await list.find(null);
-  const [stop, requests] = [list.watch(), serve((it) => delay(100, site.handle(it)))];
+  const stop = list.watch();
+  const requests = serve((it) => delay(100, site.handle(it)));
   site.addMessage();
   for (let count = 0; count < 50; count++) await within(1, list.apply({ kind: "message", user_id: "1" }));
   await elapse(500);
@@ -137,7 +138,8 @@ scene("a pin that moves between two pages is shown once", async (site) => {
 });
 
 scene("a message request follows a change at another device", async () => {
-  const [folder, messages] = [app.REQUESTS.get("requests"), app.messagesWith("1")];
+  const folder = app.REQUESTS.get("requests");
+  const messages = app.messagesWith("1");
   serve(() => reply(200, { items: [{ user: { id: "1" } }], folder: "requests" }));
   const stops = [folder.watch(), messages.watch(), app.onAnyChange(messages.apply)];
   await elapse(0);

@@ -47,7 +47,8 @@ function openBrowser(program, profile) {
   rmSync(profile, { recursive: true, force: true });
   const browser = spawn(program, [...FLAGS.split(" "), `--user-data-dir=${profile}`], { stdio: ["ignore", "ignore", "ignore", "pipe", "pipe"] });
   const events = new EventEmitter();
-  let [ids, rest] = [0, ""];
+  let ids = 0;
+  let rest = "";
   browser.on("exit", () => events.emit("error", new Error("the browser has exited")));
   browser.stdio[4].setEncoding("utf8").on("data", (data) => {
     const texts = (rest + data).split("\0");

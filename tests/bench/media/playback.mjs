@@ -55,7 +55,8 @@ process.exit();
 async function prepare([name, yin]) {
   const site = await startSite(resolve(yin), `${dir}/${name}`, "0.0.0.0");
   for (let number = 0; site.isNew && number < 3; number++) {
-    const [file, kbps] = [`${dir}/${number}.mp4`, 1_600 + 600 * number];
+    const file = `${dir}/${number}.mp4`;
+    const kbps = 1_600 + 600 * number;
     const recipe = `-v error -f lavfi -i testsrc2=180x320:r=30,noise=alls=18:allf=t,scale=720:1280 -f lavfi -i anoisesrc=seed=1
       -t ${16 + 2 * number} -ac 2 -aac_coder fast -preset superfast -b:v ${kbps}k -maxrate ${kbps}k -bufsize ${kbps}k -g 60`;
     if (!existsSync(file)) execFileSync("ffmpeg", [...recipe.split(/\s+/), file]);
@@ -95,10 +96,14 @@ async function visit(site, [, roundTrip, rates, loss], number) {
 
 /** Runs in the page. The viewer gives up on a video after waiting for 8 seconds in all, or 15 for the first. */
 function viewer(watched) {
-  const [waits, samples] = [[], []];
+  const waits = [];
+  const samples = [];
   const now = () => performance.now() / 1_000;
   const watch = async (place, began) => {
-    let [played, stalled, position, movedAt] = [0, 0, 0, null];
+    let played = 0;
+    let stalled = 0;
+    let position = 0;
+    let movedAt = null;
     const isPatient = () => now() - began - played < (place ? 8 : 15);
     while ((played < watched[place] && isPatient()) || (!document.querySelectorAll(".feed article")[place + 1]?.ariaPosInSet && now() - began < 60)) {
       await new Promise((done) => setTimeout(done, movedAt ? 50 : 5));
@@ -108,7 +113,9 @@ function viewer(watched) {
       if (step === 0 || video.paused) continue;
       waits[place] ??= now() - began;
       const late = now() - (movedAt ?? now()) - step;
-      [played, movedAt, stalled] = [played + step, now(), stalled + (late > 0.08 ? late : 0)];
+      played = played + step;
+      movedAt = now();
+      stalled = stalled + (late > 0.08 ? late : 0);
       const ahead = video.buffered.length ? video.buffered.end(video.buffered.length - 1) - position : 0;
       samples.push({ time: now(), place, step, ahead, height: video.videoWidth });
     }
@@ -126,13 +133,15 @@ function viewer(watched) {
 }
 
 function report({ name, videos }, link, visits) {
-  const [samples, swipes] = [visits.flatMap((it) => it.samples), visits.flatMap((it) => it.waits.slice(1))];
+  const samples = visits.flatMap((it) => it.samples);
+  const swipes = visits.flatMap((it) => it.waits.slice(1));
   const integral = (of) => sum(samples.map((it) => it.step * of(it)));
   const rate = ({ place, height }) => {
     const { sources, duration_ms } = videos[place % videos.length];
     return (1_000 * sources.findLast((it) => it.width === height).bytes) / duration_ms;
   };
-  const [played, stalled] = [integral(() => 1), sum(visits.map((it) => it.stalled))];
+  const played = integral(() => 1);
+  const stalled = sum(visits.map((it) => it.stalled));
   printRow(link, name, quantile(visits.map((it) => it.waits[0]), 0.5), quantile(swipes, 0.5), quantile(swipes, 0.9),
     (100 * stalled) / (played + stalled), (stalled + sum(visits.flatMap((it) => it.waits))) / visits.length,
     integral((it) => it.height) / played, sum(visits.map((it) => it.bytes)) / integral(rate));

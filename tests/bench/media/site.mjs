@@ -12,7 +12,9 @@ for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exi
 
 /** Starts the program `yin` with its data in `dir`, listening on `address`. The processes end with this one. */
 export async function startSite(yin, dir, address = "127.0.0.1") {
-  const [port, s3, isNew] = [freePort(), `127.0.0.1:${freePort()}`, !existsSync(`${dir}/node`)];
+  const port = freePort();
+  const s3 = `127.0.0.1:${freePort()}`;
+  const isNew = !existsSync(`${dir}/node`);
   mkdirSync(dir, { recursive: true });
   const run = (program, line) => execFileSync(program, line.split(" "), { cwd: dir, env: ENV, stdio: "pipe" });
   const admin = (line) => run(yin, `${line} --data node`);

@@ -12,7 +12,8 @@ import { poll, printHeader, printRow, startSite } from "./site.mjs";
 
 const options = Object.fromEntries(["yin", "before", "vmaf", "dir", "only"].map((name) => [name, { type: "string" }]));
 const { values: args, positionals } = parseArgs({ options, allowPositionals: true });
-const [dir, clips] = [resolve(args.dir, "transcode"), positionals.map((it) => resolve(it))];
+const dir = resolve(args.dir, "transcode");
+const clips = positionals.map((it) => resolve(it));
 const fit = (side) => `scale='min(${side},iw)':'min(${side},ih)':force_original_aspect_ratio=decrease:force_divisible_by=2,format=yuv420p`;
 const X264 = "-threads 1 -preset veryfast -maxrate 3M -bufsize 6M -force_key_frames expr:gte(t,n_forced*2)";
 /** PeerTube's default profile, which does not tone-map. */
@@ -20,7 +21,8 @@ const PEERTUBE = `${X264} -b_strategy 1 -bf 16`;
 
 if (clips.length === 0) throw new Error("name some recordings of 10 seconds or more: make bench NAME=transcode CLIPS='a.mov b.mp4'");
 rmSync(dir, { recursive: true, force: true });
-const [before, now] = [await startSite(resolve(args.before), `${dir}/before`), await startSite(resolve(args.yin), `${dir}/now`)];
+const before = await startSite(resolve(args.before), `${dir}/before`);
+const now = await startSite(resolve(args.yin), `${dir}/now`);
 now.admin("config set media.av1_views_min 1");
 if (args.only !== "bytes") await table(["Playable, s before", "now", "÷", "PeerTube ÷", "Ladder ÷", "PeerTube ÷", "Stored MB before", "now"], costs);
 if (args.only !== "cpu") await table(["VMAF of plain x264", "H.264", "AV1", "H.264 bytes ÷", "AV1 bytes ÷", "PeerTube ÷"], quality);
@@ -46,7 +48,8 @@ function childSeconds(pid) {
 
 async function upload(site, clip) {
   const { id } = await site.author.publish("Clip", clip);
-  const [began, read] = [childSeconds(site.pid), () => site.author.call("GET", `videos/${id}`)];
+  const began = childSeconds(site.pid);
+  const read = () => site.author.call("GET", `videos/${id}`);
   await poll(async () => (await read()).status !== "processing", 100);
   const playable = childSeconds(site.pid) - began;
   await site.idle();
@@ -58,7 +61,8 @@ async function upload(site, clip) {
 }
 
 async function costs(clip) {
-  const [old, fresh] = [await upload(before, clip), await upload(now, clip)];
+  const old = await upload(before, clip);
+  const fresh = await upload(now, clip);
   const began = childSeconds("self");
   const [first, both] = [1280, 640].map((side) => {
     run("ffmpeg", clip, `-filter_threads 1 -map 0:V:0 -map 0:a:0? -vf ${fit(side)} -fps_mode vfr ${PEERTUBE} -y out.mp4`);
@@ -88,7 +92,8 @@ async function quality(clip) {
     writeFileSync(`${dir}/out.mp4`, Buffer.from(await (await fetch(url)).arrayBuffer()));
     return score();
   };
-  const [h264, av1] = [await download("rendition"), await download("av1")];
+  const h264 = await download("rendition");
+  const av1 = await download("av1");
   const ratio = ({ vmaf, bytes }) => {
     const other = vmaf < usual.vmaf ? low : high;
     return bytes / usual.bytes / (other.bytes / usual.bytes) ** ((vmaf - usual.vmaf) / (other.vmaf - usual.vmaf));

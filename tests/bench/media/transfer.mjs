@@ -16,7 +16,8 @@ const WINDOW_BYTES = 6 << 20;
 export async function measureTransfers(sites) {
   printHeader("Loss %", "Build", "First 25 kB, ms", "Mbit/s", "25 kB after an abort, ms");
   for (const percent of [0, 3]) {
-    const [links, rounds] = [[], []];
+    const links = [];
+    const rounds = [];
     for (const { port } of sites) links.push(await shape(port, { roundTrip: 100, rates: [5], loss: percent / 100 }));
     while (rounds.length < CONNECTIONS) {
       rounds.push(await Promise.all(sites.map(({ videos }, at) => transfer(links[at].url, new URL(videos[0].play_url).pathname))));
@@ -32,7 +33,8 @@ async function transfer(url, path) {
   const session = connect(url, { rejectUnauthorized: false, servername: "localhost", settings: { initialWindowSize: WINDOW_BYTES } });
   session.on("connect", () => session.setLocalWindowSize(WINDOW_BYTES));
   const timeFragment = async () => {
-    const [began, request] = [performance.now(), session.request({ ":path": path, range: "bytes=0-24999" })];
+    const began = performance.now();
+    const request = session.request({ ":path": path, range: "bytes=0-24999" });
     assert.equal((await once(request, "response"))[0][":status"], 206);
     await once(request.resume(), "end");
     return performance.now() - began;

@@ -354,7 +354,8 @@ async fn play(
                     let size = RANGE_BYTES[rng.index(RANGE_BYTES.len())];
                     let start = rng.below(bytes - size);
                     let range = format!("bytes={start}-{}", start + size - 1);
-                    (request, wanted) = (request.header("range", range), size);
+                    request = request.header("range", range);
+                    wanted = size;
                 }
                 ensure!(get(request).await? == wanted, "{path} has the wrong size");
                 received += wanted;

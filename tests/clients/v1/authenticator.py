@@ -13,7 +13,9 @@ FLAG = AuthenticatorData.FLAG
 
 class Authenticator:
     def __init__(self, origin):
-        self.origin, self.id, self.key = origin, os.urandom(32), ec.generate_private_key(ec.SECP256R1())
+        self.origin = origin
+        self.id = os.urandom(32)
+        self.key = ec.generate_private_key(ec.SECP256R1())
 
     def create(self, options):
         options = json.loads(options)
@@ -31,5 +33,6 @@ class Authenticator:
         return self.credential(clientDataJSON=client, authenticatorData=data, signature=signature, userHandle=self.user)
 
     def credential(self, **response):
-        response, name = {name: websafe_encode(value) for name, value in response.items()}, websafe_encode(self.id)
+        response = {name: websafe_encode(value) for name, value in response.items()}
+        name = websafe_encode(self.id)
         return json.dumps({"id": name, "rawId": name, "type": "public-key", "response": response})

@@ -40,12 +40,15 @@ class Mailbox:
 
 class Account:
     def __init__(self):
-        self.name, self.headers = f"user{rng.getrandbits(64)}", {}
+        self.name = f"user{rng.getrandbits(64)}"
+        self.headers = {}
         # Mails per client address are limited, and that limit is not a setting.
-        self.http, source = requests.Session(), (f"127.1.{rng.randrange(256)}.{rng.randrange(1, 255)}", 0)
+        self.http = requests.Session()
+        source = (f"127.1.{rng.randrange(256)}.{rng.randrange(1, 255)}", 0)
         self.http.get_adapter("http://").init_poolmanager(1, 1, source_address=source)
         created = self.call("POST", "/users", json={"name": self.name, "password": PASSWORD})
-        self.id, self.recovery_code = created["user"]["id"], created["recovery_codes"][0]
+        self.id = created["user"]["id"]
+        self.recovery_code = created["recovery_codes"][0]
         self.headers = {"Authorization": f"Bearer {created['token']}"}
 
     def call(self, method, path, **body):
@@ -107,7 +110,9 @@ provider = werkzeug.serving.make_server("127.0.0.1", int(os.environ["OIDC_PORT"]
 threading.Thread(target=provider.serve_forever, daemon=True).start()
 
 Controller(Mailbox(), hostname="127.0.0.1", port=int(os.environ["SMTP_PORT"])).start()
-owner, peer, chief = Account(), Account(), Account()
+owner = Account()
+peer = Account()
+chief = Account()
 video = owner.call("POST", "/videos", data={"title": "a clip"}, files={"file": CLIP})["id"]
 video_to_repost = chief.call("POST", "/videos", data={"title": "a clip"}, files={"file": CLIP})["id"]
 message = peer.call("POST", f"/conversations/{owner.id}/messages", json={"text": "hello"})["id"]
@@ -147,7 +152,8 @@ def requester(account):
 
 @schemathesis.hook
 def before_call(_context, case, _kwargs):
-    path, method = case.operation.path, case.operation.method
+    path = case.operation.path
+    method = case.operation.method
     # These requests can end a session, change a password, delay later logins or hide the owner, so each gets a new account.
     is_risky = re.search("session|security|password|recovery|email|deletion|privacy|block|follow-requests|totp|tokens|passkey|oidc|identity|me/name", path)
     account = Account() if is_risky else owner

@@ -267,7 +267,8 @@ impl<S: Site> World<S> {
         for &video in videos {
             let mut watched_ms = self.rng.between(500, 5_000);
             if self.rng.in_thousand(chance(video)) {
-                (watched_ms, long) = (self.videos[video].0, long + 1);
+                watched_ms = self.videos[video].0;
+                long = long + 1;
             }
             plays.push((video, watched_ms));
         }

@@ -106,13 +106,17 @@ impl Scenario {
             true => (WAN_ROUND_TRIP_MS, 60),
             false => (LAN_ROUND_TRIP_MS, 1),
         };
-        (config.nodes, config.voters, config.older) = (self.voters, self.voters, 0);
+        config.nodes = self.voters;
+        config.voters = self.voters;
+        config.older = 0;
         config.nodes += u64::from(self.effects.iter().any(|(_, role)| *role == Learner));
-        (config.clients, config.think_ms) = (2, (300, 900));
+        config.clients = 2;
+        config.think_ms = (300, 900);
         config.timing = Timing::for_round_trip(round_trip_ms);
         config.limits = Limits::for_round_trip(round_trip_ms);
         if self.effects.contains(&(Effect::Restart, Follower)) {
-            (config.limits.snapshot_entries, config.limits.keep_entries) = (10, 0);
+            config.limits.snapshot_entries = 10;
+            config.limits.keep_entries = 0;
         }
         config.write_timeout_ms = Options::default().write_timeout_ms;
         config.read_timeout_ms = Options::default().read_timeout_ms;
@@ -121,7 +125,8 @@ impl Scenario {
             jitter_ms: 2,
             ..Link::default()
         };
-        (config.disk_profile.sync_ms, config.disk_profile.stalls) = ((1, 4), 0);
+        config.disk_profile.sync_ms = (1, 4);
+        config.disk_profile.stalls = 0;
     }
 }
 

@@ -41,10 +41,15 @@ pub const SCRIPTS: &[Script] = &[
 
 /// Sets what the scripts depend on: three voters, busy clients, a short log, and syncs that take time.
 pub(crate) fn configure(config: &mut RunConfig) {
-    (config.nodes, config.voters, config.older) = (3, 3, 0);
-    (config.clients, config.think_ms) = (5, (0, 20));
-    (config.fault_every_ms, config.fault_lasts_ms) = ((2_000, 2_000), (1_000, 1_000));
-    (config.limits.snapshot_entries, config.limits.keep_entries) = (20, 0);
+    config.nodes = 3;
+    config.voters = 3;
+    config.older = 0;
+    config.clients = 5;
+    config.think_ms = (0, 20);
+    config.fault_every_ms = (2_000, 2_000);
+    config.fault_lasts_ms = (1_000, 1_000);
+    config.limits.snapshot_entries = 20;
+    config.limits.keep_entries = 0;
     config.disk_profile.sync_ms = (2, 6);
     config.is_resized = false;
 }

@@ -181,7 +181,8 @@ fn configure(options: &Options) -> RunConfig {
         _ => RunConfig::of(options.seed),
     };
     if let Some(learners) = options.learners {
-        (run_config.voters, run_config.nodes) = (3, 3 + learners);
+        run_config.voters = 3;
+        run_config.nodes = 3 + learners;
     }
     if options.script.is_some() {
         script::configure(&mut run_config);

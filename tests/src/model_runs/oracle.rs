@@ -244,7 +244,8 @@ impl Oracle {
                     self.follow_standings(standings);
                     self.follow_identities();
                     self.clock = self.clock.max(now);
-                    (self.stamped, self.request_time) = (command.stamp.0, request_time);
+                    self.stamped = command.stamp.0;
+                    self.request_time = request_time;
                     reply
                 }
                 Err(no) => Reply::Rejected(no),

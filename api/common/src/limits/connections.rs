@@ -374,7 +374,8 @@ impl Usage {
             let progress = self.progress.load(Ordering::Relaxed);
             failed += 1;
             if progress - mark >= PROGRESS_BYTES_MIN {
-                (mark, failed) = (progress, 0);
+                mark = progress;
+                failed = 0;
             }
         }
     }

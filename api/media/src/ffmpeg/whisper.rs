@@ -284,7 +284,8 @@ fn tokens(printed: &[u8]) -> Vec<(Range<u64>, String)> {
         if !str::from_utf8(&pending).is_err_and(|it| it.error_len().is_none()) {
             let text = String::from_utf8_lossy(&pending).replace('\u{fffd}', "");
             tokens.push((first..time.end, text));
-            (pending, start) = (Vec::new(), None);
+            pending = Vec::new();
+            start = None;
         }
     }
     tokens

@@ -99,7 +99,8 @@ impl<'a> RunLengthReader<'a> {
                 let Some((left, value)) = word(self.list, at).zip(word(self.list, at + 1)) else {
                     break;
                 };
-                (self.left, self.value) = (left, value);
+                self.left = left;
+                self.value = value;
                 self.next += 1;
             }
             let passed = samples.min(self.left);

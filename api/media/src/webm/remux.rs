@@ -143,7 +143,8 @@ impl Source {
                 SEGMENT => segment_end = Some(elements.open_end(size)?),
                 CLUSTER => opens_cluster = true,
                 CLUSTER_TIME => {
-                    (cluster_time, opens_cluster) = (number(&elements.body(size)?), true);
+                    cluster_time = number(&elements.body(size)?);
+                    opens_cluster = true;
                 }
                 SIMPLE_BLOCK => block = elements.block(size)?,
                 BLOCK_GROUP => block = self.group(&mut elements, size, group.insert(Vec::new()))?,

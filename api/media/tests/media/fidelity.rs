@@ -294,7 +294,8 @@ async fn slow_the_sound_is_what_the_author_heard() {
         ));
         case.edit(|bytes| {
             for (at, flag) in boxes(bytes, b"tkhd").into_iter().skip(1).zip(flags) {
-                (bytes[at + 3], bytes[at + 35]) = (flag, group);
+                bytes[at + 3] = flag;
+                bytes[at + 35] = group;
             }
         });
         assert_eq!(case.clip().plays_everywhere, sound != "##..##");
@@ -536,7 +537,8 @@ async fn slow_all_renditions_have_fragments_with_the_same_key_frames() {
                 keys.push(time_ms);
                 last_key = at;
             }
-            (at, time_ms) = (at + size as usize, time_ms + duration_ms);
+            at = at + size as usize;
+            time_ms = time_ms + duration_ms;
         }
         assert_eq!((keys, at), (vec![0, 2_000, 4_000], bytes.len()), "{file}");
         std::fs::write(

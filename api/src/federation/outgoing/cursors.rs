@@ -223,7 +223,8 @@ impl Cursors {
             .all
             .get_mut(id)
             .expect("a busy cursor is never removed");
-        (cursor.is_busy, cursor.ready_at) = (false, now);
+        cursor.is_busy = false;
+        cursor.ready_at = now;
         let (error, pause) = match outcome {
             Outcome::Stale => return,
             Outcome::Failed(error) => (error, None),
@@ -325,7 +326,8 @@ impl Cursors {
             let Some(target) = cursor.targets.front() else {
                 cursor.targets = queue.targets(cursor.number, &id.host, cursor.after.as_ref())?;
                 if cursor.targets.is_empty() {
-                    (cursor.number, cursor.after) = (cursor.number + 1, None);
+                    cursor.number = cursor.number + 1;
+                    cursor.after = None;
                 }
                 continue;
             };
@@ -405,7 +407,8 @@ impl Cursor {
     /// Moves past the target of the last request.
     fn complete(&mut self) {
         self.after = self.targets.pop_front();
-        (self.failures, self.error) = (0, String::new());
+        self.failures = 0;
+        self.error = String::new();
     }
 }
 

@@ -154,7 +154,8 @@ impl Push {
             if number >= self.due {
                 return Ok(Progress::Done);
             }
-            (self.next, progress) = (number + 1, Progress::More);
+            self.next = number + 1;
+            progress = Progress::More;
             let Some(payload) = payload(view, entry)? else {
                 continue;
             };

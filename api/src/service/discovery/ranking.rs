@@ -172,7 +172,8 @@ impl Draft<'_> {
                     .by_ref()
                     .take(count)
                     .collect::<Result<Vec<_>, _>>()?;
-                (has_more, left) = (next.len() == count, left - count);
+                has_more = next.len() == count;
+                left = left - count;
                 self.scanned += count;
                 let is_new = |it: &Ranked| {
                     self.viewer

@@ -231,7 +231,8 @@ pub async fn flush(app: &App) -> Result<(), Error> {
     let mut groups: Vec<Group> = {
         let buffer = &mut *views.buffer.lock();
         if !buffer.is_unconfirmed {
-            (buffer.sent, buffer.size) = (std::mem::take(&mut buffer.waiting), 0);
+            buffer.sent = std::mem::take(&mut buffer.waiting);
+            buffer.size = 0;
         }
         buffer.is_unconfirmed = !buffer.sent.is_empty();
         buffer.sent.values().cloned().collect()

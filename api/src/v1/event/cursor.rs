@@ -195,7 +195,8 @@ impl Cursor {
             // A hidden user causes no events.
             if conversation::is_listed(view, user, peer)? {
                 self.push("message_deleted", |it| {
-                    (it.user_id, it.message_id) = (Some(Id(peer.0)), Some(Id(message.0)));
+                    it.user_id = Some(Id(peer.0));
+                    it.message_id = Some(Id(message.0));
                 });
             }
         }
@@ -203,7 +204,8 @@ impl Cursor {
             if conversation::is_listed(view, user, peer)? {
                 let folder = FOLDERS.name(conversation::folder(view, user, peer)?);
                 self.push("folder", |it| {
-                    (it.user_id, it.folder) = (Some(Id(peer.0)), Some(folder));
+                    it.user_id = Some(Id(peer.0));
+                    it.folder = Some(folder);
                 });
             }
         }
@@ -234,7 +236,9 @@ impl Cursor {
             let folder = Some(FOLDERS.name(conversation::folder(view, user, peer)?));
             let message = Some(Message::of(call, reader, message)?);
             self.push("message", |it| {
-                (it.message, it.user_id, it.folder) = (message, Some(Id(peer.0)), folder);
+                it.message = message;
+                it.user_id = Some(Id(peer.0));
+                it.folder = folder;
             });
         }
         if !self.awaits_messages {

@@ -94,7 +94,8 @@ impl UploadBody {
             .bytes_per_second_min
             .saturating_mul(taken.as_secs());
         let is_quick = self.bytes >= least;
-        (self.minute, self.bytes) = (Instant::now(), 0);
+        self.minute = Instant::now();
+        self.bytes = 0;
         is_quick
     }
 

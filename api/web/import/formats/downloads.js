@@ -7,7 +7,8 @@ const INTERMEDIATE = /\.(f\d+|temp)\.\w+$/;
 
 /** @param {import("../scan.js").Scan} scan */
 export async function readDownloads(scan) {
-  const [captionsOf, used] = [captionFinder(scan), new Set()];
+  const captionsOf = captionFinder(scan);
+  const used = new Set();
   for (const { path: file } of scan.matching(VIDEO)) {
     const stem = withoutExtension(file);
     const formats = { [`${stem}.info.json`]: ytDlp, [`${file}.json`]: galleryDl, [`${stem}_data.json`]: douyin };
@@ -37,7 +38,8 @@ export async function readDownloads(scan) {
 export function readLooseFiles(scan) {
   const captionsOf = captionFinder(scan);
   for (const { path, size } of scan.remaining()) {
-    const [name, captions] = [nameOf(path).normalize(), captionsOf(path)];
+    const name = nameOf(path).normalize();
+    const captions = captionsOf(path);
     if (scan.isExported(path)) scan.skip("noRow", path);
     else if (INTERMEDIATE.test(path)) scan.skip("damaged", path);
     else scan.add({ file: path, key: keyOf("file", `${size} ${name}`), title: withoutExtension(name), captions });

@@ -58,7 +58,8 @@ export async function readLoops(scan) {
 }
 
 function addStatus(scan, root, status) {
-  const [to, cc] = [[status.to].flat(), [status.cc].flat()];
+  const to = [status.to].flat();
+  const cc = [status.cc].flat();
   const hasPublic = (list) => list.some((it) => PUBLIC.includes(it));
   const audience = hasPublic(to) ? "public" : hasPublic(cc) ? "unlisted" : "private";
   // A direct message may be addressed to a user who is called "followers".
@@ -70,7 +71,8 @@ function addStatus(scan, root, status) {
     if (audience === "private" && !was_for_followers) scan.skip("notPost", path, file);
     else if (!mediaType.startsWith("video/")) scan.skip("photo", texts.title || path, file);
     else {
-      const [key, time] = [keyOf("mastodon", status.id, nameOf(path)), timeOf(status.published)];
+      const key = keyOf("mastodon", status.id, nameOf(path));
+      const time = timeOf(status.published);
       const sensitive = Boolean(status.sensitive || status.summary);
       scan.add({ file, key, ...texts, time, audience, was_for_followers, sensitive });
     }

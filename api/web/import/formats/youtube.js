@@ -10,7 +10,8 @@ const IN_ANY_PART = /(takeout[^/]*\/[^/]*youtube|youtube\smusic)[^/]*\/[^/]+\/[^
 const TIMESTAMP = /^\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-][\d:]+)$/;
 const COUNTER = /\((\d+)\)$/;
 /** A name between these lengths may have been cut. */
-const [CUT_BYTES_MIN, CUT_CHARACTERS_MAX] = [40, 52];
+const CUT_BYTES_MIN = 40;
+const CUT_CHARACTERS_MAX = 52;
 const AUDIENCES = {
   public: /^(public|públic[oa]|publique|pubblico|öffentlich|openbaar|viešas)$/i,
   unlisted: /^(unlisted|nicht gelistet|non (répertoriée?|in elenco)|não listado|no listado|oculto|限定公開)$/i,
@@ -19,7 +20,8 @@ const AUDIENCES = {
 
 /** @param {import("../scan.js").Scan} scan */
 export async function readYouTube(scan) {
-  const [rows, roots] = [new Map(), []];
+  const rows = new Map();
+  const roots = [];
   for (const pattern of [TABLE, POSSIBLE_TABLE]) {
     if (roots.length > 0) break;
     for (const file of scan

@@ -113,7 +113,8 @@ async fn block(
     let time = query.time()?;
     let guard = state.begin()?;
     if query.seconds.is_some() {
-        (before, lasted) = (read(), time);
+        before = read();
+        lasted = time;
         tokio::time::sleep(time).await;
     }
     let waits = read();

@@ -173,7 +173,8 @@ impl HeldSessions {
             self.renew(began, until);
         }
         if !request.sessions.is_empty() {
-            (self.used, self.is_distant) = (now, now >= until);
+            self.used = now;
+            self.is_distant = now >= until;
         }
         let grants = request.sessions.iter().zip(grants);
         grants

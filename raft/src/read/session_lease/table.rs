@@ -176,7 +176,8 @@ impl LeaseTable {
     /// Renews the lease of `node` no more, because the node did not confirm a revocation.
     pub(crate) fn end(&mut self, node: u64) {
         if let Some(lease) = self.nodes.get_mut(&node) {
-            (lease.is_ending, lease.is_silent) = (true, true);
+            lease.is_ending = true;
+            lease.is_silent = true;
         }
     }
 

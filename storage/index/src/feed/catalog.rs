@@ -175,8 +175,10 @@ impl Catalog {
         self.set_tags(slot, tags.collect());
         self.now = self.now.max(new.published);
         self.change(slot, |video| {
-            (video.author, video.published) = (new.author, new.published);
-            (video.class, video.is_listed) = (length_class(new.duration_ms), new.is_listed);
+            video.author = new.author;
+            video.published = new.published;
+            video.class = length_class(new.duration_ms);
+            video.is_listed = new.is_listed;
         });
     }
 

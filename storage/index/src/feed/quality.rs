@@ -66,7 +66,8 @@ impl Outcomes {
     /// Forgets a bad start once its skips have expired or lost their weight.
     pub(super) fn forget_removed(&mut self) {
         if self.impressions == self.long {
-            (self.skips, self.began_badly) = (0, false);
+            self.skips = 0;
+            self.began_badly = false;
         }
     }
 

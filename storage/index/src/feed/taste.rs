@@ -82,7 +82,8 @@ impl FeedIndex {
         taste.topics.reserve(3 * videos + viewer.followed.len());
         for user in &viewer.followed {
             let interest = taste.topics.entry(List::author(*user)).or_default();
-            (interest.votes, interest.reason) = (1.0, Some(Reason::Following));
+            interest.votes = 1.0;
+            interest.reason = Some(Reason::Following);
         }
         for &(video, weight) in liked.iter().chain(&dismissed) {
             taste.update(video, weight > 0.0, |it| it.votes += weight);

@@ -59,7 +59,8 @@ impl Query {
         for (language, cue) in cues(view, video, details::get(view, video)?)? {
             let (found, missing) = self.count_terms(&fold(&cue.text));
             if found > most {
-                (best, most) = (Some((language, cue)), found);
+                best = Some((language, cue));
+                most = found;
             }
             if missing == 0 {
                 break;

@@ -207,12 +207,15 @@ pub(super) fn word_grams(folded: &str) -> Vec<Gram> {
     for character in folded.chars() {
         let class = Class::of(character);
         if class != std::mem::replace(&mut previous, class) {
-            (state, length) = (SEED, 0);
+            state = SEED;
+            length = 0;
         }
-        (state, length) = (mix(state, character), length + 1);
+        state = mix(state, character);
+        length = length + 1;
         if class == Class::Dense && length > 1 {
             grams.push(gram(state));
-            (state, length) = (mix(SEED, character), 1);
+            state = mix(SEED, character);
+            length = 1;
         }
         if class != Class::Separator && length <= PREFIX_MAX {
             grams.push(gram(state));

@@ -136,7 +136,8 @@ impl Login {
                 challenge.consume(tx)?;
                 let passkey = methods.passkeys.iter_mut().find(|it| it.id == id);
                 let passkey = passkey.ok_or(Rejection::UserNotFound)?;
-                (passkey.credential, passkey.last_used) = (credential, Some(tx.stamp));
+                passkey.credential = credential;
+                passkey.last_used = Some(tx.stamp);
                 is_complete = true;
             }
         }

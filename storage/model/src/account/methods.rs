@@ -196,7 +196,10 @@ impl MethodChange {
                 pending.ok_or(Rejection::InvalidCode)?;
                 methods.totp = Some(totp);
             }
-            Self::RemoveTotp => (methods.totp, methods.pending_totp) = (None, None),
+            Self::RemoveTotp => {
+                methods.totp = None;
+                methods.pending_totp = None;
+            }
             Self::AddPasskey(passkey, challenge) => {
                 challenge.consume(tx)?;
                 // An authenticator keeps one passkey for each account and domain.

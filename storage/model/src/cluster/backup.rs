@@ -157,7 +157,8 @@ impl ReportBackup {
                     }
                 }
                 BackupEvent::Archived(point) => {
-                    (status.restorable, status.confirmed) = (Some(point), now);
+                    status.restorable = Some(point);
+                    status.confirmed = now;
                 }
                 BackupEvent::Drilled => status.drilled = now,
                 BackupEvent::Outcome { task, failure } => match failure {

@@ -184,7 +184,8 @@ pub(super) fn reconcile(tx: &mut Transaction<'_, impl View>, user: UserId) -> Re
             announce_search(tx, user, &old, &mut new)?;
         }
     } else if old.presence == Presence::Visible {
-        (new.presence, new.profile) = (Presence::Hidden, 0);
+        new.presence = Presence::Hidden;
+        new.profile = 0;
         new.hidden_at = tx.next_sequence();
         if tx.has_v0_12() && old.profile != 0 {
             new.count_withdrawals(tx.now, review::HIDING_COST);

@@ -81,7 +81,8 @@ impl SetFederationKey {
             replaced_at: 0,
         };
         if let Some(old) = stored(&tx.db)? {
-            (site.origin, site.previous) = (old.origin, Some(old.key));
+            site.origin = old.origin;
+            site.previous = Some(old.key);
             site.replaced_at = change::bounds(&tx.db)?.next;
             change::push(tx, Kind::KeyReplaced)?;
         }

@@ -36,7 +36,9 @@ pub(crate) fn action_in_force<V: View>(
         let mut new = action::get(latest, id)?.action;
         let mut prior = Prior::of(latest, Some(id))?;
         // The restored state may lack what the action refers to.
-        (new.case, new.appeal, prior.action) = (None, None, None);
+        new.case = None;
+        new.appeal = None;
+        prior.action = None;
         if let Some(user) = new.by
             && !tx.db.has(&key::UserById { user })?
         {

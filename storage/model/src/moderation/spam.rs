@@ -238,7 +238,10 @@ fn last_before(view: &impl View, mut end: u64) -> Result<Option<UserId>, Fault> 
             .map(|(key, _)| key.user)
             .filter(|it| it.0 >> SLOT_BITS < end)
         {
-            Some(user) => (low, found) = (user.0 >> SLOT_BITS, Some(user)),
+            Some(user) => {
+                low = user.0 >> SLOT_BITS;
+                found = Some(user);
+            }
             None => end = probe,
         }
         probe = low.midpoint(end);

@@ -301,7 +301,9 @@ impl<V: View> Scan<'_, V> {
                 0,
             )
         });
-        (gap.scope, gap.end, *length) = (gap.scope.max(scope), successor(key), *length + 1);
+        gap.scope = gap.scope.max(scope);
+        gap.end = successor(key);
+        *length = *length + 1;
         gap.dependencies.append(&mut read);
         Ok(true)
     }

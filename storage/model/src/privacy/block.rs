@@ -91,8 +91,11 @@ pub fn list(
         for it in &mut profiles {
             if !it.viewpoint(Some(user)).sees_user(&it.standing) {
                 (it.display_name, it.bio, it.avatar, it.standing) = Default::default();
-                (it.follow_count, it.follower_count, it.work_count) = (0, 0, 0);
-                (it.total_favorited, it.favorite_count) = (0, 0);
+                it.follow_count = 0;
+                it.follower_count = 0;
+                it.work_count = 0;
+                it.total_favorited = 0;
+                it.favorite_count = 0;
             }
         }
         Ok(profiles)

@@ -72,7 +72,8 @@ pub(super) fn login_methods<V: View>(
         && let Some(former) = methods::linked_user(&tx.db, identity)?.filter(|it| *it != key.user)
     {
         let mut unlinked = methods::of(&tx.db, former)?;
-        (unlinked.identity, unlinked.is_passwordless) = (None, false);
+        unlinked.identity = None;
+        unlinked.is_passwordless = false;
         methods::store(tx, former, &unlinked)?;
     }
     methods::store(tx, key.user, &new)

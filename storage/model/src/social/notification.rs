@@ -443,7 +443,8 @@ impl ReadNotifications {
             tx.emit(Event::NotificationsChanged { user });
         }
         for mut group in groups {
-            (group.others, group.counted_likes) = (query::others(&tx.db, &group)?, None);
+            group.others = query::others(&tx.db, &group)?;
+            group.counted_likes = None;
             tx.db.delete(&group.topic.key(user));
             let id = Newest(group.id);
             tx.db.put(&key::ReadNotification { user, id }, &group);

@@ -179,7 +179,8 @@ impl Transcoded {
             need,
             ..self.properties
         };
-        (media.status, media.is_current) = (Status::Ready, true);
+        media.status = Status::Ready;
+        media.is_current = true;
         if self.needs_smaller {
             job::enqueue(tx, Task::Downscale.of(record.author, video), None);
         }
@@ -213,7 +214,8 @@ impl QueueJobs {
             .as_mut()
             .filter(|it| matches!(it.status, Status::Failed(_)))
         {
-            (media.status, tasks) = (Status::Processing, vec![Task::Transcode]);
+            media.status = Status::Processing;
+            tasks = vec![Task::Transcode];
             tx.db.put(&key::VideoById { video }, &record);
             tx.emit(Event::VideoEdited { video });
         }

@@ -240,7 +240,8 @@ impl RecordViews {
         let created = tx.stamp;
         let groups = self.groups;
         let id = tx.request_time.max(Timestamp(progress.last.0 + 1));
-        (progress.last, progress.stored) = (id, progress.stored + size(&groups));
+        progress.last = id;
+        progress.stored = progress.stored + size(&groups);
         tx.db
             .put(&key::ViewBatch { id }, &Batch { created, groups });
         if let Some(plays) = &self.plays {

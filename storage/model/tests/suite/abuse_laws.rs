@@ -179,7 +179,8 @@ impl History {
         ];
         let mut edit = EditVideo { labels, ..EditVideo::title(video, Some(text.clone())) };
         let audiences = [Audience::Public, Audience::Unlisted, Audience::Followers, Audience::Friends, Audience::Private];
-        (edit.sharing.audience, edit.sharing.link) = (audiences.get(rng.index(7)).copied(), 7);
+        edit.sharing.audience = audiences.get(rng.index(7)).copied();
+        edit.sharing.link = 7;
         let category = Category::NAMED[rng.index(11)].1;
         let link = is_on.then_some(7);
         let purge = purge::next(&self.world.memory, Part::ALL[rng.index(6)], user).unwrap();

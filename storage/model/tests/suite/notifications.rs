@@ -96,7 +96,9 @@ pub(crate) fn records(out: &mut String) {
     };
     line(out, "Notification", &group);
     let mut summary = Summary::default();
-    (summary.count, summary.trimmed, summary.disabled) = (1, 2, 3);
+    summary.count = 1;
+    summary.trimmed = 2;
+    summary.disabled = 3;
     line(out, "Summary", &summary);
     let message = record::Message {
         id: MessageId(4097),

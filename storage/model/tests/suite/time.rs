@@ -62,7 +62,8 @@ proptest! {
             let request = request_time(&world.memory).unwrap();
             prop_assert!(now >= before && request >= requested);
             prop_assert!(requested == Timestamp(0) || request.0 - requested.0 <= 60_000);
-            (before, requested) = (now, request);
+            before = now;
+            requested = request;
         }
     }
 }

@@ -70,7 +70,9 @@ impl Store {
         let clock = Timestamp(now.0.saturating_sub(length));
         let mut totals = reading.view.read(&Watermarks {})?.unwrap_or_default();
         ensure!(totals.users == 0, "the node has users already");
-        (totals.clock, totals.stamped, totals.request_time) = (clock, clock, clock);
+        totals.clock = clock;
+        totals.stamped = clock;
+        totals.request_time = clock;
         totals.requests_swept = totals.requests_swept.min(clock);
         let changes = Changes::from([(Watermarks {}.encode(), Some(totals.encode()))]);
         state.commit(changes, reading.marker.clone())?;

@@ -218,7 +218,8 @@ impl Creator {
         let operation = if index == self.videos.len() {
             let mut operation = self.context.upload("", &title).await?;
             if let Operation::Publish(publish) = &mut operation {
-                (publish.sharing, publish.properties.need) = (sharing, Need::Nothing);
+                publish.sharing = sharing;
+                publish.properties.need = Need::Nothing;
             }
             self.videos.push((VideoId(0), title, audience));
             operation

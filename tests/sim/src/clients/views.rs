@@ -25,14 +25,13 @@ impl Client {
             ..request.clone()
         };
         if let Some(name) = ["bookmark", "repost"].get(self.rng.index(3)) {
-            (other.method, other.path) = (
-                ["PUT", "DELETE"][self.rng.index(2)],
-                format!("/v1/videos/{id}/{name}"),
-            );
+            other.method = ["PUT", "DELETE"][self.rng.index(2)];
+            other.path = format!("/v1/videos/{id}/{name}");
             other.token.clone_from(&request.token);
         }
         self.send(node, &other).await;
-        (request.method, request.path) = ("GET", format!("/v1/videos/{id}"));
+        request.method = "GET";
+        request.path = format!("/v1/videos/{id}");
         if let CallResult::HttpResponse(response) = self.send(node, &request).await {
             let video: Value = serde_json::from_slice(&response.body).unwrap_or_default();
             let count = video["view_count"].as_u64().unwrap_or(0);

@@ -117,12 +117,11 @@ impl Oracle {
                 let now = self.site.now;
                 let mut action = self.action(Measure::TakeDown, subject, owner, now);
                 self.lift(subject, false);
-                (action.id, action.restricts) = (self.next_moderation_id(now), Some(subject));
+                action.id = self.next_moderation_id(now);
+                action.restricts = Some(subject);
                 self.moderation.actions.push(action);
-                (
-                    self.videos[index].access.state,
-                    self.videos[index].is_barred,
-                ) = (VideoState::TakenDown, !self.has_v0_11());
+                self.videos[index].access.state = VideoState::TakenDown;
+                self.videos[index].is_barred = !self.has_v0_11();
             }
         }
         self.moderation.reports.retain(|it| it.1 != owner);

@@ -121,7 +121,9 @@ impl Oracle {
         }
         let is_operators = own.from_operator.is_some_and(|(code, _)| code == it.code);
         if is_operators {
-            (own.codes, own.email, own.verification_mails) = (Vec::new(), None, Vec::new());
+            own.codes = Vec::new();
+            own.email = None;
+            own.verification_mails = Vec::new();
             own.methods = Methods::default();
             own.from_operator = None;
         }
@@ -225,7 +227,9 @@ impl Oracle {
     fn set_email(&mut self, user: UserId, it: &SetEmail, now: u64) -> Result<(), Rejection> {
         let own = &mut self.verified(user, &it.verified_hash)?.account;
         let Some((address, code)) = it.pending.clone() else {
-            (own.email, own.pending, own.resets) = (None, None, Vec::new());
+            own.email = None;
+            own.pending = None;
+            own.resets = Vec::new();
             return Ok(());
         };
         if own
@@ -245,7 +249,8 @@ impl Oracle {
     fn issue_reset(&mut self, it: &IssueResetCode, now: u64) -> Result<(), Rejection> {
         let own = &mut self.user(it.user)?.account;
         if it.mailed_to.is_none() {
-            (own.resets, own.from_operator) = (Vec::new(), Some((it.code, now + DAY_MS)));
+            own.resets = Vec::new();
+            own.from_operator = Some((it.code, now + DAY_MS));
         } else if it.mailed_to != own.email {
             return Err(Rejection::UserNotFound);
         } else if own.resets.iter().filter(|(_, end)| *end > now).count() == 5 {
@@ -269,6 +274,7 @@ impl User {
             self.account.from_operator = None;
         }
         self.account.methods.is_totp_pending = false;
-        (self.account.pending, self.account.resets) = (None, Vec::new());
+        self.account.pending = None;
+        self.account.resets = Vec::new();
     }
 }

@@ -145,7 +145,8 @@ impl Oracle {
             video.access.state = VideoState::Held;
             let author = video.author;
             let mut action = self.action(M::Hold, subject, author, now);
-            (action.id, action.restricts) = (self.next_moderation_id(now), Some(subject));
+            action.id = self.next_moderation_id(now);
+            action.restricts = Some(subject);
             self.moderation.actions.push(action);
         }
     }

@@ -66,7 +66,8 @@ impl Oracle {
             if old.access.audience != Audience::Private {
                 return Err(Rejection::AlreadyPublished);
             }
-            (schedule, it.sharing.audience) = (self.schedule(old, at, it.sharing), None);
+            schedule = self.schedule(old, at, it.sharing);
+            it.sharing.audience = None;
         }
         self.edit_video(me, &it)?;
         for video in self.videos.iter_mut().filter(|video| video.id == it.video) {

@@ -206,8 +206,8 @@ impl Oracle {
                 self.lift(restricted, false);
                 let it = &mut self.moderation.actions[index];
                 it.is_lifted = false;
-                (it.restricts, it.can_appeal) =
-                    (Some(restricted), !self.moderation.appealed.contains(&it.id));
+                it.restricts = Some(restricted);
+                it.can_appeal = !self.moderation.appealed.contains(&it.id);
                 return None;
             }
             id = earlier.prior.2;
@@ -377,7 +377,10 @@ impl Oracle {
                 about = Some(subject);
                 match (measure, video.access.state) {
                     (_, Deleted) => return Err(Rejection::VideoNotFound),
-                    (M::Label(labels), _) => (video.access.labels, about) = (labels, None),
+                    (M::Label(labels), _) => {
+                        video.access.labels = labels;
+                        about = None;
+                    }
                     (M::TakeDown, _) => video.access.state = TakenDown,
                     (M::Hold, Live | Held) => video.access.state = Held,
                     (M::Restore, TakenDown) => {
@@ -385,7 +388,8 @@ impl Oracle {
                     }
                     (M::Approve, Held) if video.import.is_some() => video.access.state = Live,
                     (M::Approve, Held) => {
-                        (video.access.state, video.published) = (Live, next);
+                        video.access.state = Live;
+                        video.published = next;
                     }
                     _ => return Err(ActionNotApplicable),
                 }
@@ -401,9 +405,15 @@ impl Oracle {
             (M::Unsuspend, ..) if owner.standing.state == UserState::Suspended => {
                 owner.standing.state = UserState::Active;
             }
-            (M::ResetBio, ..) => (owner.account.bio, about) = (String::new(), None),
+            (M::ResetBio, ..) => {
+                owner.account.bio = String::new();
+                about = None;
+            }
             (M::ResetName, ..) => about = None,
-            (M::SetRole(role), ..) => (owner.standing.role, about) = (role, None),
+            (M::SetRole(role), ..) => {
+                owner.standing.role = role;
+                about = None;
+            }
             _ => return Err(ActionNotApplicable),
         }
         let reverses = matches!(measure, M::Restore | M::Approve | M::Unsuspend);
@@ -420,7 +430,8 @@ impl Oracle {
             .iter_mut()
             .filter(|it| it.restricts == Some(subject))
         {
-            (old.restricts, old.can_appeal) = (None, false);
+            old.restricts = None;
+            old.can_appeal = false;
             old.is_lifted = true;
             old.is_appeal_open &= !closes_appeal;
         }

@@ -109,7 +109,8 @@ impl Oracle {
                     .expect("it has joined")
                     .account
                     .methods;
-                (methods.is_passwordless, methods.identity) = (true, Some(identity.clone()));
+                methods.is_passwordless = true;
+                methods.identity = Some(identity.clone());
                 return Ok(reply);
             }
             Operation::LinkIdentity(it) => {
@@ -207,9 +208,13 @@ impl Oracle {
                 return Err(Rejection::InvalidCode);
             }
             MethodChange::ActivateTotp(it) => {
-                (own.is_totp_pending, own.totp_step) = (false, Some(it.step));
+                own.is_totp_pending = false;
+                own.totp_step = Some(it.step);
             }
-            MethodChange::RemoveTotp => (own.is_totp_pending, own.totp_step) = (false, None),
+            MethodChange::RemoveTotp => {
+                own.is_totp_pending = false;
+                own.totp_step = None;
+            }
             MethodChange::AddPasskey(it, _) => own.passkeys.push(it.id),
             MethodChange::RemovePasskey(id) => own.passkeys.retain(|it| it != id),
             MethodChange::Link(identity, _) => own.identity = Some(identity.clone()),

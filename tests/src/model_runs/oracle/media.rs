@@ -372,7 +372,8 @@ impl Oracle {
                     true => media.original.need = Need::Withheld,
                     false => media.original = it.properties,
                 }
-                (media.status, media.is_current) = (Status::Ready, true);
+                media.status = Status::Ready;
+                media.is_current = true;
                 if !old.is_empty() {
                     self.processing.changed.push(job.video);
                 }

@@ -16,7 +16,8 @@ impl Oracle {
         let mut all = self.messages.iter_mut();
         let sent = all.find(|sent| (sent.from, sent.to, sent.id) == (me, it.to, it.message));
         let sent = sent.ok_or(Rejection::MessageNotFound)?;
-        (sent.text, sent.is_unread) = (String::new(), false);
+        sent.text = String::new();
+        sent.is_unread = false;
         Ok(Reply::Done)
     }
 

@@ -229,7 +229,8 @@ impl Oracle {
         if !action.can_appeal {
             return Err(Rejection::CannotAppeal);
         }
-        (action.can_appeal, action.is_appeal_open) = (false, true);
+        action.can_appeal = false;
+        action.is_appeal_open = true;
         self.moderation.appealed.push(id);
         Ok(Reply::Recorded { id })
     }

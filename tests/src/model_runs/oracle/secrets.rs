@@ -20,12 +20,14 @@ impl Oracle {
         let own = &mut self.rotations;
         match &command.operation {
             Operation::RequestRotation(_) => {
-                (own.requested, own.is_pending) = (own.requested + 1, true);
+                own.requested = own.requested + 1;
+                own.is_pending = true;
                 return Some(Ok(Reply::Recorded { id: own.requested }));
             }
             Operation::RotateKeys(it) => {
                 if self.is_bootstrapped && own.is_pending && it.rotation == own.requested {
-                    (own.is_pending, own.is_marking) = (false, true);
+                    own.is_pending = false;
+                    own.is_marking = true;
                 }
             }
             Operation::MarkExposedTotp(_) => {

@@ -134,7 +134,8 @@ impl Oracle {
         } else if let more @ 1.. = length.unwrap_or(end) - upload.length.unwrap_or(offset) {
             self.check_storage(me, more)?;
         }
-        (upload.length, upload.offset) = (length, end);
+        upload.length = length;
+        upload.offset = end;
         self.uploads.insert((me, it.upload), upload);
         Ok(Reply::Done)
     }

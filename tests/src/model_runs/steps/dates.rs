@@ -31,7 +31,8 @@ impl Steps {
                 let key = rng.below(3).to_string();
                 let created = (kind > 0).then_some(created);
                 publish.import = (kind < 3).then_some(Source { key, created });
-                (publish.is_current, publish.publish_at) = (true, (kind > 1).then_some(at));
+                publish.is_current = true;
+                publish.publish_at = (kind > 1).then_some(at);
                 publish.into()
             }
             (5..7, Some(own)) => EditVideo {

@@ -47,7 +47,8 @@ fn track(id: u32, handler: &'static FourCc, timescale: u32) -> TestTrack {
 impl TestTrack {
     fn build(&self) -> Vec<u8> {
         let mut tkhd = [0; 21];
-        (tkhd[0], tkhd[3]) = (3, self.id);
+        tkhd[0] = 3;
+        tkhd[3] = self.id;
         (tkhd[19], tkhd[20]) = (64 << 16, 64 << 16);
         let mut coded = [0; 78];
         (coded[25], coded[27]) = (64, 64);

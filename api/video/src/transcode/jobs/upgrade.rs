@@ -101,7 +101,8 @@ impl Job for UpgradeVideos {
                 .scanned
                 .is_none_or(|(at, then)| at.elapsed() > RESCAN_AFTER || then != needs)
             {
-                (self.cursor, self.scanned) = (Some(VideoId(0)), Some((Instant::now(), needs)));
+                self.cursor = Some(VideoId(0));
+                self.scanned = Some((Instant::now(), needs));
             } else {
                 return Ok(Progress::Done);
             }

@@ -104,7 +104,8 @@ export function Requests({ of: { minutes } }) {
     return { name: clock(minute * MINUTE_MS), requests: 0, failed: 0, ...known.get(minute) };
   });
   const sum = (what) => hour.reduce((sum, minute) => sum + minute[what], 0);
-  const [requests, failed] = [sum("requests"), sum("failed")];
+  const requests = sum("requests");
+  const failed = sum("failed");
   const most = Math.max(...hour.map((minute) => minute.requests));
   const part = failed > 0 ? ` (${((100 * failed) / requests).toFixed(2)} %)` : "";
   const bars = (what) => hour.map((minute) => ({ name: minute.name, value: minute[what] }));

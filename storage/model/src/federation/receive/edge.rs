@@ -169,7 +169,8 @@ impl Edge {
         };
         let is_recent = tx.request_time.0 < old.since.0.saturating_add(PERIOD_MS);
         if is_recent {
-            (receipt.since, receipt.repeats) = (old.since, old.repeats);
+            receipt.since = old.since;
+            receipt.repeats = old.repeats;
         }
         receipt.repeats += 1;
         let is_ignored = match self {

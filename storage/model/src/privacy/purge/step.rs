@@ -276,7 +276,8 @@ impl<V: View> Step<'_, '_, V> {
 
     fn continue_after(&mut self, key: &impl Key) {
         let position = &mut self.pending.position;
-        (position.from, position.messages) = (key.encode(), 0);
+        position.from = key.encode();
+        position.messages = 0;
         position.from.push(0);
     }
 

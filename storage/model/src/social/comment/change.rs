@@ -133,7 +133,8 @@ impl EditComment {
         }
         quota::spend_comment(tx, actor, &text)?;
 
-        (record.text, record.edited) = (text, Some(tx.stamp));
+        record.text = text;
+        record.edited = Some(tx.stamp);
         tx.db.put(&comment_key(video, comment), &record);
         if video::record(&tx.db, video)?.is_some_and(|it| it.author != actor) {
             unpin(tx, video, comment)?;

@@ -54,11 +54,13 @@ impl Account {
                 set("l", Relation::Like(Post::Video(site.video)), !is_on)
             }
             (4, _) => {
-                (self.blocks, self.follows) = (is_on, self.follows && !is_on);
+                self.blocks = is_on;
+                self.follows = self.follows && !is_on;
                 set("b", Relation::Block(site.mei), is_on)
             }
             (5, Some(user)) => {
-                (self.is_blocked, self.follows) = (is_on, self.follows && !is_on);
+                self.is_blocked = is_on;
+                self.follows = self.follows && !is_on;
                 return site.run("mei", SetBlock { user, is_on });
             }
             (6, Some(user)) if is_on != self.is_suspended => {

@@ -304,7 +304,8 @@ fn a_new_key_survives_a_restore_and_does_not_undo_a_reset() {
     let mut update = from(ANN, Activity::UpdateActor);
     assert_eq!(site.receive(update.clone()), Nothing);
     let actor = update.document.as_mut().unwrap();
-    (actor.endpoints.key, actor.display_name) = (vec![2], "Ann".to_owned());
+    actor.endpoints.key = vec![2];
+    actor.display_name = "Ann".to_owned();
     assert_eq!(site.receive(update), Write);
     site.world.restore();
     let profile = site.profile(ANN).unwrap();

@@ -131,7 +131,8 @@ impl History {
         self.note("stop");
         self.site.stop().await;
         for video in &mut self.videos {
-            (video.has_copy, video.is_recent) = (self.has_backups, false);
+            video.has_copy = self.has_backups;
+            video.is_recent = false;
         }
     }
 

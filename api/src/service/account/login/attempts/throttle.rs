@@ -215,7 +215,8 @@ impl Count {
     }
 
     fn touch(&mut self, now: Instant) {
-        (self.wrong, self.under_way) = (self.left(now), self.under_way(now));
+        self.wrong = self.left(now);
+        self.under_way = self.under_way(now);
         self.last = now;
     }
 
