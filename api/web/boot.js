@@ -17,8 +17,9 @@
   globalThis.firstModules = [...modules];
   /** The app loads after this time, even if no video has begun. */
   const TIMEOUT_MS = 3_000;
-  /** If a request with a token takes this long, the node may be cut off. The limit is that of lib/server.js. */
+  /** If a request with a token takes this long, the node may be cut off. */
   const LATE_MS = 600;
+  /** The same limit as in lib/server.js. */
   const STALENESS_MAX_MS = 3_000;
 
   const kept = (name) => {
