@@ -103,12 +103,8 @@ impl Oracle {
                 let Some((identity, _)) = &it.identity else {
                     return Ok(reply);
                 };
-                let methods = &mut self
-                    .users
-                    .last_mut()
-                    .expect("it has joined")
-                    .account
-                    .methods;
+                let user = self.users.last_mut().expect("it has joined");
+                let methods = &mut user.account.methods;
                 methods.is_passwordless = true;
                 methods.identity = Some(identity.clone());
                 return Ok(reply);
