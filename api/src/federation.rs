@@ -19,7 +19,7 @@ pub mod urls;
 
 /// What a node keeps in memory about other servers.
 #[derive(Default)]
-pub(crate) struct Federation {
+pub(crate) struct FederationState {
     fetches: fetch::Fetches,
     limits: inbox::Limits,
     hosts: hosts::Limits,

@@ -13,7 +13,7 @@ use lettre::Address;
 use model::account::rename::{self, ChangeName};
 use model::account::{
     self, ChangePassword, CodeHash, IssueResetCode, Recovery, ResetPassword, SecureAccount,
-    SetEmail, SetRecoveryCodes, VerifyEmail, profile, provider, user,
+    SetEmail, SetRecoveryCodes, VerifyEmail, provider,
 };
 use model::engine::apply;
 use model::engine::command::Reply;
@@ -26,10 +26,8 @@ use raft::interface::{Consistency, Written};
 
 use crate::notify::mail::texts::Language;
 use crate::notify::mail::{MailKind, Mailer};
-use crate::service::account::codes;
 use crate::service::account::login::attempts;
 use crate::service::account::login::attempts::PendingLogin;
-use crate::service::account::names;
 use crate::service::account::user::{
     NAME_CHARACTERS_MAX, PASSWORD_CHARACTERS_MAX, check_new_password, hash_password, owner_of,
     unusable_hash,
@@ -61,7 +59,7 @@ pub(crate) async fn change_name(
     }
     let verified_hash = confirm_password(call, caller, password).await?;
     let view = call.read_locally().await?.view;
-    if !is_exempt && user::named(&view, name)? != Some(caller.user) {
+    if !is_exempt && account::user::named(&view, name)? != Some(caller.user) {
         names::check_allowed(&call.app, &view, Input::new(field, name))?;
     }
     let current = name_of(&view, caller.user)?;
@@ -201,7 +199,7 @@ pub(crate) async fn set_email(
     let written = set(verified_hash, Some((text.to_owned(), codes::hash(&code)))).await?;
     let view = call.read_locally().await?.view;
     let name = name_of(&view, caller.user)?;
-    let language = accepted.unless_set(profile::language(&view, caller.user)?.as_deref());
+    let language = accepted.unless_set(account::profile::language(&view, caller.user)?.as_deref());
     drop(view);
     if !mailer
         .send(
@@ -289,7 +287,7 @@ async fn mail_reset_code(
     let Some(Ok(address)) = mailed_to.as_deref().map(str::parse) else {
         return Ok(());
     };
-    let language = accepted.unless_set(profile::language(&view, user)?.as_deref());
+    let language = accepted.unless_set(account::profile::language(&view, user)?.as_deref());
     let name = name_of(&view, user)?;
     let code = codes::generate(&*app.parts.random);
     let issue = IssueResetCode {
@@ -385,7 +383,7 @@ async fn check_code(
 }
 
 pub(crate) fn name_of(view: &storage::state::SharedView, user: UserId) -> Result<String, ApiError> {
-    Ok(user::profile(view, Some(user), user)?
+    Ok(account::user::profile(view, Some(user), user)?
         .ok_or(Code::UserNotFound)?
         .name)
 }

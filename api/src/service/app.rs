@@ -41,7 +41,7 @@ use storage::blob::Blobs;
 use tokio::sync::watch;
 
 use crate::edge::Edge;
-use crate::federation::Federation;
+use crate::federation::FederationState;
 use crate::federation::client::HttpClient;
 use crate::notify::mail::Mailer;
 use crate::service::account::login::attempts::Logins;
@@ -204,7 +204,7 @@ pub struct AppState {
     pub(crate) newest_videos: NewestVideos,
     pub(crate) views: Views,
     pub search: Arc<Searcher>,
-    pub(crate) federation: Federation,
+    pub(crate) federation: FederationState,
     pub(crate) meters: Meters,
     pub health: Health,
     pub(crate) listeners: Listeners,
@@ -281,7 +281,7 @@ impl App {
             fetcher,
             segments: SegmentCache::default(),
             search: Searcher::start(&parts),
-            federation: Federation::default(),
+            federation: FederationState::default(),
             meters: Meters::default(),
             health: Health::new(&options, &parts),
             listeners: Listeners::default(),

@@ -33,7 +33,7 @@ use crate::service::app::{App, RequestSlot};
 use crate::service::call::idempotency::idempotency_key;
 use crate::service::call::role::check_scope;
 use crate::service::call::session::{
-    self, Caller, ConsistencyLevel, POSITION_HEADER, Reader, UnverifiedToken,
+    Caller, ConsistencyLevel, POSITION_HEADER, Reader, UnverifiedToken,
 };
 
 /// A request that has passed the rate limits for its address.

@@ -51,7 +51,6 @@ use crate::service::call::session::Caller;
 use crate::service::text::check_line;
 use crate::service::video::bar::check_bar;
 use crate::service::video::dates::Dates;
-use crate::service::video::details;
 use crate::service::video::resumable::Resumable;
 
 const TITLE_CHARACTERS_MAX: usize = 100;

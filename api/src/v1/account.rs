@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::notify::mail::texts::Language;
+use crate::service::account;
 use crate::service::account::codes;
 use crate::service::account::user::FirstMethod;
 use crate::service::text::Input;
-use crate::service::{self, account};
 use crate::v1::call::{V1Call, created};
 use crate::v1::me::respond_after;
 use crate::v1::user::User;
@@ -122,7 +122,7 @@ pub(super) async fn create_user(call: V1Call) -> HandlerResult {
         invite,
     } = call.json()?;
     let password = Input::new("password", &password);
-    service::account::user::check_new_password(password)?;
+    account::user::check_new_password(password)?;
     register(
         &call,
         &name,
@@ -141,8 +141,7 @@ pub(super) async fn register(
 ) -> HandlerResult {
     let name = Input::new("name", name);
     let recovery_codes = codes::recovery_set(&*call.app.parts.random);
-    let session =
-        service::account::user::register(call, name, method, invite, &recovery_codes).await?;
+    let session = account::user::register(call, name, method, invite, &recovery_codes).await?;
     Ok(created(&Registration {
         user: User::logged_in(call, &session).await?,
         token: session.token,

@@ -40,7 +40,7 @@ pub(crate) fn idempotency_key(headers: &HeaderMap) -> Result<Option<IdempotencyK
 
 /// Returns the fingerprint of a request that includes a file. Only the last part, and one that is JSON, may
 /// vary in length.
-pub(super) fn fingerprint_of(parts: &[&[u8]]) -> u64 {
+pub(crate) fn fingerprint_of(parts: &[&[u8]]) -> u64 {
     let hash = parts
         .iter()
         .fold(Sha256::new(), Sha256::chain_update)

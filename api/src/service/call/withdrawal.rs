@@ -116,7 +116,7 @@ impl Call {
 }
 
 /// Refunds writes to each account whose password is replaced, through any node. Ends with the API or the replica.
-pub(super) async fn refund_recovered_accounts(app: Weak<AppState>, mut updates: Subscriber) {
+pub(crate) async fn refund_recovered_accounts(app: Weak<AppState>, mut updates: Subscriber) {
     let refunds = KeyedLimit::new(LimitScope::WritePerUser.name(), REFUNDS);
     while let Ok(update) = updates.next().await {
         let Update::Events(events) = update else {
