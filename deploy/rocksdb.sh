@@ -88,6 +88,8 @@ install_shared() {
 
 # crate NAME: prints the folder with the sources of a locked package.
 crate() {
+    [ -s "$work/packages" ] || (cd "$YIN_ROOT" && cargo metadata --locked --format-version 1) |
+        sed 's/"manifest_path"/\n&/g' >"$work/packages"
     sed -n 's|.*"manifest_path":"\([^"]*/'"$1"'-[0-9][^"/]*\)/Cargo.toml".*|\1|p' "$work/packages"
 }
 
@@ -96,8 +98,6 @@ crate() {
 GROUPS_OF_FILES=14
 compile_static() {
     local sources began=$SECONDS
-    cd "$YIN_ROOT"
-    cargo metadata --locked --format-version 1 | sed 's/"manifest_path"/\n&/g' >"$work/packages"
     sources=$(crate librocksdb-sys)
     export CXX=${CXX:-$(command -v clang++ || command -v g++)}
     FLAGS="$(compiler_flags) -I$sources/rocksdb -I$sources/rocksdb/include -I$sources"
@@ -128,6 +128,19 @@ compile_static() {
     mv "$static/.librocksdb.new" "$static/librocksdb.a"
     rm -r "$objects"
     log_step "$version is in $static, compiled in $((SECONDS - began)) s"
+}
+
+# Adds LZ4 to the archive, unless it is there. The published library has its own, so cargo does not compile it.
+add_lz4() {
+    local sources name
+    [[ $(ar t "$static/librocksdb.a") != *lz4hc.o* ]] || return 0
+    sources=$(crate lz4-sys)/liblz4/lib
+    for name in lz4 lz4hc; do
+        cc -O3 -fPIC -ffunction-sections -fdata-sections -c "$sources/$name.c" -o "$work/$name.o"
+    done
+    cp "$static/librocksdb.a" "$static/.librocksdb.new"
+    ar rs "$static/.librocksdb.new" "$work/lz4.o" "$work/lz4hc.o"
+    mv "$static/.librocksdb.new" "$static/librocksdb.a"
 }
 
 # The same flags as in the crate's own build script for Linux.
@@ -173,7 +186,7 @@ case $kind in
         ;;
     "")
         if [ -e "$shared/librocksdb.so" ] || [ -e "$static/librocksdb.a" ]; then
-            exit 0
+            :
         elif fetch_shared; then
             install_shared
         else
@@ -185,3 +198,4 @@ case $kind in
         exit 2
         ;;
 esac
+[ ! -e "$static/librocksdb.a" ] || add_lz4

@@ -62,9 +62,7 @@ enum Command {
 fn main() -> ExitCode {
     let command = Cli::parse().command;
     // All HTTP clients need it. It starts no thread.
-    rustls::crypto::ring::default_provider()
-        .install_default()
-        .expect("nothing else installs a TLS provider");
+    harness::client::provide_tls();
     let result = match command {
         Command::Chaos(chaos) => chaos.run(),
         Command::Run(run) => runtime().and_then(|runtime| runtime.block_on(run.run())),

@@ -47,6 +47,7 @@ fn main() -> ExitCode {
         cli.command,
         CliCommand::Up(_) | CliCommand::Serve(_) | CliCommand::Dev(_)
     );
+    #[expect(deprecated, reason = "see `rustls` in the workspace's Cargo.toml")]
     rustls::crypto::ring::default_provider()
         .install_default()
         .expect("no other TLS provider is installed");

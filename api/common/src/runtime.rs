@@ -1,7 +1,7 @@
 //! Interfaces that tests and the simulator replace: randomness, and the execution of blocking work.
 use std::sync::Arc;
 
-use rand::RngCore as _;
+use rand::Rng as _;
 use tokio::sync::oneshot;
 
 /// A source of cryptographically secure random bytes, for tokens, blob keys and salts.

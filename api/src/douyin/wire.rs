@@ -229,7 +229,7 @@ fn month_and_day(time: Timestamp, zone: &TimeZone) -> String {
     let millis = i64::try_from(time.0).unwrap_or(i64::MAX);
     // Only a broken clock makes a time beyond the calendar's end, so any date will do.
     let instant = jiff::Timestamp::from_millisecond(millis).unwrap_or(jiff::Timestamp::MAX);
-    let day = instant.to_zoned(zone.clone());
+    let day = instant.to_zoned_datetime(zone.clone());
     format!("{:02}-{:02}", day.month(), day.day())
 }
 

@@ -144,7 +144,7 @@ fn bounds(nodes: &NodeMap, known: &Distances, node: NodeId) -> Option<(Duration,
 #[cfg(test)]
 mod tests {
     use rand::rngs::StdRng;
-    use rand::{Rng as _, SeedableRng as _};
+    use rand::{RngExt as _, SeedableRng as _};
 
     use super::*;
     use crate::edge::nodes::tests::{map, serving_node};

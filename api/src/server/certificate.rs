@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
-use rustls::crypto::ring;
+use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::{ClientHello, ResolvesServerCert};
@@ -270,7 +270,7 @@ impl PemFiles {
                        password cannot be used";
             unusable(&self.key, reason)
         })?;
-        let key = CertifiedKey::from_der(chain, key, &ring::default_provider());
+        let key = CertifiedKey::from_der(chain, key, &crypto_provider());
         let key = key.map_err(|error| match error {
             rustls::Error::InconsistentKeys(_) => {
                 let certificate = self.certificate.display();
@@ -390,6 +390,12 @@ fn unusable(file: &Path, reason: impl Into<String>) -> UnusableCertificate {
 fn now() -> Duration {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
     now.unwrap_or_default()
+}
+
+/// Returns the cryptography of HTTPS. It does not depend on the default of the process.
+#[expect(deprecated, reason = "see `rustls` in the workspace's Cargo.toml")]
+pub(super) fn crypto_provider() -> CryptoProvider {
+    ring::default_provider()
 }
 
 #[cfg(test)]

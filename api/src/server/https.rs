@@ -16,7 +16,6 @@ use axum::routing::get;
 use http::StatusCode;
 use http::header::{LOCATION, REFRESH, RETRY_AFTER};
 use rustls::ServerConfig;
-use rustls::crypto::ring;
 use rustls::server::ResolvesServerCert;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
@@ -87,11 +86,12 @@ impl Https {
     }
 
     fn new(resolver: Arc<dyn ResolvesServerCert>, source: Source) -> Self {
-        let mut config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
-            .with_safe_default_protocol_versions()
-            .expect("ring has ciphers for all versions of TLS")
-            .with_no_client_auth()
-            .with_cert_resolver(resolver);
+        let mut config =
+            ServerConfig::builder_with_provider(Arc::new(super::certificate::crypto_provider()))
+                .with_safe_default_protocol_versions()
+                .expect("ring has ciphers for all versions of TLS")
+                .with_no_client_auth()
+                .with_cert_resolver(resolver);
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         Self {
             source,

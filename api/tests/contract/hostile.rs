@@ -284,7 +284,7 @@ async fn a_request_id_is_kept_if_it_is_valid() {
 #[tokio::test]
 async fn both_http_versions_are_spoken() {
     let cluster = Cluster::one().await;
-    drop(rustls::crypto::ring::default_provider().install_default());
+    harness::client::provide_tls();
     let http2 = reqwest::Client::builder()
         .http2_prior_knowledge()
         .no_proxy()

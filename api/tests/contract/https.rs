@@ -64,7 +64,7 @@ impl Server {
     /// Returns a client that trusts this server.
     fn client(&self, change: impl Fn(ClientBuilder) -> ClientBuilder) -> reqwest::Client {
         // Only the first call can install it.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        harness::client::provide_tls();
         let client = reqwest::Client::builder()
             .no_proxy()
             .redirect(Policy::none())

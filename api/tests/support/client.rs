@@ -114,7 +114,7 @@ impl Client {
     /// Connects from the given address.
     pub(crate) fn from(base: &str, address: Option<IpAddr>) -> Self {
         // Only the first call can install it.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        harness::client::provide_tls();
         Self {
             base: base.to_owned(),
             http: reqwest::Client::builder()

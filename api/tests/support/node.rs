@@ -125,7 +125,7 @@ impl Cluster {
         oidc: Option<Arc<api::OidcProvider>>,
     ) -> Self {
         // For tests that use reqwest directly. Only the first call can install it.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        harness::client::provide_tls();
         let mut cluster = Self {
             hub: Hub::new(),
             blobs: MemoryBlobs::new(1 << 30),

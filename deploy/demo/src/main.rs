@@ -109,14 +109,7 @@ impl Place {
 
 #[tokio::main]
 async fn main() -> ExitCode {
-    // reqwest has no provider of its own here, so that the program contains only one.
-    if rustls::crypto::ring::default_provider()
-        .install_default()
-        .is_err()
-    {
-        eprintln!("demo: another TLS provider was installed first");
-        return ExitCode::FAILURE;
-    }
+    harness::client::provide_tls();
     match run(Cli::parse().command).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

@@ -87,7 +87,10 @@ impl BackupName {
     pub(crate) fn parse(name: &str) -> Option<Self> {
         let mut parts = name.split('-');
         let time = jiff::civil::DateTime::strptime(TIME, parts.next()?).ok()?;
-        let time = time.to_zoned(jiff::tz::TimeZone::UTC).ok()?.timestamp();
+        let time = time
+            .to_zoned_datetime(jiff::tz::TimeZone::UTC)
+            .ok()?
+            .timestamp();
         let parsed = Self {
             written_s: time.as_second().try_into().ok()?,
             index: parts.next()?.parse().ok()?,

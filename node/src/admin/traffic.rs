@@ -127,7 +127,7 @@ pub(crate) fn summarize(
 fn local(hour: u64, zone: &TimeZone) -> String {
     let second = i64::try_from(hour.saturating_mul(HOUR_S)).unwrap_or(i64::MAX);
     let start = jiff::Timestamp::from_second(second).unwrap_or(jiff::Timestamp::MAX);
-    let start = start.to_zoned(zone.clone());
+    let start = start.to_zoned_datetime(zone.clone());
     start.strftime("%Y-%m-%dT%H:%M%:z").to_string()
 }
 

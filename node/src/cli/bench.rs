@@ -182,7 +182,7 @@ impl Progress for PrintProgress {
 
 fn table(all: &[Stats]) -> String {
     let mut table = Table::new();
-    table.load_preset(presets::UTF8_HORIZONTAL_ONLY);
+    table.load_style(presets::UTF8_HORIZONTAL_ONLY);
     table.set_header([
         "scenario",
         "connections",

@@ -167,9 +167,9 @@ impl ClusterLogs<'_> {
 
 /// Parses `1h`, `2 days ago`, `2026-12-22T07:00:00+01:00`, and `2026-12-22 07:00`, which is in UTC.
 fn since(text: &str, now: Timestamp) -> Result<Timestamp> {
-    let now = now.to_zoned(TimeZone::UTC);
+    let now = now.to_zoned_datetime(TimeZone::UTC);
     let before = |span: Span| now.checked_sub(span.abs()).ok();
-    let in_utc = |at: DateTime| at.to_zoned(TimeZone::UTC).ok();
+    let in_utc = |at: DateTime| at.to_zoned_datetime(TimeZone::UTC).ok();
     if let Ok(at) = text.parse::<Timestamp>() {
         return Ok(at);
     }

@@ -60,7 +60,7 @@ pub(crate) fn exit_code(is_healthy: bool) -> ExitCode {
 /// Formats rows as columns that are two spaces apart, without borders.
 pub(crate) fn table(rows: impl IntoIterator<Item = impl Into<Row>>) -> String {
     let mut table = Table::new();
-    table.load_preset(presets::NOTHING).add_rows(rows);
+    table.load_style(presets::NOTHING).add_rows(rows);
     for column in table.column_iter_mut() {
         column.set_padding((0, 2));
     }

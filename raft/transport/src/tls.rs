@@ -270,6 +270,7 @@ pub(crate) fn client_config(client: rustls::ClientConfig) -> Result<ClientConfig
 }
 
 /// Returns the cryptography provider. It never depends on the default of the process.
+#[expect(deprecated, reason = "see `rustls` in the workspace's Cargo.toml")]
 pub(crate) fn provider() -> Arc<CryptoProvider> {
     static PROVIDER: LazyLock<Arc<CryptoProvider>> =
         LazyLock::new(|| Arc::new(rustls::crypto::ring::default_provider()));

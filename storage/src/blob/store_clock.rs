@@ -193,7 +193,10 @@ mod tests {
             let theirs = signed(url, &keys);
             let date = theirs.headers()["x-amz-date"].to_str().unwrap();
             let date = jiff::civil::DateTime::strptime("%Y%m%dT%H%M%SZ", date).unwrap();
-            let date = date.to_zoned(jiff::tz::TimeZone::UTC).unwrap().timestamp();
+            let date = date
+                .to_zoned_datetime(jiff::tz::TimeZone::UTC)
+                .unwrap()
+                .timestamp();
             let mut ours = theirs.clone();
             let again = signature(&mut ours, &keys, "eu-1", date).unwrap();
             assert_eq!(again, theirs.headers()["authorization"], "{url}");

@@ -373,6 +373,7 @@ pub fn clip() -> Vec<u8> {
 }
 
 /// Installs the TLS provider that reqwest needs. Further calls do nothing.
+#[expect(deprecated, reason = "see `rustls` in the workspace's Cargo.toml")]
 pub fn provide_tls() {
     // An error means that a provider is already installed.
     drop(rustls::crypto::ring::default_provider().install_default());

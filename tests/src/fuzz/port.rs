@@ -95,6 +95,7 @@ impl Ports {
     }
 
     fn config(&self, side: Side) -> ClientConfig {
+        #[expect(deprecated, reason = "see `rustls` in the workspace's Cargo.toml")]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let mut roots = RootCertStore::empty();
         let authority = self.identity.ca_certificate.clone();

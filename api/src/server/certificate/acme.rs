@@ -8,7 +8,6 @@ use http::StatusCode;
 use parking_lot::Mutex;
 use raft::interface::Consistency;
 use raft::replica::Replica;
-use rustls::crypto::ring;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::{ClientHello, ResolvesServerCert};
@@ -41,7 +40,7 @@ impl AcmeCertificate {
         let validity = Chain::parse(&chain)?.validities().swap_remove(0);
         let key = PrivateKeyDer::from_pem_slice(pem.as_bytes());
         let key = key.map_err(|_| "it has no private key")?;
-        let key = CertifiedKey::from_der(chain, key, &ring::default_provider());
+        let key = CertifiedKey::from_der(chain, key, &super::crypto_provider());
         let key = key.map_err(|error| error.to_string())?;
         validity.report();
         self.served.send_replace(Some((Arc::new(key), validity)));

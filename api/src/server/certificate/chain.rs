@@ -6,7 +6,6 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
-use rustls::crypto::ring;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, RootCertStore};
@@ -295,7 +294,7 @@ impl<'a> Chain<'a> {
             roots,
             &self.encoded[1..],
             UnixTime::since_unix_epoch(time),
-            ring::default_provider()
+            super::crypto_provider()
                 .signature_verification_algorithms
                 .all,
         )

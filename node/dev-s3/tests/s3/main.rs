@@ -142,6 +142,7 @@ fn options(dir: &Path) -> Options {
     }
 }
 
+#[expect(deprecated, reason = "see `rustls` in the workspace's Cargo.toml")]
 fn install_tls() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {

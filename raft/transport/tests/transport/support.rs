@@ -206,6 +206,7 @@ pub(crate) async fn raw_client(
     protocol: &[u8],
     to: SocketAddr,
 ) -> Result<quinn::Connection, quinn::ConnectionError> {
+    #[expect(deprecated, reason = "see `rustls` in the workspace's Cargo.toml")]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let mut roots = RootCertStore::empty();
     roots.add(cluster.authority.certificate().into()).unwrap();

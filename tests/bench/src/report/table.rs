@@ -226,7 +226,7 @@ fn errors(line: &Line) -> Vec<(String, u64)> {
 
 fn table(header: &[&str]) -> Table {
     let mut table = Table::new();
-    table.load_preset(ASCII_MARKDOWN);
+    table.load_style(ASCII_MARKDOWN);
     table.set_header(header);
     table
 }
