@@ -185,12 +185,12 @@ case $kind in
         fi
         ;;
     "")
-        if [ -e "$shared/librocksdb.so" ] || [ -e "$static/librocksdb.a" ]; then
-            :
-        elif fetch_shared; then
-            install_shared
-        else
-            compile_static
+        if [ ! -e "$shared/librocksdb.so" ] && [ ! -e "$static/librocksdb.a" ]; then
+            if fetch_shared; then
+                install_shared
+            else
+                compile_static
+            fi
         fi
         ;;
     *)
