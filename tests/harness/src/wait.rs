@@ -3,8 +3,10 @@ use std::time::{Duration, Instant};
 
 /// Time limit for a start, an election or a catch-up on a busy machine.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
-/// Time between two checks.
+/// The shortest time between two checks.
 pub const PAUSE: Duration = Duration::from_millis(20);
+/// The longest time between two checks.
+const PAUSE_MAX: Duration = Duration::from_millis(200);
 
 /// Waits until `condition` returns a value.
 ///
@@ -33,6 +35,8 @@ where
         if begun.elapsed() >= limit {
             return None;
         }
-        tokio::time::sleep(PAUSE).await;
+        // Many conditions start a process, and would keep a core busy during a long wait.
+        let pause = (begun.elapsed() / 10).clamp(PAUSE, PAUSE_MAX);
+        tokio::time::sleep(pause).await;
     }
 }

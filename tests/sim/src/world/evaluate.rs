@@ -137,7 +137,10 @@ impl World {
         Ok(())
     }
 
+    /// Reads everything at every member. They are read concurrently, because each simulated second costs CPU time at
+    /// all of them.
     pub(super) fn last_reads(&mut self, stage: &Arc<Setup>) -> StepResult {
+        let mut readings = Vec::new();
         for (turn, node) in self.members().into_iter().enumerate() {
             let number = turn % self.run_config.clients;
             let rng = Rng::for_purpose(self.options.seed, &format!("last {node}"));
@@ -146,6 +149,9 @@ impl World {
             let reading = self
                 .outside
                 .spawn(async move { client.read_everything(node).await });
+            readings.push(reading);
+        }
+        for reading in readings {
             self.wait_for(reading, READ_TIMEOUT_MS, "the last reads")?;
         }
         Ok(())
