@@ -147,11 +147,7 @@ impl ClusterSettings {
         self.apply(app, &before, &mut now).await;
         for (setting, reason) in &now.problems {
             if before.problems.get(setting) != Some(reason) {
-                tracing::warn!(
-                    setting,
-                    reason,
-                    "cannot apply a cluster setting; keeping the previous value"
-                );
+                tracing::warn!(setting, reason, "cannot apply a cluster setting");
             }
         }
         if revision > 0 {
@@ -224,7 +220,7 @@ impl ClusterSettings {
     }
 
     /// Like [`Self::used_by`], for one node.
-    pub(crate) async fn used_by_node(&self, node: NodeId, revision: u64) -> Result<UsedSettings> {
+    async fn used_by_node(&self, node: NodeId, revision: u64) -> Result<UsedSettings> {
         let peer = PeerId(node.0);
         if peer == self.network.me() {
             return Ok(self.reached(revision, REACH_TIMEOUT).await);

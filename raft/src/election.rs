@@ -130,7 +130,7 @@ fn may_stand(core: &Core, raft: &Raft) -> bool {
 /// Returns whether a quorum would vote for this node.
 async fn pre_vote(core: &Core, raft: &Raft) -> bool {
     let last = raft.data_metrics().borrow_watched().last_log;
-    // Nodes of 0.10.0 reject a term below their own, which this node may not know. They do not store it.
+    // The term of a pre-vote is neither compared nor stored.
     let request = VoteRequest::new(Vote::new(u64::MAX, core.me()), last);
     let body = &codec::encode(&WireVoteRequest::from(request));
     let is_granted = |node| async move {

@@ -38,12 +38,12 @@ pub(crate) mod service {
     pub(crate) const REVOKE: Service = service(15, TrafficClass::Urgent, "raft-revoke-sessions");
     /// Asks a member to give up what leaders before this term granted.
     pub(crate) const YIELD: Service = service(16, TrafficClass::Urgent, "raft-yield-leases");
-    /// Waits until other nodes have given up these sorted sessions, and returns whether they have. From level 11 on.
+    /// Waits until other nodes have given up these sorted sessions, and returns whether they have.
     pub(crate) const AWAIT_REVOCATION: Service =
         service(17, TrafficClass::Urgent, "raft-await-revocation");
-    /// Like [`PEEK`], with the report of the learner that sends it. From level 11 on.
+    /// Like [`PEEK`], with the report of the learner that sends it.
     pub(crate) const REPORT: Service = service(18, TrafficClass::Urgent, "raft-report");
-    /// Measures the leader as forwarded writes experience it. Nodes of 0.10.0 reject this and the next.
+    /// Measures the leader as forwarded writes experience it.
     pub(crate) const PROBE: Service = service(19, TrafficClass::Forward, "raft-probe");
     /// Like [`PROBE`], between followers and at the lowest priority, because it can be large.
     pub(crate) const LINK_TEST: Service = service(20, TrafficClass::Bulk, "raft-link-test");
@@ -65,7 +65,7 @@ pub(crate) mod service {
 pub(crate) struct WireVoteRequest {
     pub(crate) vote: WireVote,
     last: Option<WireLogId>,
-    /// Only nodes of 0.10.0 read this.
+    /// Unused, but part of the format.
     is_transfer: bool,
 }
 
@@ -170,7 +170,7 @@ pub(crate) enum Appended {
     UpTo(Option<WireLogId>),
     Conflict,
     HigherVote(WireVote),
-    /// A conflict with a [`ConflictHint`], which saves the leader a binary search. From level 12 on.
+    /// A conflict with a [`ConflictHint`], which saves the leader a binary search.
     HintedConflict(Vec<WireLogId>),
 }
 

@@ -5,7 +5,6 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use model::engine::level;
 use openraft::raft::{AppendError, TransferLeaderError, TransferLeaderRequest};
 use storage::state::SnapshotInfo;
 use tokio::runtime::{Handle, RuntimeFlavor};
@@ -307,11 +306,7 @@ impl ServiceHandler {
             }
             Err(AppendError::HigherVote(_)) => {}
         }
-        let decodes_hints = || core.level().is_ok_and(|it| it >= level::V0_11);
-        Ok(codec::encode(&match Appended::from(appended) {
-            Appended::HintedConflict(_) if !decodes_hints() => Appended::Conflict,
-            response => response,
-        }))
+        Ok(codec::encode(&Appended::from(appended)))
     }
 
     async fn transfer(

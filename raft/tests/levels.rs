@@ -1,15 +1,16 @@
 //! Feature levels: one cluster with old and new builds, upgraded node by node.
 use std::time::Duration;
 
-use model::engine::idempotency::{IdempotencyKey, Idempotent};
+use model::engine::command::Reply;
 use model::engine::level::{self, LATEST, OLDEST};
+use model::federation::member::SetSearchable;
 use model::id::NodeId;
 
 use crate::interface::{Consistency, Error};
 use crate::options::Options;
 use crate::tests::support::cluster::Cluster;
 use crate::tests::support::commands;
-use crate::tests::support::wait::eventually;
+use crate::tests::support::wait::{eventually, until};
 
 /// Options of the previous release.
 fn old(node: NodeId) -> Options {
@@ -79,13 +80,7 @@ async fn slow_a_level_waits_for_a_silent_member_and_for_a_learner() {
 async fn a_command_of_a_later_level_does_not_get_into_the_log() {
     let cluster = Cluster::with(3, old).await;
     let leader = cluster.leader().await;
-    let key = IdempotencyKey([1; 16]);
-    let operation = Box::new(level::raise(OLDEST));
-    let newer = Idempotent {
-        key,
-        operation,
-        fingerprint: Some(1),
-    };
+    let newer = SetSearchable { is_on: true };
     for id in [leader, cluster.follower().await] {
         let replica = &cluster.node(id).replica;
         let rejected = replica.write(
@@ -97,4 +92,23 @@ async fn a_command_of_a_later_level_does_not_get_into_the_log() {
         };
         assert!(reason.contains("feature level"), "{reason}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_node_gets_no_snapshot_from_before_an_upgrade() {
+    let mut cluster = Cluster::with(1, old).await;
+    let replica = &cluster.node(1).replica;
+    replica.snapshot_now().await.unwrap();
+    replica.purge_log(1).await.unwrap();
+    until("the purge", replica, |it| it.purged_index > 0).await;
+    cluster.make = Options::new;
+    cluster.restart(1).await;
+    let raised = cluster.node(1).write(level::raise(LATEST)).await.unwrap();
+    assert_eq!(raised.reply, Reply::Done);
+    let upgraded = cluster.node(1).replica.status().applied_index;
+    cluster.join(2).await;
+    until("a later snapshot", &cluster.node(2).replica, |it| {
+        it.snapshot_index >= upgraded
+    })
+    .await;
 }

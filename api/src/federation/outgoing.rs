@@ -16,7 +16,6 @@ use api_common::runtime::{BlockingExecutor, Random};
 use futures_util::future::BoxFuture;
 use jobs::{Job, Progress, Spec};
 use model::engine::command::{Operation, Reply};
-use model::engine::level;
 use model::federation::review::{self, ReviewPosts};
 use model::federation::site::{self, SetFederationKey, SigningKey};
 use raft::clock::Clock;
@@ -171,7 +170,7 @@ impl Job for Prepare {
 }
 
 pub(super) fn spec(name: &'static str, interval: Duration) -> Spec {
-    Spec::leader(name).every(interval).from_level(level::V0_11)
+    Spec::leader(name).every(interval)
 }
 
 #[cfg(test)]

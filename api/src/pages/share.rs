@@ -52,7 +52,6 @@ pub(crate) async fn home(State(app): State<App>, head: Parts) -> HandlerResult {
             .ok()?;
         first_video(
             &app,
-            &reader.view,
             &MediaUrls::public(call.base().clone()),
             &ranked.first()?.0,
         )
@@ -63,7 +62,7 @@ pub(crate) async fn home(State(app): State<App>, head: Parts) -> HandlerResult {
 }
 
 /// Returns the tag from which `boot.js` plays a guest's first video, unless that needs a warning.
-fn first_video(app: &App, view: &SharedView, urls: &MediaUrls, item: &VideoItem) -> Option<String> {
+fn first_video(app: &App, urls: &MediaUrls, item: &VideoItem) -> Option<String> {
     let media = item
         .media
         .as_ref()
@@ -73,7 +72,7 @@ fn first_video(app: &App, view: &SharedView, urls: &MediaUrls, item: &VideoItem)
         "id": item.id.0.to_string(),
         "duration_ms": media.original.duration_ms,
         "play_url": urls.url("video", item, item.playable()),
-        "hls_url": urls.hls(view, item).ok()?,
+        "hls_url": urls.hls(item),
         "sources": sources(urls, item),
     });
     Some(format!(
@@ -95,7 +94,7 @@ pub(crate) async fn video(State(app): State<App>, head: Parts) -> HandlerResult 
         let mut content = Content {
             title: Some(labelled_title(&item)),
             description: Some(description.clone()),
-            tags: Vec::from_iter(first_video(&app, &reader.view, &urls, &item)),
+            tags: Vec::from_iter(first_video(&app, &urls, &item)),
             body: None,
             is_unlisted: !reach::is_listed(&reader.view, &item)?,
         };

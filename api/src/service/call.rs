@@ -265,7 +265,7 @@ impl Call {
     ) -> Result<Written, ApiError> {
         // An older leader could not even decode a newer command.
         self.require_level(operation.level()).await?;
-        let operation = self.with_key(actor, sent, operation).await?;
+        let operation = self.with_key(actor, sent, operation);
         let _permit = match self.admit_write(actor, &operation).await {
             Ok(permit) => permit,
             Err(error) => return Box::pin(self.replay_withdrawal(&operation, error)).await,
@@ -368,26 +368,22 @@ impl Call {
     }
 
     /// Adds the client's idempotency key to the write of a user. Without a user, the key has no effect.
-    async fn with_key(
+    fn with_key(
         &self,
         actor: Option<TokenHash>,
-        sent: Option<u64>,
+        fingerprint: Option<u64>,
         operation: Operation,
-    ) -> Result<Operation, ApiError> {
+    ) -> Operation {
         let route = self.trace.steps().route;
         let applies = actor.is_some() && route.is_none_or(|it| it.class.takes_idempotency_key());
         let Some(key) = self.idempotency_key.filter(|_| applies) else {
-            return Ok(operation);
+            return operation;
         };
-        let fingerprint = match sent {
-            Some(_) if self.has_level(level::V0_10).await? => sent,
-            _ => None,
-        };
-        Ok(Operation::Idempotent(Idempotent {
+        Operation::Idempotent(Idempotent {
             key,
             operation: Box::new(operation),
             fingerprint,
-        }))
+        })
     }
 
     async fn read_anonymously(&self) -> Result<Reader, ApiError> {

@@ -20,7 +20,7 @@ use api_common::http::multipart;
 use api_common::http::multipart::Multipart;
 use api_common::limits::fair_share::Share;
 use api_common::limits::rate_limit::LimitScope;
-use api_common::options::UploadOptions;
+use api_common::options::{UPLOAD_TIMEOUT, UploadOptions};
 use api_common::runtime;
 use api_video::delivery::outage;
 use api_video::upload::body::UploadBody;
@@ -34,7 +34,6 @@ use model::engine::level;
 use model::id::UserId;
 use model::privacy::visibility::Labels;
 use model::privacy::{Sharing, WithLink};
-use model::video::details::Changes;
 use model::video::media::Need;
 use model::video::{Publish, VideoItem};
 use raft::interface::Written;
@@ -152,7 +151,7 @@ pub(crate) async fn publish<F: UploadForm>(
     app.parts.blobs.check_writable().await?;
     let slot = app.uploads.enter(upload.form.call().origin.client).await?;
     let received = upload.receive(Multipart::new(body, &boundary));
-    time::timeout(Duration::from_millis(options.timeout_ms), received)
+    time::timeout(UPLOAD_TIMEOUT, received)
         .await
         .unwrap_or_else(|_| Err(Code::TooSlow.into()))?;
     complete(app, upload, slot, head.extensions.get()).await
@@ -332,7 +331,7 @@ impl<F: UploadForm> Upload<F> {
                     Err(_) if F::OPTIONAL.contains(&"import_key") => self.is_over_quota = true,
                     checked => checked?,
                 }
-            } else if call.has_level(level::V0_10).await? {
+            } else {
                 self.rejection
                     .get_or_insert_with(|| Code::Unavailable.into());
             }
@@ -415,10 +414,6 @@ impl<F: UploadForm> Upload<F> {
         let title = checked_title(&call.app, self.form.title()?)?;
         let details = details::checked(&call.app, &self.form.details()?)?;
         let trim = self.form.trim()?;
-        let is_upgraded = call.has_level(level::V0_10).await?;
-        if !is_upgraded && details != Changes::default() {
-            return Err(Code::UpgradeInProgress.into());
-        }
         let audience = sharing.audience.unwrap_or_default();
         call.require_level(audience.level()).await?;
         dates.check(call, caller, None, sharing).await?;
@@ -448,7 +443,7 @@ impl<F: UploadForm> Upload<F> {
             sharing,
             labels,
             upload: self.resumable,
-            is_current: is_upgraded,
+            is_current: true,
             trim,
             details,
             captions,

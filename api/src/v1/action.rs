@@ -3,7 +3,6 @@ use api_common::http::error::{ApiError, Code, HandlerResult};
 use axum::response::IntoResponse;
 use http::StatusCode;
 use model::engine::command::{Operation, Reply};
-use model::engine::level;
 use model::id::{UserId, VideoId};
 use model::moderation::action::{self, ActionItem, Measure};
 use model::moderation::{Decide, FileAppeal, Subject};
@@ -16,8 +15,9 @@ use crate::service::reasons;
 use crate::service::text;
 use crate::v1::call::{V1Call, created, ok};
 use crate::v1::paging::{Paging, page};
-use crate::v1::report::{Target, choose, subject};
-use crate::v1::scalar::{Id, Time, parse_id};
+use crate::v1::report::{Target, subject};
+use crate::v1::scalar::{Id, Time, choose, parse_id, parse_name};
+use crate::v1::video_state::{Label, label_names};
 
 /// The longest timed suspension, in milliseconds: ten years.
 const DURATION_MS_MAX: u64 = 3650 * 24 * 60 * 60 * 1000;
@@ -27,8 +27,7 @@ const DURATION_MS_MAX: u64 = 3650 * 24 * 60 * 60 * 1000;
 pub(super) struct Action {
     #[schema(value_type = String)]
     id: Id,
-    /// Known values: those of a new action, and `set_role`, `reset_link`, `retry_jobs`, and `change_setting`,
-    /// whose `reason` is the name of the setting.
+    /// Known values: `{Measure}`.
     kind: &'static str,
     target: Target,
     reason: String,
@@ -53,7 +52,7 @@ pub(super) struct Action {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     labels: Option<Vec<&'static str>>,
-    /// Of the takedown of a video. Known values: `content`, `post`.
+    /// Of the takedown of a video. Known values: `{TakedownScope}`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     scope: Option<&'static str>,
@@ -76,11 +75,18 @@ pub(super) struct Action {
 
 page!(ActionPage of Action);
 
+model::named! {
+    pub(super) enum TakedownScope {
+        Content = "content": "also bars its files for everybody",
+        Post = "post": "bars nothing, as suits a stolen copy",
+    }
+}
+
 /// The affected user's appeal against an action.
 #[derive(Serialize, ToSchema)]
 struct Appeal {
     text: String,
-    /// Known values: `open`, `upheld` (the action stands), `overturned`.
+    /// Known values: `{AppealStatus}`.
     status: &'static str,
 }
 
@@ -88,13 +94,9 @@ struct Appeal {
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct NewAction {
-    /// For a video: `take_down`, `restore`, `hold`, `approve`, `label`, `lift_bar`. For a comment: `take_down`. For the
-    /// target's user: `suspend`, `unsuspend`, `remove_comments`, `reset_avatar`, `reset_bio`, `reset_display_name`,
-    /// `reset_name` (with the feature `renaming`), `legal_hold`, `release_hold` (admins only). For reports: `dismiss`,
-    /// `warn`.
+    /// One of `{NewMeasure}`. Unless noted, it applies to the target's user.
     kind: String,
-    /// For `take_down` of a video. `content`, the default, also bars its files for everybody. `post` does not: use it for a
-    /// stolen copy. `post`, `lift_bar` and `warn` need the feature `bars`.
+    /// For `take_down` of a video: one of `{TakedownScope}`. The default is `content`.
     #[schema(nullable = false)]
     scope: Option<String>,
     #[schema(nullable = false)]
@@ -114,7 +116,7 @@ struct NewAction {
     /// For `suspend`. Absent: indefinitely.
     #[schema(nullable = false, minimum = 1)]
     duration_ms: Option<u64>,
-    /// For `label`: all labels that the video is to have, out of `sensitive` and `ai_generated`.
+    /// For `label`: all labels that the video is to have, out of `{Label}`.
     #[schema(nullable = false)]
     labels: Option<Vec<String>>,
     /// The `version` of the case that you saw. If it has changed, only `take_down`, `hold`, `suspend` and `legal_hold`
@@ -134,7 +136,7 @@ struct NewAppeal {
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct RoleChange {
-    /// `user`, `moderator` or `admin`.
+    /// One of `{Role}`.
     role: String,
 }
 
@@ -143,15 +145,15 @@ impl Action {
     pub(super) fn new(item: ActionItem, reader: Role) -> Self {
         let action = item.action;
         let (labels, role) = match action.measure {
-            Measure::Label(labels) => (Some(super::video::label_names(labels)), None),
+            Measure::Label(labels) => (Some(label_names(labels)), None),
             Measure::SetRole(role) => (None, Some(role.name())),
             _ => (None, None),
         };
         let has_scope =
             action.measure.is_takedown() && matches!(action.target.subject, Subject::Video(_));
         let scope = match action.forbids_content() {
-            true => "content",
-            false => "post",
+            true => TakedownScope::Content.name(),
+            false => TakedownScope::Post.name(),
         };
         let by = action.by.filter(|_| reader >= Role::Moderator);
         Self {
@@ -183,22 +185,13 @@ impl NewAction {
         use Measure as M;
         let mut labels = Labels::default();
         for name in self.labels.iter().flatten() {
-            match choose(
-                "labels",
-                name,
-                &[("sensitive", true), ("ai_generated", false)],
-            )? {
-                true => labels.is_sensitive = true,
-                false => labels.is_ai_generated = true,
+            match parse_name("labels", name)? {
+                Label::Sensitive => labels.is_sensitive = true,
+                Label::AiGenerated => labels.is_ai_generated = true,
             }
         }
-        #[rustfmt::skip]
-        let measures = [
-            M::TakeDown, M::Restore, M::Hold, M::Approve, M::Label(labels), M::Suspend(self.duration_ms),
-            M::Unsuspend, M::RemoveComments, M::ResetAvatar, M::ResetBio, M::ResetDisplayName, M::LegalHold,
-            M::ReleaseHold, M::Dismiss, M::LiftBar, M::Warn, M::ResetName,
-        ];
-        let measure = choose("kind", &self.kind, &measures.map(|it| (it.name(), it)))?;
+        let measures = new_measures(labels, self.duration_ms).map(|it| (it.name(), it));
+        let measure = choose("kind", &self.kind, measures)?;
         if matches!(measure, M::Label(_)) != self.labels.is_some() {
             let reason = "labels must be given with the kind label, and with no other";
             return Err(ApiError::invalid(Code::ParameterMissing, "labels", reason));
@@ -219,9 +212,20 @@ impl NewAction {
             let reason = "scope is only for take_down of a video";
             return Err(ApiError::invalid(Code::TextInvalid, "scope", reason));
         }
-        let scopes = [("content", M::TakeDown), ("post", M::TakeDownPost)];
-        choose("scope", scope, &scopes)
+        Ok(match parse_name("scope", scope)? {
+            TakedownScope::Content => M::TakeDown,
+            TakedownScope::Post => M::TakeDownPost,
+        })
     }
+}
+
+/// Returns the measures that the `kind` of a new action can name. Roles have their own route.
+pub(super) fn new_measures(
+    labels: Labels,
+    duration_ms: Option<u64>,
+) -> impl Iterator<Item = Measure> {
+    Measure::decisions(labels, duration_ms, Role::User)
+        .filter(|it| !matches!(it, Measure::SetRole(_) | Measure::TakeDownPost))
 }
 
 /// Writes `operation`, and responds with the action that its reply names.
@@ -263,13 +267,10 @@ pub(super) async fn create_action(call: V1Call) -> HandlerResult {
         measure,
         reason,
         is_operator: false,
-        version: match new.version {
-            // A malformed version matches nothing.
-            Some(version) if call.has_level(level::V0_10).await? => {
-                Some(u64::from_str_radix(&version, 16).unwrap_or(0))
-            }
-            _ => None,
-        },
+        // A malformed version matches nothing.
+        version: new
+            .version
+            .map(|it| u64::from_str_radix(&it, 16).unwrap_or(0)),
     };
     write(&call, caller, Role::Moderator, decide.into()).await
 }
@@ -310,7 +311,7 @@ pub(super) async fn set_role(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_as(Role::Admin).await?;
     let user = call.id("id", UserId)?;
     let RoleChange { role } = call.json()?;
-    let role = choose("role", &role, &Role::ALL.map(|it| (it.name(), it)))?;
+    let role = parse_name("role", &role)?;
     let decide = Decide {
         subject: Some(Subject::User(user)),
         appeal: None,

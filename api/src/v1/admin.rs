@@ -67,7 +67,7 @@ struct ClusterNode {
     id: Id,
     /// Empty if it has none, or if that is unknown.
     zone: String,
-    /// Known values: `leader`, `voter`, `learner`, `joining`, `draining`. A node that is down is never the leader.
+    /// Known values: `{NodeRole}`. A node that is down is never the leader.
     role: String,
     /// A failure is noticed after a few seconds.
     is_alive: bool,
@@ -97,10 +97,9 @@ struct FailedJob {
 #[derive(Serialize, ToSchema)]
 struct Setting {
     name: &'static str,
-    /// Known values: `identity`, `texts`, `access`, `quotas`, `words`, `federation`.
+    /// Known values: `{SettingGroup}`.
     group: &'static str,
-    /// Known values: `switch` (`true` or `false`), `number`, `choice`, `color`, `text`, `lines` (a text with line
-    /// breaks), `list` (separated by commas or line breaks).
+    /// Known values: `{InputKind}`.
     kind: &'static str,
     /// What it does, in English.
     purpose: &'static str,
@@ -113,6 +112,18 @@ struct Setting {
     unit: &'static str,
     /// Of its latest change; 0 if there was none.
     revision: u64,
+}
+
+model::named! {
+    pub(super) enum InputKind {
+        Switch = "switch": "`true` or `false`",
+        Number = "number",
+        Choice = "choice",
+        Color = "color",
+        Text = "text",
+        Lines = "lines": "a text with line breaks",
+        List = "list": "separated by commas or line breaks",
+    }
 }
 
 #[derive(Serialize, ToSchema)]
@@ -168,19 +179,26 @@ impl Setting {
         })?;
         let value = stored.as_ref().and_then(|it| spec.kind.check(&it.value));
         let (kind, choices) = match spec.kind {
-            SettingKind::Switch => ("switch", Vec::new()),
-            SettingKind::Number { .. } => ("number", Vec::new()),
-            SettingKind::Color => ("color", Vec::new()),
-            SettingKind::Choice(all) => ("choice", all.iter().map(u64::to_string).collect()),
-            SettingKind::Word(all) => ("choice", all.iter().copied().map(str::to_owned).collect()),
-            SettingKind::Text { .. } if site::has_lines(spec.name) => ("lines", Vec::new()),
-            SettingKind::Text { .. } if is_list(spec.name) => ("list", Vec::new()),
-            SettingKind::Text { .. } | SettingKind::Rate { .. } => ("text", Vec::new()),
+            SettingKind::Switch => (InputKind::Switch, Vec::new()),
+            SettingKind::Number { .. } => (InputKind::Number, Vec::new()),
+            SettingKind::Color => (InputKind::Color, Vec::new()),
+            SettingKind::Choice(all) => {
+                (InputKind::Choice, all.iter().map(u64::to_string).collect())
+            }
+            SettingKind::Word(all) => (
+                InputKind::Choice,
+                all.iter().copied().map(str::to_owned).collect(),
+            ),
+            SettingKind::Text { .. } if site::has_lines(spec.name) => {
+                (InputKind::Lines, Vec::new())
+            }
+            SettingKind::Text { .. } if is_list(spec.name) => (InputKind::List, Vec::new()),
+            SettingKind::Text { .. } | SettingKind::Rate { .. } => (InputKind::Text, Vec::new()),
         };
         Ok(Self {
             name: spec.name,
-            group,
-            kind,
+            group: group.name(),
+            kind: kind.name(),
             purpose: spec.purpose,
             value: shown(spec.name, value.as_ref().unwrap_or(&default)),
             default,
@@ -283,7 +301,6 @@ pub(super) async fn update_setting(call: V1Call) -> HandlerResult {
         .find(|row| row.spec.name == name)
         .ok_or(Code::SettingNotFound)?;
     let support = LoginSupport {
-        level: model::engine::level::of(&call.read_locally().await?.view)?,
         has_provider: call.app.parts.oidc.is_some(),
         has_public_url: call.app.parsed.public.is_some(),
     };

@@ -7,10 +7,9 @@ use api_common::limits::rate_limit::{Cost, LimitKey, LimitScope};
 use api_video::delivery::url;
 use axum::response::IntoResponse;
 use http::StatusCode;
-use index::feed::{FeedIndex, Reason, Tuning, VideoSet};
+use index::feed::{FeedIndex, Reason, VideoSet};
 use index::search::MutedWords;
 use model::account::user;
-use model::engine::level;
 use model::engine::view::View;
 use model::error::Fault;
 use model::id::{UserId, VideoId};
@@ -64,8 +63,7 @@ struct ViewReport {
 /// Why a video is in the for-you feed.
 #[derive(Serialize, ToSchema)]
 pub(super) struct FeedReason {
-    /// Known values: `similar`, `trending`, `new`, `following`, `latest`, `seen` (you have seen all videos, and this
-    /// one longest ago).
+    /// Known values: `{Reason}`.
     kind: &'static str,
     /// For `similar`: the video that you watched or liked, if you can still see it.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -121,7 +119,6 @@ pub(super) async fn report_views(call: V1Call) -> HandlerResult {
     })?;
     let mut signals = Vec::with_capacity(views.len());
     let mut plays = Vec::new();
-    let least_ms = Tuning::read(view)?.watched_ms_min;
     for report in views {
         let id = VideoId(parse_id("video_id", &report.video_id)?);
         let link = report.key.as_deref().and_then(url::link);
@@ -132,7 +129,7 @@ pub(super) async fn report_views(call: V1Call) -> HandlerResult {
             continue;
         };
         let duration_ms = record.media.map(|it| it.original.duration_ms);
-        let signal = Signal::of_play(report.watched_ms, duration_ms, least_ms);
+        let signal = Signal::of_play(report.watched_ms, duration_ms);
         signals.push((id, signal));
         if user != Some(record.author) {
             let guests = u64::from(signal.is_view() && user.is_none());
@@ -155,11 +152,9 @@ pub(super) async fn report_views(call: V1Call) -> HandlerResult {
         call.app.views.add(view, user, signals)?;
         client = LimitKey::User(user);
     }
-    if level::of(view)? >= level::V0_10 {
-        call.app
-            .views
-            .add_plays(client, call.app.parts.clock.now(), plays);
-    }
+    call.app
+        .views
+        .add_plays(client, call.app.parts.clock.now(), plays);
     Ok(StatusCode::ACCEPTED.into_response())
 }
 
@@ -209,13 +204,9 @@ fn explain(reader: &Reader, reasons: &[Reason]) -> Result<Vec<FeedReason>, ApiEr
     let mut explained = Vec::with_capacity(reasons.len());
     let mut titles = BTreeMap::new();
     for reason in reasons {
-        let (kind, source) = match *reason {
-            Reason::Similar(source) => ("similar", Some(source)),
-            Reason::Trending => ("trending", None),
-            Reason::New => ("new", None),
-            Reason::Following => ("following", None),
-            Reason::Latest => ("latest", None),
-            Reason::Seen => ("seen", None),
+        let source = match *reason {
+            Reason::Similar(source) => Some(source),
+            _ => None,
         };
         if let Some(source) = source.filter(|it| !titles.contains_key(it)) {
             let record = visibility::video(&reader.view, reader.viewer(), source, Context::List)?;
@@ -224,7 +215,7 @@ fn explain(reader: &Reader, reasons: &[Reason]) -> Result<Vec<FeedReason>, ApiEr
         let title = source.and_then(|it| titles[&it].clone());
         let video_id = source.filter(|_| title.is_some()).map(|it| Id(it.0));
         explained.push(FeedReason {
-            kind,
+            kind: reason.name(),
             video_id,
             title,
         });

@@ -1,8 +1,7 @@
 //! The export of a user's data: a secret URL, and the ZIP archive that any node streams for it.
 //!
 //! The state has only a hash of the URL's random secret. That hash also covers the password hash, so a URL stops working
-//! when the password changes. The secret is in the query, which access logs omit. Below feature level 12 it is a
-//! signature instead, which gave the parameter its name.
+//! when the password changes. The secret is the query parameter `signature`, which access logs omit.
 mod archive;
 mod contents;
 #[cfg(test)]
@@ -18,7 +17,6 @@ use api_common::http::response::Unbuffered;
 use api_common::limits::fair_share::Share;
 use api_common::limits::rate_limit::LimitScope;
 use api_common::runtime;
-use api_common::signing::SigningKey;
 use api_video::delivery::generation::Generation;
 use api_video::delivery::player::{Player, Viewer};
 use api_video::delivery::slice::MediaFile;
@@ -31,7 +29,6 @@ use http::Method;
 use http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE};
 use model::account::export_link::{self, CreateExportLink};
 use model::account::{self, CodeHash};
-use model::engine::level;
 use model::error::Fault;
 use model::id::UserId;
 use model::privacy::visibility::{self, UserState};
@@ -56,7 +53,6 @@ use crate::v1::scalar::Time;
 pub(super) const DOWNLOADS_MAX: u64 = 16;
 /// How long a download can be started. It may then take as long as it needs.
 const URL_LIFETIME_MS: u64 = 15 * 60 * 1_000;
-const PURPOSE: &str = "exports";
 /// How long a download waits for its turn to read a page.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -95,18 +91,13 @@ pub(super) async fn create_export(call: V1Call) -> HandlerResult {
     let user = caller.user;
     let expires = call.app.parts.clock.now().0 + URL_LIFETIME_MS;
     let message = message(user, expires, &password_hash);
-    let signature = if call.has_level(level::V0_11).await? {
-        let secret = format!(
-            "{:032x}",
-            u128::from_be_bytes(runtime::random(&*call.app.parts.random))
-        );
-        let hash = link_hash(&message, &secret);
-        call.write(Some(caller.token), CreateExportLink { hash }.into())
-            .await?;
-        secret
-    } else {
-        SigningKey::of(&call.read_locally().await?.view, PURPOSE)?.sign(&message)
-    };
+    let signature = format!(
+        "{:032x}",
+        u128::from_be_bytes(runtime::random(&*call.app.parts.random))
+    );
+    let hash = link_hash(&message, &signature);
+    call.write(Some(caller.token), CreateExportLink { hash }.into())
+        .await?;
     tracing::info!(target: "audit", user = user.0, "an export was requested");
     let site = call.site().as_str();
     Ok(created(&Export {
@@ -131,12 +122,7 @@ pub(super) async fn download(method: Method, call: V1Call) -> HandlerResult {
     let view = call.read_behind_barrier().await?.view;
     let password_hash = current_hash(&view, user)?.ok_or_else(invalid)?;
     let message = message(user, expires, &password_hash);
-    let is_valid = if level::of(&view)? >= level::V0_11 {
-        export_link::is_valid(&view, user, link_hash(&message, signature))?
-    } else {
-        SigningKey::of(&view, PURPOSE)?.verify(&message, signature)
-    };
-    if !is_valid {
+    if !export_link::is_valid(&view, user, link_hash(&message, signature))? {
         return Err(invalid());
     }
     let slot = call.api.downloads.slot(call.origin.client);

@@ -7,7 +7,6 @@ use api_common::http::base_url::BaseUrl;
 use api_common::http::error::{ApiError, HandlerResult};
 use api_common::http::response::json;
 use bytes::Bytes;
-use model::engine::level;
 use model::error::Fault;
 use model::id::{UserId, VideoId};
 use model::page::Page;
@@ -232,8 +231,8 @@ impl RenderedVideos {
             urls,
             text,
         });
-        // A mention also depends on which users exist, and `hls_url` on the feature level.
-        if video.mentions.is_empty() && level::of(view)? >= level::V0_11 {
+        // A mention also depends on which users exist.
+        if video.mentions.is_empty() {
             let mut all = self.0.write();
             if all.len() >= RENDERED_MAX {
                 all.clear();

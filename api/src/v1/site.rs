@@ -16,35 +16,46 @@ use crate::v1::call::{V1Call, ok};
 use crate::v1::scalar::Time;
 
 /// The features, each with the feature level that it needs.
-const FEATURES: &[(&str, u32)] = &[
+pub(super) const FEATURES: &[(&str, u32)] = &[
     ("accounts", level::UNSET),
-    ("admin", level::V0_10),
-    ("bars", level::V0_11),
-    ("captions", level::V0_10),
+    ("admin", level::UNSET),
+    ("bars", level::UNSET),
+    ("captions", level::UNSET),
     ("consent", level::V0_13),
     ("conversations", level::UNSET),
     ("deletion", level::UNSET),
     ("discovery", level::UNSET),
     ("email", level::UNSET),
-    ("everyday", level::V0_10),
+    ("everyday", level::UNSET),
     ("federation_search", level::V0_13),
     ("friends", level::V0_12),
-    ("import", level::V0_11),
+    ("import", level::UNSET),
     ("keep_unread", level::V0_13),
-    ("language", level::V0_11),
-    ("login_methods", level::V0_10),
+    ("language", level::UNSET),
+    ("login_methods", level::UNSET),
     ("moderation", level::UNSET),
     ("notifications", level::UNSET),
     ("privacy", level::UNSET),
     ("push", level::UNSET),
-    ("reauthentication", level::V0_11),
+    ("reauthentication", level::UNSET),
     ("renaming", level::V0_12),
     ("replies", level::UNSET),
     ("resumable_uploads", level::UNSET),
-    ("scheduling", level::V0_11),
+    ("scheduling", level::UNSET),
     ("search", level::UNSET),
     ("video_editing", level::UNSET),
 ];
+
+model::named! {
+    /// A feature that depends on the site's nodes or settings.
+    pub(super) enum Capability {
+        Transcoding = "transcoding",
+        AutomaticCaptions = "automatic_captions",
+        Federation = "federation",
+        Conversion = "conversion",
+        Reach = "reach",
+    }
+}
 
 /// This service's limits and features.
 #[derive(Serialize, ToSchema)]
@@ -73,7 +84,7 @@ struct Site {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     contact: Option<String>,
-    /// Known values: `open`, `invite`, `provider`, `closed`.
+    /// Known values: `{Registration}`.
     registration: String,
     /// The name of the OpenID provider, if users can log in with one.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -98,12 +109,8 @@ struct Site {
     max_duration_ms: Option<u64>,
     /// The minimum number of characters in a new password.
     min_password_length: u64,
-    /// The available features. Known values: `accounts`, `admin`, `automatic_captions`, `bars`, `captions`, `conversations`,
-    /// `conversion`, `deletion`, `discovery`, `email`, `everyday` (bookmarks, reposts, muted words, statistics, message
-    /// requests, and changes to comments and messages), `federation`, `federation_search`, `friends`, `import`,
-    /// `keep_unread`, `language`, `login_methods`, `moderation`,
-    /// `notifications`, `privacy`, `push`, `reach`, `reauthentication`, `replies`, `resumable_uploads`, `scheduling`,
-    /// `search`, `transcoding`, `video_editing`.
+    /// The available features. Known values: `{Feature}`, `{Capability}`. The feature `everyday` covers bookmarks,
+    /// reposts, muted words, statistics, message requests, and changes to comments and messages.
     /// During a rolling upgrade, new features are missing, and using them fails with `upgrade_in_progress`.
     features: Vec<&'static str>,
 }
@@ -221,11 +228,11 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
         min_password_length: PASSWORD_CHARACTERS_MIN as u64,
         features: features
             .map(|(name, _)| *name)
-            .chain(has_transcoder.then_some("transcoding"))
-            .chain(has_transcriber.then_some("automatic_captions"))
-            .chain(federation.map(|_| "federation"))
-            .chain(can_convert.then_some("conversion"))
-            .chain(model::privacy::reach::of_site(&view)?.then_some("reach"))
+            .chain(has_transcoder.then_some(Capability::Transcoding.name()))
+            .chain(has_transcriber.then_some(Capability::AutomaticCaptions.name()))
+            .chain(federation.map(|_| Capability::Federation.name()))
+            .chain(can_convert.then_some(Capability::Conversion.name()))
+            .chain(model::privacy::reach::of_site(&view)?.then_some(Capability::Reach.name()))
             .collect(),
     }))
 }

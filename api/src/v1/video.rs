@@ -27,12 +27,10 @@ use crate::v1::call::{Link, V1Call, ok};
 use crate::v1::caption::{CaptionTrack, SpokenMatch};
 use crate::v1::discovery::FeedReason;
 use crate::v1::paging::{Paging, page};
-use crate::v1::privacy::AUDIENCES;
 use crate::v1::scalar::{Id, Time};
 use crate::v1::source::{Source, sources};
 use crate::v1::user::User;
-
-const NEEDS_CONSENT: &str = "needs_consent";
+use crate::v1::video_state::{Label, LabelReason, VideoStatus, VideoWarning, label_names};
 
 /// A published video.
 // The feeds' caches rely on the order of the members from `author` on, and on those after it being absent for guests.
@@ -87,17 +85,15 @@ pub(super) struct Video {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     height: Option<u64>,
-    /// Known values: `processing`, `ready`, `failed`, `held` (for review), `taken_down`, `needs_consent` (the file has
-    /// hidden parts that the site cannot remove; see `give_consent`). Lists show a video to other users only if it is `ready`.
+    /// Known values: `{VideoStatus}`. Lists show a video to other users only if it is `ready`.
     status: &'static str,
-    /// Known values: `public`, `unlisted` (users with its `share_url`), `followers`, `friends` (followers whom the author
-    /// follows; requires the feature `friends`), `private`.
+    /// Known values: `{Audience}`.
     audience: &'static str,
     comments_enabled: bool,
-    /// Known values: `sensitive`, `ai_generated`.
+    /// Known values: `{Label}`.
     labels: Vec<&'static str>,
     /// Only in the response to publishing, if the video has the label `ai_generated` although the request did not set
-    /// it. Known value: `file_metadata` (the file declares that it was made with AI).
+    /// it. Known values: `{LabelReason}`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     label_reason: Option<&'static str>,
@@ -109,8 +105,7 @@ pub(super) struct Video {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     failure_reason: Option<String>,
-    /// Only in the response to publishing or editing. Known value: `hidden_content` (the file has parts that an editor
-    /// has only hidden, and the site cannot remove them now).
+    /// Only in the response to publishing or editing. Known values: `{VideoWarning}`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     warning: Option<&'static str>,
@@ -243,21 +238,21 @@ impl Video {
             imported_at: item.origin.imported().map(Time),
             import_key: import_key.map(str::to_owned),
             publish_at: schedule.map(|it| Time(it.at)),
-            publish_audience: schedule.map(|it| AUDIENCES.name(it.audience)),
+            publish_audience: schedule.map(|it| it.audience.name()),
             duration_ms: original.map(|it| it.duration_ms),
             width: original.map(|it| it.width.into()),
             height: original.map(|it| it.height.into()),
-            status,
+            status: status.name(),
             progress_percent: None,
             failure_reason,
             warning: None,
             label_reason: None,
             thumbnail_url: thumbnail.map(|it| urls.url("cover", &item, it)),
-            audience: AUDIENCES.name(item.access.audience),
+            audience: item.access.audience.name(),
             comments_enabled: !item.access.comments_off,
             labels: label_names(item.access.labels),
             play_url: urls.url("video", &item, item.playable()),
-            hls_url: urls.hls(view, &item)?,
+            hls_url: urls.hls(&item),
             sources: sources(urls, &item),
             cover_url: urls.url("cover", &item, &item.cover),
             share_url: url::video_page(call.site(), &item),
@@ -295,7 +290,7 @@ impl Video {
             .flatten();
         let transcode = Task::Transcode.of(item.author.id, item.id);
         let mut video = Self::new(call, &reader.view, &urls, item, marks)?;
-        if video.status == "processing" {
+        if video.status == VideoStatus::Processing.name() {
             let lease = job::get(&reader.view, transcode)?.and_then(|it| it.lease);
             video.progress_percent = Some(lease.map_or(0, |it| it.percent.into()));
         }
@@ -304,9 +299,10 @@ impl Video {
 
     /// Explains the label of a new video whose uploader has asked only for `requested`.
     pub(super) fn with_label_reason(self, requested: Labels) -> Self {
-        let is_added = self.labels.contains(&"ai_generated") && !requested.is_ai_generated;
+        let is_added =
+            self.labels.contains(&Label::AiGenerated.name()) && !requested.is_ai_generated;
         Self {
-            label_reason: is_added.then_some("file_metadata"),
+            label_reason: is_added.then_some(LabelReason::FileMetadata.name()),
             ..self
         }
     }
@@ -322,40 +318,34 @@ impl Video {
         let item = video::item(&reader.view, Some(caller.user), id)?.ok_or(Code::VideoNotFound)?;
         let need = item.media.as_ref().map(|it| it.original.need);
         let video = Self::of(call, &reader, item)?;
-        let has_hidden_parts =
-            video.status == NEEDS_CONSENT || matches!(need, Some(Need::Exposed | Need::Agreed));
+        let has_hidden_parts = video.status == VideoStatus::NeedsConsent.name()
+            || matches!(need, Some(Need::Exposed | Need::Agreed));
         Ok(Self {
-            warning: has_hidden_parts.then_some("hidden_content"),
+            warning: has_hidden_parts.then_some(VideoWarning::HiddenContent.name()),
             ..video
         })
     }
 }
 
 /// Returns `status` and `failure_reason`.
-fn status(view: &impl View, item: &VideoItem) -> Result<(&'static str, Option<String>), Fault> {
+fn status(view: &impl View, item: &VideoItem) -> Result<(VideoStatus, Option<String>), Fault> {
     let (status, reason) = match item.status() {
-        _ if item.access.state == VideoState::TakenDown => ("taken_down", None),
-        Status::Ready if item.access.state == VideoState::Held => ("held", None),
-        Status::Ready => ("ready", None),
-        Status::Processing => ("processing", None),
-        Status::Failed(cause) => ("failed", Some(cause.clone())),
+        _ if item.access.state == VideoState::TakenDown => (VideoStatus::TakenDown, None),
+        Status::Ready if item.access.state == VideoState::Held => (VideoStatus::Held, None),
+        Status::Ready => (VideoStatus::Ready, None),
+        Status::Processing => (VideoStatus::Processing, None),
+        Status::Failed(cause) => (VideoStatus::Failed, Some(cause.clone())),
     };
     if let Some(media) = item.media.as_ref().filter(|it| it.is_undecided())
         && consent::is_needed(view, &item.access, media, time::request_time(view)?)?
     {
-        return Ok((NEEDS_CONSENT, reason));
+        return Ok((VideoStatus::NeedsConsent, reason));
     }
     Ok((status, reason))
 }
 
 pub(super) fn owned(texts: Vec<&str>) -> Vec<String> {
     texts.into_iter().map(str::to_owned).collect()
-}
-
-pub(super) fn label_names(labels: Labels) -> Vec<&'static str> {
-    let sensitive = labels.is_sensitive.then_some("sensitive");
-    let generated = labels.is_ai_generated.then_some("ai_generated");
-    sensitive.into_iter().chain(generated).collect()
 }
 
 /// Returns whether lists show a video to `viewer`.

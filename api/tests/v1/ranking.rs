@@ -16,7 +16,7 @@ use sha2::{Digest as _, Sha256};
 use super::discovery::settle;
 use super::{Api, id, start};
 use crate::support::client::{Client, User};
-use crate::support::node::{Cluster, TIMEOUT, options};
+use crate::support::node::{Cluster, TIMEOUT};
 
 const END: u64 = 30_000;
 const SKIP: u64 = 1_000;
@@ -231,18 +231,6 @@ async fn slow_the_ranking_continues_behind_many_hidden_videos() {
         .await
         .is(200);
     assert_eq!(site.page(1).await, [0, 1]);
-}
-
-#[tokio::test]
-async fn views_are_stored_during_an_upgrade() {
-    let clock = std::sync::Arc::new(raft::clock::SystemClock);
-    let cluster = Cluster::start(1, options(), level::V0_10, clock, None).await;
-    cluster.propose(level::raise(level::V0_10)).await;
-    let anna = Api::new(cluster.client()).register("anna").await;
-    let video = anna.publish("three seconds").await;
-    anna.watch(&[&video], 2_000).await;
-    settle(&cluster).await;
-    assert_eq!(anna.get(&video).await["view_count"], 1);
 }
 
 /// The trials of a node are random, so the median of three runs counts.

@@ -584,8 +584,8 @@ async fn an_unfollow_by_either_friend_ends_access_on_every_node() {
 
 #[tokio::test]
 async fn friends_is_rejected_until_the_upgrade_is_complete() {
-    let cluster = Cluster::start(1, options(), level::V0_11, Arc::new(SystemClock), None).await;
-    cluster.propose(level::raise(level::V0_11)).await;
+    let cluster = Cluster::start(1, options(), level::OLDEST, Arc::new(SystemClock), None).await;
+    cluster.propose(level::raise(level::OLDEST)).await;
     let anna = Api::new(cluster.client()).register("anna").await;
     let default = json!({"default_audience": "friends"});
     for got in [

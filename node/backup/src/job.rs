@@ -3,6 +3,7 @@
 //! One node, the *archiver*, archives the log every `backup.log_every_s` and makes a backup whenever one is due:
 //! by the schedule, on a new timeline, or because the archived log has a gap. If it dies, another takes over.
 mod archiver;
+mod compatibility;
 mod deadline;
 
 use std::sync::Arc;
@@ -39,7 +40,7 @@ const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(300);
 /// The longest interval of archiving while the location is not in order, in seconds.
 const RETRY_S: u64 = 10;
 /// With this many new log entries, archiving does not wait for its interval. A node keeps only 20,000 that are
-/// older than its latest snapshot (`raft.keep_entries`).
+/// older than its latest snapshot (`Limits::keep_entries`).
 const BACKLOG_MAX: u64 = 5_000;
 /// An idle site archives to a bucket only after this many entries, or with the next mark of the blob sweep.
 const IDLE_BACKLOG_MAX: u64 = 100;
@@ -65,6 +66,8 @@ struct SharedBackups {
     /// What an operator requested, until it begins.
     order: Mutex<Option<BackupParams>>,
     ordered: Notify,
+    /// Notified when this node has made a backup and applied its retention.
+    made: Notify,
     /// The latest one that an operator requested.
     progress: watch::Sender<BackupProgress>,
     /// Held during a round of archiving.
@@ -169,7 +172,8 @@ impl Backups {
             tokio::join!(
                 self.make_backups(&job),
                 self.archive_log(&job),
-                self.publish_health(&job)
+                self.publish_health(&job),
+                self.report_old_backups(&job)
             )
         };
         tokio::select! {
@@ -334,6 +338,7 @@ impl Backups {
                     .await;
             }
         }
+        self.shared.made.notify_one();
         let is_complete = made.is_ok();
         progress.send_modify(|progress| {
             progress.is_running = false;

@@ -1,7 +1,7 @@
 //! Chooses the backup and the log segments for a restore, and verifies them before anything is written.
 use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use api_common::calendar::calendar_time;
 use bytes::Bytes;
 use model::cluster::timeline::TimelineId;
@@ -104,7 +104,6 @@ pub(crate) async fn plan(
     notes.extend(abandoned(catalog, &history));
     let (name, manifest) =
         first_intact(&store, &history, selection, throttle, &mut warnings).await?;
-    level::check(manifest.level).map_err(|Fault(reason)| anyhow!(reason))?;
     let start = Moment {
         index: manifest.index,
         written_ms: manifest.written_ms,
@@ -358,6 +357,10 @@ async fn first_intact(
         };
         match checking.await {
             Ok(Some(manifest)) => {
+                if let Err(Fault(reason)) = level::check(manifest.level) {
+                    unusable.push(format!("backup {name}: {reason}"));
+                    break;
+                }
                 warnings.extend(
                     unusable
                         .iter()

@@ -87,7 +87,6 @@ impl Repair {
         );
         let directory = DataDirectory::lock(data)?;
         if let Ok(Some(identity)) = directory.identity() {
-            level::check(identity.level)?;
             ensure!(identity.other_nodes().is_empty(), NOT_ALONE);
         }
         ensure!(
@@ -168,6 +167,10 @@ impl Repair {
             Err(error) => match base {
                 Base::State => self.findings.push(format!("state: {error:#}")),
                 Base::Backup(_) => return Err(error),
+                _ if error.to_string().contains(level::TOO_OLD) => {
+                    self.notes
+                        .push(format!("The {} was not used: {error:#}", base.name()));
+                }
                 Base::Snapshot | Base::Empty => {
                     tracing::debug!(%error, "the {} is no base for the repair", base.name());
                 }

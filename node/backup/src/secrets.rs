@@ -2,7 +2,6 @@
 use anyhow::Result;
 use model::cluster::secrets::{self, SigningSecret};
 use model::engine::key::{self, Key as _};
-use model::engine::level;
 use model::engine::overlay::Changes;
 use model::engine::record::Record as _;
 use model::engine::view::View;
@@ -11,13 +10,9 @@ use model::moderation::outbox::{self, Hook};
 use storage::state::StateStore;
 use yin_data::random;
 
-/// Gives a state that no node uses yet a new signing secret, without a grace period for earlier ones. Does nothing if
-/// releases without rotations may still read that state. Blocks.
+/// Gives a state that no node uses yet a new signing secret, without a grace period for earlier ones. Blocks.
 pub(crate) fn replace_signing_secret(state: &dyn StateStore) -> Result<()> {
     let read = state.read()?;
-    if !is_replaceable(&read.view)? {
-        return Ok(());
-    }
     let mut rotation = secrets::rotation(&read.view)?;
     rotation.signing = Some(SigningSecret(random::bytes()));
     rotation.replaced = None;
@@ -29,16 +24,11 @@ pub(crate) fn replace_signing_secret(state: &dyn StateStore) -> Result<()> {
 /// Returns lines that say which secrets are new, and which only the operator can replace, because others must learn
 /// the new ones.
 pub(crate) fn describe(view: &impl View) -> Result<Vec<String>> {
-    let mut lines = Vec::new();
+    let mut lines = vec![
+        "New: the signing secret. Earlier signed URLs and receipts of reports do not work."
+            .to_owned(),
+    ];
     let mut kept = vec!["the secrets of authenticator apps"];
-    if is_replaceable(view)? {
-        lines.push(
-            "New: the signing secret. Earlier signed URLs and receipts of reports do not work."
-                .to_owned(),
-        );
-    } else {
-        kept.push("the signing secret");
-    }
     kept.extend(site::stored(view)?.map(|_| "the federation key"));
     lines.push(format!(
         "Kept: {}. If a disk or a backup was ever stolen, run `yin rotate-keys` after the start, even if you did before.",
@@ -53,8 +43,4 @@ pub(crate) fn describe(view: &impl View) -> Result<Vec<String>> {
         }
     }
     Ok(lines)
-}
-
-fn is_replaceable(view: &impl View) -> Result<bool> {
-    Ok(level::of(view)? >= level::V0_11)
 }

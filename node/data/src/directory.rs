@@ -3,6 +3,7 @@
 //! A directory belongs to one (cluster, node, incarnation), recorded in `identity.json`. The log and the
 //! state record it too, so a mixed-up or wiped directory is detected before it is used.
 mod corruption;
+mod feature_level;
 mod replacement;
 mod seal;
 
@@ -82,10 +83,10 @@ pub struct StoredIdentity {
 
 /// The level of a file without one, which is older than any supported release.
 fn unsupported_level() -> u32 {
-    model::engine::level::OLDEST - 1
+    1
 }
 
-/// Release 0.9.0 writes a text instead of `true`.
+/// Release 0.9.0 writes a text instead of `true`. Its file must be readable, to be rejected as too old.
 fn bool_or_text<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
     #[derive(Deserialize)]
     #[serde(untagged)]
@@ -192,12 +193,12 @@ impl DataDirectory {
     /// Creates the directory if it is missing, and locks it.
     ///
     /// # Errors
-    /// When another process has locked it, it belongs to another user, or it cannot be written.
+    /// When another process has locked it, it belongs to another user, it cannot be written, or this build does not
+    /// support its feature level. Such a directory is not changed.
     pub fn lock(path: &Path) -> Result<Self> {
         std::fs::create_dir_all(path)
             .with_context(|| format!("creating the data directory {}", path.display()))?;
         permissions::reject_root(path)?;
-        permissions::restrict_existing_files(path);
         let lock = OpenOptions::new()
             .create(true)
             .truncate(false)
@@ -219,6 +220,8 @@ impl DataDirectory {
             changing: Mutex::default(),
             lock,
         };
+        directory.check_level()?;
+        permissions::restrict_existing_files(path);
         directory
             .finish_replacement()
             .context("completing an interrupted repair")?;

@@ -9,7 +9,6 @@ use axum::Json;
 use axum::extract::State;
 use futures_util::future::BoxFuture;
 use jobs::{Job, Progress, Spec};
-use model::engine::level;
 use model::moderation::admin::{self, ReportWarnings};
 use model::time::Timestamp;
 use raft::interface::Consistency;
@@ -115,9 +114,7 @@ impl Operator for AdminArea {
 
 impl Job for AlertAdmins {
     fn spec(&self) -> Spec {
-        Spec::leader("alert-admins")
-            .every(CHECK_EVERY)
-            .from_level(level::V0_10)
+        Spec::leader("alert-admins").every(CHECK_EVERY)
     }
 
     fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {

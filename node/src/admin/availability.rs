@@ -13,14 +13,11 @@ use raft::interface::Consistency;
 use raft::plan::{PROMOTION_LAG_MAX, Standing};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
-use transport::network::{
-    Error as NetworkError, Handler, HandlerError, HandlerFuture, PeerId, Service, TrafficClass,
-};
+use transport::network::{Handler, HandlerError, HandlerFuture, PeerId, Service, TrafficClass};
 use transport::rpc::{self, Responder, Rpc};
 
 use crate::admin::context::{AdminContext, AdminState};
 use crate::admin::setting_warnings::{self, SettingsReport};
-use crate::membership::observer::DRAINING;
 
 /// How long `yin status` waits for a node's report. An unresponsive node is soon reported as down.
 const WARNINGS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -187,20 +184,7 @@ async fn fetch_condition(
     }
     let peer = PeerId(node.0);
     let response = CHECKUP.call(&*admin.network, peer, &with_settings, timeout);
-    match response.await {
-        // An older build lacks this service, but reports the settings that it cannot use.
-        Err(NetworkError::Rejected { .. }) => {
-            let used = admin.settings.used_by_node(node, 0).await?;
-            let members = admin.members.borrow().clone();
-            let role = members.get(&peer).map(|it| it.report.role.as_str());
-            Ok(NodeCondition {
-                is_leaving: role == Some(DRAINING),
-                settings: SettingsReport::of_problems(&used.problems),
-                ..NodeCondition::default()
-            })
-        }
-        response => Ok(response?),
-    }
+    Ok(response.await?)
 }
 
 async fn own(

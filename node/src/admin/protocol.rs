@@ -70,8 +70,7 @@ pub(crate) struct StatusResponse {
     /// Advice that does not affect the cluster's health.
     #[serde(default)]
     pub(crate) suggestions: Vec<String>,
-    /// The cluster's feature level. A node that still runs an older build may not report it.
-    #[serde(default)]
+    /// The cluster's feature level.
     pub(crate) level: u32,
     /// The members that block the next level: they run an older build, or are unreachable.
     #[serde(default)]

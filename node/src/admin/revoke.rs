@@ -24,10 +24,9 @@ pub(crate) struct RevokeQuery {
 }
 
 /// The result of a revocation, and the access that remains.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct RevokeResponse {
-    /// `None` if the cluster is not fully upgraded, so that its keys cannot be replaced yet.
-    pub(crate) rotation: Option<RotationResponse>,
+    pub(crate) rotation: RotationResponse,
     /// The ids of the join tokens that were withdrawn.
     pub(crate) withdrawn_tokens: Vec<String>,
     /// The ids of the join tokens that still admit nodes.
@@ -111,9 +110,8 @@ async fn withdraw_tokens(admin: &AdminContext) -> Result<Vec<String>, Response> 
     Ok(withdrawn)
 }
 
-/// Removes the node, and replaces the keys if the feature level allows it.
-async fn remove(admin: &AdminContext, node: NodeId) -> Result<Option<RotationResponse>, Response> {
-    let can_rotate = rotation::is_supported(admin).await?;
+/// Removes the node, and replaces the keys.
+async fn remove(admin: &AdminContext, node: NodeId) -> Result<RotationResponse, Response> {
     if admin.replica.status().leader == Some(node)
         && let Err(error) = admin.replica.transfer_leader(None).await
     {
@@ -123,11 +121,6 @@ async fn remove(admin: &AdminContext, node: NodeId) -> Result<Option<RotationRes
     let retiring = Operation::RetireNode(RetireNode { node });
     admin.propose(retiring).await?;
     tracing::warn!(target: "audit", peer = node.0, "a node was revoked");
-    if !can_rotate {
-        let removed = remove_member(admin, node).await;
-        rotation::defer(admin).map_err(unavailable)?;
-        return removed.map(|()| None).map_err(unavailable);
-    }
     let https_file = rotation::request(admin).await.map_err(|_| {
         unavailable(format!(
             "node {node} is retired, but its keys may still be valid: run the command again"
@@ -137,10 +130,7 @@ async fn remove(admin: &AdminContext, node: NodeId) -> Result<Option<RotationRes
         // The membership plan removes it, and the rotation waits for that.
         tracing::warn!("{reason}");
     }
-    rotation::wait(admin, https_file)
-        .await
-        .map(Some)
-        .map_err(unavailable)
+    rotation::wait(admin, https_file).await.map_err(unavailable)
 }
 
 async fn remove_member(admin: &AdminContext, node: NodeId) -> Result<(), String> {

@@ -4,23 +4,21 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use axum::Json;
-use axum::http::StatusCode;
 use axum::response::Response;
 use jobs::{Job, Spec};
 use model::cluster::secrets::{self, RequestRotation};
 use model::engine::command::Reply;
-use model::engine::level;
 use model::id::NodeId;
 use model::moderation::outbox::{self, Hook};
 use raft::interface::Consistency;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-use crate::admin::context::{self, AdminContext, ReadyNode, failure, unavailable};
+use crate::admin::context::{self, AdminContext, ReadyNode, unavailable};
 
 /// How long the command waits for the rotation, which continues without it.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// The file in the data directory that asks for a rotation after the upgrade.
+/// The file in the data directory with which releases 0.11 and 0.12 postpone a rotation while nodes of 0.10 run.
 const DEFERRED: &str = "rotation-due";
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -41,17 +39,8 @@ pub(crate) struct RotationResponse {
 pub(crate) async fn rotate(
     ReadyNode(admin): ReadyNode,
 ) -> Result<Json<RotationResponse>, Response> {
-    if !is_supported(&admin).await? {
-        let reason = "keys can be replaced only after all nodes are upgraded: `yin status` names the remaining ones";
-        return Err(failure(StatusCode::CONFLICT, reason));
-    }
     let https_file = request(&admin).await.map_err(unavailable)?;
     Ok(Json(wait(&admin, https_file).await.map_err(unavailable)?))
-}
-
-/// Returns whether the cluster has the feature level for rotations.
-pub(super) async fn is_supported(admin: &AdminContext) -> Result<bool, Response> {
-    Ok(level::of(&admin.current_view().await?).map_err(unavailable)? >= level::V0_11)
 }
 
 /// Commits the request, which any leader completes. Returns [`RotationResponse::https_file`].
@@ -73,15 +62,10 @@ pub(super) async fn request(admin: &AdminContext) -> Result<Option<String>> {
     Ok(https_file)
 }
 
-/// Makes [`deferred_job`] request a rotation, once the cluster supports that.
-pub(super) fn defer(admin: &AdminContext) -> Result<()> {
-    admin.directory.write(DEFERRED, b"")
-}
-
 /// Returns the job that completes a revocation from the time of an upgrade.
 pub(crate) fn deferred_job(admin: AdminContext) -> Box<dyn Job> {
     let spec = Spec::every_node("request-deferred-rotation").every(Duration::from_secs(60));
-    spec.from_level(level::V0_11).run(move || {
+    spec.run(move || {
         let admin = admin.clone();
         async move {
             if admin.directory.path().join(DEFERRED).try_exists()? {

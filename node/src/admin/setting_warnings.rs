@@ -33,7 +33,7 @@ pub(crate) struct SettingsReport {
 
 impl SettingsReport {
     /// Reports the stored values that a node cannot use.
-    pub(crate) fn of_problems(problems: &BTreeMap<String, String>) -> Self {
+    fn of_problems(problems: &BTreeMap<String, String>) -> Self {
         let finding = |(name, reason): (&String, &String)| {
             (name.clone(), format!("the value is not in use: {reason}"))
         };
@@ -79,27 +79,12 @@ fn report(used: &ClusterOptions, limits: NodeLimits) -> SettingsReport {
 fn obstacle(name: &str, value: &str, used: &ClusterOptions, limits: NodeLimits) -> Option<String> {
     let api = &used.api;
     let request_ms = api.request_timeout_ms;
-    let wait_ms = request_ms.saturating_sub(api.read_timeout_ms);
     let slow_ms_min = SLOW_HEARTBEATS_MIN * limits.heartbeat_ms;
     let exceeds = |most: u64| value.parse::<u64>().is_ok_and(|number| number > most);
-    let is_off = |breaker: &str, calls_min: u64| {
-        let rule = name.strip_prefix(breaker);
-        calls_min == 0 && rule.is_some_and(|rule| rule != "calls_min")
-    };
     match name {
         "api.read_timeout_ms" | "api.write_timeout_ms" if exceeds(request_ms) => Some(format!(
             "requests time out after {request_ms} ms: raise api.request_timeout_ms in the node's configuration"
         )),
-        "api.chat_wait_ms_max" if exceeds(0) && api.chat_waiting_max == 0 => {
-            Some("it has no effect while api.chat_waiting_max is 0".to_owned())
-        }
-        "api.chat_wait_ms_max" if exceeds(wait_ms) => Some(format!(
-            "long polls wait {wait_ms} ms at most, which is api.request_timeout_ms in the node's configuration \
-             minus api.read_timeout_ms"
-        )),
-        "api.chat_waiting_max" if exceeds(0) && api.chat_wait_ms_max.min(wait_ms) == 0 => Some(
-            "it has no effect while long polls cannot wait: see api.chat_wait_ms_max".to_owned(),
-        ),
         "api.connections_max" if api.connections_max > limits.connections => Some(format!(
             "the node accepts {} connections at most: raise its open file limit (`LimitNOFILE=`)",
             limits.connections
@@ -108,11 +93,6 @@ fn obstacle(name: &str, value: &str, used: &ClusterOptions, limits: NodeLimits) 
         "log.filter" => telemetry::unused_reason(value),
         _ if name.starts_with("api.limits.") => of_rate(value).map(str::to_owned),
         _ if name.starts_with("api.words.") => of_words(name, value, used),
-        _ if is_off("breaker.bucket.", used.breakers.bucket.calls_min)
-            || is_off("breaker.leader.", used.breakers.leader.calls_min) =>
-        {
-            Some("it has no effect while calls_min of this breaker is 0".to_owned())
-        }
         "breaker.leader.slow_ms" if used.breakers.leader.slow_ms < slow_ms_min => Some(format!(
             "{slow_ms_min} ms is used instead, which is {SLOW_HEARTBEATS_MIN} heartbeats"
         )),
@@ -254,10 +234,7 @@ mod tests {
         for (values, expected) in [
             ("api.write_timeout_ms 30000", ""),
             ("api.write_timeout_ms 30001", "time out after 30000 ms"),
-            ("api.chat_wait_ms_max 25000", ""),
-            ("api.chat_wait_ms_max 25001", "25000 ms at most"),
-            ("api.chat_wait_ms_max 9\napi.chat_waiting_max 0", "is 0"),
-            ("api.chat_waiting_max 9\napi.chat_wait_ms_max 0", "cannot"),
+            ("api.lists_max@2 9", "set api.lists_max --default"),
             ("api.connections_max 1000", ""),
             ("api.connections_max 1001", "1000 connections"),
             ("api.limits.requests 0/0", ""),
@@ -279,10 +256,6 @@ mod tests {
             ("api.words.file /dev/null", "no words"),
             ("breaker.bucket.slow_ms 10", ""),
             ("breaker.leader.slow_ms 10", "200 ms is used"),
-            (
-                "breaker.bucket.slow_ms 10\nbreaker.bucket.calls_min 0",
-                "is 0",
-            ),
             ("log.filter info,audit=off", "audit=off"),
             (
                 "log.filter api_common::words=debug,yin=warn,acess=debug",
@@ -338,7 +311,7 @@ mod tests {
 
     #[test]
     fn values_that_need_other_members_are_named() {
-        let stored = [("api.friends_max@3", "50"), ("cluster.voters", "3")];
+        let stored = [("api.requests_max@3", "50"), ("cluster.voters", "3")];
         let stored = stored.map(|(name, value)| {
             let value = value.to_owned();
             let revision = 1;

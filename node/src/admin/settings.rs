@@ -235,7 +235,6 @@ pub(crate) async fn change(
     };
     if edits.iter().any(is_of_site) {
         let support = api::LoginSupport {
-            level: model::engine::level::of(&admin.current_view().await?).map_err(unavailable)?,
             has_provider: admin.oidc.is_some(),
             has_public_url: admin.public_url.is_some(),
         };
@@ -291,9 +290,10 @@ fn edits(
         let value = if stays {
             value.clone()
         } else if value.trim().is_empty() {
-            // A setting that only other builds know can still be reset.
+            // A setting that only other builds know can still be reset, also if it only has canary values.
             let is_known = cluster_settings::specs().any(|spec| spec.name == setting);
-            if !is_known && !stored.contains_key(name) {
+            let is_stored = stored.contains_key(name) || canaries(name, stored).next().is_some();
+            if !is_known && !is_stored {
                 return Err(cluster_settings::unknown(name));
             }
             String::new()
@@ -453,7 +453,11 @@ mod tests {
 
     #[test]
     fn an_unchanged_value_needs_no_check() {
-        let stored = [("api.friends_max@3", "50"), ("later.setting", "x")];
+        let stored = [
+            ("api.requests_max@3", "50"),
+            ("later.setting", "x"),
+            ("api.lists_max@2", "9"),
+        ];
         let stored = stored.map(|(name, value)| {
             let value = value.to_owned();
             let revision = 7;
@@ -469,13 +473,14 @@ mod tests {
             let members = BTreeSet::from([NodeId(1), NodeId(2)]);
             edits(&members, &[requested], &stored).map(|edits| edits.len())
         };
-        assert_eq!(send("api.friends_max@3", "50"), Ok(1), "node 3 has left");
+        assert_eq!(send("api.requests_max@3", "50"), Ok(1), "node 3 has left");
         assert_eq!(send("later.setting", "x"), Ok(1));
         assert_eq!(send("later.setting", ""), Ok(1), "it is taken back");
-        assert_eq!(send("api.friends_max@2", "60"), Ok(1));
-        assert_eq!(send("api.friends_max", "60"), Ok(2), "that ends the trial");
+        assert_eq!(send("api.lists_max", ""), Ok(2), "with its canary value");
+        assert_eq!(send("api.requests_max@2", "60"), Ok(1));
+        assert_eq!(send("api.requests_max", "60"), Ok(2), "that ends the trial");
         for (name, value) in [
-            ("api.friends_max@3", "60"),
+            ("api.requests_max@3", "60"),
             ("later.setting", "y"),
             ("unknown", ""),
         ] {

@@ -43,8 +43,7 @@ pub(crate) async fn run(command: BucketCommand) -> Result<()> {
         BucketCommand::Move { admin, to } => move_videos(&admin, &to).await,
         BucketCommand::Claim { admin, force } => {
             let path = format!("/bucket/claim?force={force}");
-            // A node of 0.9.0 requires this body.
-            client::post::<()>(&admin.data, &path, &false).await?;
+            client::post::<()>(&admin.data, &path, &()).await?;
             output::print(&admin, &(), |()| {
                 "deletion of this cluster's orphaned blobs has resumed".to_owned()
             })

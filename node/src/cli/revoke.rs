@@ -41,7 +41,7 @@ pub(crate) async fn run(flags: &RevokeArgs) -> Result<ExitCode> {
     let path = format!("/revoke?keep_tokens={}", flags.keep_tokens);
     let done: RevokeResponse = client::post_and_wait(&flags.admin.data, &path, &flags.node).await?;
     output::print(&flags.admin, &done, |done| describe(flags.node, done))?;
-    let is_rotated = done.rotation.as_ref().is_some_and(|it| it.is_complete);
+    let is_rotated = done.rotation.is_complete;
     Ok(output::exit_code(
         is_rotated && done.successor.is_none() && done.valid_tokens.is_empty(),
     ))
@@ -67,11 +67,7 @@ fn describe(node: u64, done: &RevokeResponse) -> String {
             done.withdrawn_tokens.join(", ")
         ));
     }
-    lines.push(match &done.rotation {
-        Some(rotation) => describe_rotation(rotation),
-        None => "The keys on its disk are STILL VALID, because some nodes run an older version\n\nRemaining steps:\n\
-                 - Upgrade all nodes. This node then has the keys replaced".to_owned(),
-    });
+    lines.push(describe_rotation(&done.rotation));
     lines.extend(done.successor.map(|successor| {
         format!(
             "- Its key was used to join again as node {successor}, which is still admitted. Unless that is \

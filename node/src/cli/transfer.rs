@@ -19,10 +19,8 @@ pub(crate) struct TransferArgs {
 /// When the target cannot become leader, or another node was elected.
 pub(crate) async fn run(flags: &TransferArgs) -> Result<()> {
     let body = TransferRequest { to: flags.to };
-    // An older build may respond before it knows the leader.
-    let leader: Option<u64> = client::post(&flags.admin.data, "/transfer", &body).await?;
-    output::print(&flags.admin, &leader, |leader| match leader {
-        Some(leader) => format!("node {leader} is the leader"),
-        None => "leadership transfer is in progress".to_owned(),
+    let leader: u64 = client::post(&flags.admin.data, "/transfer", &body).await?;
+    output::print(&flags.admin, &leader, |leader| {
+        format!("node {leader} is the leader")
     })
 }

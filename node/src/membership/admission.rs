@@ -24,7 +24,7 @@ use storage::state::SharedView;
 use transport::address::outbound_only;
 use transport::endpoint::Endpoint;
 use transport::identity::Authority;
-use transport::join::{Admission, JoinGrant, JoinRequest, default_if_absent};
+use transport::join::{Admission, JoinGrant, JoinRequest};
 use transport::network::{HandlerError, HandlerFuture, Network, PeerId, TrafficClass};
 use transport::rpc::{Responder, Rpc};
 use yin_data::bucket::MonitoredBucket;
@@ -70,7 +70,6 @@ pub(crate) struct ReplaceRequest {
     pub(crate) zone: String,
     pub(crate) request: [u8; 16],
     /// The highest feature level that its build knows.
-    #[serde(deserialize_with = "default_if_absent")]
     pub(crate) level: u32,
 }
 
@@ -80,7 +79,6 @@ pub(crate) struct HelloRequest {
     /// The sender's address.
     pub(crate) address: SocketAddr,
     /// The highest feature level that its build knows.
-    #[serde(deserialize_with = "default_if_absent")]
     pub(crate) level: u32,
 }
 

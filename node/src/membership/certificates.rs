@@ -15,7 +15,6 @@ use model::cluster::secrets::{self, NodeKey, RecordNodeKey};
 use model::cluster::{RenewNode, Renewal};
 use model::engine::command::{Operation, Reply};
 use model::engine::event::Event;
-use model::engine::level;
 use model::engine::view::View;
 use model::error::Fault;
 use model::id::NodeId;
@@ -183,7 +182,7 @@ pub(crate) async fn record_key(cluster: &ClusterAdmission, certificate: &[u8]) -
     };
     for consistency in [Consistency::Local, Consistency::Linearizable] {
         let view = cluster.replica.read(consistency, TIMEOUT).await?.view;
-        if level::of(&view)? < level::V0_11 || secrets::is_recorded(&view, node, key)? {
+        if secrets::is_recorded(&view, node, key)? {
             return Ok(());
         }
     }
@@ -270,7 +269,6 @@ pub(crate) struct RenewCertificate {
 
 impl Job for RenewCertificate {
     fn spec(&self) -> Spec {
-        // No feature level: the expiry metric is needed at all levels.
         Spec::every_node("renew-certificate").every(CHECK_EVERY)
     }
 

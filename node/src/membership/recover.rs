@@ -11,7 +11,6 @@ use anyhow::{Context, Result, bail, ensure};
 use model::cluster::timeline::{self, Cause, StartTimeline};
 use model::cluster::{RetireNode, backup, secrets};
 use model::engine::command::{Operation, RequestId};
-use model::engine::level;
 use model::id::NodeId;
 use raft::quorum_recovery::{self, LogExtent, Members, QuorumRecovery};
 use raft::rebootstrap::ReplayTarget;
@@ -105,7 +104,6 @@ fn open(options: &RecoverOptions) -> Result<(DataDirectory, StoredIdentity, LogA
             "{shown} contains no node that has ever run: specify the data directory of one that has"
         ),
     };
-    level::check(identity.level)?;
     if directory.seal_keys()?.is_empty() {
         bail!(
             "node {} was never a voter, so it lacks the key that admits new nodes. Keep it running and recover on \

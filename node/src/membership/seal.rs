@@ -7,7 +7,6 @@ use futures_util::future::{BoxFuture, join_all};
 use jobs::rotation::KeyGenerator;
 use jobs::{Job, Spec};
 use model::cluster::secrets::{self, RotateKeys, SigningSecret};
-use model::engine::level;
 use model::id::NodeId;
 use raft::interface::Consistency;
 use transport::identity::SealKey;
@@ -54,8 +53,7 @@ impl SealExchange {
     /// Returns the job with which a voter obtains the key of a rotation that it has missed.
     pub(crate) fn fetch_job(self) -> Box<dyn Job> {
         let spec = Spec::every_node("fetch-seal-key").every(Duration::from_secs(2));
-        spec.from_level(level::V0_11)
-            .run(move || self.clone().fetch())
+        spec.run(move || self.clone().fetch())
     }
 
     async fn fetch(self) -> Result<()> {

@@ -7,9 +7,9 @@ use storage::log::{LogOpenError, salvage};
 use storage::state::StateOpenError;
 use yin_data::bucket::MonitoredBucket;
 use yin_data::directory::{DataDirectory, REJOIN, StoredIdentity};
+use yin_data::log_and_state;
 use yin_data::log_and_state::{LogAndState, OpenResult};
 use yin_data::open_files::OpenFiles;
-use yin_data::{log_and_state, media_cache};
 
 use crate::config::own_address;
 use crate::config::settings::Config;
@@ -23,17 +23,13 @@ use crate::telemetry::logs::line;
 /// corrupt one joins again under a new id.
 ///
 /// # Errors
-/// When a setting cannot work, this build is too old for the data, or the cluster rejects the node.
+/// When a setting cannot work, or the cluster rejects the node.
 pub(crate) async fn node(
     config: &Config,
     files: OpenFiles,
     directory: &Arc<DataDirectory>,
     startup: &Startup,
 ) -> Result<(MonitoredBucket, StoredIdentity, LogAndState)> {
-    // Before anything changes the data. An unreadable identity is reported below.
-    if let Ok(Some(identity)) = directory.identity() {
-        model::engine::level::check(identity.level)?;
-    }
     telemetry::write_to_disk(DiskOptions::of(&config.storage, directory.path()));
     let aside = startup.when_disk_has_space(directory.path(), || directory.finish_superseding());
     if let Some(aside) = aside.await? {
@@ -64,10 +60,6 @@ pub(crate) async fn node(
         identity = directory.change_identity(|it| it.is_established = true)?;
     }
     bucket.load_findings(directory, &identity);
-    if bucket.is_local() {
-        // Version 0.9.0 cached local videos too.
-        media_cache::delete(directory.path());
-    }
     loop {
         line::set_node(identity.node);
         startup.wait_for_clock(&identity).await?;

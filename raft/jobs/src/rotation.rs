@@ -5,7 +5,6 @@ use anyhow::{Result, bail};
 use futures_util::future::BoxFuture;
 use model::cluster::secrets::{self, MarkExposedTotp, RotateKeys};
 use model::engine::command::{Operation, Reply};
-use model::engine::level;
 use raft::interface::Consistency;
 use raft::replica::Replica;
 
@@ -26,9 +25,7 @@ pub struct KeyRotation {
 
 impl Job for KeyRotation {
     fn spec(&self) -> Spec {
-        Spec::leader("rotate-keys")
-            .every(Duration::from_millis(500))
-            .from_level(level::V0_11)
+        Spec::leader("rotate-keys").every(Duration::from_millis(500))
     }
 
     fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {

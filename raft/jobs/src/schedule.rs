@@ -5,7 +5,6 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use futures_util::future::BoxFuture;
 use model::engine::command::Reply;
-use model::engine::level;
 use model::video::schedule::{self, PublishDue};
 use raft::clock::Clock;
 use raft::interface::Consistency;
@@ -31,9 +30,7 @@ impl PublishScheduled {
 
 impl Job for PublishScheduled {
     fn spec(&self) -> Spec {
-        Spec::leader("publish-scheduled")
-            .every(Duration::from_secs(1))
-            .from_level(level::V0_11)
+        Spec::leader("publish-scheduled").every(Duration::from_secs(1))
     }
 
     fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {

@@ -273,7 +273,7 @@ async fn measure(core: &Core, leader: u64) -> (Duration, Duration) {
             let round_trip = if wants_leader { timeout } else { round_trip };
             (round_trip, delay.min(STALL_AFTER * ADVANTAGE))
         }
-        // A leader of 0.10.0 rejects the probe, which takes as long as a response.
+        // A rejection takes as long as a response.
         Err(Error::Rejected { .. }) => (round_trip, Duration::ZERO),
         _ => (timeout, Duration::ZERO),
     }

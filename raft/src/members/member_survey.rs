@@ -269,8 +269,7 @@ async fn fetch_report(core: &Core, node: u64, reading: ClockReading) -> Option<M
 /// look healthy.
 fn own_report(core: &Core, node: u64) -> Option<MemberReport> {
     let survey = Arc::clone(&core.survey.lock());
-    let is_wanted = survey.level >= model::engine::level::V0_10
-        && survey.members.contains_key(&NodeId(node))
+    let is_wanted = survey.members.contains_key(&NodeId(node))
         && is_learner(core, core.me())
         && core.applied.disk.stall().is_none();
     let last = survey

@@ -1,14 +1,20 @@
 //! Decides when to build a snapshot: after a given number of entries or bytes, or when a peer would otherwise
 //! have too much log to replay. The next snapshot is deferred while a peer is still receiving the previous one.
+//!
+//! The log of an upgraded site may have entries whose rules this build lacks. A peer gets a snapshot in their place.
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use model::engine::command::Operation;
+use model::engine::level;
 use tokio::time::Instant;
 
 use crate::core::Core;
 use crate::interface::{Error, Status};
-use crate::status;
+use crate::types::Payload;
+use crate::{codec, status};
 
 const EVERY: Duration = Duration::from_secs(1);
 /// How long a requested snapshot may take.
@@ -22,6 +28,8 @@ const BYTES_PER_APPLIED: u64 = 16;
 /// While a peer gets the latest snapshot, the next one is due only after this many times as much. That is up to
 /// 1 GiB of log, and 128 MB of memory for the places of its entries.
 const LATE_TIMES: u64 = 4;
+/// How much of the log is searched before other tasks may run.
+const SEARCH_BYTES: usize = 64 << 10;
 
 /// Has snapshots taken when they are due, until the replica stops.
 pub(crate) async fn run(core: Arc<Core>) {
@@ -78,7 +86,17 @@ fn behind(core: &Core) -> u64 {
         .bytes(status.snapshot_index + 1..status.applied_index + 1)
 }
 
-/// Makes a new node start from a snapshot, if that is cheaper than applying the whole log.
+/// Replaces the beginning of the log by a snapshot if it is too old to replay. Every node does so after its start,
+/// because any may become the leader of a new node, and `yin repair` needs a base.
+pub(crate) async fn replace_old_log(core: Arc<Core>) {
+    let mut recovered = core.is_recovered.subscribe();
+    let is_recovered = recovered.wait_for(|it| *it).await.is_ok();
+    if is_recovered && may_be_too_old(&core, 0).await {
+        before_newcomer(&core).await;
+    }
+}
+
+/// Makes a new node start from a snapshot, if applying the whole log is more expensive, or impossible.
 pub(crate) async fn before_newcomer(core: &Core) {
     // openraft sends the log as long as it has the first entry. The others stay, for followers that lag.
     if status::now(core).purged_index == 0
@@ -90,14 +108,15 @@ pub(crate) async fn before_newcomer(core: &Core) {
     }
 }
 
-/// Takes a new snapshot if a peer would have more to apply after the latest one than a new one costs. Returns
-/// true when there is a newer one now. The latest one has `bytes` bytes and ends at entry `reach`, 0 when
-/// there is none.
+/// Takes a new snapshot if a peer would have more to apply after the latest one than a new one costs, or might
+/// lack the rules for it. Returns true when there is a newer one now. The latest one has `bytes` bytes and ends at entry
+/// `reach`, 0 when there is none.
 pub(crate) async fn renew(core: &Core, reach: u64, bytes: u64) -> bool {
     let behind = core.log.bytes(reach + 1..u64::MAX);
     let is_stale = behind >= core.options.limits.stale_bytes
         && behind.saturating_mul(BYTES_PER_APPLIED) >= bytes;
-    if !is_stale || core.is_disk_low() || is_needed(core, &status::now(core)) {
+    let is_cheaper = is_stale && !core.is_disk_low() && !is_needed(core, &status::now(core));
+    if !is_cheaper && !may_be_too_old(core, reach).await {
         return false;
     }
     tracing::info!(behind, "a peer needs a snapshot; building a new one");
@@ -139,4 +158,42 @@ pub(crate) async fn take_now(core: &Core) -> Result<(), Error> {
             return Err(core.unavailable("timed out building the snapshot"));
         }
     }
+}
+
+/// Returns whether the entries after `reach` may begin at a feature level that this build does not support.
+async fn may_be_too_old(core: &Core, reach: u64) -> bool {
+    match next_level(core, reach).await {
+        Ok(None) => false,
+        Ok(Some(first)) if reach == 0 => level::upgraded_by(first).is_some(),
+        // The entry does not record the level before it.
+        Ok(Some(_)) => true,
+        Err(error) => {
+            tracing::warn!(%error, "could not search the log for feature levels");
+            true
+        }
+    }
+}
+
+/// Returns the first level that an applied entry after `reach` raises the cluster to.
+async fn next_level(core: &Core, mut reach: u64) -> io::Result<Option<u32>> {
+    let end = core.applied.progress.applied();
+    while reach < end {
+        let entries = core.log.read(reach + 1..end + 1, SEARCH_BYTES)?;
+        if entries.is_empty() {
+            break;
+        }
+        for (index, bytes) in entries {
+            reach = index;
+            let Payload::Normal(batch) = codec::decode_entry(&bytes)?.payload else {
+                continue;
+            };
+            for command in codec::decode_batch(&batch)? {
+                if let Operation::RaiseLevel(raise) = command.operation {
+                    return Ok(Some(raise.to));
+                }
+            }
+        }
+        tokio::task::yield_now().await;
+    }
+    Ok(None)
 }

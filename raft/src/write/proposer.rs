@@ -82,17 +82,14 @@ pub(crate) async fn propose_forwarded(
         };
         let sessions = affected_sessions(actor, &outcome);
         outcomes.push(match outcome {
-            _ if core.sessions.are_released(node, &sessions) => outcome,
-            WriteOutcome::Done { reply, index }
-                if core.level().is_ok_and(|it| it >= level::V0_10) =>
-            {
+            WriteOutcome::Done { reply, index } if !core.sessions.are_released(node, &sessions) => {
                 WriteOutcome::Revoking {
                     reply,
                     index,
                     sessions,
                 }
             }
-            _ => after_revocation(core, node, actor, outcome, deadline).await,
+            _ => outcome,
         });
     }
     outcomes

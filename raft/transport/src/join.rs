@@ -14,7 +14,7 @@ use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::pki_types::CertificateDer;
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, RootCertStore};
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
@@ -53,20 +53,8 @@ pub struct JoinRequest {
     pub zone: String,
     /// A random number per join. It makes a retry after a lost response idempotent.
     pub request: [u8; 16],
-    /// The highest feature level that the new node's build knows. It must stay the last field:
-    /// older builds do not send it and ignore it.
-    #[serde(deserialize_with = "default_if_absent")]
+    /// The highest feature level that the new node's build knows.
     pub level: u32,
-}
-
-/// Reads the last field of a message. Older builds do not send it; then it has its default value.
-///
-/// # Errors
-/// None.
-pub fn default_if_absent<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
-    deserializer: D,
-) -> Result<T, D::Error> {
-    Ok(T::deserialize(deserializer).unwrap_or_default())
 }
 
 impl std::fmt::Debug for JoinRequest {

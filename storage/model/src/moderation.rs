@@ -20,8 +20,6 @@ pub mod reversal;
 pub mod role;
 pub mod spam;
 
-use std::collections::BTreeSet;
-
 use serde::{Deserialize, Serialize};
 
 pub use self::action::FileAppeal;
@@ -41,7 +39,7 @@ use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::{CommentId, MessageId, UserId, VideoId};
 use crate::privacy::erasure;
-use crate::privacy::visibility::{self, Access, Audience, Role, Standing, UserState, VideoState};
+use crate::privacy::visibility::{self, Audience, Role, Standing, UserState, VideoState};
 use crate::time::Timestamp;
 use crate::video;
 use crate::video::BlobRef;
@@ -64,14 +62,16 @@ pub(crate) const REVIEW: SettingSpec = SettingSpec {
 /// The SHA-256 of a file.
 pub type FileHash = [u8; 32];
 
-/// What a report or an action names.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Subject {
-    User(UserId),
-    Video(VideoId),
-    Comment(VideoId, CommentId),
-    /// A message and its sender.
-    Message(UserId, MessageId),
+crate::named! {
+    /// What a report or an action names.
+    #[derive(Serialize, Deserialize)]
+    pub enum Subject {
+        User(UserId = UserId(0)) = "user",
+        Video(VideoId = VideoId(0)) = "video",
+        Comment(VideoId = VideoId(0), CommentId = CommentId(0)) = "comment",
+        /// A message and its sender.
+        Message(UserId = UserId(0), MessageId = MessageId(0)) = "message",
+    }
 }
 
 /// A subject and the user who is responsible for it.
@@ -91,17 +91,6 @@ pub struct Progress {
 }
 
 impl Subject {
-    /// Returns `user`, `video`, `comment` or `message`.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::User(_) => "user",
-            Self::Video(_) => "video",
-            Self::Comment(..) => "comment",
-            Self::Message(..) => "message",
-        }
-    }
-
     /// Returns the ids that the subject contains, other than its user's.
     #[must_use]
     pub fn ids(self) -> (Option<VideoId>, Option<CommentId>, Option<MessageId>) {
@@ -127,30 +116,6 @@ impl Subject {
         let key::OpenCase { object, kind } = self.open_case();
         key::InForce { object, kind }
     }
-}
-
-/// Builds the indexes of level 11. It reads the audit log, which has every change of role, and the open reports.
-pub(crate) fn upgrade(tx: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
-    let mut users = BTreeSet::new();
-    for entry in tx.db.list::<key::ActionById>((), None) {
-        let (_, action) = entry?;
-        users.extend(
-            matches!(action.measure, action::Measure::SetRole(_)).then_some(action.target.user),
-        );
-    }
-    for user in users {
-        role::track(tx, user, visibility::standing(&tx.db, user)?)?;
-    }
-    for (key::BarredFile { video, .. }, ()) in first(tx.db.list((), None), usize::MAX)? {
-        if let Some(record) = video::record(&tx.db, video)? {
-            track(tx, video, &record)?;
-        }
-    }
-    for case in first(Queue::Reports.ids(&tx.db, None), usize::MAX)? {
-        let user = named(&tx.db, &key::CaseById { case })?.target.user;
-        case::store(tx, user, case, &case::CaseSummary::recount(&tx.db, case)?)?;
-    }
-    Ok(())
 }
 
 /// Applies the rules that hold for every command: a site keeps an admin, and a video is checked whenever it becomes
@@ -199,19 +164,11 @@ pub(crate) fn follow_events(tx: &mut Transaction<'_, impl View>) -> Result<(), E
 
 /// Informs the classifier about a video whose account has become public, and holds it if its file is barred.
 fn reveal(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Result<(), Error> {
-    let mut record = named(&tx.db, &key::VideoById { video })?;
+    let record = named(&tx.db, &key::VideoById { video })?;
     if !record.access.is_published() {
         return Ok(());
     }
-    if tx.has_v0_11() {
-        bar::check(tx, video)?;
-    } else if !bar::against(&tx.db, video)?.is_empty() {
-        let access = Access {
-            state: VideoState::Held,
-            ..record.access
-        };
-        video::set_access(tx, video, &mut record, access)?;
-    }
+    bar::check(tx, video)?;
     let subject = outbox::Subject::VideoUpdated(video);
     Ok(outbox::push(tx, Hook::Moderation, subject)?)
 }
@@ -279,19 +236,7 @@ pub(crate) fn track(
 ) -> Result<(), Fault> {
     let state = record.access.state;
     set(tx, &Queue::Review.key(video.0), state == VideoState::Held)?;
-    if tx.has_v0_11() {
-        return bar::track(tx, video, record);
-    }
-    if tx.has_v0_10() {
-        copies::track(tx, video, record)?;
-    }
-    for sha256 in record.sources().map(|file| file.sha256) {
-        if state != VideoState::Deleted {
-            let is_barred = state == VideoState::TakenDown;
-            set(tx, &key::BarredFile { sha256, video }, is_barred)?;
-        }
-    }
-    Ok(())
+    bar::track(tx, video, record)
 }
 
 /// Ends the suspensions that are due, and removes copied texts that are older than the erasure deadline.

@@ -26,7 +26,6 @@ use crate::cluster::bucket;
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
 use crate::engine::key::{self, Key as _, Newest};
-use crate::engine::level;
 use crate::engine::read::{MultiGet, Read};
 use crate::engine::record;
 use crate::engine::slot;
@@ -254,10 +253,7 @@ pub(crate) fn page(
 ) -> Result<Page<VideoItem>, Fault> {
     Page::collect(videos, limit, |ids| {
         let mut items = named_items(view, viewer, &ids)?;
-        let needs_like =
-            |it: &VideoItem| it.is_favorite && it.access.audience == Audience::Unlisted;
-        let likes_grant_access = items.iter().any(needs_like) && level::of(view)? < level::V0_10;
-        items.retain(|it| it.is_visible(viewer, context, it.is_favorite && likes_grant_access));
+        items.retain(|it| it.is_visible(viewer, context, false));
         Ok(items)
     })
 }
@@ -349,7 +345,7 @@ pub(crate) fn set_access(
     tx.db.put(&key::VideoById { video }, record);
     moderation::track(tx, video, record)?;
     // A takedown of only the post lifts this bar again. One that a restore repeats needs it.
-    if tx.has_v0_11() && new.state == VideoState::TakenDown && old.state != new.state {
+    if new.state == VideoState::TakenDown && old.state != new.state {
         moderation::bar::impose(tx, video, record)?;
     }
     tx.emit(Event::VideoAccessChanged { video, old, new });

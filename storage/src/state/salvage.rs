@@ -1,14 +1,18 @@
-//! Makes working copies of the parts of a possibly corrupt state, for `yin repair`. Changes no file of the original.
+//! Examines a stopped, possibly corrupt state, and copies its parts for `yin repair`. Changes no file of the original.
 use std::path::Path;
 use std::{fs, io};
 
+use model::engine::key::{Key as _, Watermarks};
+use model::engine::level;
+use model::engine::record::{Record as _, Totals};
 use model::error::Fault;
+use rocksdb::DB;
 
 use super::StateOpenError;
 use super::common::fault;
-use super::database::{DATABASE, Database};
+use super::database::{DATABASE, Database, STATE};
 use super::durable_file::DurableFile;
-use super::options::Options;
+use super::options::{self, Options};
 use super::rocks_view::RocksView;
 use crate::directory_owner::DirectoryOwner;
 
@@ -53,6 +57,26 @@ pub fn copy_database(
 /// When there are none, or the disk fails.
 pub fn copy_snapshots(from: &Path, to: &Path) -> Result<(), Fault> {
     copy(&from.join("snapshots"), &to.join("snapshots"))
+}
+
+/// Returns the feature level that the state in `dir` has on disk. Unlike opening the state, this writes no file.
+///
+/// # Errors
+/// When the state is missing or unreadable.
+pub fn stored_level(dir: &Path) -> Result<u32, Fault> {
+    // The Rust binding creates a missing directory, even for reading.
+    Database::check_dir(dir).map_err(|error| Fault(error.to_string()))?;
+    let failed = |error| fault("the state cannot be read", &error);
+    let settings = Options::default();
+    let families = [(STATE, options::of_state(&settings)?)];
+    let rocks = options::of_database(&settings)?;
+    let db = DB::open_cf_with_opts_for_read_only(&rocks, dir.join(DATABASE), families, false)
+        .map_err(failed)?;
+    let state = db.cf_handle(STATE).expect("it was just opened");
+    match db.get_cf(&state, Watermarks {}.encode()).map_err(failed)? {
+        Some(bytes) => Ok(Totals::decode(&bytes)?.level),
+        None => Ok(level::UNSET),
+    }
 }
 
 /// Table files never change, so they are linked where possible, which needs no space.

@@ -284,12 +284,7 @@ impl Boot {
         let options = self.environment.run_config.replica(self.id, self.life);
         let round_trip_max = Duration::from_millis(options.timing.heartbeat_ms);
         let relaying = RelayNetwork::new(self.sim_transport.clone(), round_trip_max);
-        // Older releases know no relays.
-        let network: Arc<dyn Network> = if options.level < model::engine::level::V0_11 {
-            self.sim_transport.clone()
-        } else {
-            relaying.clone()
-        };
+        let network: Arc<dyn Network> = relaying.clone();
         let parts = Parts {
             network: network.clone(),
             log: Arc::new(self.disk.log.clone()),

@@ -96,9 +96,9 @@ impl Steps {
         } else if !oracle.join_tokens().is_empty() && rng.in_thousand(150) {
             // Few histories have a join token, and it expires soon.
             self.cluster_operation(rng, oracle)
-        } else if oracle.has_v0_11() && rng.in_thousand(70) {
+        } else if rng.in_thousand(70) {
             self.dated_operation(rng, oracle, me)
-        } else if oracle.has_v0_11() && rng.in_thousand(60) {
+        } else if rng.in_thousand(60) {
             federation::operation(rng, oracle)
         } else if rng.in_thousand(40) {
             let video = video(rng, oracle);
@@ -411,7 +411,7 @@ impl Steps {
         // Most of these operations need a member, so the first of them usually creates one.
         let is_first = oracle.nodes() == 0 && rng.in_thousand(700);
         match if is_first { 0 } else { rng.below(10) } {
-            6 => level::raise([level::OLDEST, level::V0_10, level::LATEST][rng.index(3)]),
+            6 => level::raise([level::OLDEST, level::OLDEST + 1, level::LATEST][rng.index(3)]),
             8 => Operation::RenewNode(RenewNode {
                 node: NodeId(rng.below(oracle.nodes() + 2)),
                 renewal: Renewal {

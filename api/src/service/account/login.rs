@@ -22,7 +22,6 @@ use model::account::ticket::{self, IssueTicket};
 use model::account::user::Login;
 use model::account::{self};
 use model::engine::command::{Reply, RequestId};
-use model::engine::level;
 use model::id::UserId;
 use model::time;
 use serde::Serialize;
@@ -172,7 +171,7 @@ impl<T: Serialize + DeserializeOwned> Ceremony<T> {
         ceremony.ok_or_else(|| ApiError::from(Code::ChallengeExpired).about(text.field))
     }
 
-    /// Stores a ticket, and returns its text. Before level 12, it is signed instead.
+    /// Stores a ticket, and returns its text.
     async fn issue(
         self,
         call: &Call,
@@ -180,9 +179,6 @@ impl<T: Serialize + DeserializeOwned> Ceremony<T> {
         purpose: &str,
         holder: Holder,
     ) -> Result<String, ApiError> {
-        if level::of(view)? < level::V0_11 {
-            return self.sign(view, purpose);
-        }
         let text = self.encode();
         let (actor, identity, login_age_ms) = match holder {
             Holder::Caller(caller) => (Some(caller.token), None, None),
@@ -200,9 +196,6 @@ impl<T: Serialize + DeserializeOwned> Ceremony<T> {
 
     /// The reverse of [`Self::issue`]; the challenge is the one for the log. `view` must be current.
     fn of_ticket(view: &SharedView, purpose: &str, text: Input<'_>) -> Result<Self, ApiError> {
-        if level::of(view)? < level::V0_11 {
-            return Self::verify(view, purpose, text);
-        }
         let expired = || ApiError::from(Code::ChallengeExpired).about(text.field);
         let mut ceremony = Self::decode(text.value).ok_or_else(expired)?;
         ceremony.challenge = ceremony.ticket_hash(view, purpose, text.value)?;

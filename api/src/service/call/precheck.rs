@@ -6,7 +6,7 @@ use model::account::quota;
 use model::account::token::TokenHash;
 use model::engine::command::Operation;
 use model::engine::read::Read as _;
-use model::engine::{apply, key, level};
+use model::engine::{apply, key};
 use model::error::{Error, Fault};
 use model::time;
 use model::time::{Timestamp, log_time};
@@ -25,9 +25,8 @@ impl Call {
     pub(crate) async fn can_convert(&self) -> Result<bool, ApiError> {
         let view = self.read_locally().await?.view;
         // This node may have started too recently to have announced itself.
-        let transcodes = self.app.uploads.transcodes.load(Relaxed)
-            || job::has_transcoder(&view, time::request_time(&view)?)?;
-        Ok(transcodes && level::of(&view)? >= level::V0_10)
+        Ok(self.app.uploads.transcodes.load(Relaxed)
+            || job::has_transcoder(&view, time::request_time(&view)?)?)
     }
 
     /// Estimates the log time of the next command. On an idle cluster, the state's own is up to 30 s old. A wrong

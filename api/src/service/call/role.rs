@@ -7,7 +7,6 @@ use api_common::limits::rate_limit::LimitScope;
 use api_common::runtime::Random;
 use model::account::api_token::Scope;
 use model::account::login;
-use model::engine::level;
 use model::moderation::{IssueServiceToken, role};
 use model::privacy::visibility::{self, Role, VideoRef};
 use raft::interface::Consistency;
@@ -96,8 +95,7 @@ impl Call {
         view: &SharedView,
         caller: Caller,
     ) -> Result<(), ApiError> {
-        // Before that level, a session cannot be confirmed.
-        if level::of(view)? >= level::V0_10 && !login::is_recent(view, caller.token)? {
+        if !login::is_recent(view, caller.token)? {
             return Err(Code::LoginTooOld.into());
         }
         Ok(())

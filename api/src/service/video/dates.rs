@@ -1,6 +1,5 @@
 //! Validates the times of imported and scheduled videos.
 use api_common::http::error::{ApiError, Code};
-use model::engine::level;
 use model::id::VideoId;
 use model::privacy::Sharing;
 use model::privacy::visibility::{self, Audience};
@@ -45,7 +44,6 @@ impl Dates {
         if *self == Self::default() {
             return Ok(());
         }
-        call.require_level(level::V0_11).await?;
         let now = call.now(&call.read_locally().await?.view)?;
         if let Some(Source { key, created }) = &self.import {
             check_line("import_key", key, KEY_CHARACTERS_MAX)?;

@@ -8,9 +8,8 @@ use api_common::http::error::ApiError;
 use api_common::signing::SigningKey;
 use api_video::delivery::{playlist, url};
 use model::cluster::secrets;
+use model::engine::record;
 use model::engine::view::View;
-use model::engine::{level, record};
-use model::error::Fault;
 use model::id::{UserId, VideoId};
 use model::privacy::visibility::{self, Context, VideoRef};
 use model::time::Timestamp;
@@ -108,22 +107,14 @@ impl MediaUrls {
         )
     }
 
-    /// Returns the URL of the HLS playlist of `item`; `None` if it has no rendition for one, or if a node may be too old
-    /// to serve it.
-    pub(crate) fn hls(&self, view: &impl View, item: &VideoItem) -> Result<Option<String>, Fault> {
-        if playlist::renditions(item.media.as_ref()).next().is_none()
-            || level::of(view)? < level::V0_11
-        {
-            return Ok(None);
-        }
+    /// Returns the URL of the HLS playlist of `item`; `None` if it has no rendition for one.
+    pub(crate) fn hls(&self, item: &VideoItem) -> Option<String> {
+        playlist::renditions(item.media.as_ref()).next()?;
         let (base, query) = match self.signer(item) {
             Some(signer) => (signer.site.as_str(), signer.query(item)),
             None => (self.base.as_str(), String::new()),
         };
-        Ok(Some(format!(
-            "{base}/media/video/{}-hls.m3u8{query}",
-            item.id
-        )))
+        Some(format!("{base}/media/video/{}-hls.m3u8{query}", item.id))
     }
 
     fn signer(&self, item: &VideoItem) -> Option<&Signer> {

@@ -8,7 +8,6 @@ use api_common::limits::rate_limit::LimitKey;
 use futures_util::future::BoxFuture;
 use index::feed::FeedIndex;
 use jobs::{Job, Progress, Spec};
-use model::engine::level;
 use model::error::Fault;
 use model::id::{UserId, VideoId};
 use model::time::{self, Timestamp};
@@ -240,17 +239,10 @@ pub async fn flush(app: &App) -> Result<(), Error> {
     if groups.is_empty() && plays.is_none() {
         return Ok(());
     }
-    let Reading { view, position, .. } = replica.read(Consistency::Local, TIMEOUT).await?;
-    let level = level::of(&view).map_err(|Fault(reason)| Error::Stopped { reason })?;
-    drop(view);
+    let position = replica.read(Consistency::Local, TIMEOUT).await?.position;
     let filter = |index: &FeedIndex| groups.iter_mut().for_each(|it| index.retain_new(it));
     views.index.read(position, filter).await;
     groups.retain(|it| !it.signals.is_empty());
-    if level < level::V0_11 {
-        for (_, signal) in groups.iter_mut().flat_map(|it| &mut it.signals) {
-            *signal = signal.before_v0_11();
-        }
-    }
     while !groups.is_empty() || plays.is_some() {
         let mut size = 0;
         let fits = |it: &&Group| {

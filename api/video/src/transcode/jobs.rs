@@ -99,11 +99,10 @@ impl MediaJobs {
             }
         }
         if workers > 0 && self.processor.transcribes() {
-            let named = |name| Spec::every_node(name).from_level(level::V0_10);
-            jobs.push(worker(named("transcribe"), Lane::Captions));
+            jobs.push(worker(Spec::every_node("transcribe"), Lane::Captions));
             let announcer = self.clone();
             jobs.push(
-                spec(named("announce-transcriber"))
+                spec(Spec::every_node("announce-transcriber"))
                     .run(move || announcer.clone().announce_transcriber()),
             );
         }
@@ -283,12 +282,6 @@ impl Worker {
         };
         let result = self.process(job, &video, queued.cover_ms, percent).await?;
         let result = match result {
-            // Nodes of the previous release must understand the result. The video is upgraded later.
-            Ok(JobResult::Transcoded(it))
-                if level::of(&self.shared.read().await?.view)? < level::V0_10 =>
-            {
-                JobResult::Renditions(it.largest.into_iter().map(Into::into).collect())
-            }
             Ok(result) => result,
             Err(ProcessError::Permanent(reason)) => {
                 let video = job.video.0;
@@ -451,11 +444,9 @@ impl Job for CleanVideos {
                 match self.shared.processor.clean(&record).await {
                     Ok((cleaned, mut properties)) => {
                         // Older nodes must understand the need. An exposed video is examined again after the upgrade.
-                        properties.need = match properties.need {
-                            Need::Undecided if level < level::V0_10 => Need::Playable,
-                            Need::Undecided if level < level::V0_13 => Need::Exposed,
-                            need => need,
-                        };
+                        if properties.need == Need::Undecided && level < level::V0_13 {
+                            properties.need = Need::Exposed;
+                        }
                         let cleaning = RecordCleaning {
                             video,
                             cleaned,

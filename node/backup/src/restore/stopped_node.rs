@@ -2,9 +2,7 @@
 use std::fs::{self, File};
 use std::path::Path;
 
-use anyhow::{Context as _, Result, anyhow, bail};
-use model::engine::level;
-use model::error::Fault;
+use anyhow::{Context as _, Result, bail};
 use raft::quorum_recovery;
 use raft::rebootstrap::ReplayTarget;
 use rustix::fs::{FlockOperation, flock};
@@ -36,7 +34,6 @@ pub(super) async fn from_node(data: &Path, node: &Path, order: &RestoreParams) -
             "{shown} contains no node that has ever run: specify the data directory of one that has"
         ),
     };
-    level::check(identity.level).map_err(|Fault(reason)| anyhow!(reason))?;
     let config = StorageConfig::default();
     let files = OpenFiles::claim(0);
     let stores = match log_and_state::open(&config, files, &source, &mut identity)? {

@@ -41,7 +41,7 @@ pub struct Destination {
     bucket: String,
     region: String,
     path_style: bool,
-    // The stored name, which release 0.9.0 reads too.
+    // The stored name.
     #[serde(rename = "answer_timeout_ms")]
     response_timeout_ms: u64,
     /// The access key, the secret key and the session token. `None`: AWS provides them.

@@ -1,7 +1,7 @@
 //! The wire format of relayed requests. It must never change.
 //!
 //! A request is a [`Header`] in postcard, followed by the original body. A response is one byte for the outcome,
-//! followed by the original response or a reason. If a hop rejects the envelope itself, as release 0.10 does, the
+//! followed by the original response or a reason. If a hop rejects the envelope itself, the
 //! request has certainly not reached its handler.
 use std::time::Duration;
 

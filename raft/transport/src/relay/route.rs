@@ -292,7 +292,7 @@ impl RelayNetwork {
     }
 }
 
-/// A rejection also shows that the path works. Release 0.10 rejects pings.
+/// A rejection also shows that the path works.
 pub(super) fn is_response(result: &Result<Bytes, Error>) -> bool {
     matches!(result, Ok(_) | Err(Error::Rejected { .. }))
 }

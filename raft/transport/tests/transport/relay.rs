@@ -167,7 +167,7 @@ async fn a_relay_that_fails_or_loses_its_vote_is_replaced() {
         |mesh| mesh.hub.cut(PeerId(1), PeerId(3)),
         |mesh| mesh.hub.cut(PeerId(3), PeerId(2)),
         |mesh| mesh.trust[&1].lock().voters = [PeerId(4)].into(),
-        // Release 0.10.
+        // It rejects the envelope.
         |mesh| mesh.hub.join(PeerId(3)).serve(echo()),
     ];
     for fault in faults {

@@ -16,32 +16,31 @@ use crate::id::UserId;
 use crate::social::notification::{self, Kind, Topic};
 use crate::time::Timestamp;
 
-/// The order of variants is a stored format: append only.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Alert {
-    PasswordChanged,
-    PasswordReset,
-    RecoveryCodesChanged,
-    /// Another address awaits its verification.
-    EmailRequested,
-    /// The address was set, replaced or removed.
-    EmailChanged,
-    /// For staff.
-    UrgentReport,
-    /// For admins: `yin status` has a new warning.
-    SiteWarning,
-    /// An admin has created a link that resets the password.
-    ResetLinkCreated,
-    /// A passkey, an authenticator app or an external identity was added or removed.
-    LoginMethodsChanged,
-    /// A recovery code replaced the second factor in a login.
-    RecoveryCodeUsed,
-    ApiTokenCreated,
-    /// The secret of the authenticator app may have been stolen from the site.
-    TotpExposed,
-    NameChanged,
-    /// A moderator has replaced the name. It is only mailed.
-    NameReset,
+crate::named! {
+    /// The order of variants is a stored format: append only.
+    #[derive(Serialize, Deserialize)]
+    pub enum Alert {
+        PasswordChanged = "password_changed",
+        PasswordReset = "password_reset",
+        RecoveryCodesChanged = "recovery_codes_changed",
+        /// Another address awaits its verification.
+        EmailRequested = "email_requested",
+        /// The address was set, replaced or removed.
+        EmailChanged = "email_changed",
+        UrgentReport = "urgent_report": "for staff",
+        SiteWarning = "site_warning": "for admins: `yin status` has a new warning",
+        /// An admin has created a link that resets the password.
+        ResetLinkCreated = "reset_link_created",
+        /// A passkey, an authenticator app or an external identity was added or removed.
+        LoginMethodsChanged = "login_methods_changed",
+        /// A recovery code replaced the second factor in a login.
+        RecoveryCodeUsed = "recovery_code_used",
+        ApiTokenCreated = "api_token_created",
+        /// The secret of the authenticator app may have been stolen from the site.
+        TotpExposed = "totp_exposed",
+        NameChanged = "name_changed",
+        NameReset = "name_reset": "by a moderator; only sent by mail",
+    }
 }
 
 /// A queued mail. A later one with the same alert and address replaces it.
@@ -68,32 +67,8 @@ impl Mail {
 }
 
 impl Alert {
-    /// All alerts, with their names in the API.
-    pub const NAMED: [(&str, Self); 14] = [
-        ("password_changed", Self::PasswordChanged),
-        ("password_reset", Self::PasswordReset),
-        ("recovery_codes_changed", Self::RecoveryCodesChanged),
-        ("email_requested", Self::EmailRequested),
-        ("email_changed", Self::EmailChanged),
-        ("urgent_report", Self::UrgentReport),
-        ("site_warning", Self::SiteWarning),
-        ("reset_link_created", Self::ResetLinkCreated),
-        ("login_methods_changed", Self::LoginMethodsChanged),
-        ("recovery_code_used", Self::RecoveryCodeUsed),
-        ("api_token_created", Self::ApiTokenCreated),
-        ("totp_exposed", Self::TotpExposed),
-        ("name_changed", Self::NameChanged),
-        ("name_reset", Self::NameReset),
-    ];
-
-    /// Returns the name in the API.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        Self::NAMED[self as usize].0
-    }
-
     pub(crate) fn of(topic: Topic) -> Option<Self> {
-        let mut all = Self::NAMED.into_iter().map(|it| it.1);
+        let mut all = Self::ALL.into_iter();
         all.find(|it| topic.kind == Kind::Alert && *it as u64 == topic.detail)
     }
 
@@ -103,9 +78,6 @@ impl Alert {
         tx: &mut Transaction<'_, impl View>,
         user: UserId,
     ) -> Result<(), Fault> {
-        if !tx.has_v0_10() {
-            return Ok(());
-        }
         notification::add(tx, user, Kind::Alert.about(None, self as u64), None)?;
         // Reports and warnings can come in bursts, so their mails have the rate of the notification.
         let is_due = !matches!(self, Self::UrgentReport | Self::SiteWarning)

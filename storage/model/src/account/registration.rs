@@ -13,7 +13,6 @@ use crate::account::{self, CodeHash, Recovery, former_identity, provider};
 use crate::cluster::site;
 use crate::engine::command::Reply;
 use crate::engine::key::{self, Key as _};
-use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
@@ -116,7 +115,7 @@ pub fn check_admission(
     }
     match site::value(view, &site::REGISTRATION)?.as_deref() {
         Some("closed") => Err(Rejection::RegistrationClosed.into()),
-        Some("provider") if level::of(view)? >= level::V0_11 => {
+        Some("provider") => {
             // Otherwise a member could create accounts for strangers, by unlinking each.
             match former_identity::user(view, identity.ok_or(Rejection::ProviderRequired)?)? {
                 Some(_) => Err(Rejection::IdentityHeld.into()),
@@ -258,14 +257,12 @@ impl Register {
         }
         if let Some(mut invitation) = invitation {
             let key = invitation_key(invitation.code);
-            if tx.has_v0_10() {
-                let used = UsedInvitation {
-                    id: invitation.id,
-                    creator: invitation.creator,
-                    note: invitation.note.clone(),
-                };
-                tx.db.put(&key::InvitedWith { user }, &used);
-            }
+            let used = UsedInvitation {
+                id: invitation.id,
+                creator: invitation.creator,
+                note: invitation.note.clone(),
+            };
+            tx.db.put(&key::InvitedWith { user }, &used);
             invitation.uses_left -= 1;
             match invitation.uses_left {
                 0 => tx.db.delete(&key),
@@ -297,7 +294,7 @@ impl IndexNames {
 impl CreateInvitation {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let creator = (!self.is_operator).then(|| tx.actor_with(Role::Moderator));
-        let creator = creator.transpose()?.filter(|_| tx.has_v0_10());
+        let creator = creator.transpose()?;
         let stored = invitations(&tx.db, Timestamp(0))?;
         let id = stored.first().map_or(0, |it| it.id + 1).max(tx.now.0);
         let (valid, expired): (Vec<_>, Vec<_>) = stored.iter().partition(|it| it.expires > tx.now);

@@ -290,11 +290,11 @@ pub fn named(view: &impl View, name: &str) -> Result<Option<UserId>, Fault> {
     view.read(&key::UserByName { folded })
 }
 
-/// Returns the first ten distinct names that `text` mentions, as written. They need not exist. From level 12, the address
+/// Returns the first ten distinct names that `text` mentions, as written. They need not exist. The address
 /// of an account on another server mentions nobody.
 pub fn mentions<'a>(view: &impl View, text: &'a str) -> Result<Vec<&'a str>, Fault> {
     let may_have_address = text.contains('@') && text.contains('.');
-    if !may_have_address || level::of(view)? < level::V0_11 {
+    if !may_have_address {
         return Ok(text::mentions(text, None));
     }
     let site = crate::federation::site::stored(view)?;
@@ -306,7 +306,7 @@ pub fn mentions<'a>(view: &impl View, text: &'a str) -> Result<Vec<&'a str>, Fau
 /// unknown name ends at a change of script if a user has the part before it.
 pub fn mentioned_name<'a>(view: &impl View, mention: &'a str) -> Result<&'a str, Fault> {
     let mut prefixes = text::script_prefixes(mention).peekable();
-    if prefixes.peek().is_some() && level::of(view)? >= level::V0_10 {
+    if prefixes.peek().is_some() {
         for name in std::iter::once(mention).chain(prefixes) {
             // The owner of a prefix must not inherit the mentions of a former name.
             if named(view, name)?.is_some()

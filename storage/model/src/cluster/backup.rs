@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::engine::command::Reply;
-use crate::engine::key;
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
+use crate::engine::{key, level};
 use crate::error::Fault;
 use crate::id::NodeId;
 use crate::time::Timestamp;
@@ -52,6 +52,8 @@ pub enum BackupTask {
     Prune,
     /// Exclusive use of the location by this cluster.
     Ownership,
+    /// The check that no backup is too old for this release.
+    Compatibility,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -137,6 +139,15 @@ impl ReportTime {
 }
 
 impl ReportBackup {
+    /// Returns the feature level from which all nodes decode its events.
+    pub(crate) fn level(&self) -> u32 {
+        let is_new = |event: &BackupEvent| matches!(event, BackupEvent::Outcome { task, .. } if *task == BackupTask::Compatibility);
+        match self.events.iter().any(is_new) {
+            true => level::V0_13,
+            false => level::UNSET,
+        }
+    }
+
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let mut status = status(&tx.db)?;
         let now = Some(ReportTime {

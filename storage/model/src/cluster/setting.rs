@@ -298,27 +298,10 @@ pub(crate) fn restrict(
     Ok(())
 }
 
-/// Limits imports on a site that limits uploads, as it reaches the level at which imports can bypass that quota.
-pub(crate) fn limit_imports(tx: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
-    if site::limit(&tx.db, &site::UPLOADS)?.is_some() && !is_set(&tx.db, site::IMPORTS.name)? {
-        let change = record::SettingChange {
-            name: site::IMPORTS.name.to_owned(),
-            old: None,
-            new: "1000".to_owned(),
-            changed: tx.stamp,
-            author: "the upgrade to 0.11".to_owned(),
-            reason: "the site limits uploads".to_owned(),
-        };
-        store(tx, change);
-        tx.emit(Event::SettingsChanged);
-    }
-    Ok(())
-}
-
 /// Stores a changed value. The record is kept even after a reset to the default, to preserve its
 /// revision.
 fn store(tx: &mut Transaction<'_, impl View>, change: record::SettingChange) {
-    if change.name == site::PROVIDER_ONLY.name && tx.has_v0_11() {
+    if change.name == site::PROVIDER_ONLY.name {
         tx.totals.provider_only_since = (change.new == "true").then_some(tx.now);
     }
     tx.totals.revision += 1;
@@ -358,9 +341,7 @@ impl ChangeSettings {
         let before = tx.totals.revision;
         for SettingEdit { name, value, seen } in self.edits {
             let new = check(&name, &value)?;
-            if tx.has_v0_11() {
-                crate::federation::policy::check_setting(&name, &new)?;
-            }
+            crate::federation::policy::check_setting(&name, &new)?;
             let stored = tx.db.read(&key::Configured { name: name.clone() })?;
             let latest = stored.as_ref().map_or(0, |setting| setting.revision);
             if latest != seen {

@@ -175,14 +175,10 @@ fn run(tx: &mut Transaction<'_, impl View>, issued: Timestamp, operation: Operat
         return Err(Rejection::RequestExpired.into());
     }
     let reply = operation.dispatch(tx)?;
-    if tx.has_v0_10() {
-        crate::moderation::follow_events(tx)?;
-    }
+    crate::moderation::follow_events(tx)?;
     crate::privacy::journal::record(tx)?;
     quota::follow_events(tx)?;
-    if tx.has_v0_11() {
-        crate::federation::follow_writes(tx)?;
-    }
+    crate::federation::follow_writes(tx)?;
     // An import would overflow the queues.
     if !matches!(reply, Reply::Imported { .. }) {
         outbox::follow_events(tx)?;

@@ -1,5 +1,5 @@
 //! The encodings that commands have gained over time, and the commands and formats that only release 0.9.0 writes.
-//! Logs and backups contain the latter, so they must keep their effect until [`crate::engine::level::OLDEST`] rises.
+//! The log and the records of an upgraded site contain the latter, so they stay readable.
 use serde::{Deserialize, Serialize};
 
 use crate::account::login::{Challenge, Proof, SecondFactor};
@@ -25,7 +25,7 @@ use crate::video::media::{self, Properties, Status, Trim};
 use crate::video::schedule::PublishAt;
 use crate::video::statistics::PlayList;
 use crate::video::upload::AppendUpload;
-use crate::video::viewing::RecordViews;
+use crate::video::viewing::{RecordViews, Signal};
 use crate::video::{self, BlobRef, EditVideo, Publish};
 
 /// A further encoding of a command, with its own tag and feature level.
@@ -362,7 +362,8 @@ impl Form for RecordImpressions {
 
     fn encode(it: &RecordViews) -> Option<impl Serialize> {
         let mut signals = it.groups.iter().flat_map(|group| &group.signals);
-        let is_needed = signals.any(|(_, signal)| *signal != signal.before_v0_11());
+        let is_needed =
+            signals.any(|(_, signal)| matches!(signal, Signal::LeftEarly | Signal::Repeated));
         is_needed.then_some((it, &it.plays))
     }
 

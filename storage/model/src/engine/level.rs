@@ -4,7 +4,8 @@
 //! command, a changed rule or a new form of a record begins at a *level*. This is a number in the
 //! state. One command raises it, after every member's build supports the new level.
 //!
-//! Each release has one level. DESIGN.md describes how to add one ("Adding a level").
+//! Each release has one level. A build has the rules of its own release and of the two before it. DESIGN.md describes
+//! how to add a level and drop the oldest ("Adding a level").
 use serde::{Deserialize, Serialize};
 
 use crate::engine::command::{Operation, Reply};
@@ -17,18 +18,18 @@ use crate::privacy::erasure::ErasureProgress;
 
 /// The level of an empty state, until the first entries of its log raise it. The rules of [`OLDEST`] apply.
 pub const UNSET: u32 = 0;
-/// The level of release 0.9.0, which is the oldest that this build can read.
-pub const OLDEST: u32 = 10;
-/// The level of release 0.10.0.
-pub const V0_10: u32 = 11;
-/// The level of release 0.11.0.
-pub const V0_11: u32 = 12;
+/// The level of release 0.11.0, the oldest whose rules this build has. No rule tests for it.
+pub const OLDEST: u32 = 12;
 /// The level of release 0.12.0.
 pub const V0_12: u32 = 13;
 /// The level of release 0.13.0.
 pub const V0_13: u32 = 14;
 /// The highest level that this build supports.
 pub const LATEST: u32 = V0_13;
+const _: () = assert!(LATEST - OLDEST == 2, "a new level replaces the oldest");
+
+/// Begins the error of [`check`] for a level below [`OLDEST`].
+pub const TOO_OLD: &str = "this data is too old for this release of yin";
 
 /// Raises the level to `to`. The leader proposes it when every member's build supports that level.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,16 +54,28 @@ pub fn raise(to: u32) -> Operation {
 /// # Errors
 /// If it does not. The message names the build to use instead.
 pub fn check(level: u32) -> Result<(), Fault> {
-    match level {
-        UNSET | OLDEST..=LATEST => Ok(()),
-        1..OLDEST => Err(Fault(
-            "this data is from a build before 0.9.0, and was not changed: upgrade or restore it with yin 0.9.0 first"
-                .to_owned(),
-        )),
-        _ => Err(Fault(format!(
+    if level > LATEST {
+        return Err(Fault(format!(
             "the cluster is at feature level {level} and this build of yin knows {LATEST} at most: \
              start the newer build again"
-        ))),
+        )));
+    }
+    let Some(release) = upgraded_by(level) else {
+        return Ok(());
+    };
+    Err(Fault(format!(
+        "{TOO_OLD} (feature level {level}): upgrade or restore it with yin {release} first. Run that release on all \
+         nodes until `yin status` shows its feature level, make a backup, and stop each node cleanly"
+    )))
+}
+
+/// Returns the last release that reads data at `level`; `None` unless that level is too old for this build.
+#[must_use]
+pub fn upgraded_by(level: u32) -> Option<&'static str> {
+    match level {
+        UNSET | OLDEST.. => None,
+        1..=9 => Some("0.9.0"),
+        10 | 11 => Some("0.12.0"),
     }
 }
 
@@ -91,6 +104,7 @@ impl Operation {
             Self::Publish(it) => it.properties.need.level(),
             Self::RecordCleaning(it) => it.properties.need.level(),
             Self::Import(it) => it.level(),
+            Self::ReportBackup(it) => it.level(),
             _ => UNSET,
         };
         level.max(audience.unwrap_or_default().level()).max(need)
@@ -99,24 +113,21 @@ impl Operation {
 
 impl RaiseLevel {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        if let Some(release) = upgraded_by(self.to) {
+            return Err(Fault(format!(
+                "{TOO_OLD}: its log begins at feature level {}, which needs yin {release}. If this node has just \
+                 joined, upgrade the other nodes first, and join again with an empty data directory",
+                self.to
+            )).into());
+        }
         check(self.to)?;
         if tx.totals.level == UNSET && self.to != UNSET {
             let progress = ErasureProgress::starting(tx.request_time);
             tx.db.put(&key::Erasure {}, &progress);
         }
-        let is_upgrade = !tx.has_v0_10() && self.to >= V0_10;
-        let reaches_v0_11 = !tx.has_v0_11() && self.to >= V0_11;
         let reaches_v0_12 = !tx.has_v0_12() && self.to >= V0_12;
         let reaches_v0_13 = !tx.has_v0_13() && self.to >= V0_13;
-        if is_upgrade {
-            tx.totals.level = V0_10;
-            crate::moderation::upgrade(tx)?;
-        }
         tx.totals.level = tx.totals.level.max(self.to);
-        if reaches_v0_11 {
-            crate::moderation::bar::upgrade(tx)?;
-            crate::cluster::setting::limit_imports(tx)?;
-        }
         if reaches_v0_13 {
             crate::video::consent::upgrade(tx)?;
         }

@@ -16,43 +16,44 @@ use crate::id::{UserId, VideoId};
 use crate::privacy::visibility::{Labels, Role};
 use crate::time::Timestamp;
 
-/// What a decision does. Measures about an account apply to the user who is responsible for the subject.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Measure {
-    /// Hides a video and bars its file, or deletes a comment.
-    TakeDown,
-    Restore,
-    Hold,
-    /// Publishes a held video, with the current time as its feed time.
-    Approve,
-    /// Replaces the labels of a video.
-    Label(Labels),
-    /// For this many milliseconds, or indefinitely.
-    Suspend(Option<u64>),
-    Unsuspend,
-    RemoveComments,
-    ResetAvatar,
-    ResetBio,
-    ResetDisplayName,
-    LegalHold,
-    ReleaseHold,
-    /// Closes a case or an appeal without a change.
-    Dismiss,
-    SetRole(Role),
-    /// This and the following ones only record an [`Administer`](super::admin::Administer). The target of a changed
-    /// setting is the admin, and the reason is its name.
-    ChangeSetting,
-    RetryJobs,
-    ResetLink,
-    /// Hides a video without a bar, because only this post is at fault: spam, or a stolen copy. This and the following
-    /// ones need level 12.
-    TakeDownPost,
-    /// Ends the bar of a video, which stays taken down or deleted.
-    LiftBar,
-    /// Closes a case as actioned, and only notifies the user.
-    Warn,
-    /// Replaces a member's user name with a neutral one. Needs level 13.
-    ResetName,
+crate::named! {
+    /// What a decision does. Measures about an account apply to the user who is responsible for the subject.
+    #[derive(Serialize, Deserialize)]
+    pub enum Measure {
+        /// Hides a video and bars its file, or deletes a comment.
+        TakeDown = "take_down": "for a video or a comment",
+        Restore = "restore": "for a video",
+        Hold = "hold": "for a video",
+        /// Publishes a held video, with the current time as its feed time.
+        Approve = "approve": "for a video",
+        /// Replaces the labels of a video.
+        Label(Labels = Labels { is_sensitive: false, is_ai_generated: false }) = "label": "for a video",
+        /// For this many milliseconds, or indefinitely.
+        Suspend(Option<u64> = None) = "suspend",
+        Unsuspend = "unsuspend",
+        RemoveComments = "remove_comments",
+        ResetAvatar = "reset_avatar",
+        ResetBio = "reset_bio",
+        ResetDisplayName = "reset_display_name",
+        LegalHold = "legal_hold",
+        ReleaseHold = "release_hold": "admins only",
+        /// Closes a case or an appeal without a change.
+        Dismiss = "dismiss": "for reports",
+        SetRole(Role = Role::User) = "set_role",
+        /// This and the following ones only record an [`Administer`](super::admin::Administer). The target of a changed
+        /// setting is the admin, and the reason is its name.
+        ChangeSetting = "change_setting": "`reason` is the name of the setting",
+        RetryJobs = "retry_jobs",
+        ResetLink = "reset_link",
+        /// Hides a video without a bar, because only this post is at fault: spam, or a stolen copy.
+        TakeDownPost = "take_down",
+        /// Ends the bar of a video, which stays taken down or deleted.
+        LiftBar = "lift_bar": "for a video",
+        /// Closes a case as actioned, and only notifies the user.
+        Warn = "warn": "for reports",
+        /// Replaces a member's user name with a neutral one. Needs level 13.
+        ResetName = "reset_name": "with the feature `renaming`",
+    }
 }
 
 /// An entry of the audit log.
@@ -74,12 +75,13 @@ pub struct Action {
     pub case: Option<u64>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum AppealStatus {
-    Open,
-    /// The appealed action stands.
-    Upheld,
-    Overturned,
+crate::named! {
+    #[derive(Serialize, Deserialize)]
+    pub enum AppealStatus {
+        Open = "open",
+        Upheld = "upheld": "the action stands",
+        Overturned = "overturned",
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -104,45 +106,32 @@ pub struct ActionItem {
     pub appeal: Option<Appeal>,
     /// The action is against its user, has no appeal yet, and was not reversed or replaced.
     pub can_appeal: bool,
-    /// The action took down a video that has a [bar](super::bar) now. Always false below level 12.
+    /// The action took down a video that has a [bar](super::bar) now.
     pub is_barred: bool,
 }
 
 impl Measure {
+    /// Returns all measures that a [`Decide`](super::Decide) can take, with these arguments.
+    pub fn decisions(
+        labels: Labels,
+        duration_ms: Option<u64>,
+        role: Role,
+    ) -> impl Iterator<Item = Self> {
+        Self::ALL.into_iter().filter_map(move |it| match it {
+            Self::ChangeSetting | Self::RetryJobs | Self::ResetLink => None,
+            Self::Label(_) => Some(Self::Label(labels)),
+            Self::Suspend(_) => Some(Self::Suspend(duration_ms)),
+            Self::SetRole(_) => Some(Self::SetRole(role)),
+            other => Some(other),
+        })
+    }
+
     /// Returns the role that it assigns.
     #[must_use]
     pub fn role(self) -> Option<Role> {
         match self {
             Self::SetRole(role) => Some(role),
             _ => None,
-        }
-    }
-
-    /// Returns the name in the API.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::TakeDown | Self::TakeDownPost => "take_down",
-            Self::LiftBar => "lift_bar",
-            Self::Warn => "warn",
-            Self::Restore => "restore",
-            Self::Hold => "hold",
-            Self::Approve => "approve",
-            Self::Label(_) => "label",
-            Self::Suspend(_) => "suspend",
-            Self::Unsuspend => "unsuspend",
-            Self::RemoveComments => "remove_comments",
-            Self::ResetAvatar => "reset_avatar",
-            Self::ResetBio => "reset_bio",
-            Self::ResetDisplayName => "reset_display_name",
-            Self::ResetName => "reset_name",
-            Self::LegalHold => "legal_hold",
-            Self::ReleaseHold => "release_hold",
-            Self::Dismiss => "dismiss",
-            Self::SetRole(_) => "set_role",
-            Self::ChangeSetting => "change_setting",
-            Self::RetryJobs => "retry_jobs",
-            Self::ResetLink => "reset_link",
         }
     }
 
@@ -215,13 +204,6 @@ impl Action {
             (Measure::Suspend(_), _) => Some(Subject::User(self.target.user).in_force()),
             _ => None,
         }
-    }
-}
-
-impl AppealStatus {
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        ["open", "upheld", "overturned"][self as usize]
     }
 }
 

@@ -97,15 +97,12 @@ pub(crate) fn follow_standing(
     Ok(())
 }
 
-/// From level 12 on, ends the operator's code of each user with a recent reset link that `is_ended` selects by its
+/// Ends the operator's code of each user with a recent reset link that `is_ended` selects by its
 /// creator and its user. Reads the audit log of the last [`CODE_LIFETIME_MS`].
 pub(crate) fn cancel_reset_links(
     tx: &mut Transaction<'_, impl View>,
     is_ended: impl Fn(Option<UserId>, UserId) -> bool,
 ) -> Result<(), Fault> {
-    if !tx.has_v0_11() {
-        return Ok(());
-    }
     let mut users = Vec::new();
     for entry in tx.db.list::<key::ActionById>((), None) {
         let (key, action) = entry?;

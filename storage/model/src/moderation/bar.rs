@@ -1,13 +1,12 @@
 //! Bars: a takedown of *content* prevents uploads of the video's files, and holds other copies for review.
 //!
-//! A bar outlives its video. From level 12 on it is a record of its own, so a takedown need not have one, and it can be
-//! lifted whatever has become of the video. Below that level, it follows from the video's state.
-use std::collections::{BTreeMap, BTreeSet};
+//! A bar outlives its video. It is a record of its own, so a takedown need not have one, and it can be
+//! lifted whatever has become of the video.
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
 use super::action::{self, Action, AppealStatus, Measure};
-use super::queue::Queue;
 use super::reversal::Prior;
 use super::{FileHash, Subject, copies, first, named, set};
 use crate::engine::event::Event;
@@ -73,16 +72,13 @@ pub(crate) fn check_audience(
     record: &Video,
     old: Audience,
 ) -> Result<(), Error> {
-    let is_wider = match (old, record.access.audience) {
-        _ if record.access.state == VideoState::TakenDown => false,
-        (old, new) if !tx.has_v0_11() => tx.has_v0_10() && ![old, Audience::Private].contains(&new),
-        (old, new) => new.widens(old, &visibility::standing(&tx.db, record.author)?),
-    };
-    if !is_wider {
+    let author = visibility::standing(&tx.db, record.author)?;
+    let is_wider = record.access.audience.widens(old, &author);
+    if !is_wider || record.access.state == VideoState::TakenDown {
         return Ok(());
     }
     for video in against(&tx.db, video)? {
-        if !tx.has_v0_11() || named(&tx.db, &key::VideoById { video })?.author == record.author {
+        if named(&tx.db, &key::VideoById { video })?.author == record.author {
             return Err(Rejection::FileBarred.into());
         }
     }
@@ -142,7 +138,7 @@ pub(crate) fn repeat(
 ) -> Result<(), Fault> {
     let record = tx.db.read(&key::VideoById { video })?;
     let state = record.map(|it| it.access.state);
-    if tx.has_v0_11() && matches!(state, Some(VideoState::TakenDown | VideoState::Deleted)) {
+    if matches!(state, Some(VideoState::TakenDown | VideoState::Deleted)) {
         change(tx, video, is_barred)?;
     }
     Ok(())
@@ -189,25 +185,6 @@ pub(super) fn follow(
         }
         (Measure::Restore, Some(appealed)) => lift_unless_upheld(tx, video, appealed)?,
         _ => {}
-    }
-    Ok(())
-}
-
-/// Converts the bars of level 11. Those from a removal as spam end, and videos that a bar has held get their notice.
-pub(crate) fn upgrade(tx: &mut Transaction<'_, impl View>) -> Result<(), Error> {
-    let mut bars = BTreeMap::<_, Bar>::new();
-    for entry in tx.db.list((), None) {
-        let (key::BarredFile { sha256, video }, ()) = entry?;
-        bars.entry(video).or_default().files.insert(sha256);
-    }
-    for video in first(Queue::Review.ids(&tx.db, None), usize::MAX)? {
-        check(tx, VideoId(video))?;
-    }
-    for (video, bar) in bars {
-        tx.db.put(&key::BarOf { video }, &bar);
-        if let Some(id) = tx.db.read(&Subject::Video(video).in_force())? {
-            lift_unless_upheld(tx, video, id)?;
-        }
     }
     Ok(())
 }

@@ -7,6 +7,7 @@ use super::{Subject, Target, first, named, role, set};
 use crate::account::alert::Alert;
 use crate::account::profile;
 use crate::engine::key::{self};
+use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::transaction::Transaction;
 use crate::engine::view::View;
@@ -53,7 +54,7 @@ impl CaseSummary {
 
     /// Returns the categories that have reports, with their numbers.
     pub fn categories(&self) -> impl Iterator<Item = (Category, u64)> {
-        let all = Category::NAMED.into_iter().map(|it| it.1);
+        let all = Category::ALL.into_iter();
         all.zip(self.counts).filter(|(_, count)| *count > 0)
     }
 
@@ -88,11 +89,14 @@ pub fn version(view: &impl View, Target { user, subject }: Target) -> Result<u64
             }
             None => 0,
         },
-        Subject::User(_) => hash(
-            &view
-                .read(&key::UserById { user })?
-                .map(|it| (it.display_name, it.bio, it.avatar)),
-        ),
+        Subject::User(_) => {
+            let record = view.read(&key::UserById { user })?;
+            if level::of(view)? >= level::V0_13 {
+                hash(&record.map(|it| (it.name, it.display_name, it.bio, it.avatar)))
+            } else {
+                hash(&record.map(|it| (it.display_name, it.bio, it.avatar)))
+            }
+        }
         Subject::Comment(video, id) => hash(
             &view
                 .read(&comment::comment_key(video, id))?
@@ -189,11 +193,9 @@ pub(crate) fn close(
         .put(&key::CaseById { case }, &Case { status, ..record });
     tx.db.delete(&subject.open_case());
     tx.db.delete(&Queue::Reports.key(case));
-    if tx.has_v0_10() {
-        tx.db.delete(&key::OpenCaseOf { user, case });
-        set(tx, &Queue::urgent_key(case), false)?;
-        release_avatars(tx, user)?;
-    }
+    tx.db.delete(&key::OpenCaseOf { user, case });
+    set(tx, &Queue::urgent_key(case), false)?;
+    release_avatars(tx, user)?;
     Ok(())
 }
 

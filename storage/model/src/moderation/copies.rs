@@ -66,23 +66,6 @@ pub fn next(view: &impl View, video: VideoId) -> Result<Option<(VideoId, Fingerp
     Ok(next.transpose()?.map(|(key, it)| (key.video, it)))
 }
 
-/// Below level 12, queues the fingerprint of a video that is taken down, and removes that of a restored one.
-pub(super) fn track(
-    tx: &mut Transaction<'_, impl View>,
-    video: VideoId,
-    record: &Video,
-) -> Result<(), Fault> {
-    let key = key::FingerprintOf { video };
-    let id = Task::Fingerprint.of(record.author, video);
-    match (record.access.state, tx.db.has(&key)?) {
-        (VideoState::TakenDown, false) if !tx.db.has(&id.key())? => job::enqueue(tx, id, None),
-        (VideoState::TakenDown | VideoState::Deleted, _) => {}
-        (_, true) => tx.db.delete(&key),
-        (_, false) => job::cancel(tx, id)?,
-    }
-    Ok(())
-}
-
 /// Queues the comparison of a video that its author has begun to share.
 pub(crate) fn compare(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Result<(), Fault> {
     if is_any_barred(&tx.db)? && job::has_transcoder(&tx.db, tx.request_time)? {
@@ -119,9 +102,7 @@ pub(super) fn hold(
     let subject = Subject::Video(video);
     let standing = visibility::standing(&tx.db, user)?;
     // A second hold would replace the first, whose appeal could then release nothing.
-    let has_hold = tx.has_v0_11()
-        && record.access.state == VideoState::Held
-        && tx.db.has(&subject.in_force())?;
+    let has_hold = record.access.state == VideoState::Held && tx.db.has(&subject.in_force())?;
     if is_shared(&record) && standing.state != UserState::Deleted && !has_hold {
         enforce::hold_copy(tx, Target { user, subject }, standing, original)?;
     }

@@ -28,7 +28,7 @@ pub(super) fn enforce(
         ) => {
             return video(tx, action, id, is_user_deleted);
         }
-        _ if !(tx.has_v0_11() && is_user_deleted && is_pending) => return Ok(false),
+        _ if !(is_user_deleted && is_pending) => return Ok(false),
         (M::Suspend(_), _) => lift(tx, Subject::User(user), None)?,
         (M::Unsuspend, _) if action.appeal.is_some() => lift(tx, Subject::User(user), None)?,
         (M::RemoveComments, _) => case::close_comments(tx, user)?,
@@ -45,7 +45,7 @@ fn video(
     video: VideoId,
     is_user_deleted: bool,
 ) -> Result<bool, Fault> {
-    let mut record = named(&tx.db, &key::VideoById { video })?;
+    let record = named(&tx.db, &key::VideoById { video })?;
     let subject = Subject::Video(video);
     let state = record.access.state;
     if state != VideoState::Deleted && !is_user_deleted {
@@ -53,9 +53,6 @@ fn video(
     }
     let is_awaited = action.appeal.is_some() || state == VideoState::Held;
     let applies = match action.measure {
-        measure if !tx.has_v0_11() => {
-            tx.has_v0_10() && measure == Measure::TakeDown && action.case.is_some()
-        }
         Measure::Restore => bar::change(tx, video, false)? || is_taken_down(&tx.db, video)?,
         Measure::Approve => is_awaited,
         _ => is_awaited || action.case.is_some(),
@@ -67,9 +64,6 @@ fn video(
     deletion::delete_video(tx, video)?;
     if matches!(action.measure, Measure::Restore | Measure::Approve) {
         lift(tx, subject, Some(AppealStatus::Overturned))?;
-    } else if !tx.has_v0_11() && record.blobs().next().is_some() {
-        record.access.state = VideoState::TakenDown;
-        super::track(tx, video, &record)?;
     }
     Ok(true)
 }

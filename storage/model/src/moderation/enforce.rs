@@ -53,8 +53,7 @@ pub(super) fn enforce(
             comment::delete(tx, video, id)?;
         }
         (M::Suspend(Some(ms)), _)
-            if tx.has_v0_10()
-                && standing.state == UserState::Suspended
+            if standing.state == UserState::Suspended
                 && suspension_end(&tx.db, user)?
                     .is_none_or(|end| end.0 > tx.now.0.saturating_add(ms)) =>
         {
@@ -254,7 +253,7 @@ pub(super) fn close_case(
         Measure::Hold => return Ok(()),
         Measure::Label(_) if action.is_automated => return Ok(()),
         Measure::Suspend(_) if is_deleted => CaseStatus::Actioned,
-        measure if tx.has_v0_10() && !measure.settles(action.target.subject) => return Ok(()),
+        measure if !measure.settles(action.target.subject) => return Ok(()),
         measure if measure.is_adverse() => CaseStatus::Actioned,
         _ => return Ok(()),
     };

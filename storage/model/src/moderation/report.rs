@@ -7,7 +7,6 @@ use super::{Subject, Target, below, named, next_id};
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
 use crate::engine::key::{self, Newest};
-use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction, down, up};
 use crate::engine::view::View;
@@ -24,26 +23,30 @@ const TEXTS_MAX: usize = 10;
 /// No received text contains two empty lines in a row.
 const TEXT_SEPARATOR: &str = "\n\n\n";
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Category {
-    Spam,
-    Harassment,
-    Hate,
-    Violence,
-    Sexual,
-    ChildSafety,
-    IntimateImage,
-    SelfHarm,
-    Copyright,
-    Illegal,
-    Other,
+crate::named! {
+    #[derive(Serialize, Deserialize)]
+    pub enum Category {
+        Spam = "spam",
+        Harassment = "harassment",
+        Hate = "hate",
+        Violence = "violence",
+        Sexual = "sexual",
+        ChildSafety = "child_safety",
+        IntimateImage = "intimate_image",
+        SelfHarm = "self_harm",
+        Copyright = "copyright",
+        Illegal = "illegal",
+        Other = "other",
+    }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum CaseStatus {
-    Open,
-    Actioned,
-    Dismissed,
+crate::named! {
+    #[derive(Serialize, Deserialize)]
+    pub enum CaseStatus {
+        Open = "open",
+        Actioned = "actioned",
+        Dismissed = "dismissed",
+    }
 }
 
 /// The reports about one subject. Its id is that of its first report.
@@ -87,21 +90,6 @@ pub struct ReportItem {
 }
 
 impl Category {
-    /// All categories with their names in the API, in the order of the variants.
-    pub const NAMED: [(&str, Self); 11] = [
-        ("spam", Self::Spam),
-        ("harassment", Self::Harassment),
-        ("hate", Self::Hate),
-        ("violence", Self::Violence),
-        ("sexual", Self::Sexual),
-        ("child_safety", Self::ChildSafety),
-        ("intimate_image", Self::IntimateImage),
-        ("self_harm", Self::SelfHarm),
-        ("copyright", Self::Copyright),
-        ("illegal", Self::Illegal),
-        ("other", Self::Other),
-    ];
-
     /// Returns whether a person may be in danger, so that the case comes first and staff is alerted.
     #[must_use]
     pub fn is_urgent(self) -> bool {
@@ -109,18 +97,6 @@ impl Category {
             self,
             Self::ChildSafety | Self::IntimateImage | Self::SelfHarm
         )
-    }
-
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        Self::NAMED[self as usize].0
-    }
-}
-
-impl CaseStatus {
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        ["open", "actioned", "dismissed"][self as usize]
     }
 }
 
@@ -182,9 +158,7 @@ impl FileReport {
         if let Some((user, case)) = reporter.zip(open.map(Newest))
             && let Some(id) = tx.db.read(&key::ReportBy { user, case })?
         {
-            if tx.has_v0_10() {
-                self.amend(tx, id, target, text)?;
-            }
+            self.amend(tx, id, target, text)?;
             return Ok(Reply::Recorded { id });
         }
 
@@ -202,15 +176,13 @@ impl FileReport {
             tx.db.put(&Queue::Reports.key(case), &());
             tx.db.put(&key::CopiedText { user, case }, &text);
         }
-        if tx.has_v0_10() {
-            let mut summary = tx
-                .db
-                .read(&key::OpenCaseOf { user, case })?
-                .unwrap_or_default();
-            summary.add(report, self.category);
-            summary.versions += case::copy(tx, target, case, text)?;
-            case::store(tx, user, case, &summary)?;
-        }
+        let mut summary = tx
+            .db
+            .read(&key::OpenCaseOf { user, case })?
+            .unwrap_or_default();
+        summary.add(report, self.category);
+        summary.versions += case::copy(tx, target, case, text)?;
+        case::store(tx, user, case, &summary)?;
         let record = Report {
             case,
             reporter,
@@ -264,7 +236,7 @@ impl FileReport {
             let find =
                 |viewer| visibility::video(view, viewer, VideoRef { id, link }, Context::Direct);
             let found = match find(reporter)? {
-                None if level::of(view)? >= level::V0_10 => find(None)?,
+                None => find(None)?,
                 found => found,
             };
             found.ok_or(Error::from(Rejection::VideoNotFound))

@@ -53,7 +53,7 @@ pub(crate) fn action_in_force<V: View>(
     Ok(())
 }
 
-/// Imposes or lifts a bar as in the latest state. The journal cannot do so in a state below level 12.
+/// Imposes or lifts a bar as in the latest state.
 pub(crate) fn bar<V: View>(
     tx: &mut Transaction<'_, V>,
     latest: &V,

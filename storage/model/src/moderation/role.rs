@@ -9,10 +9,10 @@ use crate::account::token::{self, TokenHash};
 use crate::account::user;
 use crate::cluster::site;
 use crate::engine::command::Reply;
+use crate::engine::key;
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
-use crate::engine::{key, level};
 use crate::error::{Error, Fault, Rejection};
 use crate::id::UserId;
 use crate::privacy::visibility::{self, Role, Standing, UserState};
@@ -45,7 +45,6 @@ pub fn effective(view: &impl View, user: UserId) -> Result<Role, Fault> {
 pub fn lacks_second_factor(view: &impl View, user: UserId) -> Result<bool, Fault> {
     Ok(
         site::value(view, &site::STAFF_SECOND_FACTOR)?.as_deref() == Some("true")
-            && level::of(view)? >= level::V0_10
             && !account::methods::of(view, user)?.has_second_factor()
             && !view.has(&key::ServiceAccount { user })?,
     )
@@ -73,17 +72,7 @@ pub(crate) fn track(
         registration::withdraw_all(tx, user)?;
     }
     let is_staff = standing.role > Role::User && standing.state != UserState::Deleted;
-    super::set(tx, &key::Staff { user }, is_staff && tx.has_v0_10())
-}
-
-impl Role {
-    pub const ALL: [Self; 3] = [Self::User, Self::Moderator, Self::Admin];
-
-    /// Returns the name in the API and on the command line.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        ["user", "moderator", "admin"][self as usize]
-    }
+    super::set(tx, &key::Staff { user }, is_staff)
 }
 
 impl<V: View> Transaction<'_, V> {

@@ -4,7 +4,6 @@
 use super::SCANNED_MAX;
 use super::gap::{self, Gap, Scope};
 use crate::engine::key::{self, Key, KeyBytes, KeyPart};
-use crate::engine::level;
 use crate::engine::read::{Read as _, decode};
 use crate::engine::view::{Pair, View};
 use crate::error::Fault;
@@ -62,8 +61,8 @@ struct Scan<'a, V> {
     filter: Filter,
     prefix: Vec<u8>,
     pairs: Box<dyn Iterator<Item = Result<Pair, Fault>> + 'a>,
-    /// How many more hidden entries may be checked; `None` before the first check.
-    budget: Option<usize>,
+    /// How many more hidden entries may be checked.
+    budget: usize,
     /// The current run of hidden entries, and its length.
     run: Option<(Gap, usize)>,
     exclusions: Exclusions,
@@ -142,7 +141,7 @@ impl Filter {
             filter: self,
             prefix,
             pairs,
-            budget: None,
+            budget: SCANNED_MAX,
             run: None,
             exclusions: Exclusions::default(),
         };
@@ -260,13 +259,7 @@ impl<V: View> Scan<'_, V> {
             self.filter.unchecked -= 1;
             return Ok(false);
         }
-        let budget = match self.budget {
-            Some(budget) => budget,
-            // The rule of 0.9.0 has other inputs.
-            None if level::of(self.view)? < level::V0_10 => *self.budget.insert(0),
-            None => *self.budget.insert(SCANNED_MAX),
-        };
-        if budget == 0 {
+        if self.budget == 0 {
             return Ok(false);
         }
         let mut state = Recorder(self.view, Vec::new(), &mut self.exclusions);
@@ -286,7 +279,7 @@ impl<V: View> Scan<'_, V> {
         {
             self.end_run(Some(key));
         }
-        self.budget = Some(budget - 1);
+        self.budget -= 1;
         let (gap, length) = self.run.get_or_insert_with(|| {
             let start = key.into();
             let end = KeyBytes::new();

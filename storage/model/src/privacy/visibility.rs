@@ -7,7 +7,6 @@
 use serde::{Deserialize, Serialize};
 
 use crate::engine::key;
-use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::record;
 use crate::engine::view::View;
@@ -19,18 +18,18 @@ use crate::moderation::{Subject, role};
 use crate::privacy::block::{self, Barrier};
 use crate::video::consent;
 
-/// Whom the author wants to see a video.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Audience {
-    /// Everybody, or only followers if the account is private.
-    #[default]
-    Public,
-    /// Users who have its link.
-    Unlisted,
-    Followers,
-    Private,
-    /// Followers whom the author follows.
-    Friends,
+crate::named! {
+    /// Whom the author wants to see a video.
+    #[derive(Default, Serialize, Deserialize)]
+    pub enum Audience {
+        /// Everybody, or only followers if the account is private.
+        #[default]
+        Public = "public",
+        Unlisted = "unlisted": "users with its `share_url`",
+        Followers = "followers",
+        Private = "private",
+        Friends = "friends": "followers whom the author follows; requires the feature `friends`",
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -72,23 +71,26 @@ pub enum UserState {
     Deleted,
 }
 
-/// Each role has the rights of those before it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Role {
-    #[default]
-    User,
-    Moderator,
-    Admin,
+crate::named! {
+    /// Each role has the rights of those before it.
+    #[derive(Default, PartialOrd, Ord, Serialize, Deserialize)]
+    pub enum Role {
+        #[default]
+        User = "user",
+        Moderator = "moderator",
+        Admin = "admin",
+    }
 }
 
-/// Who may send messages to a user.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum MessagesFrom {
-    #[default]
-    Everyone,
-    /// Users that the recipient follows.
-    Following,
-    Nobody,
+crate::named! {
+    /// Who may send messages to a user.
+    #[derive(Default, Serialize, Deserialize)]
+    pub enum MessagesFrom {
+        #[default]
+        Everyone = "everyone",
+        Following = "following": "users that you follow",
+        Nobody = "nobody",
+    }
 }
 
 /// A user's own settings.
@@ -199,9 +201,7 @@ impl ViewerStanding {
             .read(&key::UserById { user })?
             .map(|it| it.standing)
             .unwrap_or_default();
-        let found = Self::of(standing);
-        let is_ordinary = found == Self::Ordinary || level::of(view)? < level::V0_10;
-        Ok(if is_ordinary { Self::Ordinary } else { found })
+        Ok(Self::of(standing))
     }
 
     pub(crate) fn of(standing: Standing) -> Self {
@@ -400,28 +400,22 @@ pub fn video(
     let mut from = Viewpoint::of_video(view, viewer, link, &record, &author)?;
     // Most requests need no further reads.
     if let Some(user) = viewer.filter(|_| !from.sees_video(access, &author, context)) {
-        if level::of(view)? >= level::V0_10 {
-            let guest = Viewpoint {
-                has_link: from.has_link,
-                ..Viewpoint::default()
-            };
-            from.reviews = is_moderator(view, viewer)?
-                && !role::lacks_second_factor(view, user)?
-                && (guest.sees_video(access, &author, context)
-                    || is_reviewable(view, video, &record)?);
-            // A reported video is evidence until it is purged, even if its author has deleted it.
-            let is_evidence = context == Context::Media
-                && from.reviews
-                && !from.is_self
-                && record.blobs().next().is_some()
-                && view.has(&Subject::Video(video).open_case())?;
-            return Ok((is_evidence || from.sees_video(access, &author, context)).then_some(record));
-        }
-        from.has_link |= view.has(&key::Favorite { video, user })?;
-        let is_moderated = access.state != VideoState::Live
-            || (author.state != UserState::Active && access.audience != Audience::Private);
+        let guest = Viewpoint {
+            has_link: from.has_link,
+            ..Viewpoint::default()
+        };
         from.reviews = is_moderator(view, viewer)?
-            && (is_moderated || view.has(&Subject::Video(video).open_case())?);
+            && !role::lacks_second_factor(view, user)?
+            && (guest.sees_video(access, &author, context) || is_reviewable(view, video, &record)?);
+        // A reported video is evidence until it is purged, even if its author has deleted it.
+        let is_evidence = context == Context::Media
+            && from.reviews
+            && !from.is_self
+            && record.blobs().next().is_some()
+            && view.has(&Subject::Video(video).open_case())?;
+        if is_evidence {
+            return Ok(Some(record));
+        }
     }
     Ok(from.sees_video(access, &author, context).then_some(record))
 }

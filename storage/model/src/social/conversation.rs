@@ -35,15 +35,16 @@ pub struct MarkRead {
     pub up_to: Option<MessageId>,
 }
 
-/// Where a user finds a conversation. The order of variants is a stored format: append only.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Folder {
-    /// Only these messages are pushed.
-    #[default]
-    Accepted,
-    /// Begun by somebody whom the user did not follow. Replying or following accepts it.
-    Requests,
-    Declined,
+crate::named! {
+    /// Where a user finds a conversation. The order of variants is a stored format: append only.
+    #[derive(Default, Serialize, Deserialize)]
+    pub enum Folder {
+        /// Only these messages are pushed.
+        #[default]
+        Accepted = "accepted",
+        Requests = "requests": "begun by a user whom you did not follow; replying or following accepts it",
+        Declined = "declined",
+    }
 }
 
 /// The actor accepts or declines the conversation with `peer`, who is not told.
@@ -61,10 +62,6 @@ pub struct ConversationItem {
     /// The number of messages from `peer` that are not marked as read.
     pub unread_count: u64,
     pub folder: Folder,
-}
-
-impl Folder {
-    pub const ALL: [Self; 3] = [Self::Accepted, Self::Requests, Self::Declined];
 }
 
 /// Returns where `user` finds the conversation with `peer`.
@@ -276,7 +273,7 @@ pub(crate) fn move_to(
     peer: UserId,
     new: Folder,
 ) -> Result<(), Fault> {
-    if tx.has_v0_10() && folder(&tx.db, user, peer)? != new {
+    if folder(&tx.db, user, peer)? != new {
         match new {
             Folder::Accepted => tx.db.delete(&key::FolderOf { user, peer }),
             Folder::Requests | Folder::Declined => tx.db.put(&key::FolderOf { user, peer }, &new),

@@ -1,7 +1,6 @@
 //! Checks cases, reports, the audit log, appeals and the moderators' queues.
 use super::Audit;
 use crate::engine::key::{self, Key, Newest};
-use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::record::User;
 use crate::engine::view::View;
@@ -22,14 +21,10 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     audit.compare(|| "latest id of moderation".to_owned(), &stored.last, &last);
     report_indexes(audit)?;
     action_indexes(audit)?;
-    if audit.totals.level >= level::V0_10 {
-        cases(audit)?;
-        staff(audit)?;
-        references(audit)?;
-    }
-    if audit.totals.level >= level::V0_11 {
-        bars(audit)?;
-    }
+    cases(audit)?;
+    staff(audit)?;
+    references(audit)?;
+    bars(audit)?;
     queues(audit)
 }
 
@@ -319,9 +314,7 @@ fn queues<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         let sha256 = record.video.sha256;
         match record.access.state {
             VideoState::Held => audit.expect(&key, &Queue::Review.key(video.0), ())?,
-            VideoState::TakenDown
-                if audit.totals.level >= level::V0_11
-                    && !audit.view.has(&key::BarOf { video })? => {}
+            VideoState::TakenDown if !audit.view.has(&key::BarOf { video })? => {}
             VideoState::TakenDown => audit.expect(&key, &key::BarredFile { sha256, video }, ())?,
             VideoState::Live | VideoState::Deleted => {}
         }

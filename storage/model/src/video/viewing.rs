@@ -23,6 +23,8 @@ pub const BATCH_MAX: usize = 5_000;
 pub const STORED_MAX: u64 = 5_000_000;
 /// The watch time of a long view, as in the KuaiRand data set.
 pub const LONG_VIEW_MS: u64 = 18_000;
+/// The watch time that counts as a view.
+const VIEW_MS: u64 = 3_000;
 /// A play is complete if it lacks at most one part in this many, because a player's clock stops before the end.
 const COMPLETE_PARTS: u64 = 50;
 const DISMISSED_MAX: usize = 1_000;
@@ -167,7 +169,7 @@ pub(crate) fn sweep(tx: &mut Transaction<'_, impl View>, limit: usize) -> Result
     }
     if !due.is_empty() {
         due.iter().for_each(|key| tx.db.delete(key));
-        if tx.has_v0_10() && progress.expired > progress.counted {
+        if progress.expired > progress.counted {
             statistics::take(tx, (progress.counted, progress.expired))?;
         }
         store(tx, progress);
@@ -179,9 +181,7 @@ pub(crate) fn sweep(tx: &mut Transaction<'_, impl View>, limit: usize) -> Result
 pub(crate) fn clear(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
     let mut preferences = preferences(&tx.db, user)?;
     preferences.generation = preferences.generation.wrapping_add(1);
-    if tx.has_v0_10() {
-        preferences.cleared = tx.totals.sequence;
-    }
+    preferences.cleared = tx.totals.sequence;
     tx.db.put(&key::FeedOf { user }, &preferences);
     tx.emit(Event::HistoryCleared { user });
     Ok(())
@@ -193,11 +193,11 @@ fn store(tx: &mut Transaction<'_, impl View>, progress: Progress) {
 }
 
 impl Signal {
-    /// Classifies a play. A view takes `view_ms` or half of the duration, which is `None` if unknown.
+    /// Classifies a play. A view takes `VIEW_MS` or half of the duration, which is `None` if unknown.
     #[must_use]
-    pub fn of_play(watched_ms: u64, duration_ms: Option<u64>, view_ms: u64) -> Self {
+    pub fn of_play(watched_ms: u64, duration_ms: Option<u64>) -> Self {
         let end_ms = duration_ms.filter(|it| *it > 0).unwrap_or(u64::MAX);
-        if watched_ms < duration_ms.map_or(view_ms, |it| view_ms.min(it / 2)) {
+        if watched_ms < duration_ms.map_or(VIEW_MS, |it| VIEW_MS.min(it / 2)) {
             Self::Skipped
         } else if watched_ms < LONG_VIEW_MS.min(end_ms - end_ms / COMPLETE_PARTS) {
             Self::LeftEarly
@@ -210,16 +210,6 @@ impl Signal {
     #[must_use]
     pub fn is_view(self) -> bool {
         matches!(self, Self::Watched | Self::LeftEarly)
-    }
-
-    /// Returns the signal that is stored in its place before level 12.
-    #[must_use]
-    pub fn before_v0_11(self) -> Self {
-        match self {
-            Self::Skipped | Self::Repeated => Self::Skipped,
-            Self::Watched | Self::LeftEarly => Self::Watched,
-            Self::Liked => Self::Liked,
-        }
     }
 }
 
@@ -277,9 +267,7 @@ impl CountViews {
                     counts.guest_play_count += plays.guests;
                     Ok(())
                 })?;
-                if tx.has_v0_10() {
-                    statistics::add(tx, id, views, &plays)?;
-                }
+                statistics::add(tx, id, views, &plays)?;
                 if record.media.as_ref().is_some_and(|it| it.is_current) {
                     video::ladder::queue_missing(tx, id, &record)?;
                 }

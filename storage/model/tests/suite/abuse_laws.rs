@@ -1,7 +1,6 @@
 //! The laws of `docs/concepts/moderation-laws.md`, checked after every step of random histories.
 //!
-//! The checks know no rule of the model. They compare what its queries show before and after a command, so they also
-//! run on the rules of earlier releases, where they must fail.
+//! The checks know no rule of the model. They compare what its queries show before and after a command.
 mod decisions;
 mod texts;
 
@@ -89,13 +88,16 @@ impl Snapshot {
 }
 
 impl History {
-    /// Returns the laws that the history of `seed` violates. At the latest level, every fourth one begins with what
-    /// release 0.10.0 has stored.
-    fn run(seed: u64, at_level: u32) -> BTreeSet<&'static str> {
+    /// Returns the laws that the history of `seed` violates. Every fourth one begins at the oldest level.
+    fn run(seed: u64) -> BTreeSet<&'static str> {
         let mut rng = Rng::new(seed);
         let mut world = World::at(1_000);
-        let upgrades = at_level == level::LATEST && seed.is_multiple_of(4);
-        let first_level = if upgrades { level::V0_10 } else { at_level };
+        let upgrades = seed.is_multiple_of(4);
+        let first_level = if upgrades {
+            level::OLDEST
+        } else {
+            level::LATEST
+        };
         world.run("", level::raise(first_level));
         let users = NAMES.map(|name| world.register(name));
         for (user, role) in users.into_iter().zip([Role::Admin, Role::Moderator]) {
@@ -123,8 +125,7 @@ impl History {
         let mut before = history.snapshot();
         for step in 1..=STEPS {
             if upgrades && step == STEPS / 2 {
-                history.world.run("", level::raise(at_level));
-                (history.violated, history.reversible) = Default::default();
+                history.world.run("", level::raise(level::LATEST));
                 before = history.snapshot();
             }
             let (actor, operation) = history.choose(&mut rng, &before);
@@ -171,17 +172,13 @@ impl History {
             Some((action, target, false)) => return (self.index(target.user), FileAppeal { action, text }.into()),
             None => {}
         }
-        let measures = [
-            M::TakeDown, M::Restore, M::Hold, M::Approve, M::Label(labels), M::Suspend(is_on.then_some(99_999)),
-            M::Unsuspend, M::Unsuspend, M::RemoveComments, M::ResetAvatar, M::ResetBio, M::ResetDisplayName,
-            M::LegalHold, M::ReleaseHold, M::Dismiss, M::SetRole(Role::ALL[rng.index(3)]),
-            M::TakeDown, M::TakeDownPost, M::LiftBar, M::Warn,
-        ];
+        let mut measures = Vec::from_iter(M::decisions(labels, is_on.then_some(99_999), Role::ALL[rng.index(3)]));
+        measures.extend([M::Unsuspend, M::TakeDown]);
         let mut edit = EditVideo { labels, ..EditVideo::title(video, Some(text.clone())) };
         let audiences = [Audience::Public, Audience::Unlisted, Audience::Followers, Audience::Friends, Audience::Private];
         edit.sharing.audience = audiences.get(rng.index(7)).copied();
         edit.sharing.link = 7;
-        let category = Category::NAMED[rng.index(11)].1;
+        let category = Category::ALL[rng.index(11)];
         let link = is_on.then_some(7);
         let purge = purge::next(&self.world.memory, Part::ALL[rng.index(6)], user).unwrap();
         match (rng.below(130), purge) {
@@ -336,9 +333,10 @@ impl History {
             (M::Suspend(Some(_)), Subject::Video(_) | Subject::Comment(..)) if !is_deleted => true,
             (M::TakeDown | M::TakeDownPost | M::Dismiss | M::Warn, _)
             | (M::Label(_) | M::Suspend(_), _)
-            | (M::ResetAvatar | M::ResetBio | M::ResetDisplayName, Subject::User(_)) => {
-                *it != decided
-            }
+            | (
+                M::ResetAvatar | M::ResetBio | M::ResetDisplayName | M::ResetName,
+                Subject::User(_),
+            ) => *it != decided,
             _ => true,
         });
     }
@@ -386,51 +384,8 @@ impl History {
 fn assert_laws_hold(histories: u64) {
     let first = harness::tier::seed() << 20;
     for seed in first..first + histories {
-        assert_eq!(
-            History::run(seed, level::LATEST),
-            BTreeSet::new(),
-            "seed {seed}"
-        );
+        assert_eq!(History::run(seed), BTreeSet::new(), "seed {seed}");
     }
-}
-
-fn assert_laws_fail(at_level: u32, laws: &[&str]) {
-    let mut unbroken = laws.to_vec();
-    let mut seeds = 0..5_000;
-    while !unbroken.is_empty()
-        && let Some(seed) = seeds.next()
-    {
-        let violated = History::run(seed, at_level);
-        unbroken.retain(|it| !violated.contains(it));
-    }
-    assert!(unbroken.is_empty(), "{unbroken:?}");
-}
-
-#[test]
-fn slow_the_first_six_laws_fail_on_the_rules_of_0_9() {
-    let laws = [
-        "nobody hides",
-        "no action grants access",
-        "access has a reason",
-        "cases are protected",
-        "a reversal is exact",
-        "an admin remains",
-    ];
-    assert_laws_fail(level::OLDEST, &laws);
-}
-
-#[test]
-fn slow_the_last_two_laws_fail_on_the_rules_of_0_10() {
-    let laws = [
-        "a case can be decided",
-        "an appeal can be decided",
-        "a review can be decided",
-        "a bar can be lifted",
-        "a bar needs a decision",
-        "a hold has a notice",
-        "narrowing works",
-    ];
-    assert_laws_fail(level::V0_10, &laws);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Bars across fingerprints, upgrades and restores. All sample files are identical.
+//! Bars across fingerprints, purges and restores. All sample files are identical.
 use std::collections::BTreeSet;
 
 use model::engine::command::Reply;
@@ -25,9 +25,9 @@ pub(crate) fn barred(view: &Memory) -> BTreeSet<VideoId> {
 }
 
 /// Returns the admin ann and a bot, her video, and two copies of it.
-fn stolen(at_level: u32) -> (World, [UserId; 2], [VideoId; 3]) {
+fn stolen() -> (World, [UserId; 2], [VideoId; 3]) {
     let mut world = World::at(1000);
-    world.run("", level::raise(at_level));
+    world.run("", level::raise(level::LATEST));
     let users = ["ann", "bot"].map(|name| world.register(name));
     let videos = [("ann", "a"), ("bot", "b"), ("bot", "c")].map(|it| world.publish(it.0, it.1));
     decide(&mut world, videos[0], M::SetRole(Role::Admin), None);
@@ -62,20 +62,17 @@ fn finish(world: &mut World, task: Task, author: UserId, video: VideoId, result:
 }
 
 #[test]
-fn old_bars_of_purged_videos_end_with_the_upgrade_or_can_be_lifted() {
-    let (mut world, [_, bot], [_, seen, unseen]) = stolen(level::V0_10);
+fn the_bar_of_a_purged_video_can_be_lifted() {
+    let (mut world, [_, bot], [_, seen, unseen]) = stolen();
     decide(&mut world, seen, M::TakeDown, None);
     world.run("ann", spam(bot));
     purge_all(&mut world, Part::Spam);
+    let result = JobResult::Fingerprint(Fingerprint::default());
+    finish(&mut world, Task::Fingerprint, bot, seen, result);
     for video in [seen, unseen] {
-        let result = JobResult::Fingerprint(Fingerprint::default());
-        finish(&mut world, Task::Fingerprint, bot, video, result);
         world.run("bot", DeleteVideo { video }.into());
     }
     purge_all(&mut world, Part::Video);
-    assert_eq!(barred(&world.memory), [seen, unseen].into());
-
-    world.run("", level::raise(level::V0_11));
     assert_eq!(barred(&world.memory), [seen].into());
     decide(&mut world, seen, M::LiftBar, None);
     world.publish("ann", "again");
@@ -85,7 +82,7 @@ fn old_bars_of_purged_videos_end_with_the_upgrade_or_can_be_lifted() {
 
 #[test]
 fn a_bar_holds_the_original_once() {
-    let (mut world, [ann, bot], [own, copy, _]) = stolen(level::LATEST);
+    let (mut world, [ann, bot], [own, copy, _]) = stolen();
     let node = NodeId(1);
     let is_available = true;
     world.run("", AnnounceTranscoder { node, is_available }.into());
@@ -111,7 +108,7 @@ fn a_bar_holds_the_original_once() {
 
 #[test]
 fn a_restore_repeats_the_scope_and_leaves_appeals_decidable() {
-    let (mut world, _, [own, post, content]) = stolen(level::LATEST);
+    let (mut world, _, [own, post, content]) = stolen();
     let action = decide(&mut world, own, M::TakeDown, None);
     let text = String::new();
     world.run("ann", FileAppeal { action, text }.into());

@@ -1,4 +1,4 @@
-//! Codes end with the rights by which they were obtained. Each case also runs at level 11, where the code remains.
+//! Codes end with the rights by which they were obtained.
 use model::account::{
     self, CodeHash, IssueResetCode, ResetPassword, SecureAccount, SetEmail, SetRecoveryCodes,
     VerifyEmail,
@@ -30,27 +30,25 @@ fn decide(user: UserId, measure: Measure) -> Operation {
 #[rustfmt::skip]
 fn a_first_second_factor_ends_all_codes() {
     let [recovery, mailed, operators, code] = [1, 2, 3, 4].map(|it| CodeHash([it; 32]));
-    for level in [level::V0_10, level::LATEST] {
-        for factor in ["activate_totp", "add_passkey"] {
-            let world = &mut World::at(0);
-            run(world, "", level::raise(level));
-            let user = world.register("anna");
-            let address = |it: &str| SetEmail { verified_hash: "$h".into(), pending: Some((it.into(), code)) };
-            run(world, "anna", SetRecoveryCodes { verified_hash: "$h".into(), codes: vec![recovery] });
-            run(world, "anna", address("anna@x"));
-            run(world, "", VerifyEmail { user, code });
-            run(world, "anna", address("thief@x"));
-            run(world, "", IssueResetCode { user, code: operators, mailed_to: None });
-            run(world, "", IssueResetCode { user, code: mailed, mailed_to: Some("anna@x".into()) });
-            for change in ["begin_totp", factor] {
-                run(world, "anna", parse(&format!("change_login_method {change} hash=$h"), user));
-            }
-            let left = account::recovery(&world.memory, user).unwrap();
-            let now = Timestamp(world.now);
-            assert_eq!([recovery, mailed, operators].map(|it| left.accepts_reset(it, now)), [level == level::V0_10; 3]);
-            assert_eq!(left.accepts_verification(code, now), level == level::V0_10);
-            assert_eq!(left.email.as_deref(), Some("anna@x"));
+    for factor in ["activate_totp", "add_passkey"] {
+        let world = &mut World::at(0);
+        run(world, "", level::raise(level::LATEST));
+        let user = world.register("anna");
+        let address = |it: &str| SetEmail { verified_hash: "$h".into(), pending: Some((it.into(), code)) };
+        run(world, "anna", SetRecoveryCodes { verified_hash: "$h".into(), codes: vec![recovery] });
+        run(world, "anna", address("anna@x"));
+        run(world, "", VerifyEmail { user, code });
+        run(world, "anna", address("thief@x"));
+        run(world, "", IssueResetCode { user, code: operators, mailed_to: None });
+        run(world, "", IssueResetCode { user, code: mailed, mailed_to: Some("anna@x".into()) });
+        for change in ["begin_totp", factor] {
+            run(world, "anna", parse(&format!("change_login_method {change} hash=$h"), user));
         }
+        let left = account::recovery(&world.memory, user).unwrap();
+        let now = Timestamp(world.now);
+        assert_eq!([recovery, mailed, operators].map(|it| left.accepts_reset(it, now)), [false; 3]);
+        assert!(!left.accepts_verification(code, now));
+        assert_eq!(left.email.as_deref(), Some("anna@x"));
     }
 }
 
@@ -58,9 +56,9 @@ fn a_first_second_factor_ends_all_codes() {
 #[rustfmt::skip]
 fn a_reset_link_ends_when_its_creator_could_no_longer_create_it() {
     let code = CodeHash([1; 32]);
-    for (level, case) in (0..6).flat_map(|case| [(level::V0_10, case), (level::LATEST, case)]) {
+    for case in 0..6 {
         let world = &mut World::at(0);
-        run(world, "", level::raise(level));
+        run(world, "", level::raise(level::LATEST));
         let [root, other, anna] = ["root", "other", "anna"].map(|name| world.register(name));
         run(world, "", decide(root, Measure::SetRole(Role::Admin)));
         run(world, "", decide(other, Measure::SetRole(Role::Admin)));
@@ -76,6 +74,6 @@ fn a_reset_link_ends_when_its_creator_could_no_longer_create_it() {
             _ => SecureAccount { verified_hash: "$h".into(), password_hash: "$n".into(), codes: vec![], kept_email: None }.into(),
         });
         let is_ended = matches!(world.run("", reset(anna)), Reply::Rejected(_));
-        assert_eq!(is_ended, case > 0 && level > level::V0_10, "{level}, {case}");
+        assert_eq!(is_ended, case > 0, "{case}");
     }
 }

@@ -61,13 +61,13 @@ fn commands_are_encoded_as_before() {
 }
 
 #[test]
-fn only_the_tags_of_0_9_are_encoded_below_level_11() {
+fn only_the_tags_of_0_11_are_encoded_at_its_level() {
     for operation in samples::operations() {
         let (tag, _) =
             postcard::take_from_bytes::<u32>(&postcard::to_stdvec(&operation).unwrap()).unwrap();
         assert_eq!(
             operation.level() <= level::OLDEST,
-            tag <= 90,
+            tag <= 161,
             "{operation:?}"
         );
     }

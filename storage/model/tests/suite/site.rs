@@ -7,7 +7,6 @@ use model::account::registration::{
     WithdrawInvitation,
 };
 use model::cluster::setting::{ChangeSettings, SettingEdit};
-use model::cluster::site::{self, IMPORTS, UPLOADS};
 use model::engine::command::{Operation, Reply};
 use model::engine::compat::CountVideos;
 use model::engine::key::{self, Key as _};
@@ -170,24 +169,6 @@ pub(crate) fn prepare(world: &mut World) {
         set_webhook(Hook::Moderation, Some("u")),
     ] {
         assert_eq!(world.run("", operation), Reply::Done);
-    }
-}
-
-#[test]
-fn the_upgrade_limits_imports_where_uploads_are_limited() {
-    for (uploads, imports, expected) in [
-        ("20", "", Some(1_000)),
-        ("20", "5", Some(5)),
-        ("20", "0", None),
-        ("0", "", None),
-        ("", "", None),
-    ] {
-        let mut world = World::default();
-        world.run("", level::raise(level::V0_10));
-        world.run("", world.setting(UPLOADS.name, uploads));
-        world.run("", world.setting(IMPORTS.name, imports));
-        world.run("", level::raise(level::V0_11));
-        assert_eq!(site::limit(&world.memory, &IMPORTS).unwrap(), expected);
     }
 }
 

@@ -101,7 +101,9 @@ fn a_level_that_this_build_does_not_know_stops_the_replica() {
     let mut world = World::at(1);
     for (level, advice) in [
         (level::LATEST + 1, "start the newer build"),
-        (level::OLDEST - 1, "with yin 0.9.0"),
+        (9, "yin 0.9.0"),
+        (10, "yin 0.12.0"),
+        (11, "yin 0.12.0"),
     ] {
         let command = world.command(None, level::raise(level));
         let fault = apply(&world.memory, command).unwrap_err();

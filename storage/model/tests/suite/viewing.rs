@@ -115,8 +115,8 @@ fn a_long_view_reaches_the_end_or_18_seconds() {
         (Some(120_000), 3_000, 18_000),
         (None, 3_000, 18_000),
     ] {
-        let signals = [view_ms - 1, view_ms, long_ms - 1, long_ms]
-            .map(|it| Signal::of_play(it, duration_ms, 3_000));
+        let signals =
+            [view_ms - 1, view_ms, long_ms - 1, long_ms].map(|it| Signal::of_play(it, duration_ms));
         assert_eq!(
             signals,
             [
@@ -127,5 +127,4 @@ fn a_long_view_reaches_the_end_or_18_seconds() {
             ]
         );
     }
-    assert_eq!(record_impressions(VideoId(1)).level(), level::V0_11);
 }

@@ -1,4 +1,4 @@
-//! The oracle's rules of level 11 that span several commands.
+//! The oracle's rules against abuse that span several commands.
 use model::error::Rejection;
 use model::id::UserId;
 use model::moderation::Subject;
@@ -8,20 +8,12 @@ use model::privacy::visibility::{Audience, Role, Standing, UserState, VideoState
 use super::{Oracle, Video};
 
 impl Oracle {
-    pub(in super::super) fn has_v0_10(&self) -> bool {
-        self.level >= 11
-    }
-
-    pub(in super::super) fn has_v0_11(&self) -> bool {
-        self.level >= 12
-    }
-
     pub(in super::super) fn has_v0_13(&self) -> bool {
         self.level >= 14
     }
 
     pub(in super::super) fn viewer_standing(&self, viewer: Option<UserId>) -> ViewerStanding {
-        match viewer.filter(|_| self.has_v0_10()) {
+        match viewer {
             Some(me) if self.active(me).is_err() => ViewerStanding::Suspended,
             Some(me) if self.role(me) > Role::User => ViewerStanding::Staff,
             _ => ViewerStanding::Ordinary,
@@ -34,7 +26,7 @@ impl Oracle {
             .user_ids()
             .into_iter()
             .filter(|it| self.role(*it) == Role::Admin && !self.is_service(Some(*it)));
-        match self.has_v0_10() && admins.eq([user]) {
+        match admins.eq([user]) {
             true => Err(Rejection::LastAdmin),
             false => Ok(()),
         }
@@ -52,12 +44,6 @@ impl Oracle {
     /// Applies the consequences of the latest command's changes to `before`.
     pub(super) fn follow_standings(&mut self, before: Vec<(UserId, Standing)>) {
         let is_public = |it: Standing| it.state == UserState::Active && !it.privacy.is_private;
-        let barred = Vec::from_iter(
-            self.videos
-                .iter()
-                .filter(|it| it.is_barred)
-                .map(|it| it.hash),
-        );
         for (user, old) in before {
             let is_demoted = self.role(user) < Role::Admin
                 && (old.role, old.state) == (Role::Admin, UserState::Active);
@@ -68,16 +54,8 @@ impl Oracle {
             if self.role(user) == Role::User {
                 self.site.invitations.retain(|it| it.creator != Some(user));
             }
-            if self.has_v0_10() && !is_public(old) && is_public(self.standing(user)) {
-                if self.has_v0_11() {
-                    self.hold_published_copies(user);
-                    continue;
-                }
-                for it in &mut self.videos {
-                    if it.author == user && it.access.is_published() && barred.contains(&it.hash) {
-                        it.access.state = VideoState::Held;
-                    }
-                }
+            if !is_public(old) && is_public(self.standing(user)) {
+                self.hold_published_copies(user);
             }
         }
     }
@@ -121,7 +99,7 @@ impl Oracle {
                 action.restricts = Some(subject);
                 self.moderation.actions.push(action);
                 self.videos[index].access.state = VideoState::TakenDown;
-                self.videos[index].is_barred = !self.has_v0_11();
+                self.videos[index].is_barred = false;
             }
         }
         self.moderation.reports.retain(|it| it.1 != owner);

@@ -132,7 +132,7 @@ impl Oracle {
         }
         own.codes.retain(|code| *code != it.code);
         user.set_password(&it.password_hash, has_v0_13);
-        if has_v0_13 || (is_operators && self.has_v0_11()) {
+        if has_v0_13 || is_operators {
             self.end_grants(it.user);
         }
         self.regain(it.user, is_operators);
@@ -147,8 +147,7 @@ impl Oracle {
 
     pub(super) fn end_reset_links(&mut self, is_ended: impl Fn(UserId, UserId) -> bool) {
         for (id, by, owner) in self.site.reset_links.clone() {
-            if self.has_v0_11()
-                && id + DAY_MS > self.site.now
+            if id + DAY_MS > self.site.now
                 && is_ended(by, owner)
                 && let Ok(user) = self.user(owner)
             {

@@ -1,4 +1,4 @@
-//! The oracle's rules of level 12 for bars and for deleted subjects.
+//! The oracle's rules for bars and for deleted subjects.
 use model::error::Rejection;
 use model::id::{UserId, VideoId};
 use model::moderation::action::Measure as M;
@@ -31,7 +31,7 @@ impl Oracle {
             ..
         } = self.videos[index];
         let is_service = self.is_service(by);
-        let is_release = self.has_v0_11() && it.measure == M::Approve && self.is_held(subject);
+        let is_release = it.measure == M::Approve && self.is_held(subject);
         if is_release && is_service && self.bars_against(id).next().is_some() {
             return Err(Rejection::RoleRequired);
         }
@@ -41,7 +41,6 @@ impl Oracle {
         }
         let reply = self.apply_decision(&plain, by, stamp, now)?;
 
-        let has_bars = self.has_v0_11();
         let video = &mut self.videos[index];
         let known = &mut self.moderation;
         match it.measure {
@@ -50,13 +49,10 @@ impl Oracle {
             M::Dismiss => {}
             _ => known.barring.retain(|old| Some(old.1) != it.appeal),
         }
-        video.is_barred &= !has_bars || known.barring.iter().any(|it| it.0 == id);
+        video.is_barred &= known.barring.iter().any(|it| it.0 == id);
         known.barring.retain(|it| video.is_barred || it.0 != id);
         known.exempt.retain(|it| video.is_barred || it.0 != id);
-        if has_bars
-            && !is_service
-            && video.access.state == VideoState::Live
-            && access.state != VideoState::Live
+        if !is_service && video.access.state == VideoState::Live && access.state != VideoState::Live
         {
             known
                 .exempt
@@ -157,21 +153,6 @@ impl Oracle {
             if it.author == user && it.access.is_published() {
                 self.hold_copy(it.id);
             }
-        }
-    }
-
-    pub(super) fn upgrade_bars(&mut self) {
-        for index in 0..self.videos.len() {
-            let it = &self.videos[index];
-            if it.access.state == VideoState::Held
-                && it.access.audience != Audience::Private
-                && self.standing(it.author).state != UserState::Deleted
-            {
-                self.hold_copy(it.id);
-            }
-        }
-        for video in &mut self.videos {
-            video.is_barred &= self.moderation.barring.iter().any(|it| it.0 == video.id);
         }
     }
 }

@@ -38,10 +38,6 @@ impl Oracle {
             }
             Operation::ChangeSettings(it) => self.change_settings(it),
             Operation::RaiseLevel(it) => {
-                if !self.has_v0_11() && it.to >= 12 {
-                    self.upgrade_bars();
-                    self.limit_imports();
-                }
                 if self.level < 14 && it.to >= 14 {
                     self.mark_unexamined();
                 }
@@ -153,13 +149,6 @@ impl Oracle {
         }
         self.set(name, Some(value));
         Ok(Reply::Done)
-    }
-
-    fn limit_imports(&mut self) {
-        let has = |name: &str| self.settings.contains_key(name);
-        if has("quota.uploads_per_day") && !has("quota.imports_per_day") {
-            self.set("quota.imports_per_day", Some("1000"));
-        }
     }
 
     fn set(&mut self, name: &str, value: Option<&str>) {

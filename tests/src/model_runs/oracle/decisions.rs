@@ -5,7 +5,7 @@ use model::id::UserId;
 use model::moderation::action::Measure as M;
 use model::moderation::{Decide, Subject};
 use model::privacy::purge::{Part, PurgeId};
-use model::privacy::visibility::{Audience, Labels, Role, Standing, UserState, VideoState};
+use model::privacy::visibility::{Labels, Role, Standing, UserState, VideoState};
 use model::time::Timestamp;
 
 use super::{Expected, Oracle};
@@ -61,7 +61,7 @@ impl Oracle {
         {
             return Err(RoleRequired);
         }
-        if self.has_v0_10() && by == Some(user) && needed != Role::Admin {
+        if by == Some(user) && needed != Role::Admin {
             return Err(Rejection::OwnCase);
         }
         Ok((subject, user, appealed.copied()))
@@ -70,22 +70,11 @@ impl Oracle {
     /// Checks that a moderator may decide on `subject` without a report.
     fn check_open(&self, subject: Subject, measure: M) -> Result<(), Rejection> {
         let is_video = matches!(subject, Subject::Video(_));
-        let is_hidden = self
-            .video_of(subject)
-            .is_some_and(|it| match self.has_v0_10() {
-                true => {
-                    let lifts = self.has_v0_11()
-                        && it.is_barred
-                        && matches!(measure, M::Restore | M::LiftBar);
-                    !(self.is_reviewable(it) || lifts)
-                        && (it.access.state, measure) != (VideoState::TakenDown, M::Restore)
-                }
-                false => {
-                    is_video
-                        && it.access.audience != Audience::Public
-                        && it.access.state == VideoState::Live
-                }
-            });
+        let is_hidden = self.video_of(subject).is_some_and(|it| {
+            let lifts = it.is_barred && matches!(measure, M::Restore | M::LiftBar);
+            !(self.is_reviewable(it) || lifts)
+                && (it.access.state, measure) != (VideoState::TakenDown, M::Restore)
+        });
         match (is_hidden, is_video) {
             (false, _) => Ok(()),
             (_, true) => Err(Rejection::VideoNotFound),
@@ -141,10 +130,9 @@ impl Oracle {
             .unwrap_or_default();
         let replaced = |it: Action| (Labels::default(), it.prior.1, Some(it.id));
         let prior = match (measure, access.state) {
-            _ if !self.has_v0_10() => None,
             (M::Suspend(_), _) => self.in_force(Subject::User(user)).map(replaced),
             (M::TakeDown, VideoState::TakenDown) => self.in_force(subject).map(replaced),
-            (M::TakeDown, VideoState::Deleted) if self.has_v0_11() => self
+            (M::TakeDown, VideoState::Deleted) => self
                 .in_force(subject)
                 .filter(|it| it.measure == M::TakeDown)
                 .map(replaced),
@@ -187,11 +175,7 @@ impl Oracle {
             if set.is_ai_generated != before.is_ai_generated {
                 labels.is_ai_generated = before.is_ai_generated;
             }
-            return Some(M::Label(if self.has_v0_10() {
-                labels
-            } else {
-                Labels::default()
-            }));
+            return Some(M::Label(labels));
         }
         let restricted = old.restricts?;
         let mut id = old.prior.2;
@@ -224,8 +208,8 @@ impl Oracle {
         let Subject::Video(id) = subject else {
             return Ok(false);
         };
-        let is_held = self.has_v0_11() && self.is_held(subject);
-        if !self.has_v0_10() || !(is_held || self.is_reported(subject)) {
+        let is_held = self.is_held(subject);
+        if !(is_held || self.is_reported(subject)) {
             return Ok(false);
         }
         let is_deleted = self
@@ -280,7 +264,7 @@ impl Oracle {
                     .and_then(|it| it.ends)
                     .is_none_or(|old| old > new)
         };
-        if self.has_v0_10() && action.ends.is_some_and(is_longer) {
+        if action.ends.is_some_and(is_longer) {
             return Err(Rejection::LongerSuspension);
         }
         if matches!(
@@ -291,10 +275,7 @@ impl Oracle {
         }
         let restricts = match effect {
             Some(M::TakeDown) if self.bar_deleted(subject, user)? => Some(subject),
-            Some(measure)
-                if self.has_v0_11()
-                    && self.outlives(measure, subject, user, appealed.is_some())? =>
-            {
+            Some(measure) if self.outlives(measure, subject, user, appealed.is_some())? => {
                 matches!(measure, M::Suspend(_)).then_some(Subject::User(user))
             }
             Some(measure) => self.enforce(measure, subject, user, stamp)?,
@@ -339,8 +320,7 @@ impl Oracle {
         };
         let stays_open = it.measure == M::Hold
             || (self.is_service(by) && it.measure != M::TakeDown)
-            || (self.has_v0_10()
-                && subject != Subject::User(user)
+            || (subject != Subject::User(user)
                 && (matches!(it.measure, M::ResetBio | M::ResetName)
                     || self.standing(user).state != UserState::Deleted)
                 && matches!(it.measure, M::Suspend(Some(_)) | M::ResetBio | M::ResetName));

@@ -146,11 +146,10 @@ impl Oracle {
     }
 
     fn set_methods(&mut self, user: UserId, new: Methods, is_first: bool) -> Result<(), Rejection> {
-        let ends_codes = is_first && self.has_v0_11();
         let has_v0_13 = self.has_v0_13();
         let user = self.user(user)?;
         user.account.methods = new;
-        if ends_codes {
+        if is_first {
             user.account.codes.clear();
             user.cancel_pending(has_v0_13);
         }
@@ -217,7 +216,7 @@ impl Oracle {
             MethodChange::Unlink if own.is_passwordless => return Err(Rejection::LastLoginMethod),
             MethodChange::Unlink => own.identity = None,
         }
-        if own.identity != old && self.has_v0_11() {
+        if own.identity != old {
             self.active(user)?;
         }
         if let Some(identity) = own.identity.as_ref().filter(|_| own.identity != old) {
@@ -234,9 +233,6 @@ impl Oracle {
     }
 
     pub(super) fn follow_identities(&mut self) {
-        if !self.has_v0_11() {
-            return;
-        }
         let users = self.users.iter();
         for user in users.filter(|it| it.standing.state != UserState::Deleted) {
             if let Some(identity) = &user.account.methods.identity {

@@ -389,7 +389,7 @@ impl Oracle {
                 if is_transcode && self.media(job.video)?.status == Status::Processing {
                     self.media(job.video)?.status = Status::Failed(reason.clone());
                 }
-                if self.has_v0_10() && job.task != Task::Cover {
+                if job.task != Task::Cover {
                     self.processing.failed.push(job);
                 }
             }

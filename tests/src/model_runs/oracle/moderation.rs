@@ -192,9 +192,12 @@ impl Oracle {
     }
 
     fn file_report(&mut self, it: &FileReport, by: Option<UserId>, now: u64) -> Expected {
-        if it.subject.ids().0.is_some_and(|video| {
-            self.open(by, video).is_err() && (!self.has_v0_10() || self.open(None, video).is_err())
-        }) {
+        if it
+            .subject
+            .ids()
+            .0
+            .is_some_and(|video| self.open(by, video).is_err() && self.open(None, video).is_err())
+        {
             return Err(Rejection::VideoNotFound);
         }
         let user = self.owner(it.subject)?;
@@ -207,7 +210,7 @@ impl Oracle {
             }
             _ => {}
         }
-        if self.has_v0_10() && it.subject == Subject::User(user) {
+        if it.subject == Subject::User(user) {
             let own = &mut self.user(user)?.account;
             own.reported_avatars.extend(own.avatar);
         }

@@ -2,7 +2,6 @@
 use model::engine::command::{Command, Operation, Reply};
 use model::error::Rejection;
 use model::id::{UserId, VideoId};
-use model::moderation::Subject;
 use model::privacy::visibility::{Access, Audience, Labels, Role, Standing, UserState, VideoState};
 use model::privacy::{SetPrivacy, Sharing};
 use model::video::media::Need;
@@ -130,7 +129,7 @@ impl Oracle {
     }
 
     fn is_follower(&self, me: UserId, user: UserId) -> bool {
-        self.follows.contains(&(me, user)) && (self.active(me).is_ok() || !self.has_v0_10())
+        self.follows.contains(&(me, user)) && self.active(me).is_ok()
     }
 
     fn moderates(&self, viewer: Option<UserId>) -> bool {
@@ -163,8 +162,7 @@ impl Oracle {
         self.standing(user).state != UserState::Deleted
             && viewer.map_or(self.active(user).is_ok(), |me| {
                 self.reach(me, user).is_ok()
-                    || self.has_v0_10()
-                        && self.moderates(viewer)
+                    || self.moderates(viewer)
                         && self.active(user).is_ok()
                         && !self.relations.blocks.contains(&(me, user))
             })
@@ -198,11 +196,7 @@ impl Oracle {
             Audience::Friends => viewer.is_some_and(|me| {
                 self.is_follower(me, video.author) && self.follows.contains(&(video.author, me))
             }),
-            Audience::Unlisted => {
-                (link != 0 && self.link == Some(link))
-                    || viewer
-                        .is_some_and(|me| !self.has_v0_10() && self.likes.contains(&(me, video.id)))
-            }
+            Audience::Unlisted => link != 0 && self.link == Some(link),
             Audience::Private => false,
         };
         state != VideoState::Deleted
@@ -223,14 +217,7 @@ impl Oracle {
             .filter(|video| {
                 let states = (video.access.state, self.standing(video.author).state);
                 let is_there = states.0 != VideoState::Deleted && states.1 != UserState::Deleted;
-                let is_moderated = states.0 != VideoState::Live
-                    || states.1 != UserState::Active && video.access.audience != Audience::Private
-                    || self.is_reported(Subject::Video(id));
-                let is_moderated = if self.has_v0_10() {
-                    self.shows(None, video) || self.is_reviewable(video)
-                } else {
-                    is_moderated
-                };
+                let is_moderated = self.shows(None, video) || self.is_reviewable(video);
                 self.shows(viewer, video) || is_there && is_moderated && self.moderates(viewer)
             });
         found.ok_or(Rejection::VideoNotFound)

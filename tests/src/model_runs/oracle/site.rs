@@ -44,7 +44,7 @@ impl Oracle {
                 let creator = self
                     .actor(command.actor, now)
                     .ok()
-                    .filter(|_| !it.is_operator && self.has_v0_10());
+                    .filter(|_| !it.is_operator);
                 let all = &mut self.site.invitations;
                 let id = all.iter().map(|other| other.id + 1).fold(now, u64::max);
                 all.retain(|other| other.expires.0 > now && other.code != it.code);

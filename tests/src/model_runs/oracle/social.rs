@@ -4,7 +4,6 @@ use model::engine::command::Reply;
 use model::engine::slot;
 use model::error::Rejection;
 use model::id::{CommentId, MessageId, UserId, VideoId};
-use model::privacy::visibility::Audience;
 use model::privacy::visibility::{Access, MessagesFrom, VideoState};
 use model::social::comment::{AddReply, DeleteComment, PostedComment};
 use model::social::conversation::{Folder, MarkRead};
@@ -79,16 +78,9 @@ impl Oracle {
     pub(super) fn edit_video(&mut self, actor: UserId, it: &EditVideo) -> Expected {
         self.owns(actor, it.video)?;
         let old = self.open(Some(actor), it.video)?;
-        let is_shared = it
-            .sharing
-            .audience
-            .is_some_and(|new| ![old.access.audience, Audience::Private].contains(&new));
-        let is_wider = self.has_v0_11() && self.is_wider(old, it.sharing.audience);
+        let is_wider = self.is_wider(old, it.sharing.audience);
         if is_wider && self.bars_against(it.video).any(|it| it.author == actor) {
             return Err(Rejection::FileBarred);
-        }
-        if self.level == 11 && is_shared && old.access.state != VideoState::TakenDown {
-            self.admit_upload(actor, old.hash)?;
         }
         let is_reviewed = self.is_reviewed(actor);
         let video = self.videos.iter_mut().find(|video| video.id == it.video);
@@ -245,7 +237,7 @@ impl Oracle {
         }
         if self.between(from, to).is_empty() {
             self.spend(from, Daily::Conversations, None)?;
-            if self.has_v0_10() && !self.is_import && !self.follows.contains(&(to, from)) {
+            if !self.is_import && !self.follows.contains(&(to, from)) {
                 self.folders.insert((to, from), Folder::Requests);
             }
         }

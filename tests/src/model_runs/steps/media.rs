@@ -70,13 +70,13 @@ impl Steps {
         let node = NodeId(rng.below(2));
         let lease = rng.below(2);
         let flag = rng.in_thousand(700);
-        if oracle.has_v0_10() && rng.in_thousand(200) {
+        if rng.in_thousand(200) {
             return details_operation(rng, video, node);
         }
-        if oracle.has_v0_10() && rng.in_thousand(150) {
+        if rng.in_thousand(150) {
             return consent_operation(rng, oracle, video, properties);
         }
-        if oracle.has_v0_10() && rng.in_thousand(200) {
+        if rng.in_thousand(200) {
             let need = [need, Need::Exposed, Need::Withheld, Need::Undecided][rng.index(4)];
             let publish = Publish {
                 properties: Properties { need, ..properties },

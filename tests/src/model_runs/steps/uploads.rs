@@ -22,7 +22,7 @@ impl Steps {
         }
         match (rng.below(if known.is_some() { 6 } else { 2 }), self.privacy_operation(rng, oracle, me)) {
             (0, _) => CreateUpload { upload, length, metadata: String::new(), lifetime_ms }.into(),
-            (_, Operation::Publish(video)) => Publish { upload: Some(upload), is_current: oracle.has_v0_10() && rng.in_thousand(500), ..video }.into(),
+            (_, Operation::Publish(video)) => Publish { upload: Some(upload), is_current: rng.in_thousand(500), ..video }.into(),
             (2, _) => EndUpload { upload }.into(),
             _ => AppendUpload { upload, offset, length, piece, added }.into(),
         }

@@ -13,7 +13,6 @@ use api_common::signing::SigningKey;
 use model::account::login::{Challenge, ConsumeChallenge, Proof};
 use model::account::methods::{self, ExternalIdentity};
 use model::cluster::site;
-use model::engine::level;
 use model::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use storage::state::SharedView;
@@ -40,7 +39,7 @@ pub(crate) struct Redeemed {
     pub(crate) suggested_name: Option<String>,
 }
 
-/// The state of an authorization: its redirect URI, and when it began. Release 0.10 reads only the first form.
+/// The state of an authorization: its redirect URI, and when it began.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(untagged)]
 enum Visit {
@@ -55,11 +54,9 @@ pub(crate) async fn authorize(
     reauthenticate: bool,
 ) -> Result<(Url, String), ApiError> {
     let provider = provider(call)?;
-    call.require_level(level::V0_10).await?;
     let redirect = login::app_url(call, app_url)?.join(CALLBACK);
     let redirect = redirect.map_err(|_| ApiError::from(Code::ValueUnknown).about("app_url"))?;
     let visit = if reauthenticate {
-        call.require_level(level::V0_11).await?;
         Visit::Reauthentication(redirect, call.app.parts.clock.now())
     } else {
         Visit::Login(redirect)
@@ -94,10 +91,7 @@ pub(crate) async fn redeem(
     login::app_url(call, Some(page.unwrap_or_default()))?;
     // If this fails, the client can still repeat the request.
     provider.discover().await?;
-    let used = match level::of(&view)? >= level::V0_11 {
-        true => login::hashed(ceremony.challenge, AUTHORIZATIONS),
-        false => ceremony.challenge,
-    };
+    let used = login::hashed(ceremony.challenge, AUTHORIZATIONS);
     // A provider that sees a code twice revokes what it has issued for it.
     call.write(None, ConsumeChallenge(used).into()).await?;
     let required = site::value(&view, &site::REQUIRED_CLAIM)?;

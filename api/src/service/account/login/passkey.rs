@@ -9,7 +9,6 @@ use model::account;
 use model::account::login::{Challenge, Proof};
 use model::account::methods::{self, MethodChange};
 use model::cluster::site;
-use model::engine::level;
 use model::id::UserId;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -56,7 +55,6 @@ pub(crate) async fn begin_registration(
     password: Input<'_>,
     app_url: Option<&str>,
 ) -> Result<Begun, ApiError> {
-    call.require_level(level::V0_10).await?;
     let hash = confirm_password(call, caller, password).await?;
     let view = call.read_locally().await?.view;
     let party = RelyingParty::of(call, &view, app_url)?;
@@ -117,7 +115,6 @@ pub(crate) async fn register(
 
 /// Begins a login. It writes nothing, and names no account.
 pub(crate) async fn begin_login(call: &Call, app_url: Option<&str>) -> Result<Begun, ApiError> {
-    call.require_level(level::V0_10).await?;
     let view = call.read_behind_barrier().await?.view;
     let party = RelyingParty::of(call, &view, app_url)?;
     let challenge = Ceremony::new(call, &view, ())?.challenge;
@@ -135,12 +132,10 @@ pub(crate) async fn log_in(
 ) -> Result<NewSession, ApiError> {
     let view = call.read_behind_barrier().await?.view;
     let Ceremony { challenge, state } = Ceremony::verify(&view, LOGIN, ceremony)?;
-    let (mut party, mut state): (RelyingParty, DiscoverableAuthentication) = state;
+    let (party, _): (RelyingParty, DiscoverableAuthentication) = state;
     // A holder of the signing key could choose the origin, waive user verification, or replay a response.
-    if level::of(&view)? >= level::V0_11 {
-        party = RelyingParty::of(call, &view, Some(party.page.as_str()))?;
-        (_, state) = party.login_request(challenge)?;
-    }
+    let party = RelyingParty::of(call, &view, Some(party.page.as_str()))?;
+    let (_, state) = party.login_request(challenge)?;
     let verifier = party.verifier()?;
     let response = parse::<PublicKeyCredential>(credential)?;
     let identified = verifier.identify_discoverable_authentication(&response);

@@ -1,6 +1,5 @@
 //! Rejects settings of logins and federation that would have no effect, or would lock everybody out.
 use model::cluster::site;
-use model::engine::level;
 use model::federation::policy;
 
 use super::oidc::claim::RequiredClaim;
@@ -8,7 +7,6 @@ use super::oidc::claim::RequiredClaim;
 /// What the login settings depend on, at the node that receives a change.
 #[derive(Clone, Copy, Debug)]
 pub struct LoginSupport {
-    pub level: u32,
     pub has_provider: bool,
     pub has_public_url: bool,
 }
@@ -39,9 +37,6 @@ impl LoginSupport {
             RequiredClaim::parse(value)?;
         } else if !modes.contains(&(name, value)) {
             return Ok(());
-        }
-        if self.level < level::V0_11 {
-            return Err("this value needs feature level 12: upgrade all nodes first");
         }
         let advice = "this value needs an OpenID provider: configure [oidc] on every node first";
         self.has_provider.then_some(()).ok_or(advice)

@@ -9,7 +9,6 @@ use anyhow::Result;
 use futures_util::future::BoxFuture;
 use jobs::{Job, Progress, Spec};
 use model::cluster::site;
-use model::engine::level;
 use model::engine::view::View;
 use model::id::{UserId, VideoId};
 use model::video::details;
@@ -66,9 +65,7 @@ impl UpgradeVideos {
 
 impl Job for UpgradeVideos {
     fn spec(&self) -> Spec {
-        Spec::leader("upgrade-videos")
-            .every(self.shared.interval)
-            .from_level(level::V0_10)
+        Spec::leader("upgrade-videos").every(self.shared.interval)
     }
 
     fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {

@@ -98,10 +98,7 @@ impl Stage {
     /// Returns the feature level below which a purge ends before this stage.
     pub(super) fn level(self) -> u32 {
         match self {
-            Self::Video(stage) if stage >= VideoStage::Details => level::V0_10,
             Self::Account(stage) if stage >= AccountStage::EndedIds => level::V0_13,
-            Self::Account(stage) if stage >= AccountStage::EdgeIds => level::V0_11,
-            Self::Account(stage) if stage >= AccountStage::Evidence => level::V0_10,
             _ => level::UNSET,
         }
     }
