@@ -16,6 +16,7 @@ mod export;
 mod federation;
 mod feed;
 mod invite;
+mod known_values;
 mod login_method;
 mod me;
 mod moderation;
@@ -40,6 +41,7 @@ pub(crate) mod upload;
 mod user;
 mod video;
 mod video_edit;
+mod video_state;
 
 use std::net::IpAddr;
 use std::sync::{Arc, LazyLock, OnceLock};

@@ -22,10 +22,32 @@ pub trait Operator: Send + Sync + 'static {
 #[derive(Clone, Debug)]
 pub struct CommunitySetting {
     pub spec: SettingSpec,
-    /// The section of the form, for example `quotas`.
-    pub group: &'static str,
+    pub group: SettingGroup,
     /// The value on this node while the cluster has none; empty if there is none.
     pub default: String,
+}
+
+model::named! {
+    /// A section of the form with the settings.
+    pub enum SettingGroup {
+        Identity = "identity",
+        Texts = "texts",
+        Access = "access",
+        Quotas = "quotas",
+        Words = "words",
+        Federation = "federation",
+    }
+}
+
+model::named! {
+    /// A node's role, as gossip, commands and pages report it.
+    pub enum NodeRole {
+        Leader = "leader",
+        Voter = "voter",
+        Learner = "learner",
+        Joining = "joining",
+        Draining = "draining",
+    }
 }
 
 /// What admins see of a row of `yin members`.
@@ -34,6 +56,7 @@ pub struct NodeSummary {
     pub id: u64,
     /// Empty if it has none, or if that is unknown.
     pub zone: String,
+    /// The name of a [`NodeRole`].
     pub role: String,
     pub is_alive: bool,
     /// How many log entries it has yet to apply; `None` if it is down.

@@ -20,7 +20,7 @@ const LIFETIME_DAYS_MAX: u32 = 3650;
 struct NewApiToken {
     #[schema(min_length = 1, max_length = 100)]
     name: String,
-    /// One or more of `read`, `write`, `upload` and `moderate`. None includes another.
+    /// One or more of `{Scope}`. None includes another.
     scopes: Vec<String>,
     password: String,
     /// Default: the token does not expire.
@@ -67,7 +67,8 @@ pub(super) async fn create_token(call: V1Call) -> HandlerResult {
     let find = |name: &String| Scope::ALL.into_iter().find(|it| it.name() == name);
     let scopes: Option<Vec<_>> = new.scopes.iter().map(find).collect();
     let scopes = scopes.filter(|it| !it.is_empty()).ok_or_else(|| {
-        let message = "scopes must list one or more of: read, write, upload, moderate";
+        let names = Scope::ALL.map(Scope::name).join(", ");
+        let message = format!("scopes must list one or more of: {names}");
         ApiError::invalid(Code::ValueUnknown, "scopes", message)
     })?;
     if new

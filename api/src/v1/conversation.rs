@@ -5,7 +5,7 @@ use model::engine::command::Reply;
 use model::id::{MessageId, UserId, VideoId};
 use model::page::Page;
 use model::privacy::visibility::VideoRef;
-use model::social::conversation::{self, Folder, MarkRead, ResolveMessageRequest};
+use model::social::conversation::{self, MarkRead, ResolveMessageRequest};
 use model::social::message::{self, ChatMessage, DeleteMessage, Part};
 use model::video;
 use serde::{Deserialize, Serialize};
@@ -17,18 +17,12 @@ use crate::service::call::session::Reader;
 use crate::service::text::Input;
 use crate::v1::call::{V1Call, created, ok};
 use crate::v1::paging::{Paging, page};
-use crate::v1::scalar::{Id, Names, Time, parse_id};
+use crate::v1::scalar::{Id, Time, parse_id, parse_optional};
 use crate::v1::user::{User, follows_viewer};
 use crate::v1::video::Video;
 
 /// Set in the sort key of a cursor that moves towards newer messages. Ids are below 2^53.
 const FORWARD: u64 = 1 << 63;
-
-pub(super) const FOLDERS: Names<Folder> = Names(&[
-    ("accepted", Folder::Accepted),
-    ("requests", Folder::Requests),
-    ("declined", Folder::Declined),
-]);
 
 /// A chat message.
 #[derive(Serialize, ToSchema)]
@@ -63,8 +57,7 @@ pub(super) struct Conversation {
     last_message: Message,
     /// The number of the other user's messages that you have not marked as read.
     unread_count: u64,
-    /// Known values: `accepted`, `requests` (begun by a user whom you did not follow), `declined`. Only the messages of
-    /// accepted conversations are pushed.
+    /// Known values: `{Folder}`. Only the messages of accepted conversations are pushed.
     folder: &'static str,
     /// The other user has read the messages up to this id. Absent if none are read.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -143,7 +136,7 @@ impl Message {
 #[utoipa::path(
     get, path = "/v1/conversations", tag = "conversations",
     params(Paging, ("folder" = Option<String>, Query, nullable = false,
-        description = "List only those in this folder: `accepted`, `requests` or `declined`.")),
+        description = "List only those in this folder: `{Folder}`.")),
     responses((status = 200, description = "Most recent message first", body = ConversationPage))
 )]
 pub(super) async fn list_conversations(call: V1Call) -> HandlerResult {
@@ -151,7 +144,7 @@ pub(super) async fn list_conversations(call: V1Call) -> HandlerResult {
     let paging = Paging::of(&call)?;
     let reader = paging.catch_up(reader).await?;
     let before = paging.after.map(MessageId);
-    let folder = FOLDERS.parse("folder", call.query("folder")?)?;
+    let folder = parse_optional("folder", call.query("folder")?)?;
     let Page { items, next } =
         conversation::of_user(&reader.view, caller.user, folder, before, paging.limit)?;
     let next_cursor = paging.cursor(&reader, next);
@@ -162,7 +155,7 @@ pub(super) async fn list_conversations(call: V1Call) -> HandlerResult {
             user: User::new(&call, item.peer, mark),
             last_message: Message::of(&call, &reader, item.last)?,
             unread_count: item.unread_count,
-            folder: FOLDERS.name(item.folder),
+            folder: item.folder.name(),
             peer_read_up_to: read.map(|it| Id(it.0)),
         })
     });
@@ -202,7 +195,7 @@ pub(super) async fn list_messages(call: V1Call) -> HandlerResult {
     let items = items.into_iter().map(|it| Message::of(&call, &reader, it));
     Ok(ok(&MessagePage {
         next_cursor: paging.cursor(&reader, last),
-        folder: FOLDERS.name(conversation::folder(&reader.view, caller.user, peer)?),
+        folder: conversation::folder(&reader.view, caller.user, peer)?.name(),
         items: items.collect::<Result<_, _>>()?,
         peer_read_up_to: conversation::read_by(&reader.view, caller.user, peer)?.map(|it| Id(it.0)),
         read_up_to: conversation::read_mark(&reader.view, caller.user, peer)?.map(|it| Id(it.0)),

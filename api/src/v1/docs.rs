@@ -34,7 +34,7 @@ th:last-child { width: 45% }
 /// `GET /v1/docs`
 pub(super) async fn serve() -> Response {
     static PAGE: LazyLock<String> = LazyLock::new(|| {
-        let document = serde_json::to_value(&*DOCUMENT).expect("the document is JSON");
+        let document = serde_json::from_str(&DOCUMENT).expect("the document is JSON");
         let mut html = HEAD.to_owned();
         write_page(&document, &mut html).expect("writing to a string cannot fail");
         html

@@ -25,8 +25,8 @@ use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::time::{self, Instant};
 
-pub(super) use self::cursor::Event;
 use self::cursor::{Cursor, EventId};
+pub(super) use self::cursor::{Event, EventKind};
 use crate::service::call::Call;
 use crate::service::call::session::{Caller, Reader};
 use crate::service::listeners::Listener;

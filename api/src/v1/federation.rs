@@ -27,14 +27,14 @@ const COUNTED_MAX: usize = 10_000;
 #[serde(deny_unknown_fields)]
 struct FederationOptIn {
     /// The first part of your address. It must not be another user's name or handle, and cannot be changed.
-    #[schema(min_length = 1, max_length = 30, pattern = "^[a-z0-9_]+$")]
+    #[schema(min_length = 1, max_length = 30, pattern = "^[{HandleCharacters}]+$")]
     handle: String,
 }
 
 /// The state of federation. The progress of deliveries lags by a few seconds.
 #[derive(Serialize, ToSchema)]
 struct FederationStatus {
-    /// Known values: `off`, `allowlist`, `open`.
+    /// Known values: `{FederationMode}`.
     mode: String,
     /// The permanent prefix of the site's ids. Absent until the first activation, which needs `api.public_url`.
     #[serde(skip_serializing_if = "Option::is_none")]

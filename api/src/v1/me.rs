@@ -19,14 +19,8 @@ use crate::service::text::Input;
 use crate::v1::V1;
 use crate::v1::call::{V1Call, ok};
 use crate::v1::privacy::Privacy;
-use crate::v1::scalar::{Id, Names, Time};
+use crate::v1::scalar::{Id, Time};
 use crate::v1::user::User;
-
-pub(super) const ROLES: Names<Role> = Names(&[
-    ("user", Role::User),
-    ("moderator", Role::Moderator),
-    ("admin", Role::Admin),
-]);
 
 /// Your profile, with the members that only you can see.
 #[derive(Serialize, ToSchema)]
@@ -40,7 +34,7 @@ pub(super) struct Me {
 /// The members of your profile that only you can see.
 #[derive(Serialize, ToSchema)]
 struct OwnSettings {
-    /// Known values: `user`, `moderator`, `admin`.
+    /// Known values: `{Role}`.
     role: &'static str,
     privacy: Privacy,
     /// Whether a moderator has replaced your name, and you have not chosen another.
@@ -166,7 +160,7 @@ fn respond(call: &V1Call, reader: &Reader, caller: Caller) -> HandlerResult {
     let regained = regain::latest(&reader.view, caller.user)?;
     Ok(ok(&Me {
         settings: OwnSettings {
-            role: ROLES.name(profile.standing.role),
+            role: profile.standing.role.name(),
             privacy: profile.standing.privacy.into(),
             name_reset: names.is_assigned,
             next_name_change_at: must_wait.then_some(Time(names.next_change)),

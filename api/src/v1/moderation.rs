@@ -13,7 +13,6 @@ use model::error::Fault;
 use model::id::UserId;
 use model::moderation::case;
 use model::moderation::queue::{self, Filter, Queue, QueueItem, SiteCounts};
-use model::moderation::report::Category;
 use model::privacy::visibility::{Role, UserState};
 use parking_lot::Mutex;
 use serde::Serialize;
@@ -25,8 +24,8 @@ use crate::service::call::session::Reader;
 use crate::v1::action::Action;
 use crate::v1::call::{V1Call, ok};
 use crate::v1::paging::{Paging, page};
-use crate::v1::report::{Target, choose};
-use crate::v1::scalar::{Id, Time, parse_id};
+use crate::v1::report::Target;
+use crate::v1::scalar::{Id, Time, parse_id, parse_optional};
 use crate::v1::user::User;
 use crate::v1::video::Video;
 
@@ -64,7 +63,7 @@ pub(super) struct Case {
     evidence: Vec<Evidence>,
     /// Pass it with a decision, which is then rejected if the target has changed.
     version: String,
-    /// A report has the category `child_safety`, `intimate_image` or `self_harm`.
+    /// A report has one of the categories `{UrgentCategory}`.
     urgent: bool,
     /// The categories of an open case's reports.
     categories: Vec<CategoryCount>,
@@ -120,7 +119,7 @@ struct CaseAppeal {
 /// What moderators know about an account.
 #[derive(Serialize, ToSchema)]
 struct Standing {
-    /// Known values: `user`, `moderator`, `admin`.
+    /// Known values: `{Role}`.
     role: &'static str,
     suspended: bool,
     legal_hold: bool,
@@ -139,6 +138,14 @@ struct OidcIdentity {
     subject: String,
 }
 
+model::named! {
+    pub(super) enum DiskState {
+        Ok = "ok",
+        Low = "low": "uploads will stop soon",
+        Full = "full": "uploads are rejected",
+    }
+}
+
 /// The size of the site, and the lengths of the queues up to 10,000. On a large site the size may be minutes old.
 #[derive(Serialize, ToSchema)]
 struct Stats {
@@ -152,8 +159,7 @@ struct Stats {
     open_appeals: u64,
     /// Whether the operator has set a location for backups.
     has_backups: bool,
-    /// The disk space of the node that responds. Known values: `ok`, `low` (uploads will stop soon), `full` (uploads are
-    /// rejected).
+    /// The disk space of the node that responds. Known values: `{DiskState}`.
     disk: &'static str,
 }
 
@@ -220,7 +226,7 @@ impl LatestCensus {
 #[utoipa::path(
     get, path = "/v1/moderation/reports", tag = "moderation",
     params(
-        ("queue" = Option<String>, Query, nullable = false, description = "`reports` (the default), `review` or `appeals`."),
+        ("queue" = Option<String>, Query, nullable = false, description = "One of `{Queue}`. The default is `reports`."),
         ("category" = Option<String>, Query, nullable = false, description = "Only cases with a report of this category."),
         ("user_id" = Option<String>, Query, nullable = false, description = "Only cases about this user."),
         Paging
@@ -230,19 +236,11 @@ impl LatestCensus {
 pub(super) async fn list_cases(call: V1Call) -> HandlerResult {
     let reader = call.read_as(Role::Moderator).await?;
     let paging = Paging::of(&call)?;
-    let queues = [
-        ("reports", Queue::Reports),
-        ("review", Queue::Review),
-        ("appeals", Queue::Appeals),
-    ];
-    let queue = choose("queue", call.query("queue")?.unwrap_or("reports"), &queues)?;
-    let category = call
-        .query("category")?
-        .map(|it| choose("category", it, &Category::NAMED));
+    let queue = parse_optional("queue", call.query("queue")?)?.unwrap_or(Queue::Reports);
     let user = call.query("user_id")?.map(|id| parse_id("user_id", id));
     let filter = Filter {
         user: user.transpose()?.map(UserId),
-        category: category.transpose()?,
+        category: parse_optional("category", call.query("category")?)?,
     };
     let page = queue.page(
         &reader.view,
@@ -338,9 +336,9 @@ pub(super) async fn get_stats(call: V1Call) -> HandlerResult {
     let view = reader.view;
     let latest = call.api.site_counts.clone();
     let disk = match (call.app.parts.space)() {
-        space if space.spare_bytes == 0 => "full",
-        space if space.is_short => "low",
-        _ => "ok",
+        space if space.spare_bytes == 0 => DiskState::Full.name(),
+        space if space.is_short => DiskState::Low.name(),
+        _ => DiskState::Ok.name(),
     };
     let count = move || -> Result<Stats, Fault> {
         let length = |queue: Queue| {

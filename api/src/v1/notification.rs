@@ -29,8 +29,7 @@ pub(super) struct Notification {
     /// Ids increase.
     #[schema(value_type = String)]
     id: Id,
-    /// Known values: `like`, `comment`, `reply`, `mention`, `follow`, `follow_request`, `upload` (the processing of
-    /// your video has ended), `moderation`, `alert`.
+    /// Known values: `{NotificationKind}`.
     kind: &'static str,
     /// One of the users who acted. Absent for `upload`, `moderation` and `alert`, and if all users that it remembers are hidden.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -57,9 +56,7 @@ pub(super) struct Notification {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     role: Option<&'static str>,
-    /// For `alert`. Known values: `password_changed`, `password_reset`, `recovery_codes_changed`, `email_requested`,
-    /// `email_changed`, `reset_link_created`, `totp_exposed`, `name_changed`, for staff `urgent_report`, and for admins
-    /// `site_warning`.
+    /// For `alert`. Known values: `{Alert}`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     alert: Option<&'static str>,

@@ -20,7 +20,7 @@ use utoipa_axum::router::UtoipaMethodRouter;
 use crate::v1::call::V1Call;
 use crate::v1::event::Event;
 use crate::v1::problem::{self, Problem};
-use crate::v1::{ENDPOINTS, V1};
+use crate::v1::{ENDPOINTS, V1, known_values};
 
 const DESCRIPTION: &str = "Short videos, users, comments and chat. Ids are strings, and times are RFC 3339 in UTC. \
     Optional members are absent, never null, and later versions may add members. Send a token as \
@@ -29,7 +29,8 @@ const DESCRIPTION: &str = "Short videos, users, comments and chat. Ids are strin
 const IDEMPOTENCY_KEY: &str = "A unique key of 1 to 255 characters. A retry with the same key within an hour, \
     on any node, takes effect only once.";
 
-pub(super) static DOCUMENT: LazyLock<OpenApi> = LazyLock::new(document);
+/// The document as JSON.
+pub(super) static DOCUMENT: LazyLock<String> = LazyLock::new(|| known_values::fill(template()));
 
 /// Whether an endpoint needs a token. A test checks that its handler agrees.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -192,7 +193,8 @@ fn describe_access(operation: &mut Operation, access: Access) {
     operation.extensions = Some([("x-scope", access.name())].into_iter().collect());
 }
 
-fn document() -> OpenApi {
+/// Returns the document as JSON, with the placeholders of [`known_values`].
+pub(super) fn template() -> String {
     let mut info = Info::new("yin", "1");
     info.description = Some(DESCRIPTION.to_owned());
     let mut paths = openapi::Paths::new();
@@ -213,14 +215,12 @@ fn document() -> OpenApi {
         );
     let mut document = OpenApi::new(info, paths);
     document.components = Some(components.build());
-    document
+    document.to_pretty_json().expect("the document is JSON") + "\n"
 }
 
 /// `GET /v1/openapi.json`
 pub(super) async fn serve() -> Response {
-    static TEXT: LazyLock<String> =
-        LazyLock::new(|| DOCUMENT.to_pretty_json().expect("the document is JSON") + "\n");
-    json(TEXT.as_str())
+    json(DOCUMENT.as_str())
 }
 
 #[cfg(test)]
@@ -276,7 +276,7 @@ mod tests {
     fn the_document_avoids_what_breaks_client_generators() {
         let mut found = Vec::new();
         violations(
-            &serde_json::to_value(&*DOCUMENT).unwrap(),
+            &serde_json::from_str(&DOCUMENT).unwrap(),
             "",
             false,
             &mut found,

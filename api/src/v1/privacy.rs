@@ -3,28 +3,15 @@ use api_common::http::error::HandlerResult;
 use model::privacy::SetPrivacy;
 use model::privacy::block::{self, Barrier, SetBlock, SetMute};
 use model::privacy::reach::LimitReach;
-use model::privacy::visibility::{self, Audience, MessagesFrom};
+use model::privacy::visibility;
 use model::social::relation::{self, AcceptFollower, RemoveFollower};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::v1::call::{V1Call, ok};
 use crate::v1::paging::Paging;
-use crate::v1::scalar::Names;
+use crate::v1::scalar::parse_optional;
 use crate::v1::user::{UserPage, respond};
-
-pub(super) const AUDIENCES: Names<Audience> = Names(&[
-    ("public", Audience::Public),
-    ("unlisted", Audience::Unlisted),
-    ("followers", Audience::Followers),
-    ("friends", Audience::Friends),
-    ("private", Audience::Private),
-]);
-const SENDERS: Names<MessagesFrom> = Names(&[
-    ("everyone", MessagesFrom::Everyone),
-    ("following", MessagesFrom::Following),
-    ("nobody", MessagesFrom::Nobody),
-]);
 
 /// Your privacy settings.
 #[derive(Serialize, ToSchema)]
@@ -33,7 +20,7 @@ pub(super) struct Privacy {
     private: bool,
     /// Only you see the list of videos that you like.
     hide_likes: bool,
-    /// Who may send you messages. Known values: `everyone`, `following` (users that you follow), `nobody`.
+    /// Who may send you messages. Known values: `{MessagesFrom}`.
     messages_from: &'static str,
     /// The audience of uploads that name none, including all uploads through the Douyin API.
     default_audience: &'static str,
@@ -51,12 +38,9 @@ struct PrivacyUpdate {
     private: Option<bool>,
     #[schema(nullable = false)]
     hide_likes: Option<bool>,
-    #[schema(nullable = false, pattern = "^(everyone|following|nobody)$")]
+    #[schema(nullable = false, pattern = "^({MessagesFrom})$")]
     messages_from: Option<String>,
-    #[schema(
-        nullable = false,
-        pattern = "^(public|unlisted|followers|friends|private)$"
-    )]
+    #[schema(nullable = false, pattern = "^({Audience})$")]
     default_audience: Option<String>,
     #[schema(nullable = false)]
     hide_sensitive: Option<bool>,
@@ -69,8 +53,8 @@ impl From<visibility::Privacy> for Privacy {
         Self {
             private: privacy.is_private,
             hide_likes: privacy.hides_likes,
-            messages_from: SENDERS.name(privacy.messages_from),
-            default_audience: AUDIENCES.name(privacy.default_audience),
+            messages_from: privacy.messages_from.name(),
+            default_audience: privacy.default_audience.name(),
             hide_sensitive: privacy.hidden_labels.is_sensitive,
             hide_ai_generated: privacy.hidden_labels.is_ai_generated,
         }
@@ -90,9 +74,8 @@ pub(super) async fn update_privacy(call: V1Call) -> HandlerResult {
     let change = SetPrivacy {
         is_private: update.private,
         hides_likes: update.hide_likes,
-        messages_from: SENDERS.parse("messages_from", update.messages_from.as_deref())?,
-        default_audience: AUDIENCES
-            .parse("default_audience", update.default_audience.as_deref())?,
+        messages_from: parse_optional("messages_from", update.messages_from.as_deref())?,
+        default_audience: parse_optional("default_audience", update.default_audience.as_deref())?,
         hides_sensitive: update.hide_sensitive,
         hides_ai_generated: update.hide_ai_generated,
     };

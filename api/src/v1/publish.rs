@@ -5,6 +5,7 @@ use api_common::http::address::ConnectionInfo;
 use api_common::http::body::content_type;
 use api_common::http::error::{ApiError, Code, HandlerResult};
 use api_common::http::part::PartHead;
+use api_common::options::BODY_BYTES_MAX;
 use axum::extract::{Request, State};
 use bytes::Bytes;
 use model::engine::command::Reply;
@@ -24,8 +25,7 @@ use crate::service::video::form::UploadForm;
 use crate::service::video::{publish, publish_resumable};
 use crate::v1::V1;
 use crate::v1::call::{V1Call, created, not_utf8};
-use crate::v1::privacy::AUDIENCES;
-use crate::v1::scalar::{Names, parse_id};
+use crate::v1::scalar::{choose, parse_id, parse_optional};
 use crate::v1::video::Video;
 
 /// A video to publish. The fields may be in any order, but `import_key` and `created_at` should precede `file`.
@@ -52,10 +52,7 @@ struct NewVideo {
     #[schema(nullable = false)]
     automatic_captions: Option<bool>,
     /// Default: your `default_audience`. This and the following fields require the feature `privacy`.
-    #[schema(
-        nullable = false,
-        pattern = "^(public|unlisted|followers|friends|private)$"
-    )]
+    #[schema(nullable = false, pattern = "^({Audience})$")]
     audience: Option<String>,
     #[schema(nullable = false)]
     comments_enabled: Option<bool>,
@@ -116,7 +113,8 @@ impl Form {
 
     fn flag(&self, name: &str) -> Result<Option<bool>, ApiError> {
         let text = self.text(name)?.map(str::to_ascii_lowercase);
-        Names(&[("true", true), ("false", false)]).parse(name, text.as_deref())
+        let choices = [("true", true), ("false", false)];
+        text.map(|it| choose(name, &it, choices)).transpose()
     }
 }
 
@@ -207,7 +205,7 @@ impl UploadForm for Form {
 
     fn choices(&self) -> Result<(Sharing, Labels), ApiError> {
         let sharing = Sharing {
-            audience: AUDIENCES.parse("audience", self.text("audience")?)?,
+            audience: parse_optional("audience", self.text("audience")?)?,
             comments_off: self.flag("comments_enabled")?.map(|is_on| !is_on),
             link: 0,
         };
@@ -257,8 +255,7 @@ pub(super) async fn upload_video(State(api): State<V1>, request: Request) -> Han
 
 async fn publish_upload(api: &V1, request: Request) -> Result<(Form, Caller, Written), ApiError> {
     let connection = request.extensions().get::<ConnectionInfo>().cloned();
-    let bytes_max = api.app.options().body_bytes_max;
-    let call = V1Call::receive(api, request, bytes_max).await?;
+    let call = V1Call::receive(api, request, BODY_BYTES_MAX).await?;
     let video: UploadedVideo = call.json()?;
     let id = parse_id("upload_id", &video.upload_id)?;
     let flag = |value: Option<bool>| value.map(|it| it.to_string());

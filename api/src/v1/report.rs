@@ -8,7 +8,7 @@ use api_common::signing::SigningKey;
 use api_video::delivery::url;
 use model::engine::command::Reply;
 use model::id::{CommentId, MessageId, UserId, VideoId};
-use model::moderation::report::{self, Category, ReportItem};
+use model::moderation::report::{self, ReportItem};
 use model::moderation::{self, FileReport, Subject};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -17,7 +17,7 @@ use crate::service::call::session::Reader;
 use crate::service::text;
 use crate::v1::call::{V1Call, created, ok};
 use crate::v1::paging::{Paging, page};
-use crate::v1::scalar::{Id, Time, parse_id};
+use crate::v1::scalar::{Id, Time, parse_id, parse_name};
 
 /// Reports that one user, or the guests at one address, may send to one node: the burst, and the interval after it.
 pub(super) const RATE: (u32, Duration) = (30, Duration::from_mins(1));
@@ -25,7 +25,7 @@ pub(super) const RATE: (u32, Duration) = (30, Duration::from_mins(1));
 /// What a report or an action is about.
 #[derive(Serialize, ToSchema)]
 pub(super) struct Target {
-    /// Known values: `video`, `comment`, `message`, `user`.
+    /// Known values: `{Subject}`.
     kind: &'static str,
     /// The author or sender, or the user.
     #[schema(value_type = String)]
@@ -49,7 +49,7 @@ pub(super) struct Report {
     target: Target,
     category: &'static str,
     text: String,
-    /// Known values: `open`, `actioned`, `dismissed`.
+    /// Known values: `{CaseStatus}`.
     status: &'static str,
     #[schema(value_type = String, format = DateTime)]
     created_at: Time,
@@ -75,8 +75,7 @@ struct NewReport {
     /// The `key` in the link of an unlisted video.
     #[schema(nullable = false)]
     key: Option<String>,
-    /// `spam`, `harassment`, `hate`, `violence`, `sexual`, `child_safety`, `intimate_image`, `self_harm`,
-    /// `copyright`, `illegal` or `other`.
+    /// One of `{Category}`.
     category: String,
     #[schema(nullable = false, max_length = 1000)]
     text: Option<String>,
@@ -136,20 +135,6 @@ pub(super) fn subject(
     }
 }
 
-/// Returns the choice that the client named in `field`.
-pub(super) fn choose<T: Copy>(
-    field: &str,
-    text: &str,
-    choices: &[(&str, T)],
-) -> Result<T, ApiError> {
-    let found = choices.iter().find(|(name, _)| *name == text);
-    found.map(|(_, choice)| *choice).ok_or_else(|| {
-        let names: Vec<_> = choices.iter().map(|(name, _)| *name).collect();
-        let message = format!("{field} must be one of {}", names.join(", "));
-        ApiError::invalid(Code::ValueUnknown, field, message)
-    })
-}
-
 /// Report a video, a comment, a message or a user
 ///
 /// Needs no token. While your earlier report of the same target is open, that report is returned. Requires the
@@ -169,7 +154,7 @@ pub(super) async fn create_report(call: V1Call) -> HandlerResult {
         text => text::lines("text", text, text::REPORT_CHARACTERS_MAX)?,
     };
     let file = FileReport {
-        category: choose("category", &new.category, &Category::NAMED)?,
+        category: parse_name("category", &new.category)?,
         subject: subject([new.video_id, new.comment_id, new.user_id, new.message_id])?,
         link: new.key.as_deref().and_then(url::link),
         text,

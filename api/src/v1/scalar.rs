@@ -1,6 +1,7 @@
 //! Ids, times and enumerations in JSON. Declare ids and times with `#[schema(value_type = String)]`.
 use api_common::http::error::{ApiError, Code};
 use model::id::ID_MAX;
+use model::names::Named;
 use model::time::Timestamp;
 use serde::{Serialize, Serializer};
 
@@ -12,25 +13,34 @@ pub(super) struct Id(pub(super) u64);
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Time(pub(super) Timestamp);
 
-/// The names of an enumeration's values. Schemas declare them as strings, so that clients accept new ones.
-pub(super) struct Names<T: 'static>(pub(super) &'static [(&'static str, T)]);
-
-impl<T: Copy + PartialEq> Names<T> {
-    pub(super) fn name(&self, value: T) -> &'static str {
-        let found = self.0.iter().find(|(_, it)| *it == value);
-        found.expect("every value has a name").0
-    }
-
-    /// Parses the name that the client sent in `field`, if any.
-    pub(super) fn parse(&self, field: &str, name: Option<&str>) -> Result<Option<T>, ApiError> {
-        let found = self.0.iter().find(|(it, _)| Some(*it) == name);
-        if name.is_some() && found.is_none() {
-            let names: Vec<_> = self.0.iter().map(|(name, _)| *name).collect();
-            let message = format!("{field} must be one of: {}", names.join(", "));
-            return Err(ApiError::invalid(Code::ValueUnknown, field, message));
+/// Returns the choice that the client named in `field`.
+pub(super) fn choose<T>(
+    field: &str,
+    text: &str,
+    choices: impl IntoIterator<Item = (&'static str, T)>,
+) -> Result<T, ApiError> {
+    let mut names = Vec::new();
+    for (name, choice) in choices {
+        if name == text {
+            return Ok(choice);
         }
-        Ok(found.map(|(_, value)| *value))
+        names.push(name);
     }
+    let message = format!("{field} must be one of: {}", names.join(", "));
+    Err(ApiError::invalid(Code::ValueUnknown, field, message))
+}
+
+/// Parses the name that the client sent in `field`.
+pub(super) fn parse_name<T: Named>(field: &str, text: &str) -> Result<T, ApiError> {
+    choose(field, text, T::NAMES.iter().map(|it| (it.name, it.value)))
+}
+
+/// Like [`parse_name`], for an optional field.
+pub(super) fn parse_optional<T: Named>(
+    field: &str,
+    text: Option<&str>,
+) -> Result<Option<T>, ApiError> {
+    text.map(|text| parse_name(field, text)).transpose()
 }
 
 /// Parses the id that the client sent in `field`.

@@ -6,13 +6,20 @@ use utoipa::ToSchema;
 
 use crate::service::video::media_access::MediaUrls;
 
+model::named! {
+    pub(super) enum SourceKind {
+        Original = "original": "the upload without its metadata, which not every client may play",
+        Rendition = "rendition": "H.264 and AAC in MP4",
+        Av1 = "av1": "a rendition with AV1",
+    }
+}
+
 /// One file of a video.
 #[derive(Serialize, ToSchema)]
 pub(crate) struct Source {
     /// It supports range requests.
     url: String,
-    /// Known values: `original` (the upload without its metadata, which not every client may play) and
-    /// `rendition` (H.264 and AAC in MP4), `av1` (a rendition with AV1).
+    /// Known values: `{SourceKind}`.
     kind: &'static str,
     content_type: String,
     /// The size of the file.
@@ -41,9 +48,9 @@ pub(crate) struct Source {
 
 /// Returns the original unless it is withheld, followed by the renditions.
 pub(crate) fn sources(urls: &MediaUrls, item: &VideoItem) -> Vec<Source> {
-    let source = |kind, file: &BlobRef, size: Option<(u32, u32)>| Source {
+    let source = |kind: SourceKind, file: &BlobRef, size: Option<(u32, u32)>| Source {
         url: urls.url("video", item, file),
-        kind,
+        kind: kind.name(),
         content_type: file.content_type.clone(),
         bytes: file.bytes,
         width: size.map(|(width, _)| width.into()),
@@ -58,7 +65,11 @@ pub(crate) fn sources(urls: &MediaUrls, item: &VideoItem) -> Vec<Source> {
         .map(|it| (it.original.width, it.original.height));
     let renditions = item.media.iter().flat_map(|media| &media.renditions);
     let renditions = renditions.map(|it| {
-        let kind = if it.is_av1() { "av1" } else { "rendition" };
+        let kind = if it.is_av1() {
+            SourceKind::Av1
+        } else {
+            SourceKind::Rendition
+        };
         let fragments = it.fragments.as_ref();
         let range = |start: u64, end: u64| format!("{start}-{}", end.saturating_sub(1));
         Source {
@@ -70,7 +81,7 @@ pub(crate) fn sources(urls: &MediaUrls, item: &VideoItem) -> Vec<Source> {
     });
     let is_served = !item.media.as_ref().is_some_and(Media::is_withheld);
     is_served
-        .then(|| source("original", &item.video, size))
+        .then(|| source(SourceKind::Original, &item.video, size))
         .into_iter()
         .chain(renditions)
         .collect()

@@ -11,9 +11,8 @@ use utoipa::ToSchema;
 use crate::service::text;
 use crate::v1::call::{V1Call, ok};
 use crate::v1::comment::Comment;
-use crate::v1::me::ROLES;
 use crate::v1::paging::{Paging, page};
-use crate::v1::scalar::{Id, Time, parse_id};
+use crate::v1::scalar::{Id, Time, parse_id, parse_optional};
 use crate::v1::user::User;
 
 /// An account with its origin and activity.
@@ -23,7 +22,7 @@ pub(super) struct Account {
     #[schema(value_type = String)]
     id: Id,
     user: User,
-    /// Known values: `user`, `moderator`, `admin`.
+    /// Known values: `{Role}`.
     role: &'static str,
     #[schema(value_type = String, format = DateTime)]
     created_at: Time,
@@ -143,9 +142,7 @@ pub(super) async fn list_accounts(call: V1Call) -> HandlerResult {
         .query("invite_id")?
         .map(|id| parse_id("invite_id", id))
         .transpose()?;
-    let role = ROLES
-        .parse("role", call.query("role")?)?
-        .unwrap_or_default();
+    let role = parse_optional("role", call.query("role")?)?.unwrap_or_default();
     let text = call
         .query("q")?
         .unwrap_or_default()

@@ -24,7 +24,7 @@ use crate::service::video::dates::{self, Dates};
 use crate::service::video::details::checked;
 use crate::service::video::{checked_title, new_link};
 use crate::v1::call::{V1Call, ok};
-use crate::v1::privacy::AUDIENCES;
+use crate::v1::scalar::parse_optional;
 use crate::v1::video::Video;
 
 /// Changes to a video. An absent member stays unchanged.
@@ -43,10 +43,7 @@ struct VideoUpdate {
     #[schema(nullable = false)]
     automatic_captions: Option<bool>,
     /// A video gets a new `key` each time it becomes unlisted. This and the next members require the feature `privacy`.
-    #[schema(
-        nullable = false,
-        pattern = "^(public|unlisted|followers|friends|private)$"
-    )]
+    #[schema(nullable = false, pattern = "^({Audience})$")]
     audience: Option<String>,
     #[schema(nullable = false)]
     comments_enabled: Option<bool>,
@@ -83,7 +80,7 @@ pub(super) async fn update_video(call: V1Call) -> HandlerResult {
     let video = call.id("id", VideoId)?;
     let update: VideoUpdate = call.json()?;
     let sharing = Sharing {
-        audience: AUDIENCES.parse("audience", update.audience.as_deref())?,
+        audience: parse_optional("audience", update.audience.as_deref())?,
         comments_off: update.comments_enabled.map(|is_on| !is_on),
         link: new_link(&call.app),
     };

@@ -1,7 +1,7 @@
 //! The admin area, and the site's identity.
 use std::sync::Arc;
 
-use api::operator::{CommunitySetting, NodeSummary, Operator, SiteHealth};
+use api::operator::{CommunitySetting, NodeSummary, Operator, SettingGroup, SiteHealth};
 use futures_util::future::BoxFuture;
 use model::cluster::setting::ChangeSettings;
 use model::cluster::site;
@@ -18,7 +18,7 @@ impl Operator for Node {
     fn settings(&self) -> Vec<CommunitySetting> {
         let row = |spec: model::cluster::setting::SettingSpec| CommunitySetting {
             spec,
-            group: "identity",
+            group: SettingGroup::Identity,
             default: spec.default.unwrap_or_default().to_owned(),
         };
         [site::NAME, site::PRIVACY, site::RESERVED_NAMES]

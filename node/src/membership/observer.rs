@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use api::operator::NodeRole;
 use gossip::Gossip;
 use gossip::members::MemberList;
 use model::id::NodeId;
@@ -25,7 +26,7 @@ const STEADY_AFTER: Duration = Duration::from_secs(180);
 pub(crate) const STUCK_AFTER: Duration = Duration::from_secs(10);
 
 /// The role of a node that is about to stop.
-pub(crate) const DRAINING: &str = "draining";
+pub(crate) const DRAINING: &str = NodeRole::Draining.name();
 
 /// Since when each member is in a certain state.
 type Since = Arc<Mutex<BTreeMap<NodeId, Instant>>>;
@@ -251,10 +252,10 @@ fn round_trips(members: &MemberList) -> RoundTrips {
 pub(crate) fn role_name(role: Role, is_draining: bool) -> &'static str {
     match role {
         _ if is_draining => DRAINING,
-        Role::Leader => "leader",
-        Role::Voter => "voter",
-        Role::Learner => "learner",
-        Role::Outside => "joining",
+        Role::Leader => NodeRole::Leader.name(),
+        Role::Voter => NodeRole::Voter.name(),
+        Role::Learner => NodeRole::Learner.name(),
+        Role::Outside => NodeRole::Joining.name(),
     }
 }
 

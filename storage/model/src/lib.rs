@@ -13,6 +13,7 @@ pub mod error;
 pub mod federation;
 pub mod id;
 pub mod moderation;
+pub mod names;
 pub mod page;
 pub mod privacy;
 pub mod restore;

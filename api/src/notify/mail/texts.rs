@@ -150,11 +150,11 @@ mod tests {
     #[test]
     fn every_alert_is_translated_and_values_are_not_expanded() {
         let values = [("site", "{name}"), ("url", "https://x"), ("name", "{url}")];
-        for (name, alert) in Alert::NAMED {
+        for alert in Alert::ALL {
             for tag in ["en", "zh"] {
                 let (subject, body) = Language(translation(tag)).alert_mail(alert, &values);
                 assert!(
-                    !subject.contains(name) && subject.is_ascii() == (tag == "en"),
+                    !subject.contains(alert.name()) && subject.is_ascii() == (tag == "en"),
                     "{subject}"
                 );
                 for part in [subject.as_str(), "{name}", "@{url}", "\nhttps://x/#/"] {

@@ -18,7 +18,7 @@ use crate::service::call::Call;
 use crate::service::call::session::Reader;
 use crate::service::listeners::Changes;
 use crate::v1::call::write_json;
-use crate::v1::conversation::{FOLDERS, Message};
+use crate::v1::conversation::Message;
 use crate::v1::notification::{Notification, Unread};
 use crate::v1::scalar::Id;
 use crate::v1::video::Video;
@@ -28,13 +28,24 @@ const BATCH_MAX: usize = 32;
 /// Read marks have no position. After a gap, a stream repeats those of this many of the latest conversations.
 const MARKS_REPEATED: usize = 8;
 
+model::named! {
+    pub(in crate::v1) enum EventKind {
+        Message = "message": "from or to you",
+        Notification = "notification": "new, or a group that has grown",
+        Unread = "unread": "at the start, and when a count changes",
+        Read = "read": "a user has read your messages",
+        Video = "video": "its processing has ended",
+        MessageDeleted = "message_deleted": "only while you are connected, and not for each of many at once",
+        Folder = "folder": "a conversation has moved; sent like `message_deleted`",
+        Reset = "reset": "events were lost: load your lists again",
+        Ping = "ping": "at the start, and after 3 s of silence",
+    }
+}
+
 /// The data of a server-sent event. Ignore kinds that you do not know.
 #[derive(Default, Serialize, ToSchema)]
 pub(in crate::v1) struct Event {
-    /// Known values: `message` (from or to you), `notification` (new, or a group that has grown), `unread` (at the
-    /// start, and when a count changes), `read` (a user has read your messages), `video` (its processing has ended),
-    /// `message_deleted` and `folder` (a conversation has moved; both only while you are connected, and not for each of many at once),
-    /// `reset` (events were lost: load your lists again), `ping` (at the start, and after 3 s of silence).
+    /// Known values: `{EventKind}`.
     kind: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -145,7 +156,14 @@ impl Cursor {
             batch: Vec::new(),
         };
         let is_lost = after.is_some() && known.is_none();
-        cursor.push(if is_lost { "reset" } else { "ping" }, |_| {});
+        cursor.push(
+            if is_lost {
+                EventKind::Reset
+            } else {
+                EventKind::Ping
+            },
+            |_| {},
+        );
         Ok(cursor)
     }
 
@@ -194,7 +212,7 @@ impl Cursor {
         for (peer, message) in std::mem::take(&mut self.deleted) {
             // A hidden user causes no events.
             if conversation::is_listed(view, user, peer)? {
-                self.push("message_deleted", |it| {
+                self.push(EventKind::MessageDeleted, |it| {
                     it.user_id = Some(Id(peer.0));
                     it.message_id = Some(Id(message.0));
                 });
@@ -202,18 +220,18 @@ impl Cursor {
         }
         for peer in std::mem::take(&mut self.moved) {
             if conversation::is_listed(view, user, peer)? {
-                let folder = FOLDERS.name(conversation::folder(view, user, peer)?);
-                self.push("folder", |it| {
+                let folder = conversation::folder(view, user, peer)?.name();
+                self.push(EventKind::Folder, |it| {
                     it.user_id = Some(Id(peer.0));
                     it.folder = Some(folder);
                 });
             }
         }
         if self.unread.replace(unread) != Some(unread) {
-            self.push("unread", |it| it.unread = Some(unread));
+            self.push(EventKind::Unread, |it| it.unread = Some(unread));
         }
         if self.batch.is_empty() && may_ping {
-            self.push("ping", |_| {});
+            self.push(EventKind::Ping, |_| {});
         }
         Ok(std::mem::take(&mut self.batch))
     }
@@ -224,7 +242,7 @@ impl Cursor {
         let found = conversation::messages_since(view, user, self.id.message, BATCH_MAX)?;
         if found.is_none() {
             self.id = EventId::head(view)?;
-            self.push("reset", |_| {});
+            self.push(EventKind::Reset, |_| {});
         }
         let messages = found.unwrap_or_default();
         self.awaits_messages = messages.len() == BATCH_MAX;
@@ -233,9 +251,9 @@ impl Cursor {
             let from = message.from;
             let to = message.to;
             let peer = if to == user { from } else { to };
-            let folder = Some(FOLDERS.name(conversation::folder(view, user, peer)?));
+            let folder = Some(conversation::folder(view, user, peer)?.name());
             let message = Some(Message::of(call, reader, message)?);
-            self.push("message", |it| {
+            self.push(EventKind::Message, |it| {
                 it.message = message;
                 it.user_id = Some(Id(peer.0));
                 it.folder = folder;
@@ -255,19 +273,21 @@ impl Cursor {
         if settings.trimmed > self.id.sequence {
             // Messages are still complete, and continue where they were.
             self.id.sequence = notification::head(view)?;
-            self.push("reset", |_| {});
+            self.push(EventKind::Reset, |_| {});
         }
         let items = notification::changed_since(view, user, self.id.sequence, BATCH_MAX)?;
         self.awaits_notifications = items.len() == BATCH_MAX;
         for item in items {
             if let Some(video) = item.video.clone().filter(|_| item.kind == Kind::Upload) {
                 let video = Video::of(call, reader, video)?;
-                self.push("video", |it| it.video = Some(video));
+                self.push(EventKind::Video, |it| it.video = Some(video));
             }
             self.id.sequence = item.sequence;
             if settings.wants(item.kind) {
                 let notification = Notification::of(call, reader, item)?;
-                self.push("notification", |it| it.notification = Some(notification));
+                self.push(EventKind::Notification, |it| {
+                    it.notification = Some(notification)
+                });
             }
         }
         if !self.awaits_notifications {
@@ -285,7 +305,7 @@ impl Cursor {
         for peer in peers {
             if let Some(last) = conversation::read_by(view, self.user, peer)? {
                 let mark = (Some(Id(peer.0)), Some(Id(last.0)));
-                self.push("read", |it| (it.user_id, it.up_to) = mark);
+                self.push(EventKind::Read, |it| (it.user_id, it.up_to) = mark);
             }
         }
         Ok(())
@@ -293,7 +313,8 @@ impl Cursor {
 
     /// Appends an event with the current id. The id comes last, so that a client that gets only a part of the event
     /// does not resume after it.
-    fn push(&mut self, kind: &'static str, fill: impl FnOnce(&mut Event)) {
+    fn push(&mut self, kind: EventKind, fill: impl FnOnce(&mut Event)) {
+        let kind = kind.name();
         let mut event = Event {
             kind,
             ..Event::default()

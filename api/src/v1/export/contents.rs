@@ -21,7 +21,6 @@ use serde_json::{Value, json};
 use storage::state::SharedView;
 
 use crate::v1::api_token::ApiToken;
-use crate::v1::conversation::FOLDERS;
 use crate::v1::login_method::Passkey;
 use crate::v1::me::AccountRecovery;
 use crate::v1::notification::NotificationPreferences;
@@ -260,7 +259,7 @@ pub(super) fn messages(
 ) -> Result<Page<Value>, Fault> {
     let peer_name = visibility::user(view, Some(user), peer)?.map(|it| it.name);
     let unread = view.read(&key::UnreadFrom { user, peer })?;
-    let folder = FOLDERS.name(model::social::conversation::folder(view, user, peer)?);
+    let folder = model::social::conversation::folder(view, user, peer)?.name();
     let pair = (user.min(peer), user.max(peer));
     page::<key::MessageIn, _>(view, pair, from, |key, message| {
         let is_sent = message.from == user;

@@ -29,20 +29,20 @@ const RETRY_TURNS: usize = 8;
 
 pub type VideoSet = HashSet<VideoId>;
 
-/// Why a video is recommended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Reason {
-    /// The viewer liked this other video or gave it a long view. Both have viewers, an author or a hashtag in common.
-    Similar(VideoId),
-    /// It gets more long views than is usual for its length.
-    Trending,
-    /// It is in a trial.
-    New,
-    Following,
-    /// Neither its quality nor the viewer's taste recommends it.
-    Latest,
-    /// The viewer has seen all other videos, too.
-    Seen,
+model::named! {
+    /// Why a video is recommended.
+    pub enum Reason {
+        /// The viewer liked this other video or gave it a long view. Both have viewers, an author or a hashtag in common.
+        Similar(VideoId = VideoId(0)) = "similar",
+        /// It gets more long views than is usual for its length.
+        Trending = "trending",
+        /// It is in a trial.
+        New = "new",
+        Following = "following",
+        /// Neither its quality nor the viewer's taste recommends it.
+        Latest = "latest",
+        Seen = "seen": "you have seen all videos, and this one longest ago",
+    }
 }
 
 /// A request for a page of the for-you feed.

@@ -17,13 +17,14 @@ pub const API_TOKENS_MAX: usize = 50;
 /// The expiry time of a token that does not expire. It is in the year 2527, and fits into a list's cursor.
 pub const NEVER: Timestamp = Timestamp((1 << 44) - 1);
 
-/// The order of variants is a stored format: append only.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Scope {
-    Read,
-    Write,
-    Upload,
-    Moderate,
+crate::named! {
+    /// The order of variants is a stored format: append only.
+    pub enum Scope {
+        Read = "read",
+        Write = "write",
+        Upload = "upload",
+        Moderate = "moderate",
+    }
 }
 
 /// One bit for each [`Scope`]. The default is that of a session, which has no restriction.
@@ -39,16 +40,6 @@ pub struct CreateApiToken {
     pub name: String,
     pub scopes: Scopes,
     pub lifetime_days: Option<u32>,
-}
-
-impl Scope {
-    pub const ALL: [Self; 4] = [Self::Read, Self::Write, Self::Upload, Self::Moderate];
-
-    /// Returns the name in the API.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        ["read", "write", "upload", "moderate"][self as usize]
-    }
 }
 
 impl Scopes {

@@ -73,13 +73,15 @@ pub struct SetSearchable {
     pub is_on: bool,
 }
 
-/// Returns whether `text` matches `[a-z0-9_]{1,30}`.
+/// The characters of a handle, as inclusive ranges.
+pub const HANDLE_CHARACTERS: [(char, char); 3] = [('a', 'z'), ('0', '9'), ('_', '_')];
+
+/// Returns whether `text` has 1 to 30 [`HANDLE_CHARACTERS`].
 #[must_use]
 pub fn is_handle(text: &str) -> bool {
-    (1..=30).contains(&text.len())
-        && text
-            .bytes()
-            .all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'_'))
+    let ranges = HANDLE_CHARACTERS.map(|(first, last)| first..=last);
+    let is_allowed = |it| ranges.iter().any(|range| range.contains(&it));
+    (1..=30).contains(&text.len()) && text.chars().all(is_allowed)
 }
 
 /// Returns the record of a user who has ever opted in.

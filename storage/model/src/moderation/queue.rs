@@ -24,14 +24,15 @@ pub const EVIDENCE_SHOWN_MAX: usize = 200;
 /// Added to the sort key of an entry that is not urgent.
 const NOT_URGENT: u64 = 1 << 62;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Queue {
-    /// Ids of cases.
-    Reports,
-    /// Ids of held videos.
-    Review,
-    /// Ids of appealed actions.
-    Appeals,
+crate::named! {
+    pub enum Queue {
+        /// Ids of cases.
+        Reports = "reports",
+        /// Ids of held videos.
+        Review = "review",
+        /// Ids of appealed actions.
+        Appeals = "appeals",
+    }
 }
 
 /// Restricts a queue to the entries about one user, or with a report of one category.

@@ -38,20 +38,21 @@ pub const ACTORS_MAX: usize = 8;
 /// A group of likes names its first actors. Further likes write nothing: the video's counter has their number.
 pub const LIKERS_MAX: usize = 3;
 
-/// The order of variants is a stored format: append only.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Kind {
-    Like,
-    Comment,
-    Reply,
-    Mention,
-    Follow,
-    FollowRequest,
-    /// The processing of the user's video has ended.
-    Upload,
-    Moderation,
-    /// See [`crate::account::alert`]. It cannot be turned off.
-    Alert,
+crate::named! {
+    /// The order of variants is a stored format: append only.
+    #[derive(Serialize, Deserialize)]
+    pub enum Kind {
+        Like = "like",
+        Comment = "comment",
+        Reply = "reply",
+        Mention = "mention",
+        Follow = "follow",
+        FollowRequest = "follow_request",
+        Upload = "upload": "the processing of your video has ended",
+        Moderation = "moderation",
+        /// See [`crate::account::alert`]. It cannot be turned off.
+        Alert = "alert",
+    }
 }
 
 /// What a notification is about. The actions of a group have the same topic.
@@ -113,22 +114,6 @@ pub struct SetNotifications {
 }
 
 impl Kind {
-    /// Returns the name in the API.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Like => "like",
-            Self::Comment => "comment",
-            Self::Reply => "reply",
-            Self::Mention => "mention",
-            Self::Follow => "follow",
-            Self::FollowRequest => "follow_request",
-            Self::Upload => "upload",
-            Self::Moderation => "moderation",
-            Self::Alert => "alert",
-        }
-    }
-
     pub(crate) fn about(self, video: Option<VideoId>, detail: u64) -> Topic {
         Topic {
             kind: self,

@@ -12,6 +12,15 @@ use model::time::Timestamp;
 
 use super::{MINUTE_MS, Oracle, Steps, change_setting, comment, user, video};
 
+/// The model's `abuse_laws` cover these.
+const NOT_IN_ORACLE: [M; 5] = [
+    M::RemoveComments,
+    M::ResetAvatar,
+    M::ResetDisplayName,
+    M::LegalHold,
+    M::ReleaseHold,
+];
+
 impl Steps {
     pub(super) fn moderation_operation(&mut self, rng: &mut Rng, oracle: &Oracle) -> Operation {
         let comment = comment(rng, oracle);
@@ -31,12 +40,10 @@ impl Steps {
             is_ai_generated: false,
         };
         let duration = rng.in_thousand(800).then(|| rng.below(MINUTE_MS));
-        #[rustfmt::skip]
-        let measures = [
-            M::TakeDown, M::Restore, M::Restore, M::Hold, M::Approve, M::Approve, M::Label(labels), M::Suspend(duration),
-            M::Unsuspend, M::Unsuspend, M::ResetBio, M::Dismiss, M::SetRole(Role::ALL[rng.index(3)]),
-            M::TakeDownPost, M::LiftBar, M::Warn, M::ResetName,
-        ];
+        let mut measures = Vec::from_iter(M::decisions(labels, duration, Role::ALL[rng.index(3)]));
+        measures.retain(|it| !NOT_IN_ORACLE.contains(it));
+        // Reversals are twice as likely, so that most content stays visible.
+        measures.extend([M::Restore, M::Approve, M::Unsuspend]);
         match rng.below(32) {
             30 => rare_operation(rng, oracle, subject),
             31 => RemoveSpam {

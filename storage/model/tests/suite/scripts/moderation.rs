@@ -33,13 +33,8 @@ pub(super) fn operation(word: &str, args: &Args, named: Named) -> Option<Operati
         is_sensitive: has("sensitive"),
         is_ai_generated: false,
     };
-    #[rustfmt::skip]
-    let measures = [
-        if has("post") { M::TakeDownPost } else { M::TakeDown },
-        M::Restore, M::Hold, M::Approve, M::Label(labels), M::Suspend(args.number("ms")), M::Unsuspend,
-        M::RemoveComments, M::ResetAvatar, M::ResetBio, M::ResetDisplayName, M::LegalHold, M::ReleaseHold, M::Dismiss,
-        M::SetRole(role.unwrap_or_default()), M::LiftBar, M::Warn, M::ResetName,
-    ];
+    let mut measures = M::decisions(labels, args.number("ms"), role.unwrap_or_default())
+        .filter(|it| *it != M::TakeDown || !has("post"));
     Some(match word {
         "file_report" => FileReport {
             subject: subject?,
@@ -52,7 +47,7 @@ pub(super) fn operation(word: &str, args: &Args, named: Named) -> Option<Operati
         "decide" | "decide_extended" | "decide_name" => Decide {
             subject,
             appeal: args.number("appeal"),
-            measure: measures.into_iter().find(|it| has(it.name()))?,
+            measure: measures.find(|it| has(it.name()))?,
             reason: "r".to_owned(),
             is_operator: has("operator"),
             version: None,
