@@ -1,4 +1,6 @@
 //! All settings of the HTTP API, each with its unit and default.
+//!
+//! A field that serde skips is not a setting, but a fixed limit that tests lower.
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,6 +11,12 @@ pub type Current<T> = Arc<dyn Fn() -> T + Send + Sync>;
 
 /// A node is not ready while it lags by more committed log entries than this.
 pub const READY_LAG_ENTRIES_MAX: u64 = 10_000;
+/// The maximum size of a request body, except for uploads.
+pub const BODY_BYTES_MAX: usize = 1 << 20;
+/// The maximum duration of one request that uploads a video, or a part of one.
+pub const UPLOAD_TIMEOUT: Duration = Duration::from_hours(1);
+/// The longest wait of a chat poll; `request_timeout_ms` limits it too.
+const CHAT_WAIT_MS_MAX: u64 = 20_000;
 
 /// The node's `[api]` settings. Every field has a default; unknown fields are rejected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,6 +50,7 @@ pub struct Options {
     pub requests_max: usize,
     /// The concurrency limit for lists with more than 100 elements; further ones get 503. One
     /// client address may use at most half.
+    #[serde(skip)]
     pub lists_max: usize,
     /// Load shedding: when requests wait longer than this for a thread, writes get 503; at twice
     /// this time, reads do too. 0 disables it.
@@ -56,18 +65,18 @@ pub struct Options {
     pub read_timeout_ms: u64,
     /// How long a write may wait for its commit.
     pub write_timeout_ms: u64,
-    /// The maximum size of a request body, except for uploads.
-    pub body_bytes_max: usize,
     /// The maximum length of a list if the client specifies no limit.
+    #[serde(skip)]
     pub list_items_max: usize,
     /// The maximum length of a friend list, which is sorted in memory by latest message.
+    #[serde(skip)]
     pub friends_max: usize,
     /// The maximum number of messages in one response.
+    #[serde(skip)]
     pub chat_messages_max: usize,
-    /// The longest wait of a chat poll; `request_timeout_ms` limits it too.
-    pub chat_wait_ms_max: u64,
     /// The concurrency limit for long polls; further ones return immediately. One client address
     /// may use at most half.
+    #[serde(skip)]
     pub chat_waiting_max: usize,
     /// A chat poll also returns the user's own messages, for clients that do not show them by themselves.
     pub chat_poll_includes_own: bool,
@@ -105,16 +114,16 @@ pub struct UploadOptions {
     /// The concurrency limit for uploads. One client address, and one user, may use at most half.
     pub parallel_max: usize,
     /// How long an upload may be queued before it gets 503.
+    #[serde(skip)]
     pub wait_ms: u64,
     /// The idle timeout of an upload.
+    #[serde(skip)]
     pub stall_ms: u64,
-    /// An upload is aborted if its average rate over a minute falls below this.
-    pub bytes_per_second_min: u64,
-    /// The maximum duration of an upload.
-    pub timeout_ms: u64,
     /// Bytes of all uploads on this disk for which no valid token has arrived yet.
+    #[serde(skip)]
     pub unproven_bytes_max: u64,
     /// Concurrent cover decoders; 0: half of the CPUs, at least one.
+    #[serde(skip)]
     pub covers_parallel_max: usize,
     /// How long a complete upload waits for an unavailable bucket before it fails.
     pub bucket_wait_ms: u64,
@@ -206,11 +215,9 @@ impl Default for Options {
             idle_timeout_ms: 620_000,
             read_timeout_ms: 5_000,
             write_timeout_ms: 10_000,
-            body_bytes_max: 1 << 20,
             list_items_max: 1_000_000,
             friends_max: 10_000,
             chat_messages_max: 1_000,
-            chat_wait_ms_max: 20_000,
             chat_waiting_max: 2_048,
             chat_poll_includes_own: false,
             ready_timeout_ms: 1_000,
@@ -243,8 +250,6 @@ impl Default for UploadOptions {
             parallel_max: 64,
             wait_ms: 5_000,
             stall_ms: 15_000,
-            bytes_per_second_min: 1_024,
-            timeout_ms: 3_600_000,
             unproven_bytes_max: 4 << 30,
             covers_parallel_max: 0,
             bucket_wait_ms: 12_000,
@@ -306,7 +311,7 @@ impl Options {
     /// How long a chat poll may wait: it still has to read afterwards.
     pub fn chat_wait(&self) -> Duration {
         let rest_ms = self.request_timeout_ms.saturating_sub(self.read_timeout_ms);
-        Duration::from_millis(self.chat_wait_ms_max.min(rest_ms))
+        Duration::from_millis(CHAT_WAIT_MS_MAX.min(rest_ms))
     }
 
     pub fn write_timeout(&self) -> Duration {

@@ -3,6 +3,7 @@ use std::ops::Deref;
 
 use api_common::http::error::{ApiError, Code, HandlerResult};
 use api_common::http::response::json;
+use api_common::options::BODY_BYTES_MAX;
 use axum::extract::{FromRequest, Request};
 use bytes::Bytes;
 use http::request;
@@ -122,10 +123,9 @@ impl FromRequest<Douyin> for DouyinCall {
                 return Err(error);
             }
         };
-        let bytes_max = app.options().body_bytes_max;
         let memory = &mut call.shared.body_memory;
         call.params
-            .read_body(&head.headers, body, &app.drain, bytes_max, memory)
+            .read_body(&head.headers, body, &app.drain, BODY_BYTES_MAX, memory)
             .await?;
         call.find_token();
         call.shared.take_slot()?;

@@ -18,7 +18,9 @@ use api_common::limits::fair_share::{Pool, Share};
 use api_common::limits::overload::OverloadDetector;
 use api_common::limits::rejections::{REQUESTS_MAX, Rejections};
 use api_common::limits::scheduler::{FairScheduler, parallel};
-use api_common::options::{Current, InvalidSetting, Options, WordAction, WordOptions};
+use api_common::options::{
+    BODY_BYTES_MAX, Current, InvalidSetting, Options, WordAction, WordOptions,
+};
 use api_common::runtime::{BlockingExecutor, Random};
 use api_common::traces::Traces;
 use api_video::delivery::cache::MediaCache;
@@ -256,7 +258,7 @@ impl App {
             parts.memory.fetch_bytes,
         );
         // One client gets half of a pool.
-        let bodies_bytes_min = 2 * options.body_bytes_max.max(AVATAR_BYTES_MAX);
+        let bodies_bytes_min = 2 * BODY_BYTES_MAX.max(AVATAR_BYTES_MAX);
         let state = Arc::new(AppState {
             routes,
             parsed,
@@ -323,8 +325,6 @@ impl App {
             .store(connections_max, Ordering::Relaxed);
         self.slots.resize(options.requests_max as u64);
         self.kinds.resize(options.requests_max as u64);
-        self.list_slots.resize(options.lists_max as u64);
-        self.poll_slots.resize(options.chat_waiting_max as u64);
         let live = self.options().with(options, cdn, self.routes);
         self.live.store(Arc::new(live));
         Ok(())

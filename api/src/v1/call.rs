@@ -5,6 +5,7 @@ use api_common::http::error::{ApiError, Code, HandlerResult};
 use api_common::http::form;
 use api_common::http::form::Field;
 use api_common::http::response::json;
+use api_common::options::BODY_BYTES_MAX;
 use api_video::delivery::url;
 use axum::extract::{FromRequest, FromRequestParts, RawPathParams, Request};
 use axum::response::{IntoResponse, Response};
@@ -39,7 +40,7 @@ pub(super) struct V1Call {
 }
 
 impl V1Call {
-    /// Admits a request, and reads its body of at most `bytes_max` bytes. The extractor uses `body_bytes_max`.
+    /// Admits a request, and reads its body of at most `bytes_max` bytes. The extractor uses [`BODY_BYTES_MAX`].
     pub(super) async fn receive(
         api: &V1,
         request: Request,
@@ -191,8 +192,7 @@ impl FromRequest<V1> for V1Call {
     type Rejection = ApiError;
 
     async fn from_request(request: Request, api: &V1) -> Result<Self, ApiError> {
-        let bytes_max = api.app.options().body_bytes_max;
-        Self::receive(api, request, bytes_max).await
+        Self::receive(api, request, BODY_BYTES_MAX).await
     }
 }
 

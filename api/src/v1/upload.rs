@@ -1,11 +1,10 @@
 //! `/v1/uploads`: the tus protocol, version 1.0.0. Applications use a tus library, so the OpenAPI document omits
 //! these routes; `docs/guides/resumable-uploads.md` describes them.
-use std::time::Duration;
-
 use api_common::http::body::{content_type, declared, too_large};
 use api_common::http::error::{ApiError, Code, HandlerResult};
 use api_common::http::route::{Route, RouteClass, Row, Tag, UPLOAD, row};
 use api_common::limits::rate_limit::LimitScope;
+use api_common::options::UPLOAD_TIMEOUT;
 use api_common::runtime;
 use api_video::upload::body::UploadBody;
 use axum::extract::{Request, State};
@@ -135,10 +134,9 @@ async fn resume(State(api): State<V1>, request: Request) -> HandlerResult {
     let mut call = Call::of_head(&api.app, &head)?;
     // The offset makes a retry safe, and one request can need several commands.
     call.idempotency_key = None;
-    let timeout = Duration::from_millis(options.timeout_ms);
     // In a separate task, so that the bytes of a client that disconnects are still stored.
     let task = tokio::spawn(call.trace.clone().within(async move {
-        let handled = time::timeout(timeout, handle(&mut call, &head, body)).await;
+        let handled = time::timeout(UPLOAD_TIMEOUT, handle(&mut call, &head, body)).await;
         handled.unwrap_or_else(|_| Err(Code::TooSlow.into()))
     }));
     task.await.unwrap_or_else(|_| Err(runtime::GivenUp.into()))

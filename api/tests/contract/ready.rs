@@ -93,7 +93,7 @@ async fn a_node_is_ready_when_it_uses_the_settings_of_the_cluster() {
     // A change that no node can use yet does not end the readiness of all.
     cluster.propose(level::raise(level::LATEST)).await;
     let edit = SettingEdit {
-        name: "api.friends_max".to_owned(),
+        name: "api.requests_max".to_owned(),
         value: "7".to_owned(),
         seen: 0,
     };

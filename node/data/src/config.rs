@@ -36,6 +36,7 @@ pub struct StorageConfig {
     /// With less free space than this, uploads are rejected, because they are spooled on this disk.
     pub(crate) spool_reserve_bytes: u64,
     /// Size of one preallocated log segment.
+    #[serde(skip)]
     pub log_segment_bytes: u64,
     /// Follows from `memory_bytes`.
     #[serde(skip)]

@@ -71,9 +71,6 @@ pub(crate) fn consequence(stored_name: &str, new: Option<&str>) -> Option<&'stat
             "clients keep the URLs that they already received: keep the previous address working for a while"
         }
         ("api.upload.bytes_max", _) => "stored videos and running uploads are not affected",
-        ("api.list_items_max" | "api.friends_max" | "api.chat_messages_max", Some(_)) => {
-            "nothing is deleted, but clients that do not paginate see only this many entries of a longer list"
-        }
         (name, _) if name.starts_with("api.words.") => {
             "this applies to new text only. Stored text and names are neither masked nor unmasked"
         }

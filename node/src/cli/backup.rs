@@ -111,6 +111,9 @@ impl BucketArgs {
     pub(crate) fn read(&self) -> Result<Config> {
         let config = self.config.as_deref().map(Config::read_without_addresses);
         let mut config = config.transpose()?.unwrap_or_default();
+        for warning in &config.obsolete {
+            tracing::warn!("{warning}");
+        }
         let s3 = &mut config.s3;
         if self.s3_endpoint.is_some() {
             s3.endpoint.clone_from(&self.s3_endpoint);

@@ -19,6 +19,7 @@ use crate::admin::settings::{
 use crate::cli::client::{self, AdminArgs};
 use crate::cli::output::{self, Output, table};
 use crate::config::cluster_settings::{self, PUBLIC_PRESET};
+use crate::config::obsolete;
 
 /// The polling interval of `yin config watch`.
 const WATCH_EVERY: Duration = Duration::from_millis(500);
@@ -40,7 +41,7 @@ pub(crate) enum ConfigCommand {
     Get {
         #[command(flatten)]
         admin: AdminArgs,
-        /// The setting, for example `api.list_items_max`.
+        /// The setting, for example `api.upload.bytes_max`.
         name: String,
     },
     /// Changes a setting. Prints the old and the new value, and the nodes on which it has no effect.
@@ -103,7 +104,7 @@ pub(crate) struct ConfigSetArgs {
     pub(crate) admin: AdminArgs,
     #[command(flatten)]
     pub(crate) note: ChangeNote,
-    /// The setting, for example `api.list_items_max`.
+    /// The setting, for example `api.upload.bytes_max`.
     pub(crate) name: String,
     /// The new value.
     #[arg(required_unless_present = "default", allow_hyphen_values = true)]
@@ -253,6 +254,11 @@ async fn rollback(admin: &AdminArgs, note: &ChangeNote, to: Option<u64>) -> Resu
         new.retain(|name, _| {
             let node = setting::split_node(name).1;
             node.is_none_or(|node| members.contains(&node.0))
+        });
+        // An obsolete setting cannot be set again.
+        new.retain(|name, value| {
+            !obsolete::SETTINGS.contains(&setting::split_node(name).0)
+                || old.get(name) == Some(value)
         });
         // Such a rollback would leave no trace in the history, and the next one would stop here again.
         if to.is_none() && new == old {

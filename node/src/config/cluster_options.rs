@@ -11,7 +11,7 @@ use yin_backup::options::BackupOptions;
 
 use crate::config::breakers::BreakerOptions;
 use crate::config::cluster_settings::{Effect, SETTINGS, SettingRow, specs, unknown};
-use crate::config::{log_filter, named_option};
+use crate::config::{log_filter, named_option, obsolete};
 
 /// Limits of a single node, such as `20/2000`, by the name of their setting.
 pub(crate) type OwnLimits = BTreeMap<String, String>;
@@ -19,8 +19,6 @@ pub(crate) type OwnLimits = BTreeMap<String, String>;
 /// The prefix of the rate limit settings.
 const LIMITS: &str = "api.limits.";
 const WORDS_FILE: &str = "api.words.file";
-/// Settings of earlier releases, whose stored values are ignored without a warning.
-const REMOVED: [&str; 2] = ["feed.trend_weight", "feed.half_life_similar_s"];
 /// The log filter if `YIN_LOG` is not set.
 const USUAL_LOG_FILTER: &str = "info";
 
@@ -89,7 +87,10 @@ impl ClusterOptions {
         }
         for name in stored.into_keys() {
             let (setting, _) = setting::split_node(&name);
-            if specs().all(|spec| spec.name != setting) && !REMOVED.contains(&setting) {
+            if obsolete::SETTINGS.contains(&setting) {
+                let reason = unknown(setting);
+                options.problems.insert(name, reason);
+            } else if specs().all(|spec| spec.name != setting) {
                 let reason = "this build does not know it".to_owned();
                 options.problems.insert(name, reason);
             }
@@ -314,7 +315,8 @@ pub(crate) mod tests {
     #[test]
     fn a_rejection_names_the_range() {
         for (name, value, expected) in [
-            ("api.list_items_max", "0", "1 to 10000000"),
+            ("api.requests_max", "0", "16 to 1000000"),
+            ("api.list_items_max", "5", "was removed"),
             ("cluster.voters", "4", "1, 3 or 5"),
             ("api.limits.write_per_user", "7", "RATE/BURST"),
             ("api.cdn_url", "cdn.example", "https"),
@@ -356,21 +358,21 @@ pub(crate) mod tests {
     #[test]
     fn the_value_for_this_node_wins_over_the_one_for_all() {
         let options = read(&[
-            ("api.friends_max", "50"),
-            ("api.friends_max@2", "60"),
-            ("api.friends_max@3", "70"),
-            ("api.chat_messages_max", "10"),
+            ("api.requests_max", "50"),
+            ("api.requests_max@2", "60"),
+            ("api.requests_max@3", "70"),
+            ("api.overload_wait_ms", "10"),
         ]);
-        let used = (options.api.friends_max, options.api.chat_messages_max);
+        let used = (options.api.requests_max, options.api.overload_wait_ms);
         assert_eq!(used, (60, 10));
         assert_eq!((options.revision, options.problems.len()), (Some(4), 0));
     }
 
     #[test]
     fn the_last_value_that_a_node_can_use_stays() {
-        let name = "api.friends_max";
+        let name = "api.requests_max";
         let options = read(&[(name, "50"), (name, "many"), (name, "none")]);
-        assert_eq!(options.api.friends_max, 50);
+        assert_eq!(options.api.requests_max, 50);
         assert_eq!(options.problems.len(), 1);
         let options = read(&[(name, "50"), (name, ""), (name, "many")]);
         assert_eq!(options.api, Options::default());
@@ -379,14 +381,14 @@ pub(crate) mod tests {
     #[test]
     fn an_unusable_value_changes_nothing_and_is_reported() {
         let options = read(&[
-            ("api.friends_max", "many"),
-            ("api.chat_messages_max", "10"),
-            ("api.chat_messages_max@2", "few"),
+            ("api.requests_max", "many"),
+            ("api.overload_wait_ms", "10"),
+            ("api.overload_wait_ms@2", "few"),
             ("later.setting", "1"),
-            ("feed.trend_weight", "5"),
+            ("api.friends_max", "5"),
         ]);
         let expected = Options {
-            chat_messages_max: 10,
+            overload_wait_ms: 10,
             ..Options::default()
         };
         assert_eq!(options.api, expected);
@@ -394,8 +396,9 @@ pub(crate) mod tests {
         assert_eq!(
             names,
             [
-                "api.chat_messages_max@2",
                 "api.friends_max",
+                "api.overload_wait_ms@2",
+                "api.requests_max",
                 "later.setting"
             ]
         );

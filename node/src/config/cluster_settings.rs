@@ -2,9 +2,12 @@
 //!
 //! To add one, add a row to [`SETTINGS`]. [`ClusterOptions`](super::cluster_options::ClusterOptions) has the
 //! values that a node uses.
+use api::operator::SettingGroup;
 use api_common::limits::rate_limit::PUBLIC_WRITE_LIMIT;
 use model::cluster::setting::{APPLIED, SettingKind, SettingSpec};
 use model::cluster::site;
+
+use crate::config::obsolete;
 
 /// The values that `yin config preset public` and `yin up` set.
 pub(crate) const PUBLIC_PRESET: [(&str, &str); 11] = [
@@ -26,20 +29,20 @@ pub(crate) const PUBLIC_PRESET: [(&str, &str); 11] = [
 /// An admin is not an operator: never list a secret, or a setting that names a path, a program or an address. Every
 /// value of a listed setting's kind must be usable.
 #[rustfmt::skip]
-pub(crate) const COMMUNITY: [(&str, &[&str]); 6] = [
-    ("identity", &["site.name", "site.description", "site.color"]),
-    ("texts", &["site.rules", "site.privacy", "site.contact"]),
-    ("access", &[
+pub(crate) const COMMUNITY: [(SettingGroup, &[&str]); 6] = [
+    (SettingGroup::Identity, &["site.name", "site.description", "site.color"]),
+    (SettingGroup::Texts, &["site.rules", "site.privacy", "site.contact"]),
+    (SettingGroup::Access, &[
         "registration", "review", "login.staff_second_factor", "chat.friends_only", "site.reach", "names.reserved",
         "names.confusable",
     ]),
-    ("quotas", &[
+    (SettingGroup::Quotas, &[
         "quota.stored_bytes", "api.upload.bytes_max", "api.upload.duration_s_max", "quota.uploads_per_day",
         "quota.imports_per_day", "quota.comments_per_day", "quota.identical_comments_per_day",
         "quota.conversations_per_day", "quota.new_account_actions_per_day",
     ]),
-    ("words", &["api.words.list", "api.words.titles", "api.words.comments", "api.words.messages", "api.words.names"]),
-    ("federation", &["federation.mode", "federation.allowed_domains", "federation.blocked_domains"]),
+    (SettingGroup::Words, &["api.words.list", "api.words.titles", "api.words.comments", "api.words.messages", "api.words.names"]),
+    (SettingGroup::Federation, &["federation.mode", "federation.allowed_domains", "federation.blocked_domains"]),
 ];
 
 /// One setting, and how it takes effect.
@@ -113,18 +116,12 @@ const fn breaker_rule(
 }
 
 /// All of them, by name.
-pub(crate) static SETTINGS: [SettingRow; 52] = [
+pub(crate) static SETTINGS: [SettingRow; 40] = [
     api_option(
         "api.cdn_url",
         SettingKind::Text { bytes_max: 1_000 },
         "",
         "Base URL of a CDN in front of the nodes, from which clients fetch videos, covers and images.",
-    ),
-    api_option(
-        "api.chat_messages_max",
-        number(1, 10_000),
-        "messages",
-        "Maximum number of chat messages in one response.",
     ),
     api_option(
         "api.chat_poll_includes_own",
@@ -133,28 +130,10 @@ pub(crate) static SETTINGS: [SettingRow; 52] = [
         "Whether a chat poll also returns the user's own messages.",
     ),
     api_option(
-        "api.chat_wait_ms_max",
-        number(0, 60_000),
-        "ms",
-        "Maximum wait of a chat long poll.",
-    ),
-    api_option(
-        "api.chat_waiting_max",
-        number(0, 1_000_000),
-        "polls",
-        "Maximum number of concurrent chat long polls per node.",
-    ),
-    api_option(
         "api.connections_max",
         number(16, 1_000_000),
         "connections",
         "Maximum number of client connections per node, capped by its open file limit.",
-    ),
-    api_option(
-        "api.friends_max",
-        number(1, 100_000),
-        "users",
-        "Maximum length of a friend list.",
     ),
     api_option(
         "api.limits.cluster_wide",
@@ -221,18 +200,6 @@ pub(crate) static SETTINGS: [SettingRow; 52] = [
         RATE,
         "writes",
         "Rate limit for writes per user and node. A write counts once more for every 256 bytes that it logs or stores.",
-    ),
-    api_option(
-        "api.list_items_max",
-        number(1, 10_000_000),
-        "items",
-        "Maximum length of a list if the client specifies no limit.",
-    ),
-    api_option(
-        "api.lists_max",
-        number(1, 100_000),
-        "lists",
-        "Maximum number of lists with more than 100 elements that one node sends concurrently.",
     ),
     api_option(
         "api.media_stale_s_max",
@@ -375,52 +342,16 @@ pub(crate) static SETTINGS: [SettingRow; 52] = [
         "Whether backups include copies of the videos and covers.",
     ),
     breaker_rule(
-        "breaker.bucket.calls_min",
-        number(0, 1_000_000),
-        "requests",
-        "Minimum number of requests in the window before the bucket's circuit breaker can open. 0 disables it.",
-    ),
-    breaker_rule(
-        "breaker.bucket.recovery_ms",
-        number(100, 600_000),
-        "ms",
-        "How long the bucket's circuit breaker stays open before a trial request.",
-    ),
-    breaker_rule(
         "breaker.bucket.slow_ms",
         number(10, 600_000),
         "ms",
         "A bucket request counts as slow if its response starts later than this.",
     ),
     breaker_rule(
-        "breaker.bucket.slow_percent",
-        number(1, 100),
-        "%",
-        "Share of slow requests at which the bucket's circuit breaker opens.",
-    ),
-    breaker_rule(
-        "breaker.leader.calls_min",
-        number(0, 1_000_000),
-        "requests",
-        "Minimum number of requests in the window before the leader's circuit breaker can open. 0 disables it.",
-    ),
-    breaker_rule(
-        "breaker.leader.recovery_ms",
-        number(100, 600_000),
-        "ms",
-        "How long the leader's circuit breaker stays open before a trial request.",
-    ),
-    breaker_rule(
         "breaker.leader.slow_ms",
         number(10, 600_000),
         "ms",
         "A request to the leader counts as slow if it takes longer than this.",
-    ),
-    breaker_rule(
-        "breaker.leader.slow_percent",
-        number(1, 100),
-        "%",
-        "Share of slow requests at which the leader's circuit breaker opens.",
     ),
     SettingRow {
         spec: SettingSpec {
@@ -450,6 +381,12 @@ pub(crate) fn read_from_state() -> impl Iterator<Item = &'static SettingSpec> {
 
 /// Returns the error message for an unknown setting.
 pub(crate) fn unknown(name: &str) -> String {
+    if obsolete::SETTINGS.contains(&name) {
+        return format!(
+            "{name} was removed, and a built-in value applies (see the changelog): `yin config set {name} --default` \
+             deletes a stored value"
+        );
+    }
     format!("{name} is not a cluster setting: `yin config list` shows all settings")
 }
 

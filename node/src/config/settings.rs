@@ -1,5 +1,6 @@
 //! A node's configuration. Flags override environment variables, which override the file.
 use std::net::SocketAddr;
+use std::num::NonZero;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -7,6 +8,8 @@ use anyhow::{Context, Result, bail};
 use api_common::options::Options;
 use raft::options::{Limits, Timing};
 use serde::Deserialize;
+use serde::de::IntoDeserializer as _;
+use toml::de::{DeTable, ValueDeserializer};
 use yin_backup::config::BackupConfig;
 use yin_data::config::{S3Config, StorageConfig};
 use yin_data::secrets::{environment_secret, secret};
@@ -54,9 +57,9 @@ pub(crate) struct Config {
     /// Whether the command is `yin up`.
     #[serde(skip)]
     pub(crate) is_up: bool,
-    /// The settings in the file that are ignored.
+    /// A warning for each obsolete setting in the file.
     #[serde(skip)]
-    pub(crate) obsolete: Vec<&'static str>,
+    pub(crate) obsolete: Vec<String>,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -106,6 +109,7 @@ pub(crate) struct RaftConfig {
     /// A snapshot is made after this many applied entries, or after 256 MiB of them.
     pub(crate) snapshot_entries: u64,
     /// Entries kept after a snapshot, so that followers that were away can catch up from the log.
+    #[serde(skip)]
     pub(crate) keep_entries: u64,
 }
 
@@ -239,35 +243,61 @@ impl Config {
     }
 
     pub(crate) fn read(path: &Path) -> Result<Self> {
-        let text = std::fs::read_to_string(path)
-            .with_context(|| format!("reading the configuration {}", path.display()))?;
-        let context = || format!("parsing {}", path.display());
-        let mut file = toml::from_str(&text).with_context(context)?;
-        let obsolete = super::obsolete::remove(&mut file);
-        // Only errors from the text have line numbers.
-        let config = if obsolete.is_empty() {
-            toml::from_str(&text)
-        } else {
-            file.try_into()
-        };
-        Ok(Self {
-            obsolete,
-            ..config.with_context(context)?
-        })
+        Self::read_without(path, &[])
     }
 
     /// Like [`Self::read`], but ignores the sections with this node's addresses. A command that opens none of them
     /// must also work when their names no longer resolve.
     pub(crate) fn read_without_addresses(path: &Path) -> Result<Self> {
+        Self::read_without(path, &["http", "https", "cluster", "admin", "pprof"])
+    }
+
+    fn read_without(path: &Path, sections: &[&str]) -> Result<Self> {
         let text = std::fs::read_to_string(path)
             .with_context(|| format!("reading the configuration {}", path.display()))?;
-        let context = || format!("parsing {}", path.display());
-        let mut file: toml::Table = toml::from_str(&text).with_context(context)?;
-        super::obsolete::remove(&mut file);
-        for section in ["http", "https", "cluster", "admin", "pprof"] {
-            file.remove(section);
+        Self::parse(&text, sections).or_else(|mut error| {
+            // With the text, the message shows the line.
+            error.set_input(Some(&text));
+            Err(error).with_context(|| format!("parsing {}", path.display()))
+        })
+    }
+
+    fn parse(text: &str, ignored_sections: &[&str]) -> Result<Self, toml::de::Error> {
+        let mut file = DeTable::parse(text)?;
+        for section in ignored_sections {
+            file.get_mut().remove(*section);
         }
-        file.try_into().with_context(context)
+        let obsolete = super::obsolete::remove(file.get_mut());
+        let mut config = Self::deserialize(file.into_deserializer())?;
+        for (name, value) in obsolete {
+            let effect = match config.set_for_tests(name, value.into_deserializer())? {
+                true => "is only for yin's own tests now, although its value still applies",
+                false => "was removed, and a built-in value applies (see the changelog)",
+            };
+            let warning = format!("the obsolete setting {name} {effect}: remove it from the file");
+            config.obsolete.push(warning);
+        }
+        Ok(config)
+    }
+
+    /// Applies an obsolete setting if tests and benchmarks of the binary need it. Returns whether they do.
+    fn set_for_tests(
+        &mut self,
+        name: &str,
+        value: ValueDeserializer<'_>,
+    ) -> Result<bool, toml::de::Error> {
+        match name {
+            "api.lists_max" => self.api.lists_max = NonZero::<usize>::deserialize(value)?.get(),
+            "api.upload.covers_parallel_max" => {
+                self.api.upload.covers_parallel_max = usize::deserialize(value)?;
+            }
+            "raft.keep_entries" => self.raft.keep_entries = u64::deserialize(value)?,
+            "storage.log_segment_bytes" => {
+                self.storage.log_segment_bytes = u64::deserialize(value)?;
+            }
+            _ => return Ok(false),
+        }
+        Ok(true)
     }
 
     /// Sets `budget`, and the settings that follow it.
@@ -439,7 +469,9 @@ mod tests {
     use super::*;
 
     fn parse(text: &str) -> Result<Config> {
-        let config: Config = toml::from_str(text)?;
+        let file = tempfile::NamedTempFile::new()?;
+        std::fs::write(file.path(), text)?;
+        let config = Config::read(file.path())?;
         config.check()?;
         Ok(config)
     }
@@ -448,6 +480,35 @@ mod tests {
     fn an_unknown_field_is_rejected_by_name() {
         let error = format!("{:#}", parse("data = \"x\"\nhttpp = 1").unwrap_err());
         assert!(error.contains("httpp"), "{error}");
+    }
+
+    #[test]
+    fn the_complete_file_of_an_earlier_release_loads_with_warnings() {
+        let config = parse(include_str!("../../../tests/fixtures/yin-0.11.0.toml")).unwrap();
+        assert_eq!(config.obsolete.len(), 18);
+        assert_eq!(config.api, Options::default());
+    }
+
+    #[test]
+    fn the_warning_says_whether_an_obsolete_value_applies() {
+        let config = parse("data = 'x'\napi.friends_max = 7\nraft.keep_entries = 7").unwrap();
+        assert_eq!(config.api, Options::default());
+        assert!(config.obsolete[0].contains("api.friends_max was removed"));
+        assert_eq!(config.raft.keep_entries, 7);
+        assert!(config.obsolete[1].contains("still applies"));
+    }
+
+    #[test]
+    fn a_typo_beside_an_obsolete_setting_has_its_line_and_no_obsolete_advice() {
+        for name in crate::config::obsolete::SETTINGS {
+            let text = format!("data = 'x'\n{name} = 7");
+            assert!(parse(&text).unwrap().obsolete[0].contains(name));
+            let (section, field) = name.rsplit_once('.').unwrap();
+            let error = parse(&format!("{section}.typo = 7\n{text}")).unwrap_err();
+            let error = format!("{error:#}");
+            assert!(error.contains("line 1"), "{error}");
+            assert!(!error.contains(&format!("`{field}`")), "{error}");
+        }
     }
 
     #[test]

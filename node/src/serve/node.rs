@@ -275,8 +275,8 @@ impl RunningNode {
     /// Serves clients until the node has to end, then finishes running requests.
     async fn serve(&self, config: &Config, http: HttpServer) -> Result<ExitReason> {
         let http_address = http.listener.local_addr().context("the HTTP listener")?;
-        for setting in &config.obsolete {
-            tracing::warn!(setting, "this setting is obsolete: remove it from the file");
+        for warning in &config.obsolete {
+            tracing::warn!("{warning}");
         }
         if config.is_up {
             let directory = &self.directory;

@@ -41,6 +41,10 @@ const LINKS_MAX: usize = 32;
 const USER_SIGNALS_MAX: usize = 10_000;
 /// The weight of a view at the epoch. Weights grow with time instead of fading.
 const UNIT: f64 = (1 << 24) as f64;
+/// The half-lives of a view in the trend: two hours, a day and a week.
+const HALF_LIVES_S: [u64; 3] = [7_200, 86_400, 604_800];
+/// The half-life of the links between videos.
+const LINK_HALF_LIFE_S: u64 = HALF_LIVES_S[2];
 /// The epoch advances after this many of the shortest half-life, so that no counter overflows.
 const EPOCH_HALF_LIVES: u64 = 8;
 /// More uncounted views than this, or more than a batch with the sums of plays, wait for [`COUNT_DELAY_MS`], so that a
@@ -278,7 +282,7 @@ impl FeedIndex {
         if !entry.has(WEIGHT | LONG_VIEW) {
             return;
         }
-        let weight = growth(entry.batch, self.epoch, self.tuning.link_half_life_s());
+        let weight = growth(entry.batch, self.epoch, LINK_HALF_LIFE_S);
         let slot = entry.slot;
         let strength = (f64::from(sign) * weight) as f32;
         let latest = previous.iter().rev().take(8 * LINKED);
@@ -312,15 +316,13 @@ impl FeedIndex {
 
     /// If the settings or the epoch of `now` differ, recomputes the trends and frees the unused videos.
     fn rescale(&mut self, tuning: Tuning, now: Timestamp) {
-        let half_lives = tuning.half_lives_s.into_iter();
-        let shortest_ms = 1_000 * half_lives.fold(u64::MAX, u64::min);
+        let shortest_ms = 1_000 * HALF_LIVES_S[0];
         let epoch = Timestamp(now.0 - now.0 % (shortest_ms * EPOCH_HALF_LIVES));
-        let weights = |it: Tuning| (it.half_lives_s, it.like_weight);
-        if (weights(tuning), epoch) == (weights(self.tuning), self.epoch) {
+        if tuning.like_weight == self.tuning.like_weight && epoch == self.epoch {
             self.tuning = tuning;
             return;
         }
-        let fading = growth(self.epoch, epoch, tuning.link_half_life_s()).min(UNIT) as f32;
+        let fading = growth(self.epoch, epoch, LINK_HALF_LIFE_S).min(UNIT) as f32;
         self.tuning = tuning;
         self.epoch = epoch;
         self.trending = OnceLock::new();

@@ -48,8 +48,7 @@ fn slow_a_rebuilt_index_has_the_same_ranks_after_repeats_expiry_and_new_settings
         let groups = vec![Group::new(user, 0, vec![(video, signal)])];
         let operation = match step {
             0 => model::engine::level::raise(model::engine::level::LATEST),
-            1 => set("erasure.deadline_s", "600"),
-            700 => set("feed.half_life_short_s", "60"),
+            1 => set("erasure.deadline_s", "36000"),
             1_400 => set("feed.like_weight", "7"),
             _ if rng.in_thousand(100) => Sweep { limit: 99 }.into(),
             _ => RecordViews {
@@ -62,7 +61,8 @@ fn slow_a_rebuilt_index_has_the_same_ranks_after_repeats_expiry_and_new_settings
         let command = Command {
             request: RequestId(u128::from(step).to_be_bytes()),
             issued: time::request_time(&state).unwrap(),
-            stamp: Timestamp(1_000 * step),
+            // The steps span three epochs of 16 hours.
+            stamp: Timestamp(60_000 * step),
             actor: None,
             operation,
         };

@@ -23,21 +23,15 @@ pub enum UploadBodyError {
     Cut,
 }
 
-/// How slow a sender may be.
-#[derive(Clone, Copy, Debug)]
-struct MinimumSpeed {
-    silence_max: Duration,
-    /// The average over a minute.
-    bytes_per_second_min: u64,
-}
-
+/// An upload is aborted if its average rate over a minute falls below this.
+const BYTES_PER_SECOND_MIN: u64 = 1_024;
 const MINUTE: Duration = Duration::from_secs(60);
 
 /// A body on its way in. When this is dropped, the rest is still read, within limits.
 pub struct UploadBody {
     body: Option<BodyDataStream>,
     left: u64,
-    minimum_speed: MinimumSpeed,
+    silence_max: Duration,
     silence: Pin<Box<Sleep>>,
     /// When the minute began over which the speed is measured, and the bytes since.
     minute: Instant,
@@ -48,7 +42,7 @@ pub struct UploadBody {
 }
 
 impl UploadBody {
-    /// Returns a body with the minimum speed that `options` require.
+    /// Returns a body with the idle timeout of `options`.
     pub fn of(
         headers: &HeaderMap,
         body: Body,
@@ -56,29 +50,16 @@ impl UploadBody {
         options: &UploadOptions,
         drain: &Drain,
     ) -> Self {
-        let minimum_speed = MinimumSpeed {
-            silence_max: Duration::from_millis(options.stall_ms),
-            bytes_per_second_min: options.bytes_per_second_min,
-        };
-        Self::new(headers, body, bytes_max, minimum_speed, drain.clone())
-    }
-
-    fn new(
-        headers: &HeaderMap,
-        body: Body,
-        bytes_max: u64,
-        minimum_speed: MinimumSpeed,
-        drain: Drain,
-    ) -> Self {
+        let silence_max = Duration::from_millis(options.stall_ms);
         Self {
             body: Some(body.into_data_stream()),
             left: bytes_max,
-            minimum_speed,
-            silence: Box::pin(sleep(minimum_speed.silence_max)),
+            silence_max,
+            silence: Box::pin(sleep(silence_max)),
             minute: Instant::now(),
             bytes: 0,
             is_waiting: is_waiting(headers),
-            drain,
+            drain: drain.clone(),
         }
     }
 
@@ -89,10 +70,7 @@ impl UploadBody {
         if taken < MINUTE {
             return true;
         }
-        let least = self
-            .minimum_speed
-            .bytes_per_second_min
-            .saturating_mul(taken.as_secs());
+        let least = BYTES_PER_SECOND_MIN.saturating_mul(taken.as_secs());
         let is_quick = self.bytes >= least;
         self.minute = Instant::now();
         self.bytes = 0;
@@ -117,7 +95,7 @@ impl Stream for UploadBody {
             ready!(self.silence.as_mut().poll(context));
             return self.give_up(UploadBodyError::Stalled);
         };
-        let wake = Instant::now() + self.minimum_speed.silence_max;
+        let wake = Instant::now() + self.silence_max;
         self.silence.as_mut().reset(wake);
         match next {
             Some(Ok(bytes)) if !self.is_quick(bytes.len() as u64) => {
@@ -159,17 +137,9 @@ mod tests {
     use super::*;
 
     fn upload_body(body: Body, bytes_max: u64) -> UploadBody {
-        let minimum_speed = MinimumSpeed {
-            silence_max: Duration::from_secs(15),
-            bytes_per_second_min: 100,
-        };
-        UploadBody::new(
-            &HeaderMap::new(),
-            body,
-            bytes_max,
-            minimum_speed,
-            Drain::default(),
-        )
+        let options = UploadOptions::default();
+        let drain = Drain::default();
+        UploadBody::of(&HeaderMap::new(), body, bytes_max, &options, &drain)
     }
 
     #[tokio::test]
@@ -193,10 +163,10 @@ mod tests {
             upload_body(Body::from_stream(every_second), 1 << 20)
         };
         let begun = Instant::now();
-        let slow: Vec<_> = drops(&[0; 99]).collect().await;
+        let slow: Vec<_> = drops(&[0; 1_023]).collect().await;
         assert_eq!(slow.last(), Some(&Err(UploadBodyError::Trickled)));
         assert_eq!(begun.elapsed().as_secs(), 60);
-        let quick: Vec<_> = drops(&[0; 101]).take(300).collect().await;
+        let quick: Vec<_> = drops(&[0; 1_025]).take(300).collect().await;
         assert!(quick.iter().all(Result::is_ok));
     }
 

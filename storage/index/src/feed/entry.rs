@@ -6,7 +6,7 @@ use model::time::Timestamp;
 use model::video::viewing::Signal;
 
 use super::catalog::{Catalog, Video};
-use super::{Scale, UNIT, growth};
+use super::{HALF_LIVES_S, Scale, UNIT, growth};
 
 pub(super) const IMPRESSION: u8 = 1;
 pub(super) const VIEW: u8 = 1 << 1;
@@ -60,7 +60,7 @@ impl Entry {
         } else {
             return;
         };
-        for (counter, half_life_s) in video.trend.iter_mut().zip(tuning.half_lives_s) {
+        for (counter, half_life_s) in video.trend.iter_mut().zip(HALF_LIVES_S) {
             let weight = (UNIT * growth(self.batch, epoch, half_life_s)) as i64;
             *counter = counter.wrapping_add_signed(weight * factor * i64::from(sign));
         }

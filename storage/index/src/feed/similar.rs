@@ -6,7 +6,7 @@ use hashbrown::HashMap;
 use model::id::VideoId;
 
 use super::catalog::Video;
-use super::{FeedIndex, growth};
+use super::{FeedIndex, LINK_HALF_LIFE_S, growth};
 
 /// What the video with the strongest links gains.
 const STRENGTH_WEIGHT: f64 = 0.1;
@@ -41,7 +41,7 @@ impl FeedIndex {
     ) -> HashMap<u32, Similar> {
         let count = sources.clone().map(|it| it.0.links.len()).sum();
         let mut found = HashMap::with_capacity(count);
-        let strength_per_user = growth(self.last, self.epoch, self.tuning.link_half_life_s());
+        let strength_per_user = growth(self.last, self.epoch, LINK_HALF_LIFE_S);
         let mut total_weight = SOURCES_PRIOR;
         for (source, weight) in sources {
             total_weight += weight.abs();

@@ -1,7 +1,7 @@
 //! Ranks videos by their recent long views and likes.
 use model::id::VideoId;
 
-use super::{FeedIndex, growth, keep_best};
+use super::{FeedIndex, HALF_LIVES_S, growth, keep_best};
 
 const TRENDING_MAX: usize = 1_000;
 /// The number of other videos between two of the same author, among the first [`SPREAD_MAX`].
@@ -51,7 +51,7 @@ impl FeedIndex {
     /// Returns what converts each counter to a rate of views at the time of the last batch.
     fn factors(&self) -> [f64; 3] {
         let factor = |half_life_s| growth(self.epoch, self.last, half_life_s) / half_life_s as f64;
-        self.tuning.half_lives_s.map(factor)
+        HALF_LIVES_S.map(factor)
     }
 
     fn trend(&self, slot: u32, factors: [f64; 3]) -> f64 {

@@ -15,20 +15,20 @@ use tokio::net::TcpStream;
 
 use crate::cluster::replacement::{is_warned, output_of, status_when};
 
-const ITEMS: &str = "api.list_items_max";
+const DURATION: &str = "api.upload.duration_s_max";
 const WRITES: &str = "api.limits.write_per_user";
 /// How long a change may take until all nodes use it.
 const EVERYWHERE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Values that no node accepts, and what the rejection says.
 const INVALID: [(&str, &str, &str); 8] = [
-    (ITEMS, "0", "1 to 10000000"),
-    (ITEMS, "many", "1 to 10000000"),
+    (DURATION, "86401", "0 to 86400"),
+    (DURATION, "many", "0 to 86400"),
     (WRITES, "20", "each 0 to 1000000"),
     ("cluster.voters", "4", "1, 3 or 5"),
     ("token.lifetime_days", "0", "1 to 3650"),
     ("api.words.comments", "hide", "pass, mask or reject"),
     ("log.filter", "loud", "error, warn, info"),
-    ("breaker.bucket.slow_percent", "101", "1 to 100"),
+    ("breaker.bucket.slow_percent", "60", "was removed"),
 ];
 
 /// Runs `yin config` at this node. Returns its JSON, or what it printed when it failed.
@@ -44,20 +44,19 @@ pub(crate) fn config(node: &Node, words: &[&str]) -> Result<Value, String> {
     Ok(serde_json::from_slice(&output.stdout).expect("JSON"))
 }
 
-/// Returns how many followers this node lists.
-async fn listed(node: &Node, of: &Login) -> usize {
-    let id = of.id.to_string();
-    let parameters = [("token", of.token.as_str()), ("user_id", &id)];
-    let path = "/douyin/relation/follower/list/";
-    let body = node.client().get(path, &parameters).await;
-    body["user_list"].as_array().map_or(0, Vec::len)
+/// Returns the value of [`DURATION`] that this node gives to clients, in seconds.
+async fn announced(node: &Node) -> u64 {
+    let request = node.client().raw(reqwest::Method::GET, "/v1/site");
+    let response = request.send().await.expect("a response");
+    let site: Value = response.json().await.expect("JSON");
+    site["max_duration_ms"].as_u64().unwrap_or(0) / 1_000
 }
 
-/// Waits until this node lists so many.
-async fn lists(node: &Node, of: &Login, count: usize) {
-    let what = format!("{} to list {count} followers", node.url());
+/// Waits until this node announces this value.
+async fn announces(node: &Node, seconds: u64) {
+    let what = format!("{} to allow {seconds} s", node.url());
     wait::until(&what, TIMEOUT, || async {
-        (listed(node, of).await == count).then_some(())
+        (announced(node).await == seconds).then_some(())
     })
     .await;
 }
@@ -168,17 +167,15 @@ async fn slow_a_setting_holds_on_all_nodes_and_after_an_absence() {
     has_risen(&cluster.nodes[0]).await;
     let client = cluster.nodes[0].client();
     let star = client.register("star").await;
-    for name in ["fan-1", "fan-2", "fan-3"] {
-        let fan = client.register(name).await;
-        expect_response("follow", client.follow(&fan, star.id, true).await);
-    }
 
-    let set = ["set", ITEMS, "2", "--author", "anna", "--reason", "a test"];
+    let set = [
+        "set", DURATION, "2", "--author", "anna", "--reason", "a test",
+    ];
     config(&cluster.nodes[0], &set).expect("it is set");
     for node in &cluster.nodes {
-        lists(node, &star, 2).await;
+        announces(node, 2).await;
         invalid_values_are_rejected(node);
-        let setting = config(node, &["get", ITEMS]).expect("it is there");
+        let setting = config(node, &["get", DURATION]).expect("it is there");
         assert_eq!(setting["value"], "2", "{setting:#}");
         assert_eq!(setting["origin"], "cluster", "{setting:#}");
     }
@@ -187,30 +184,26 @@ async fn slow_a_setting_holds_on_all_nodes_and_after_an_absence() {
     assert_eq!(history[0]["author"], "anna", "{history:#}");
 
     cluster.stop(2).await;
-    let changed = config(&cluster.nodes[0], &["set", ITEMS, "1"]).expect("it is set");
+    let changed = config(&cluster.nodes[0], &["set", DURATION, "1"]).expect("it is set");
     let nodes = changed["nodes"].as_array().expect("a list");
     assert!(!is_current(&nodes[2]), "{changed:#}");
     cluster.run(2);
     cluster.nodes[2].ready().await;
-    assert_eq!(
-        listed(&cluster.nodes[2], &star).await,
-        1,
-        "once it is ready"
-    );
+    assert_eq!(announced(&cluster.nodes[2]).await, 1, "once it is ready");
 
     config(&cluster.nodes[2], &["rollback"]).expect("it is revoked");
     for node in &cluster.nodes {
-        lists(node, &star, 2).await;
+        announces(node, 2).await;
     }
     let output = output_of(&cluster.nodes[1], &["config", "rollback"]);
     assert!(
-        output.contains(&format!("{ITEMS}: 2 -> default")),
+        output.contains(&format!("{DURATION}: 2 -> default")),
         "{output}"
     );
     config(&cluster.nodes[1], &["rollback"]).expect_err("no change is left");
     config(&cluster.nodes[1], &["rollback", "0"]).expect("all is as at the start");
     for node in &cluster.nodes {
-        lists(node, &star, 3).await;
+        announces(node, 600).await;
     }
     let fan = client.register("fan-5").await;
     a_limit_is_in_force_everywhere(&cluster, &fan, &star).await;
@@ -226,9 +219,9 @@ async fn slow_a_setting_holds_on_all_nodes_and_after_an_absence() {
     .await;
 }
 
-/// Returns the value of [`ITEMS`] that a node uses, and where it comes from.
+/// Returns the value of [`DURATION`] that a node uses, and where it comes from.
 fn value_and_origin(node: &Node) -> [Value; 2] {
-    let setting = config(node, &["get", ITEMS]).expect("it is there");
+    let setting = config(node, &["get", DURATION]).expect("it is there");
     [setting["value"].clone(), setting["origin"].clone()]
 }
 
@@ -239,17 +232,17 @@ async fn slow_a_value_is_tried_on_one_node_compared_watched_and_edited() {
         panic!("two nodes");
     };
     has_risen(first).await;
-    let tried = ["set", ITEMS, "20", "--canary", "2"];
+    let tried = ["set", DURATION, "20", "--canary", "2"];
     config(first, &tried).expect("it is set");
     wait::until("node 2 to try it", TIMEOUT, || async {
         (value_and_origin(second) == ["20", "canary"]).then_some(())
     })
     .await;
-    assert_eq!(value_and_origin(first), ["1000000", "default"]);
-    set_everywhere(first, ITEMS, "30").await;
+    assert_eq!(value_and_origin(first), ["600", "default"]);
+    set_everywhere(first, DURATION, "30").await;
     assert_eq!(value_and_origin(second), ["30", "cluster"]);
     let differences = config(second, &["diff", "0"]).expect("differences");
-    assert_eq!(differences, json!({ ITEMS: [null, "30"] }));
+    assert_eq!(differences, json!({ DURATION: [null, "30"] }));
 
     let log = cluster.dir.path().join("watch.log");
     let mut watching = command(yin());
@@ -258,16 +251,19 @@ async fn slow_a_value_is_tried_on_one_node_compared_watched_and_edited() {
     let mut value = 30;
     wait::until("a change to be seen", TIMEOUT, || {
         value += 1;
-        config(first, &["set", ITEMS, &value.to_string()]).expect("it is set");
+        config(first, &["set", DURATION, &value.to_string()]).expect("it is set");
         let seen = watching.log().expect("a log");
-        std::future::ready(seen.contains(ITEMS).then_some(()))
+        std::future::ready(seen.contains(DURATION).then_some(()))
     })
     .await;
     drop(watching);
 
     let mut editing = command(yin());
     editing.args(["config", "edit", "--data", path(&first.data)]);
-    editing.env("VISUAL", format!("sed -i 's/^{ITEMS} = .*/{ITEMS} = 50/'"));
+    editing.env(
+        "VISUAL",
+        format!("sed -i 's/^{DURATION} = .*/{DURATION} = 50/'"),
+    );
     let edited = editing.output().expect("it can be started");
     let errors = String::from_utf8_lossy(&edited.stderr);
     assert!(edited.status.success(), "{errors}");
@@ -361,7 +357,7 @@ async fn slow_words_stay_in_force_while_their_file_is_away_and_a_late_file_is_re
     std::fs::write(&file, "spam").expect("written");
     set_everywhere(node, "api.words.file", path(&file)).await;
     std::fs::remove_file(&file).expect("removed");
-    config(node, &["set", ITEMS, "20"]).expect("it is set");
+    config(node, &["set", DURATION, "20"]).expect("it is set");
     wait::until("the node to miss the file", TIMEOUT, || async {
         has_problem().then_some(())
     })

@@ -4,7 +4,7 @@ use std::io::BufRead;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use harness::rng::Rng;
-use index::feed::{Description, FeedIndex, SOURCES_MAX, Tuning};
+use index::feed::{Description, FeedIndex, SOURCES_MAX};
 use index::{Coverage, Index as _};
 use model::engine::memory::Memory;
 use model::id::{UserId, VideoId};
@@ -34,7 +34,6 @@ struct Ranker {
     index: FeedIndex,
     /// Replaces the scores of the index.
     random: Option<Rng>,
-    view_ms: u64,
     retention_ms: u64,
     known: BTreeSet<VideoId>,
     liked: BTreeMap<UserId, Vec<VideoId>>,
@@ -62,7 +61,6 @@ pub(crate) fn print(state: &Memory, input: impl BufRead) -> Result<()> {
             let ranker = Ranker {
                 index: FeedIndex::build(state, Coverage::FULL)?,
                 random,
-                view_ms: Tuning::read(state)?.watched_ms_min,
                 retention_ms: viewing::retention_ms(state)?,
                 known: BTreeSet::new(),
                 liked: BTreeMap::new(),
@@ -185,7 +183,7 @@ impl Ranker {
 
     fn learn(&mut self, row: &Row, now: u64) {
         self.publish(row, now);
-        let signal = Signal::of_play(row.watched_ms, Some(row.duration_ms), self.view_ms);
+        let signal = Signal::of_play(row.watched_ms, Some(row.duration_ms));
         let mut group = Group::new(row.user, 0, vec![(row.video, signal)]);
         let liked = self.liked.entry(row.user).or_default();
         if row.is_liked {

@@ -5,7 +5,7 @@ use std::task::{Context, Poll, Waker};
 use anyhow::{Result, bail};
 use harness::rng::Rng;
 use harness::viewers::{Measure, PAGE, Scenario, Site};
-use index::feed::{Description, FeedIndex, Request, Tuning, VideoSet};
+use index::feed::{Description, FeedIndex, Request, VideoSet};
 use index::{Coverage, Index as _};
 use model::engine::memory::Memory;
 use model::id::{UserId, VideoId};
@@ -18,7 +18,6 @@ struct Simulated {
     index: FeedIndex,
     is_random: bool,
     rng: Rng,
-    view_ms: u64,
     durations_ms: Vec<u64>,
     /// By user, latest first.
     liked: BTreeMap<usize, Vec<VideoId>>,
@@ -52,7 +51,6 @@ fn run(state: &Memory, scenario: Scenario, is_random: bool, seed: u64) -> Result
         index: FeedIndex::build(state, Coverage::FULL)?,
         is_random,
         rng: Rng::named(seed, "site"),
-        view_ms: Tuning::read(state)?.watched_ms_min,
         durations_ms: Vec::new(),
         liked: BTreeMap::new(),
         now: Timestamp(0),
@@ -82,7 +80,7 @@ impl Site for Simulated {
     async fn watch(&mut self, user: usize, plays: &[(usize, u64)]) {
         self.now.0 += 1_000;
         let signals = plays.iter().map(|&(video, watched_ms)| {
-            let signal = Signal::of_play(watched_ms, Some(self.durations_ms[video]), self.view_ms);
+            let signal = Signal::of_play(watched_ms, Some(self.durations_ms[video]));
             (VideoId(video as u64), signal)
         });
         let group = Group::new(UserId(user as u64 + 1), 0, signals.collect());
