@@ -35,10 +35,10 @@ async fn changes_to(node: &Node, state: &str) -> f64 {
     metric_value(node, "yin_breaker_changes_total", &labels).await
 }
 
-/// Requests the video like four players. Returns whether one of them got it.
+/// Requests the video like eight players, enough to open the breaker. Returns whether one of them got it.
 async fn plays(node: &Node, video: &str) -> bool {
     let client = node.client();
-    let players = (0..4).map(|_| {
+    let players = (0..8).map(|_| {
         let request = client.raw(Method::GET, video).timeout(PLAYER_TIMEOUT);
         async move {
             let response = request.send().await.ok()?;
