@@ -29,14 +29,15 @@ where
 {
     let begun = Instant::now();
     loop {
+        let check = Instant::now();
         if let Some(value) = condition().await {
             return Some(value);
         }
         if begun.elapsed() >= limit {
             return None;
         }
-        // Many conditions start a process, and would keep a core busy during a long wait.
-        let pause = (begun.elapsed() / 10).clamp(PAUSE, PAUSE_MAX);
+        // Many conditions start a process, and would keep a core busy. Cheap ones keep the shortest pause.
+        let pause = (check.elapsed() * 5).clamp(PAUSE, PAUSE_MAX);
         tokio::time::sleep(pause).await;
     }
 }
