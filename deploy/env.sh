@@ -26,7 +26,7 @@ if [ -z "$YIN_ROCKSDB_VERSION" ]; then
 fi
 YIN_ROCKSDB_HOME=$YIN_CACHE/rocksdb/$YIN_ROCKSDB_VERSION
 
-# A folder that the operator set is kept. One that this file set earlier is chosen again.
+# A folder that the operator set is kept; its library must contain or link LZ4. One that this file set earlier is chosen again.
 if [ -z "${ROCKSDB_LIB_DIR:-}" ] || [ "${ROCKSDB_LIB_DIR%/rocksdb/*}" = "$YIN_CACHE" ]; then
     if [ "${YIN_ROCKSDB:-}" = static ] || {
         [ "${YIN_ROCKSDB:-}" != shared ] && [ ! -e "$YIN_ROCKSDB_HOME/shared/librocksdb.so" ] &&

@@ -95,20 +95,24 @@ async fn a_command_of_a_later_level_does_not_get_into_the_log() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_node_gets_no_snapshot_from_before_an_upgrade() {
-    let mut cluster = Cluster::with(1, old).await;
-    let replica = &cluster.node(1).replica;
-    replica.snapshot_now().await.unwrap();
-    replica.purge_log(1).await.unwrap();
-    until("the purge", replica, |it| it.purged_index > 0).await;
-    cluster.make = Options::new;
-    cluster.restart(1).await;
-    let raised = cluster.node(1).write(level::raise(LATEST)).await.unwrap();
-    assert_eq!(raised.reply, Reply::Done);
-    let upgraded = cluster.node(1).replica.status().applied_index;
-    cluster.join(2).await;
-    until("a later snapshot", &cluster.node(2).replica, |it| {
-        it.snapshot_index >= upgraded
-    })
-    .await;
+async fn a_snapshot_from_before_an_earlier_upgrade_is_replaced_for_a_new_node_or_at_the_start() {
+    for has_newcomer in [true, false] {
+        let mut cluster = Cluster::with(1, old).await;
+        let replica = &cluster.node(1).replica;
+        replica.snapshot_now().await.unwrap();
+        replica.purge_log(1).await.unwrap();
+        until("the purge", replica, |it| it.purged_index > 0).await;
+        let raised = cluster.node(1).write(level::raise(OLDEST + 1)).await;
+        assert_eq!(raised.unwrap().reply, Reply::Done);
+        let upgraded = replica.status().applied_index;
+        cluster.make = Options::new;
+        let node = if has_newcomer {
+            cluster.join(2).await;
+            cluster.node(2)
+        } else {
+            cluster.restart(1).await;
+            cluster.node(1)
+        };
+        until("a later snapshot", &node.replica, |it| it.snapshot_index >= upgraded).await;
+    }
 }

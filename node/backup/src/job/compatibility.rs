@@ -49,19 +49,21 @@ async fn check(source: &BackupSource) -> Result<bool> {
     let task = BackupTask::Compatibility;
     let known = backup::status(&view)?.failures.remove(&task);
     drop(view);
-    let root = source
-        .access
-        .open(&BackupLocation::from_argument(&location)?)?;
+    let parsed = BackupLocation::from_argument(&location)?;
+    let root = source.access.open(&parsed)?;
     let store = root.folder(&source.cluster_id);
     let mut names: Vec<_> = store.parse_names(BACKUPS, BackupName::parse).await?;
-    // A directory may exist only on another node.
-    if names.is_empty() && known.as_ref().is_none_or(|it| it.node != source.me) {
-        return Ok(false);
-    }
     names.sort_by_key(BackupName::order);
     let mut reason = None;
+    let mut unreadable = None;
     for name in &names {
-        let manifest = BackupManifest::read(&store, name).await?;
+        let manifest = match BackupManifest::read(&store, name).await {
+            Ok(manifest) => manifest,
+            Err(error) => {
+                unreadable = Some(error);
+                continue;
+            }
+        };
         let Some(release) = level::upgraded_by(manifest.level) else {
             break;
         };
@@ -71,7 +73,15 @@ async fn check(source: &BackupSource) -> Result<bool> {
         ));
     }
     let has_old = reason.is_some();
-    if reason != known.map(|it| it.reason) {
+    if !has_old && let Some(error) = unreadable {
+        return Err(error);
+    }
+    let status = source.replica.status();
+    let members: Vec<_> = status.voters.into_iter().chain(status.learners).collect();
+    // Each node may have its own directory of that name.
+    let is_elsewhere = matches!(parsed, BackupLocation::Directory(_))
+        && known.as_ref().is_some_and(|it| it.node != source.me && it.location == location && members.contains(&it.node));
+    if !is_elsewhere && reason != known.map(|it| it.reason) {
         let failure = reason.map(|reason| BackupFailure {
             location,
             node: source.me,

@@ -65,7 +65,8 @@ pub fn check(level: u32) -> Result<(), Fault> {
     };
     Err(Fault(format!(
         "{TOO_OLD} (feature level {level}): upgrade or restore it with yin {release} first. Run that release on all \
-         nodes until `yin status` shows its feature level, make a backup, and stop each node cleanly"
+         nodes until `yin status` shows its feature level, make a backup, and stop each node cleanly. If this node has just \
+         joined, upgrade the other nodes first, and join again with an empty data directory"
     )))
 }
 
@@ -113,13 +114,6 @@ impl Operation {
 
 impl RaiseLevel {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        if let Some(release) = upgraded_by(self.to) {
-            return Err(Fault(format!(
-                "{TOO_OLD}: its log begins at feature level {}, which needs yin {release}. If this node has just \
-                 joined, upgrade the other nodes first, and join again with an empty data directory",
-                self.to
-            )).into());
-        }
         check(self.to)?;
         if tx.totals.level == UNSET && self.to != UNSET {
             let progress = ErasureProgress::starting(tx.request_time);
