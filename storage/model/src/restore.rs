@@ -127,7 +127,7 @@ impl Comparison {
         match keys.last().filter(|_| keys.len() == limit) {
             Some(last) => self.from = [last.as_slice(), &[0]].concat(),
             None => {
-                self.rule = self.rule + 1;
+                self.rule += 1;
                 self.from = Vec::new();
             }
         }

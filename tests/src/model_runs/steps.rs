@@ -488,7 +488,7 @@ fn social_operation(rng: &mut Rng, oracle: &Oracle, me: UserId) -> Operation {
         5 => {
             let video = video(rng, oracle);
             let title = rng.in_thousand(800).then_some(text);
-            model::engine::compat::EditTitle { video, title }.into()
+            model::video::EditVideo::title(video, title).into()
         }
         _ => {
             let peer = user(rng, oracle);

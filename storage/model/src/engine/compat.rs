@@ -6,13 +6,11 @@ use crate::account::login::{Challenge, Proof, SecondFactor};
 use crate::account::methods::ExternalIdentity;
 use crate::account::registration::Register;
 use crate::account::user::Login;
-use crate::cluster::bucket;
-use crate::engine::command::Reply;
 use crate::engine::idempotency::Idempotent;
-use crate::engine::key;
-use crate::engine::read::Read;
+use crate::engine::level;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
+use crate::error::Fault;
 use crate::federation::receive::Receive;
 use crate::id::VideoId;
 use crate::moderation::Decide;
@@ -26,7 +24,7 @@ use crate::video::schedule::PublishAt;
 use crate::video::statistics::PlayList;
 use crate::video::upload::AppendUpload;
 use crate::video::viewing::{RecordViews, Signal};
-use crate::video::{self, BlobRef, EditVideo, Publish};
+use crate::video::{BlobRef, EditVideo, Publish};
 
 /// A further encoding of a command, with its own tag and feature level.
 ///
@@ -373,8 +371,7 @@ impl Form for RecordImpressions {
     }
 }
 
-/// An [`EditVideo`] that changes only the title. It is converted when it is applied, because its stored fingerprint
-/// differs.
+/// An [`EditVideo`] that changes only the title.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EditTitle {
     pub video: VideoId,
@@ -454,27 +451,15 @@ impl From<media::Media> for Media {
     }
 }
 
-impl EditTitle {
-    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        EditVideo::title(self.video, self.title).apply(tx)
-    }
+/// Marks commands that occur only at levels that are too old. Old logs are still searched, so they stay decodable.
+macro_rules! without_rule {
+    ($($command:ident),*) => {$(
+        impl $command {
+            pub(crate) fn apply(self, _: &mut Transaction<'_, impl View>) -> RuleResult {
+                Err(Fault(level::TOO_OLD.to_owned()).into())
+            }
+        }
+    )*};
 }
 
-impl CountVideos {
-    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let after = tx.db.read(&key::VideosCounted {})?.unwrap_or(VideoId(0));
-        let last = video::records(&tx.db, after).nth(999).transpose()?;
-        let last = last.map_or(VideoId(u64::MAX), |(video, _)| video);
-        tx.db.put(&key::VideosCounted {}, &last);
-        Ok(Reply::Done)
-    }
-}
-
-impl ClaimBucket {
-    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let mut bucket = bucket::known(&tx.db)?;
-        bucket.is_claimed = true;
-        tx.db.put(&key::BucketKnown {}, &bucket);
-        Ok(Reply::Done)
-    }
-}
+without_rule!(ClaimBucket, CountVideos, EditTitle);

@@ -296,7 +296,7 @@ impl<V: View> Scan<'_, V> {
         });
         gap.scope = gap.scope.max(scope);
         gap.end = successor(key);
-        *length = *length + 1;
+        *length += 1;
         gap.dependencies.append(&mut read);
         Ok(true)
     }

@@ -90,7 +90,10 @@ pub fn list(
         // Anybody can be blocked by id, so this list must not reveal more than a name.
         for it in &mut profiles {
             if !it.viewpoint(Some(user)).sees_user(&it.standing) {
-                (it.display_name, it.bio, it.avatar, it.standing) = Default::default();
+                it.display_name = Default::default();
+                it.bio = Default::default();
+                it.avatar = None;
+                it.standing = Default::default();
                 it.follow_count = 0;
                 it.follower_count = 0;
                 it.work_count = 0;

@@ -231,7 +231,7 @@ impl RecordViews {
         let groups = self.groups;
         let id = tx.request_time.max(Timestamp(progress.last.0 + 1));
         progress.last = id;
-        progress.stored = progress.stored + size(&groups);
+        progress.stored += size(&groups);
         tx.db
             .put(&key::ViewBatch { id }, &Batch { created, groups });
         if let Some(plays) = &self.plays {

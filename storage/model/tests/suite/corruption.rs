@@ -108,6 +108,7 @@ fn world() -> World {
 fn add_examination(world: &mut World, video: VideoId) {
     let end = VideoId(video.0 + 1);
     world.memory.commit(Changes::from([
+        (key::VideosCounted {}.encode(), Some(Record::encode(&video))),
         (key::ExamineBelow {}.encode(), Some(Record::encode(&end))),
         (key::Examined { video }.encode(), Some(Record::encode(&()))),
     ]));

@@ -135,7 +135,6 @@ pub(crate) fn operation(word: &str, args: &Args, user: UserId) -> Option<Operati
             id: args.number("id")?,
         }
         .into(),
-        "count_videos" => CountVideos {}.into(),
         "set_webhook" => set_webhook(hook()?, args.option("url")),
         "ack_events" => AckEvents {
             hook: hook()?,
@@ -165,7 +164,6 @@ pub(crate) fn prepare(world: &mut World) {
         .into(),
         invite("i1", 2, 300, true),
         IndexNames { last, forms }.into(),
-        CountVideos {}.into(),
         set_webhook(Hook::Moderation, Some("u")),
     ] {
         assert_eq!(world.run("", operation), Reply::Done);

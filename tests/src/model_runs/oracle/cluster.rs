@@ -51,7 +51,7 @@ impl Oracle {
                 self.clock = self.clock.max(it.to.0);
                 Ok(Reply::Done)
             }
-            Operation::MarkBucket(_) | Operation::ClaimBucket(_) => Ok(Reply::Done),
+            Operation::MarkBucket(_) => Ok(Reply::Done),
             Operation::ReportErasure(_) | Operation::UpdateAcme(_) => Ok(Reply::Done),
             Operation::RenewNode(RenewNode { node, .. })
             | Operation::RecordNodeKey(RecordNodeKey { node, .. }) => {

@@ -36,11 +36,6 @@ impl Oracle {
                 return Some(reply.inspect(|_| self.share_new(it)));
             }
             Operation::PublishDue(_) => return Some(Ok(self.publish_due(command.stamp))),
-            Operation::EditTitle(it) => run(
-                self,
-                model::video::EditVideo::title(it.video, it.title.clone()).into(),
-            )
-            .map(drop),
             Operation::EditVideo(it) => actor.and_then(|me| {
                 self.edit_and_share(me, it.clone())?;
                 let details = it.details.clone();

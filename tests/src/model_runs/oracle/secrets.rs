@@ -20,7 +20,7 @@ impl Oracle {
         let own = &mut self.rotations;
         match &command.operation {
             Operation::RequestRotation(_) => {
-                own.requested = own.requested + 1;
+                own.requested += 1;
                 own.is_pending = true;
                 return Some(Ok(Reply::Recorded { id: own.requested }));
             }

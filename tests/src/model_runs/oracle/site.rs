@@ -66,10 +66,9 @@ impl Oracle {
                 all.remove(index.ok_or(Rejection::InvitationNotFound)?);
                 Ok(Reply::Done)
             }),
-            Operation::CountVideos(_)
-            | Operation::ReportWarnings(_)
-            | Operation::SetWebhook(_)
-            | Operation::AckEvents(_) => Ok(Reply::Done),
+            Operation::ReportWarnings(_) | Operation::SetWebhook(_) | Operation::AckEvents(_) => {
+                Ok(Reply::Done)
+            }
             _ => return None,
         })
     }

@@ -5,7 +5,6 @@ use model::account::profile::SetLanguage;
 use model::account::registration::Register;
 use model::account::registration::{CreateInvitation, IndexNames, NameForms, WithdrawInvitation};
 use model::engine::command::Operation;
-use model::engine::compat::CountVideos;
 use model::moderation::admin::{Administer, ReportWarnings};
 use model::moderation::outbox::{AckEvents, Hook, SetWebhook, Target};
 use model::privacy::reach::LimitReach;
@@ -60,8 +59,7 @@ impl Steps {
                 id: rng.choose(&oracle.invitation_ids()).copied().unwrap_or(0),
             }
             .into(),
-            8 => CountVideos {}.into(),
-            9 => {
+            8 | 9 => {
                 let (url, secret) = Default::default();
                 let target = flag.then_some(Target { url, secret });
                 SetWebhook { hook, target }.into()

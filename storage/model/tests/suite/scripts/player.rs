@@ -20,7 +20,6 @@ use model::cluster::{
     self, AdmitNode, Bootstrap, CreateJoinToken, RenewNode, RetireNode, WithdrawJoinToken,
 };
 use model::engine::command::{Command, Operation, Reply};
-use model::engine::compat::ClaimBucket;
 use model::engine::idempotency::Idempotent;
 use model::engine::level::RaiseLevel;
 use model::engine::sweep::{RetireBlob, Sweep};
@@ -359,11 +358,6 @@ impl Player {
                 text: args.word(2).to_owned(),
             }
             .into(),
-            "edit_title" => model::engine::compat::EditTitle {
-                video,
-                title: args.option("title").map(str::to_owned),
-            }
-            .into(),
             "mark_read" => MarkRead {
                 peer: self.user(name),
                 up_to: args.words.get(1).and_then(|it| nth(&self.messages, it)),
@@ -433,7 +427,6 @@ impl Player {
                 mark: mark(args.word(0)),
             }),
             "update_acme" => crate::acme::update(args.word(0).parse().expect("a revision")),
-            "claim_bucket" => Operation::ClaimBucket(ClaimBucket {}),
             "renew_node" => Operation::RenewNode(RenewNode {
                 node: node_id(args.word(0)),
                 renewal: renewal(args.word(1).parse().expect("a count")),
@@ -575,8 +568,7 @@ impl Player {
 
     fn bucket(&self) -> String {
         let known = bucket::known(&self.world.memory).unwrap();
-        let claimed = if known.is_claimed { ", claimed" } else { "" };
-        format!("{} marks{claimed}", known.marks.len())
+        format!("{} marks", known.marks.len())
     }
 
     fn cluster(&self) -> String {
