@@ -12,7 +12,7 @@ use transport::network::PeerId;
 pub struct NodeReport {
     /// The address for clients, e.g. `http://10.0.0.3:8080`.
     pub http_url: String,
-    /// Where `http_url` comes from: `advertised`, `shared` or `listening`. Older builds omit it.
+    /// Where `http_url` comes from: `advertised`, `shared` or `listening`.
     pub http_url_source: String,
     /// The host name and port at which other nodes reach this one; empty if it only has an IP address.
     pub cluster_name: String,

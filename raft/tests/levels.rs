@@ -113,6 +113,9 @@ async fn a_snapshot_from_before_an_earlier_upgrade_is_replaced_for_a_new_node_or
             cluster.restart(1).await;
             cluster.node(1)
         };
-        until("a later snapshot", &node.replica, |it| it.snapshot_index >= upgraded).await;
+        until("a later snapshot", &node.replica, |it| {
+            it.snapshot_index >= upgraded
+        })
+        .await;
     }
 }

@@ -114,7 +114,7 @@ fn message(bytes: &[u8], zeros: &mut u8) -> Option<(usize, bool)> {
             0
         };
         if *zeros >= 2 && bytes.get(at) == Some(&3) {
-            at = at + 1;
+            at += 1;
             *zeros = 0;
         }
         Some(byte)

@@ -128,7 +128,7 @@ impl Federation {
 
 impl Job for Prepare {
     fn spec(&self) -> Spec {
-        spec("federation-prepare", self.0.timing.poll)
+        Spec::leader("federation-prepare").every(self.0.timing.poll)
     }
 
     fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
@@ -167,10 +167,6 @@ impl Job for Prepare {
             Ok(Progress::More)
         })
     }
-}
-
-pub(super) fn spec(name: &'static str, interval: Duration) -> Spec {
-    Spec::leader(name).every(interval)
 }
 
 #[cfg(test)]

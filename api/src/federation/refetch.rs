@@ -18,7 +18,7 @@ use url::Url;
 
 use crate::federation::context::Context;
 use crate::federation::fetch::{self, Failure, Server};
-use crate::federation::{outgoing, translate};
+use crate::federation::translate;
 use crate::service::app::App;
 
 /// Comments or accounts per step, and concurrent fetches. A step takes less than two minutes if every server hangs.
@@ -57,7 +57,7 @@ pub fn job(app: &App) -> Box<dyn Job> {
 
 impl Job for Refetcher {
     fn spec(&self) -> Spec {
-        outgoing::spec("federation-refetch", Duration::from_secs(5))
+        Spec::leader("federation-refetch").every(Duration::from_secs(5))
     }
 
     fn work(&mut self) -> BoxFuture<'_, anyhow::Result<Progress>> {

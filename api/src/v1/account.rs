@@ -32,7 +32,7 @@ struct NewUser {
 pub(super) struct Registration {
     user: User,
     token: String,
-    /// Each code can reset the password once. They are shown only here. Empty without the feature `accounts`.
+    /// Each code can reset the password once. They are shown only here.
     recovery_codes: Vec<String>,
 }
 
@@ -169,7 +169,7 @@ pub(super) async fn change_name(call: V1Call) -> HandlerResult {
 
 /// Change your password
 ///
-/// Ends all other sessions, and revokes all API tokens. Requires the feature `accounts`.
+/// Ends all other sessions, and revokes all API tokens.
 #[utoipa::path(
     put, path = "/v1/me/password", tag = "accounts", request_body = PasswordChange,
     responses((status = 204, description = "The password was changed"))
@@ -202,8 +202,6 @@ pub(super) async fn secure_account(call: V1Call) -> HandlerResult {
 }
 
 /// Replace your recovery codes
-///
-/// Requires the feature `accounts`.
 #[utoipa::path(
     post, path = "/v1/me/recovery-codes", tag = "accounts", request_body = PasswordConfirmation,
     responses((status = 201, description = "The new codes", body = RecoveryCodes))
@@ -219,8 +217,7 @@ pub(super) async fn create_recovery_codes(call: V1Call) -> HandlerResult {
 /// Delete your account
 ///
 /// Ends all sessions and hides the account immediately. Its videos, comments, likes, follows and message texts
-/// are then removed in the background. This cannot be undone, and the name cannot be registered again. Requires
-/// the feature `deletion`.
+/// are then removed in the background. This cannot be undone, and the name cannot be registered again.
 #[utoipa::path(
     post, path = "/v1/me/deletion", tag = "accounts", request_body = PasswordConfirmation,
     responses((status = 202, description = "The account is deleted"))
@@ -276,7 +273,7 @@ pub(super) async fn request_password_reset(headers: HeaderMap, call: V1Call) -> 
 /// Reset a password with a code
 ///
 /// Ends all sessions, and revokes all API tokens. Stops what would take effect later: see `recovery` in your profile.
-/// Only an operator's code also removes a second factor. `name` may be a former name. Requires the feature `accounts`.
+/// Only an operator's code also removes a second factor. `name` may be a former name.
 #[utoipa::path(
     post, path = "/v1/password-resets", tag = "accounts", request_body = PasswordReset,
     responses((status = 204, description = "The password was changed"))

@@ -56,7 +56,7 @@ pub(super) struct Action {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     scope: Option<&'static str>,
-    /// This is the takedown of a video whose files are barred now. It needs the feature `bars`.
+    /// This is the takedown of a video whose files are barred now.
     barred: bool,
     /// Of `set_role`.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -43,7 +43,7 @@ struct CaptionFile(Vec<u8>);
 ///
 /// `language` is a BCP 47 tag. The file replaces the captions in that language, and automatic ones in any of its variants.
 /// Its times count from the start of the published video. Styles and positions are dropped. An error names the line, and
-/// changes nothing. A camera's telemetry is rejected. Requires the feature `captions`.
+/// changes nothing. A camera's telemetry is rejected.
 #[utoipa::path(
     put, path = "/v1/videos/{id}/captions/{language}", tag = "videos",
     request_body(content = inline(CaptionFile), content_type = "application/octet-stream"),
@@ -75,8 +75,6 @@ pub(super) async fn set_captions(State(api): State<V1>, request: Request) -> Han
 }
 
 /// Remove the captions of one of your videos
-///
-/// Requires the feature `captions`.
 #[utoipa::path(
     delete, path = "/v1/videos/{id}/captions/{language}", tag = "videos",
     responses((status = 204, description = "The video has no captions in this language"))

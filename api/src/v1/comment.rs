@@ -63,7 +63,7 @@ page!(CommentPage of Comment);
 struct NewComment {
     #[schema(min_length = 1, max_length = 500)]
     text: String,
-    /// The id of the comment to reply to. A reply to a reply joins the same thread. Requires the feature `replies`.
+    /// The id of the comment to reply to. A reply to a reply joins the same thread.
     #[schema(nullable = false)]
     reply_to: Option<String>,
 }
@@ -244,7 +244,7 @@ pub(super) async fn delete_comment(call: V1Call) -> HandlerResult {
 /// Edit your comment
 ///
 /// The rules and quotas for new comments apply, but nobody is notified. If another user has pinned the comment, the pin
-/// ends. Requires the feature `everyday`.
+/// ends.
 #[utoipa::path(
     patch, path = "/v1/videos/{id}/comments/{comment_id}", tag = "comments", request_body = CommentUpdate, params(Link),
     responses((status = 200, description = "The comment", body = Comment))
@@ -266,8 +266,6 @@ pub(super) async fn update_comment(call: V1Call) -> HandlerResult {
 }
 
 /// Like a comment
-///
-/// Requires the feature `everyday`.
 #[utoipa::path(
     put, path = "/v1/videos/{id}/comments/{comment_id}/like", tag = "comments", params(Link),
     responses((status = 204, description = "You like the comment"))
@@ -297,7 +295,7 @@ pub(super) async fn unlike_comment(call: V1Call) -> HandlerResult {
 
 /// Pin a comment under your video
 ///
-/// It replaces any other pinned comment, and cannot be a reply. Requires the feature `everyday`.
+/// It replaces any other pinned comment, and cannot be a reply.
 #[utoipa::path(
     put, path = "/v1/videos/{id}/comments/{comment_id}/pin", tag = "comments", params(Link),
     responses((status = 204, description = "The comment is pinned"))

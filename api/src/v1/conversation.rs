@@ -94,7 +94,7 @@ struct NewMessage {
     /// Required without `video_id`.
     #[schema(nullable = false, min_length = 1, max_length = 500)]
     text: Option<String>,
-    /// A video to share. Requires the feature `notifications`.
+    /// A video to share.
     #[schema(nullable = false)]
     video_id: Option<String>,
     /// For an unlisted video: the `key` in its `share_url`. The recipient gets it too.
@@ -241,7 +241,7 @@ pub(super) async fn send_message(call: V1Call) -> HandlerResult {
 
 /// Mark a conversation as read
 ///
-/// The mark never moves backwards. Requires the feature `conversations`.
+/// The mark never moves backwards.
 #[utoipa::path(
     put, path = "/v1/conversations/{user_id}/read", tag = "conversations", request_body = ReadMark,
     responses((status = 204, description = "The messages are marked as read"))
@@ -260,7 +260,7 @@ pub(super) async fn mark_read(call: V1Call) -> HandlerResult {
 /// Delete a message that you have sent
 ///
 /// Both users then see it as `deleted`. Moderators still get its text if the recipient reports it within a tenth of
-/// the erasure deadline, which is three days by default. Requires the feature `everyday`.
+/// the erasure deadline, which is three days by default.
 #[utoipa::path(
     delete, path = "/v1/conversations/{user_id}/messages/{id}", tag = "conversations",
     responses((status = 204, description = "The message is deleted"))
@@ -275,7 +275,7 @@ pub(super) async fn delete_message(call: V1Call) -> HandlerResult {
 
 /// Accept the messages of a user
 ///
-/// Replying and following do so too. Requires the feature `everyday`.
+/// Replying and following do so too.
 #[utoipa::path(
     put, path = "/v1/me/message-requests/{id}", tag = "conversations",
     responses((status = 204, description = "The conversation is in the folder `accepted`"))

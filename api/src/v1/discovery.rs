@@ -90,7 +90,7 @@ struct FeedPreferences {
 struct FeedPreferencesUpdate {
     #[schema(nullable = false)]
     personalized: Option<bool>,
-    /// Replaces the list. An entry has at most 50 characters. Requires the feature `everyday`.
+    /// Replaces the list. An entry has at most 50 characters.
     #[schema(nullable = false, max_items = 100)]
     muted_words: Option<Vec<String>>,
 }
@@ -99,7 +99,7 @@ struct FeedPreferencesUpdate {
 ///
 /// With a token, repeats are harmless. Without one, each report counts in `guest_play_count`, up to a limit per address.
 /// Reports of suspended users, and of videos that neither you nor guests can see, are ignored.
-/// Requires the feature `discovery`.
+///
 #[utoipa::path(
     post, path = "/v1/views", tag = "feeds", request_body = ViewReports,
     responses((status = 202, description = "The views will be stored within about a second"))

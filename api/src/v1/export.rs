@@ -79,7 +79,7 @@ struct Download {
 /// Export your data
 ///
 /// Returns a URL that is valid for 15 minutes, unless your password changes, or this session ends or requests another
-/// export. Requires the feature `privacy`.
+/// export.
 #[utoipa::path(
     post, path = "/v1/me/exports", tag = "accounts", request_body = PasswordConfirmation,
     responses((status = 201, description = "The URL of the archive", body = Export))

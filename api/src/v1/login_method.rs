@@ -101,7 +101,7 @@ struct Passkeys {
 
 /// Begin to add an authenticator app
 ///
-/// Nothing changes until a code activates the secret. Requires the feature `login_methods`.
+/// Nothing changes until a code activates the secret.
 #[utoipa::path(
     post, path = "/v1/me/totp", tag = "login", request_body = PasswordConfirmation,
     responses((status = 201, description = "The new secret", body = TotpEnrolment))
@@ -153,7 +153,7 @@ pub(super) async fn delete_totp(call: V1Call) -> HandlerResult {
 
 /// Begin to add a passkey
 ///
-/// Requires the feature `login_methods`, and a site with a domain name.
+/// Requires a site with a domain name.
 #[utoipa::path(
     post, path = "/v1/me/passkey-challenges", tag = "login", request_body = PasskeyStart,
     responses((status = 201, description = "The creation options", body = PasskeyChallenge))

@@ -206,8 +206,6 @@ pub(super) async fn get_me(call: V1Call) -> HandlerResult {
 }
 
 /// Edit your profile
-///
-/// Requires the feature `accounts`.
 #[utoipa::path(
     patch, path = "/v1/me", tag = "accounts", request_body = ProfileUpdate,
     responses((status = 200, description = "Your profile", body = Me))
@@ -225,7 +223,7 @@ pub(super) async fn update_me(call: V1Call) -> HandlerResult {
 
 /// Set the language of your mails
 ///
-/// Mails are in English if the site has no translation for it. Requires the feature `language`.
+/// Mails are in English if the site has no translation for it.
 #[utoipa::path(
     put, path = "/v1/me/language", tag = "accounts", request_body = LanguageChange,
     responses((status = 204, description = "The language is set"))
@@ -242,7 +240,7 @@ pub(super) async fn set_language(call: V1Call) -> HandlerResult {
 
 /// Upload your avatar
 ///
-/// The image is cropped to a square and re-encoded without its metadata. Requires the feature `accounts`.
+/// The image is cropped to a square and re-encoded without its metadata.
 #[utoipa::path(
     put, path = "/v1/me/avatar", tag = "accounts",
     request_body(content = inline(Image), content_type = "application/octet-stream"),
@@ -256,8 +254,6 @@ pub(super) async fn set_avatar(State(api): State<V1>, request: Request) -> Handl
 }
 
 /// Remove your avatar
-///
-/// Requires the feature `accounts`.
 #[utoipa::path(
     delete, path = "/v1/me/avatar", tag = "accounts",
     responses((status = 204, description = "You have the generated avatar again"))

@@ -179,7 +179,7 @@ pub(super) async fn list_notifications(call: V1Call) -> HandlerResult {
 
 /// Mark notifications as read
 ///
-/// The mark applies to all your devices. Requires the feature `notifications`.
+/// The mark applies to all your devices.
 #[utoipa::path(
     put, path = "/v1/notifications/read", tag = "notifications", request_body = NotificationMark,
     responses((status = 204, description = "The notifications are marked as read"))
@@ -220,7 +220,7 @@ pub(super) async fn get_notification_preferences(call: V1Call) -> HandlerResult 
 
 /// Change your notification preferences
 ///
-/// While a kind is off, its earlier notifications are hidden too. Requires the feature `notifications`.
+/// While a kind is off, its earlier notifications are hidden too.
 #[utoipa::path(
     patch, path = "/v1/me/notification-preferences", tag = "notifications", request_body = NotificationPreferences,
     responses((status = 200, description = "All preferences", body = NotificationPreferences))

@@ -62,8 +62,6 @@ impl From<visibility::Privacy> for Privacy {
 }
 
 /// Change your privacy settings
-///
-/// Requires the feature `privacy`, as do the other operations with this tag.
 #[utoipa::path(
     patch, path = "/v1/me/privacy", tag = "privacy", request_body = PrivacyUpdate,
     responses((status = 200, description = "Your settings", body = Privacy))

@@ -42,7 +42,7 @@ struct NewVideo {
     /// One line.
     #[schema(min_length = 1, max_length = 100)]
     title: String,
-    /// May have line breaks, hashtags and mentions. This and the next two fields require the feature `captions`.
+    /// May have line breaks, hashtags and mentions.
     #[schema(nullable = false, max_length = 2200)]
     description: Option<String>,
     /// The spoken language, as a BCP 47 tag such as `en` or `zh-Hant`.
@@ -51,7 +51,7 @@ struct NewVideo {
     /// Whether the site may make captions by speech recognition. Default: `true`.
     #[schema(nullable = false)]
     automatic_captions: Option<bool>,
-    /// Default: your `default_audience`. This and the following fields require the feature `privacy`.
+    /// Default: your `default_audience`.
     #[schema(nullable = false, pattern = "^({Audience})$")]
     audience: Option<String>,
     #[schema(nullable = false)]
@@ -68,7 +68,7 @@ struct NewVideo {
     #[schema(nullable = false)]
     trim_end_ms: Option<u64>,
     /// Marks the video as an import, which notifies nobody. If you have a video with this key, that one is returned
-    /// unchanged. Requires the feature `import`.
+    /// unchanged.
     #[schema(nullable = false, max_length = 200)]
     import_key: Option<String>,
     /// The original date of an import, in RFC 3339: from 1974 until now. Requires `import_key`.

@@ -10,7 +10,7 @@ use crate::v1::video::{self, VideoPage};
 
 /// Bookmark a video
 ///
-/// Only you see your bookmarks. Requires the feature `everyday`.
+/// Only you see your bookmarks.
 #[utoipa::path(
     put, path = "/v1/videos/{id}/bookmark", tag = "videos", params(Link),
     responses((status = 204, description = "The video is bookmarked"))
@@ -39,7 +39,7 @@ pub(super) async fn list_bookmarks(call: V1Call) -> HandlerResult {
 
 /// Repost a video
 ///
-/// It appears in your followers' feed `following`, for as long as everybody may see it. Requires the feature `everyday`.
+/// It appears in your followers' feed `following`, for as long as everybody may see it.
 #[utoipa::path(
     put, path = "/v1/videos/{id}/repost", tag = "videos", params(Link),
     responses((status = 204, description = "You have reposted the video"))

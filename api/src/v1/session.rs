@@ -148,7 +148,7 @@ pub(super) async fn list_sessions(call: V1Call) -> HandlerResult {
 
 /// Log out, or end another of your sessions
 ///
-/// The id `current` names the session of this request. Ending another one requires the feature `accounts`.
+/// The id `current` names the session of this request.
 #[utoipa::path(
     delete, path = "/v1/me/sessions/{id}", tag = "sessions",
     responses((status = 204, description = "The session has ended, on all nodes"))

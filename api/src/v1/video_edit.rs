@@ -33,7 +33,7 @@ use crate::v1::video::Video;
 struct VideoUpdate {
     #[schema(nullable = false, min_length = 1, max_length = 100)]
     title: Option<String>,
-    /// An empty string clears this and `language`. This and the next two members require the feature `captions`.
+    /// An empty string clears this and `language`.
     #[schema(nullable = false, max_length = 2200)]
     description: Option<String>,
     /// A BCP 47 tag. Automatic captions in another language are made again.
@@ -42,7 +42,7 @@ struct VideoUpdate {
     /// `false` also removes the automatic captions.
     #[schema(nullable = false)]
     automatic_captions: Option<bool>,
-    /// A video gets a new `key` each time it becomes unlisted. This and the next members require the feature `privacy`.
+    /// A video gets a new `key` each time it becomes unlisted.
     #[schema(nullable = false, pattern = "^({Audience})$")]
     audience: Option<String>,
     #[schema(nullable = false)]
@@ -54,7 +54,7 @@ struct VideoUpdate {
     #[schema(nullable = false)]
     ai_generated: Option<bool>,
     /// Schedules a private video for this future time in RFC 3339; `audience` is then the one that it will get. An empty
-    /// string ends the schedule, and so does `audience` without this member. Requires the feature `scheduling`.
+    /// string ends the schedule, and so does `audience` without this member.
     #[serde(default, deserialize_with = "null_as_empty")]
     #[schema(nullable = false)]
     publish_at: Option<String>,
@@ -69,8 +69,6 @@ struct CoverChoice {
 }
 
 /// Edit one of your videos
-///
-/// Requires the feature `video_editing`.
 #[utoipa::path(
     patch, path = "/v1/videos/{id}", tag = "videos", request_body = VideoUpdate,
     responses((status = 200, description = "The edited video", body = Video))

@@ -156,8 +156,8 @@ impl Listener {
                 // No id of this run is too old, so the checker must reject a reset, as a text that nobody sent.
                 let text = text.or(data["kind"].as_str().filter(|it| *it == "reset"));
                 self.texts.extend(text.map(str::to_owned));
-                events = events + 1;
-                pings = pings + u64::from(data["kind"] == "ping");
+                events += 1;
+                pings += u64::from(data["kind"] == "ping");
                 if count.map_or(pings == 2, |count| events == count) {
                     return Ok(());
                 }

@@ -280,8 +280,7 @@ impl Node {
         Ok(())
     }
 
-    /// Returns the reason, as its admin socket gives it. Older builds give it to all clients, in
-    /// the error of [`Node::is_ready`].
+    /// Returns the reason, as its admin socket gives it.
     pub(crate) async fn unready_reason(&self) -> String {
         match admin::get_json(&self.data, "readyz", REASONS).await {
             Ok(_) => "it is by now".to_owned(),

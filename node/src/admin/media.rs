@@ -33,7 +33,6 @@ pub(crate) struct Backlog {
     pub(crate) transcoders: Vec<u64>,
     pub(crate) queues: Vec<Queue>,
     /// The first 100 failed jobs.
-    #[serde(default)]
     pub(crate) failures: Vec<Failure>,
     /// Videos that may still contain private metadata.
     pub(crate) uncleaned_videos: u64,
@@ -44,7 +43,6 @@ pub(crate) struct Backlog {
     /// The backup locations that keep replaced blobs in the bucket.
     pub(crate) holds: Vec<Hold>,
     /// The unfinished purges of deleted videos and accounts.
-    #[serde(default)]
     pub(crate) purges: Vec<Purges>,
 }
 

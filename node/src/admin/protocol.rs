@@ -21,15 +21,12 @@ pub(crate) struct StatusResponse {
     pub(crate) snapshot_index: u64,
     pub(crate) purged_index: u64,
     /// See [`api::staleness`].
-    #[serde(default)]
     pub(crate) staleness_ms: Option<u64>,
     pub(crate) voters: Vec<u64>,
     pub(crate) learners: Vec<u64>,
     /// Why each member is a voter or a learner. Empty while the node cannot read its state.
-    #[serde(default)]
     pub(crate) roles: BTreeMap<u64, String>,
     /// Whether a change of the voters is in progress. Writes then need a majority of both the old and the new ones.
-    #[serde(default)]
     pub(crate) voters_changing: bool,
     /// Voters that are alive according to gossip, this node included.
     pub(crate) voters_alive: usize,
@@ -41,7 +38,6 @@ pub(crate) struct StatusResponse {
     #[serde(default)]
     pub(crate) memory: Option<MemoryStatus>,
     /// `None` if the cache could not be opened.
-    #[serde(default)]
     pub(crate) media_cache: Option<CacheStats>,
     /// Where this node stores videos: the local disk, or a bucket and its endpoint.
     #[serde(default)]
@@ -50,39 +46,29 @@ pub(crate) struct StatusResponse {
     pub(crate) bucket_problem: Option<String>,
     /// The state of each circuit breaker: `closed`, `half-open` or `open`. Requests through an open one fail
     /// immediately.
-    #[serde(default)]
     pub(crate) breakers: BTreeMap<String, String>,
     /// The path of the ffmpeg that this node uses.
-    #[serde(default)]
     pub(crate) ffmpeg: Option<String>,
     /// Why this node cannot transcode, and what to do.
-    #[serde(default)]
     pub(crate) ffmpeg_problem: Option<String>,
     /// The program with which this node makes automatic captions, or why it makes none, and what to do.
-    #[serde(default)]
     pub(crate) automatic_captions: String,
-    #[serde(default)]
     pub(crate) federation: FederationStatus,
     /// Why this replica stopped, if it did.
     pub(crate) stopped: Option<String>,
     /// Problems that need an operator; empty if the cluster is healthy.
     pub(crate) warnings: Vec<String>,
     /// Advice that does not affect the cluster's health.
-    #[serde(default)]
     pub(crate) suggestions: Vec<String>,
     /// The cluster's feature level.
     pub(crate) level: u32,
     /// The members that block the next level: they run an older build, or are unreachable.
-    #[serde(default)]
     pub(crate) level_waits_for: Vec<u64>,
     /// The latest complete backup that any node made.
-    #[serde(default)]
     pub(crate) backup: Option<BackupRecord>,
     /// The latest moment that can be restored from `backup.to`.
-    #[serde(default)]
     pub(crate) restorable: Option<Restorable>,
     /// The address of the operator page. `None` if the admin port is disabled.
-    #[serde(default)]
     pub(crate) page: Option<PageInfo>,
 }
 

@@ -38,11 +38,8 @@ pub(crate) struct RetireResponse {
     pub(crate) before: QuorumInfo,
     pub(crate) after: QuorumInfo,
     /// The node was already retired, for example by a concurrent request.
-    #[serde(default)]
     pub(crate) is_repeated: bool,
     /// The node that sent this response.
-    #[serde(default)]
-    #[serde(alias = "asked_node")]
     pub(crate) contacted_node: u64,
 }
 

@@ -98,14 +98,11 @@ pub(crate) struct EditRequest {
 pub(crate) struct RolloutResponse {
     pub(crate) revision: u64,
     pub(crate) nodes: Vec<NodeSettingsInfo>,
-    /// What the request changed. `None` if it was no change, or the node runs an older build.
-    #[serde(default)]
+    /// What the request changed. `None` if it was no change.
     pub(crate) changes: Option<Differences>,
     /// How the changed values conflict with other settings.
-    #[serde(default)]
     pub(crate) conflicts: Vec<String>,
     /// The values that have no effect on some node, as in `yin status`.
-    #[serde(default)]
     pub(crate) warnings: Vec<String>,
 }
 

@@ -77,7 +77,6 @@ pub(crate) enum FoundRecord {
 pub(crate) struct StoredUser {
     pub(crate) id: u64,
     pub(crate) name: String,
-    #[serde(default)]
     pub(crate) state: String,
     pub(crate) registered_ms: u64,
     pub(crate) follow_count: u64,
@@ -96,7 +95,6 @@ pub(crate) struct StoredVideo {
     pub(crate) id: u64,
     pub(crate) author: u64,
     pub(crate) title: String,
-    #[serde(default)]
     pub(crate) state: String,
     pub(crate) published_ms: u64,
     pub(crate) favorite_count: u64,

@@ -29,7 +29,6 @@ pub(crate) struct TokenRequest {
 pub(crate) struct TokenResponse {
     pub(crate) token: String,
     /// The id with which it is listed and withdrawn.
-    #[serde(default)]
     pub(crate) id: String,
     /// The address to join at: this node's cluster address.
     pub(crate) join: String,

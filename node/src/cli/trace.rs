@@ -36,7 +36,7 @@ fn text(traces: &RecentTraces, now_s: u64) -> String {
         text.push_str("no requests in the last ten minutes\n");
     }
     for node in &traces.silent {
-        let reason = "it is unreachable, or runs an older build";
+        let reason = "it is unreachable";
         add_line(
             &mut text,
             &format!("node {node} did not report its traces: {reason}"),
@@ -122,7 +122,7 @@ mod tests {
                     sync                       node 3   at       8.0 ms  took       6.0 ms
               12 s ago, HTTP 503, code 5003, request mine
 
-            node 3 did not report its traces: it is unreachable, or runs an older build"]]
+            node 3 did not report its traces: it is unreachable"]]
         .assert_eq(&text(&traces, 100));
         assert_eq!(ms(-1_250), "-1.2");
         assert!(text(&RecentTraces::default(), 0).contains("no request"));

@@ -483,13 +483,6 @@ mod tests {
     }
 
     #[test]
-    fn the_complete_file_of_an_earlier_release_loads_with_warnings() {
-        let config = parse(include_str!("../../../tests/fixtures/yin-0.11.0.toml")).unwrap();
-        assert_eq!(config.obsolete.len(), 18);
-        assert_eq!(config.api, Options::default());
-    }
-
-    #[test]
     fn the_warning_says_whether_an_obsolete_value_applies() {
         let config = parse("data = 'x'\napi.friends_max = 7\nraft.keep_entries = 7").unwrap();
         assert_eq!(config.api, Options::default());

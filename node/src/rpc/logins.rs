@@ -1,7 +1,7 @@
 //! Counts failed logins for the whole cluster, in the leader's memory.
 //!
 //! Each node queries the leader before it checks a password, and reports the outcome afterwards. If the
-//! leader is unreachable or runs an older build, the node counts locally.
+//! leader is unreachable, the node counts locally.
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -169,7 +169,7 @@ async fn fetch_voters(core: &Core, node: u64) -> Option<(u64, Voters)> {
     let requested = core
         .network
         .request(PeerId(node), service::VOTERS, Bytes::new(), timeout);
-    // Without a response, nothing is known. Older builds reject this request.
+    // Without a response, nothing is known.
     let response = requested.await.ok()?;
     match codec::decode("the voters", &response) {
         Ok(voters) => Some((node, voters)),

@@ -98,7 +98,11 @@ pub(crate) async fn replace_old_log(core: Arc<Core>) {
     }
     let status = status::now(&core);
     let has_whole_log = status.purged_index == 0;
-    let reach = if has_whole_log { 0 } else { status.snapshot_index };
+    let reach = if has_whole_log {
+        0
+    } else {
+        status.snapshot_index
+    };
     if !may_be_too_old(&core, reach).await {
         return;
     }

@@ -52,7 +52,13 @@ pub(crate) async fn propose(core: &Core, write: Write, timeout: Duration) -> Wri
     let session = actor.map(SessionKey::from);
     let revoking = revoke_leases(core, node, session.as_slice(), deadline);
     let (outcome, _) = join(wait_for_outcome(core, receiver, deadline), revoking).await;
-    after_revocation(core, node, actor, outcome, deadline).await
+    // Revoke again, because a node may have got the session in between, without the write.
+    if revoke_leases(core, node, &affected_sessions(actor, &outcome), deadline).await {
+        return outcome;
+    }
+    WriteOutcome::Unknown {
+        reason: super::NOT_REVOKED.to_owned(),
+    }
 }
 
 /// Like [`propose`], for a batch from clients of `node`. The outcomes are in the same order.
@@ -108,22 +114,6 @@ fn affected_sessions(actor: Option<TokenHash>, outcome: &WriteOutcome) -> Vec<Se
         sessions.dedup();
     }
     sessions
-}
-
-/// Revokes again after the commit, because a node may have got the session in between, without the write.
-async fn after_revocation(
-    core: &Core,
-    node: u64,
-    actor: Option<TokenHash>,
-    outcome: WriteOutcome,
-    deadline: Instant,
-) -> WriteOutcome {
-    if revoke_leases(core, node, &affected_sessions(actor, &outcome), deadline).await {
-        return outcome;
-    }
-    WriteOutcome::Unknown {
-        reason: super::NOT_REVOKED.to_owned(),
-    }
 }
 
 fn enqueue(core: &Core, write: Write) -> ControlFlow<WriteOutcome, OutcomeReceiver> {

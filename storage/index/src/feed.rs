@@ -224,7 +224,7 @@ impl FeedIndex {
                 break;
             }
             until = *batch;
-            size = size + videos.len();
+            size += videos.len();
             for (video, count) in videos {
                 *views.entry(*video).or_default() += count;
             }

@@ -268,7 +268,7 @@ impl<S: Site> World<S> {
             let mut watched_ms = self.rng.between(500, 5_000);
             if self.rng.in_thousand(chance(video)) {
                 watched_ms = self.videos[video].0;
-                long = long + 1;
+                long += 1;
             }
             plays.push((video, watched_ms));
         }

@@ -537,8 +537,8 @@ async fn slow_all_renditions_have_fragments_with_the_same_key_frames() {
                 keys.push(time_ms);
                 last_key = at;
             }
-            at = at + size as usize;
-            time_ms = time_ms + duration_ms;
+            at += size as usize;
+            time_ms += duration_ms;
         }
         assert_eq!((keys, at), (vec![0, 2_000, 4_000], bytes.len()), "{file}");
         std::fs::write(

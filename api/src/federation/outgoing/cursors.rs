@@ -326,7 +326,7 @@ impl Cursors {
             let Some(target) = cursor.targets.front() else {
                 cursor.targets = queue.targets(cursor.number, &id.host, cursor.after.as_ref())?;
                 if cursor.targets.is_empty() {
-                    cursor.number = cursor.number + 1;
+                    cursor.number += 1;
                     cursor.after = None;
                 }
                 continue;

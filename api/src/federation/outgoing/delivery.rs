@@ -44,7 +44,7 @@ impl Deliver {
 
 impl Job for Deliver {
     fn spec(&self) -> Spec {
-        super::spec("federation-deliver", self.node.timing.poll)
+        Spec::leader("federation-deliver").every(self.node.timing.poll)
     }
 
     fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {

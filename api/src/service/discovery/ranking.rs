@@ -173,7 +173,7 @@ impl Draft<'_> {
                     .take(count)
                     .collect::<Result<Vec<_>, _>>()?;
                 has_more = next.len() == count;
-                left = left - count;
+                left -= count;
                 self.scanned += count;
                 let is_new = |it: &Ranked| {
                     self.viewer

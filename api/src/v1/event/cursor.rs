@@ -286,7 +286,7 @@ impl Cursor {
             if settings.wants(item.kind) {
                 let notification = Notification::of(call, reader, item)?;
                 self.push(EventKind::Notification, |it| {
-                    it.notification = Some(notification)
+                    it.notification = Some(notification);
                 });
             }
         }

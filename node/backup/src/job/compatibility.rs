@@ -80,7 +80,9 @@ async fn check(source: &BackupSource) -> Result<bool> {
     let members: Vec<_> = status.voters.into_iter().chain(status.learners).collect();
     // Each node may have its own directory of that name.
     let is_elsewhere = matches!(parsed, BackupLocation::Directory(_))
-        && known.as_ref().is_some_and(|it| it.node != source.me && it.location == location && members.contains(&it.node));
+        && known.as_ref().is_some_and(|it| {
+            it.node != source.me && it.location == location && members.contains(&it.node)
+        });
     if !is_elsewhere && reason != known.map(|it| it.reason) {
         let failure = reason.map(|reason| BackupFailure {
             location,

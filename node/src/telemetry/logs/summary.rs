@@ -43,12 +43,7 @@ impl LogSummary {
         let target = text("target");
         let message = text("message");
         let kind = match (target, level) {
-            // Earlier builds wrote the second message.
-            ("access", _)
-                if matches!(message, "a request succeeded" | "a request was answered") =>
-            {
-                return;
-            }
+            ("access", _) if message == "a request succeeded" => return,
             // A line that sums up others has the route in the field `what`.
             ("access", _) => {
                 let route = line["route"].as_str().unwrap_or_else(|| text("what"));

@@ -68,7 +68,6 @@ pub(crate) struct RecentTraces {
     /// The slowest of each route, the slowest first.
     pub(crate) slowest: Vec<Trace>,
     /// Nodes that did not tell theirs.
-    #[serde(default)]
     pub(crate) silent: Vec<u64>,
 }
 

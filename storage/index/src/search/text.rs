@@ -211,7 +211,7 @@ pub(super) fn word_grams(folded: &str) -> Vec<Gram> {
             length = 0;
         }
         state = mix(state, character);
-        length = length + 1;
+        length += 1;
         if class == Class::Dense && length > 1 {
             grams.push(gram(state));
             state = mix(SEED, character);
