@@ -4,12 +4,15 @@
 Each system has three nodes, each in a network namespace. This process routes their packets, and sends every node a
 write of 1.4 kB five times a second. A gap is the longest time between two successful writes at one node; the node that
 led before the fault does not count, unless the fault affects all nodes. With `flap`, the voters are 40 ms apart, and a
-learner is 180 ms from them. Run it in a new network namespace, as `make bench NAME=availability` does.
+learner is 180 ms from them. On long links, etcd runs with both BBR and CUBIC, and latencies are given in round trips.
+
+Run it in a new network namespace, as `make bench NAME=availability` does.
 """
 import argparse
 import asyncio
 import base64
 import contextlib
+import dataclasses
 import itertools
 import json
 import os
@@ -26,8 +29,35 @@ from urllib.parse import urlencode, urlsplit
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "clients"))
 from cluster import Cluster, Loopback, Servers, register
-from network import Link, Network, Throttle, require_own_namespace
+from network import Link, LongLink, Network, Throttle, require_own_namespace
 
+
+@dataclasses.dataclass
+class LongPath:
+    """Long links that begin to lose packets. Round trips are in seconds, without jitter."""
+
+    round_trip_before: float
+    round_trip: float
+    loss: float
+    # If set, only this node's links are long, only packets to it are lost, and only its writes count.
+    far_node: int | None = None
+
+    def links(self, is_faulty):
+        links = {}
+        for source, destination in LINKS:
+            if self.far_node in (None, source, destination):
+                round_trip = self.round_trip if is_faulty else self.round_trip_before
+                is_lossy = is_faulty and self.far_node in (None, destination)
+                links[source, destination] = LongLink(round_trip, self.loss if is_lossy else 0)
+        return links
+
+
+LONG_PATHS = {
+    "long-5": LongPath(0.24, 0.24, loss=0.05),
+    "long-15": LongPath(0.24, 0.24, loss=0.15),
+    "far-node": LongPath(0.22, 0.22, loss=0.15, far_node=2),
+    "longer-route": LongPath(0.2, 0.32, loss=0.1, far_node=2),
+}
 # How long writes are measured in each round of a fault.
 SECONDS = {
     "kill": 4,
@@ -38,12 +68,19 @@ SECONDS = {
     "kill-wan": 12,
     "stop": 2,
     "flap": 12,
+    "mtu": 8,
+    "path-mtu": 8,
     "stalls": 60,
     "load": 60,
     "loss": 600,
+    "long-5": 180,
+    "long-15": 180,
+    "far-node": 60,
+    "longer-route": 30,
 }
 # These affect all nodes alike and have one round. Their result is the number of new terms.
 CONTINUOUS = ["stalls", "load", "loss"]
+ROUNDS = {"stop": 20, "flap": 8}
 WITHOUT_ETCD = ["flap", "load"]
 NODES = range(3)
 LINKS = list(itertools.permutations(NODES, 2))
@@ -289,29 +326,81 @@ async def measure(cluster, fault, seconds):
     return max(gaps), failed, (await leadership(cluster))[1] - term
 
 
+async def measure_rounds(cluster, fault, seconds, rounds):
+    """Returns a summary of the rounds of one fault."""
+    gaps, failed, terms = zip(*[await measure(cluster, fault, seconds) for _ in range(rounds)])
+    late = list(itertools.chain(*failed))
+    return (f"gap {statistics.median(gaps):5.2f} s ({min(gaps):.2f} to {max(gaps):.2f}), "
+            f"{sum(late)} of {len(late)} late writes failed, {sum(terms)} new terms")
+
+
+async def measure_long_path(cluster, path, seconds):
+    """Returns a summary of the writes on a `LongPath`. The latencies are those of the successful ones."""
+
+    async def has_near_leader():
+        leader, _ = await leadership(cluster)
+        if leader == path.far_node:
+            await asyncio.to_thread(cluster.kill, leader, signal.SIGTERM)
+            await asyncio.to_thread(cluster.start_node, leader)
+        return leader != path.far_node
+
+    async def is_healthy():
+        return all(succeeded for *_, succeeded in await load(cluster, 5))
+
+    await until("a leader other than the far node", has_near_leader)
+    await until("writes at all nodes", is_healthy)
+    _, term = await leadership(cluster)
+    cluster.network.links = path.links(is_faulty=True)
+    writes = [write for write in await load(cluster, seconds) if path.far_node in (None, write[0])]
+    cluster.network.links = path.links(is_faulty=False)
+    terms = (await leadership(cluster))[1] - term
+    latencies = [(end - start) / path.round_trip for _, start, end, succeeded in writes if succeeded]
+    summary = f"{len(latencies) / len(writes):6.1%} of {len(writes)} writes succeeded, {terms} new terms"
+    if len(latencies) < 2:
+        return summary
+    percentiles = statistics.quantiles(latencies, n=100, method="inclusive")
+    return f"{summary}, p50 {percentiles[49]:.1f} and p99 {percentiles[98]:.1f} round trips"
+
+
 async def run(name, program, subnet, fault, options):
-    is_wan = fault in ("kill-wan", "flap")
+    is_wan = fault in ("kill-wan", "flap", *LONG_PATHS)
     count = len(NODES) + (fault == "flap")
     directory = tempfile.mkdtemp(prefix=f"availability-{name}-", dir=options.dir)
-    system = Etcd if name == "etcd" else Yin
+    system = Etcd if name.startswith("etcd") else Yin
     with Network(count, subnet) as network:
+        if name.startswith("etcd-"):
+            for node in NODES:
+                network.set_congestion_control(node, name.removeprefix("etcd-"))
         if fault == "kill-wan":
             network.links = {link: Link(delay=0.06) for link in LINKS}
         elif fault == "flap":
             pairs = itertools.permutations(range(count), 2)
             network.links = {link: Link(delay=0.02 if link in LINKS else 0.09) for link in pairs}
+        elif fault in LONG_PATHS:
+            network.links = LONG_PATHS[fault].links(is_faulty=False)
         # Under full load, the router would be the bottleneck.
         hosts = Loopback() if fault == "load" else network
         # Starting blocks the event loop, so all systems have started before the first measurement.
         with system(program, directory, hosts, is_wan, count) as cluster:
-            rounds = 1 if fault in CONTINUOUS else options.rounds or (20 if fault == "stop" else 5)
             seconds = options.seconds or SECONDS[fault]
-            gaps, failed, terms = zip(*[await measure(cluster, fault, seconds) for _ in range(rounds)])
-    late = list(itertools.chain(*failed))
-    print(f"{fault:16} {name:7} gap {statistics.median(gaps):5.2f} s ({min(gaps):.2f} to {max(gaps):.2f}),",
-          f"{sum(late)} of {len(late)} late writes failed, {sum(terms)} new terms", flush=True)
+            if fault in LONG_PATHS:
+                summary = await measure_long_path(cluster, LONG_PATHS[fault], seconds)
+            else:
+                rounds = 1 if fault in CONTINUOUS else options.rounds or ROUNDS.get(fault, 5)
+                summary = await measure_rounds(cluster, fault, seconds, rounds)
+    print(f"{fault:16} {name:10} {summary}", flush=True)
     # After an error, the logs remain.
     shutil.rmtree(directory)
+
+
+def systems(fault, options):
+    """Returns the name and the program of each system that is compared under `fault`."""
+    programs = {"yin": options.yin, "before": options.before}
+    if fault in LONG_PATHS:
+        programs |= {"etcd-bbr": options.etcd, "etcd-cubic": options.etcd}
+    elif fault not in WITHOUT_ETCD:
+        programs["etcd"] = options.etcd
+    return [(name, program) for name, program in programs.items() if program]
 
 
 async def main():
@@ -320,15 +409,14 @@ async def main():
     parser.add_argument("--before", type=os.path.abspath, help="an older build")
     parser.add_argument("--etcd", default=shutil.which("etcd"), help="empty: without etcd")
     parser.add_argument("--dir", help="where the nodes store their data")
-    parser.add_argument("--rounds", type=int, help="default: 5, and 20 planned stops")
+    parser.add_argument("--rounds", type=int, help="default: 5; 8 of flap, and 20 of stop")
     parser.add_argument("--seconds", type=int, help="the length of a round; the default depends on the fault")
     usual = [fault for fault in SECONDS if fault != "loss"]
     parser.add_argument("--only", nargs="+", choices=SECONDS, default=usual, help="loss takes ten minutes")
     options = parser.parse_args()
     require_own_namespace()
-    systems = [(name, program) for name in ("yin", "before", "etcd") if (program := getattr(options, name))]
     for fault in options.only:
-        compared = [it for it in systems if it[0] != "etcd" or fault not in WITHOUT_ETCD]
+        compared = systems(fault, options)
         await asyncio.gather(*(run(*it, subnet, fault, options) for subnet, it in enumerate(compared)))
 
 

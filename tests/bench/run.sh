@@ -19,7 +19,7 @@ make bench NAME=… [OPTION=VALUE …]; see docs/guides/benchmarks.md
                   CLIPS="FILE …" ONLY=cpu|bytes BINARY=
   playback      playback on slow and lossy links against the previous release; needs root
                   ONLY=transfer,0.8,2,10,lossy,first,memory TRACES="FILE:RTT_MS …" VISITS= SEED= KEEP=1 BINARY=
-  availability  outages under faults against 0.11.0 and etcd; needs root and strace
+  availability  outages under faults against 0.12.0 and etcd; needs root and strace
                   ONLY="FAULT …" ROUNDS= BINARY= ETCD=PATH
   soak          whether memory, threads and open files stop growing under mixed load
                   MINUTES=60 BINARY=
@@ -125,7 +125,7 @@ playback)
     ;;
 availability)
     pass_yin release release
-    pass_before 043d6863
+    pass_before ea06af3f
     pass ROUNDS ETCD
     pass_words "${ONLY:+--only $ONLY}"
     exec unshare --net tests/bench/availability.py "${flags[@]}"

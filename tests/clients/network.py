@@ -91,6 +91,22 @@ class Link:
         return sent + self.delay + random.uniform(0, self.jitter)
 
 
+class LongLink(Link):
+    """One direction of a wide-area path of 20 Mbit/s. It adds up to 40 ms of jitter, and keeps the packets in order."""
+
+    def __init__(self, round_trip, loss=0):
+        super().__init__(round_trip / 2, 0.04, loss, Throttle([2_500_000], queue_s=round_trip))
+        self.last_arrival = 0
+
+    def arrival(self, size):
+        arrival = super().arrival(size)
+        if arrival is None:
+            return None
+        # The event loop runs timers with the same deadline in any order.
+        self.last_arrival = max(arrival, self.last_arrival + 1e-6)
+        return self.last_arrival
+
+
 class Router(contextlib.ExitStack):
     """Reads IPv4 packets from TUN devices on a thread of its own, until it is closed."""
 
@@ -166,6 +182,11 @@ class Network(Router):
 
     def run(self, host, *command):
         subprocess.check_call([*self.enter(host), *command])
+
+    def set_congestion_control(self, host, algorithm):
+        """Chooses the algorithm of the host's new TCP connections. Unlike the sysctl, a route may name any."""
+        device = f"tun{self.address(host)}"
+        self.run(host, "ip", "route", "replace", f"10.{self.subnet}.0.0/24", "dev", device, "congctl", algorithm)
 
     def new_public_address(self, host):
         """Returns an unused address, which is routed to this host from now on."""

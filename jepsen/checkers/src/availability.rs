@@ -215,7 +215,8 @@ impl<'a> Subject<'a> {
         for it in self.faults() {
             let Span { from_ms, until_ms } = it.span;
             let budget = self.timeline.budget(it.kind);
-            periods.push((Span::new(from_ms, from_ms + budget.gap_ms), it));
+            let gap_ms = self.timeline.gap_ms(it.kind, from_ms);
+            periods.push((Span::new(from_ms, from_ms + gap_ms), it));
             let last_ms = until_ms.saturating_sub(1);
             let active = Vec::from_iter(self.faults().filter(|it| it.span.includes(last_ms)));
             // Another node's slow start is no reason to stop serving.
@@ -259,7 +260,7 @@ impl<'a> Subject<'a> {
     fn rate_gap(&self, gap: Span) -> Outage<'a> {
         let cause = self.cause(gap.from_ms);
         let kind = cause.map_or(FaultKind::Minor, |it| it.kind);
-        let mut deadline_ms = gap.from_ms + self.timeline.budget(kind).gap_ms;
+        let mut deadline_ms = gap.from_ms + self.timeline.gap_ms(kind, gap.from_ms);
         // A fault that starts or ends extends the deadline, unless the gap is already over budget.
         for (grace, _) in self.grace_periods() {
             if grace.from_ms <= deadline_ms.min(gap.until_ms) {

@@ -17,6 +17,8 @@ use crate::world::capabilities::Capabilities;
 enum Kind {
     Delay,
     Loss,
+    /// An intercontinental path at a busy hour: delay, jitter and loss together, at 20 Mbit/s.
+    LongLossy,
     Duplicate,
     Reorder,
     Slow,
@@ -58,12 +60,15 @@ impl Nemesis for Links {
             let link = self.1.link(rng);
             let network = network(cx)?;
             let before = counts(network, &ways);
+            let mut longest_delay = Duration::ZERO;
             for (from, to) in &ways {
                 cx.world.set_link(*from, *to, link);
+                longest_delay = longest_delay.max(link.delay + cx.world.zone_delay(*from, *to));
             }
             Ok(Box::new(Slowed {
                 kind: self.1,
                 link,
+                round_trip: longest_delay * 2,
                 ways,
                 before,
                 _claim: claim,
@@ -104,6 +109,12 @@ impl Kind {
                 link.jitter = link.delay / 2;
             }
             Self::Loss => link.loss = percent(5, 30, rng),
+            Self::LongLossy => {
+                link.delay = Duration::from_millis(rng.between(100, 160));
+                link.jitter = Duration::from_millis(20);
+                link.loss = percent(5, 15, rng);
+                link.bytes_per_second = Some(2_500_000);
+            }
             Self::Duplicate => link.duplicate = percent(10, 50, rng),
             Self::Reorder => {
                 link.reorder = percent(10, 50, rng);
@@ -119,7 +130,7 @@ impl Kind {
     fn effective(self, count: &Count) -> (u64, &'static str) {
         match self {
             Self::Delay | Self::Slow => (count.delayed, "packets delayed"),
-            Self::Loss => (count.lost, "packets lost"),
+            Self::Loss | Self::LongLossy => (count.lost, "packets lost"),
             Self::Duplicate => (count.duplicated, "packets duplicated"),
             Self::Reorder => (count.reordered, "packets reordered"),
             Self::BlackHole => (count.oversized, "large packets dropped"),
@@ -135,6 +146,8 @@ fn counts(network: &router::Network, ways: &[DirectedLink]) -> Vec<Count> {
 struct Slowed {
     kind: Kind,
     link: Link,
+    /// Of the longest affected link, including the distance between its zones.
+    round_trip: Duration,
     ways: Vec<DirectedLink>,
     before: Vec<Count>,
     _claim: Claim,
@@ -150,6 +163,9 @@ impl Fault for Slowed {
         match self.kind {
             Kind::Delay => format!("{:?} ± {:?} each way", link.delay, link.jitter),
             Kind::Loss => format!("{:.0} % lost", link.loss * 100.0),
+            Kind::LongLossy => {
+                format!("{:?} each way, {:.0} % lost", link.delay, link.loss * 100.0)
+            }
             Kind::Duplicate => format!("{:.0} % doubled", link.duplicate * 100.0),
             Kind::Reorder => format!("{:.0} % overtaken", link.reorder * 100.0),
             Kind::Slow => format!("{} KiB/s", link.bytes_per_second.unwrap_or(0) >> 10),
@@ -162,6 +178,7 @@ impl Fault for Slowed {
         if !matches!(self.kind, Kind::Slow) {
             whole.cut.retain(|(from, _)| from == CLIENTS);
         }
+        whole.round_trip_ms = u64::try_from(self.round_trip.as_millis()).unwrap_or(u64::MAX);
         vec![whole]
     }
 
@@ -191,6 +208,7 @@ pub(super) fn all() -> Vec<Arc<dyn Nemesis>> {
     let all = [
         Links("links-delay", Kind::Delay),
         Links("links-loss", Kind::Loss),
+        Links("links-long-lossy", Kind::LongLossy),
         Links("links-duplicate", Kind::Duplicate),
         Links("links-reorder", Kind::Reorder),
         Links("links-slow", Kind::Slow),

@@ -111,6 +111,7 @@ impl Class {
             span,
             down: targets.filter(|it| !it.contains('>')).cloned().collect(),
             cut: links.map(|(from, to)| (from.into(), to.into())).collect(),
+            round_trip_ms: 0,
         }
     }
 }

@@ -173,14 +173,20 @@ impl World {
 
     /// Sets a link, and adds the latency between its zones. Does nothing without the simulated network.
     pub(crate) fn set_link(&self, from: Member, to: Member, mut link: Link) {
-        if let (Member::Node(a), Member::Node(b)) = (from, to)
-            && !self.options.zones.is_empty()
-        {
-            link.delay += round_trip(zone_of(a), zone_of(b)) / 2;
-        }
+        link.delay += self.zone_delay(from, to);
         if let Some(network) = self.net.router() {
             network.set(from, to, link);
         }
+    }
+
+    /// Returns the one-way delay of a link without faults.
+    pub(crate) fn zone_delay(&self, from: Member, to: Member) -> Duration {
+        if let (Member::Node(a), Member::Node(b)) = (from, to)
+            && !self.options.zones.is_empty()
+        {
+            return round_trip(zone_of(a), zone_of(b)) / 2;
+        }
+        Duration::ZERO
     }
 
     /// Runs a command of `yin` on the first node.

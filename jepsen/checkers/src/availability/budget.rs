@@ -3,6 +3,8 @@ use serde::{Deserialize, Serialize};
 
 /// Added to each time budget of a cluster with long election timeouts, as in the network profile `wan`.
 const WAN_EXTRA_MS: u64 = 2_000;
+/// While a fault lengthens links, a gap may last this many of their round trips. A failover under load takes up to 21.
+pub(super) const GAP_ROUND_TRIPS: u64 = 24;
 
 /// Faults that share a budget.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -20,6 +20,7 @@ fn fault(kind: FaultKind, seconds: Range<u64>, targets: &str) -> Disruption {
             .map(Into::into)
             .collect(),
         cut: links.map(|(a, b)| (a.into(), b.into())).collect(),
+        round_trip_ms: 0,
     }
 }
 
@@ -171,6 +172,22 @@ fn starvation_makes_inconclusive_only_what_it_can_explain() {
 }
 
 #[test]
+fn a_gap_on_long_links_has_a_budget_in_round_trips() {
+    for (round_trip_ms, seconds, rating) in [
+        (480, 5..40, Within),
+        (240, 5..40, Exceeded),
+        (480, 5..12, Exceeded),
+    ] {
+        let links = Disruption {
+            round_trip_ms,
+            ..fault(FaultKind::Lossy, seconds, "")
+        };
+        let timeline = timeline(20..30, &[links, fault(Crash, 20..40, "n2")]);
+        assert_worst(&timeline, rating, "Crash");
+    }
+}
+
+#[test]
 fn a_node_that_was_always_exempt_does_not_pass() {
     let timeline = timeline(0..0, &[fault(Crash, 0..60, "n1")]);
     assert!(!verdict(&measure(&timeline)).is_valid());
@@ -180,6 +197,7 @@ fn a_node_that_was_always_exempt_does_not_pass() {
 #[test]
 fn the_manual_states_each_budget() {
     let page = include_str!("../../../../docs/reference/availability.md");
+    assert!(page.contains(&format!("{} round trips", budget::GAP_ROUND_TRIPS)));
     let more = [FaultKind::Lossy, FaultKind::GreyCrash, FaultKind::Overload];
     for kind in [Minor, Bucket, Crash, Pause, Partition, Grey]
         .iter()

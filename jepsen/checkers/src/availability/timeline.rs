@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::budget::{Budget, FaultKind};
+use super::budget::{Budget, FaultKind, GAP_ROUND_TRIPS};
 
 /// A probe that takes longer has failed.
 pub const PROBE_TIMEOUT_MS: u64 = 3_000;
@@ -63,6 +63,9 @@ pub struct Disruption {
     pub down: Vec<String>,
     /// Links that are unusable. The direction does not matter, because a request needs both.
     pub cut: Vec<(String, String)>,
+    /// The longest round trip of the links that the fault degrades; 0 for other faults.
+    #[serde(default)]
+    pub round_trip_ms: u64,
 }
 
 /// A time in which neither the faults nor the voters change.
@@ -145,6 +148,14 @@ impl Disruption {
 impl Timeline {
     pub(super) fn budget(&self, kind: FaultKind) -> Budget {
         kind.budget(self.is_wan)
+    }
+
+    /// Returns the longest allowed gap from `at_ms`: that of `kind`, unless the links are then too long for it.
+    pub(super) fn gap_ms(&self, kind: FaultKind, at_ms: u64) -> u64 {
+        let active = self.disruptions.iter().filter(|it| it.span.includes(at_ms));
+        active
+            .map(|it| it.round_trip_ms * GAP_ROUND_TRIPS)
+            .fold(self.budget(kind).gap_ms, u64::max)
     }
 
     /// Returns each time of starvation, extended by the time to work off its backlog: twice its length, but at most the
