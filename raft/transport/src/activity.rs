@@ -12,8 +12,9 @@ const BUSY_GAP: Duration = Duration::from_secs(4);
 /// It stays busy for this long.
 const BUSY_FOR: Duration = Duration::from_secs(30);
 
+/// How much a connection is used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Activity {
+pub enum Activity {
     Busy,
     /// Only gossip and occasional requests. A failure shows when a message is not acknowledged.
     Quiet,

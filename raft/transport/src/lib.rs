@@ -6,6 +6,7 @@
 //! [`join`] (the protocol for peers without a certificate), [`relay`] (paths around broken links) and
 //! [`memory`] (the in-memory implementation).
 pub mod access;
+pub mod activity;
 pub mod address;
 pub mod endpoint;
 pub mod frame;
@@ -23,7 +24,6 @@ pub mod socket;
 pub mod tls;
 pub mod token;
 
-mod activity;
 mod close_codes;
 mod congestion;
 mod connection;

@@ -23,7 +23,7 @@ use rustls::{
 use sha2::{Digest as _, Sha256};
 
 use crate::activity::Activity;
-use crate::congestion::LossTolerantConfig;
+use crate::congestion::DeliveryRateConfig;
 use crate::identity::{self, NodeIdentity, peer_of};
 use crate::issuer::Credential;
 
@@ -45,6 +45,9 @@ const RECEIVE_WINDOW_BYTES: u32 = 32 * STREAM_WINDOW_BYTES;
 const SEND_WINDOW_BYTES: u64 = 32 << 20;
 /// First guess of the round trip. A lost first packet is repeated after 0.3 s instead of 1 s.
 const INITIAL_RTT: Duration = Duration::from_millis(100);
+/// A packet is lost once this many later ones have arrived. QUIC's default of 3 takes reordering for loss. With this
+/// value, time decides: 9/8 of a round trip (RFC 9002, section 6.1).
+const REORDERED_PACKETS_MAX: u32 = 1000;
 
 /// The rustls settings of a node, for any transport.
 pub struct RustlsConfigs {
@@ -310,7 +313,8 @@ impl ConnectionIdGenerator for RandomIds {
     }
 }
 
-pub(crate) fn transport(activity: Activity) -> Arc<TransportConfig> {
+/// Returns the limits, timers and congestion control of a connection.
+pub fn transport(activity: Activity) -> Arc<TransportConfig> {
     let (keep_alive, idle) = activity.timers();
     let mut config = TransportConfig::default();
     let idle = IdleTimeout::try_from(idle).expect("a valid idle time");
@@ -323,7 +327,8 @@ pub(crate) fn transport(activity: Activity) -> Arc<TransportConfig> {
         .receive_window(VarInt::from_u32(RECEIVE_WINDOW_BYTES))
         .send_window(SEND_WINDOW_BYTES)
         .initial_rtt(INITIAL_RTT)
-        .congestion_controller_factory(Arc::new(LossTolerantConfig))
+        .packet_threshold(REORDERED_PACKETS_MAX)
+        .congestion_controller_factory(Arc::new(DeliveryRateConfig))
         .datagram_receive_buffer_size(None);
     Arc::new(config)
 }

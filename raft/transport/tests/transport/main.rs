@@ -7,6 +7,7 @@
 mod failures;
 mod identity;
 mod join;
+mod links;
 mod memory;
 mod messages;
 mod nat;
