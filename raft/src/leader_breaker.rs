@@ -8,8 +8,10 @@ use std::time::Duration;
 
 use storage::breaker::CircuitBreaker;
 use tokio::time::{Instant, sleep, sleep_until};
+use transport::network::PeerId;
 
 use crate::core::{Core, Leadership};
+use crate::election::leader_check::links::LOSSY_ROUND_TRIPS;
 use crate::interface::Error;
 use crate::members::pacing;
 use crate::options::BREAKER_RULES;
@@ -78,10 +80,15 @@ pub(crate) async fn call<T>(
             .to_owned(),
         retry_after: wait.max(core.heartbeat() * 2),
     })?;
+    let began = Instant::now();
     let response = call.watch(late(core, breaker), response).await;
     // An error that came in time is no response of the leader, or one about this request only.
     if response.is_ok() {
         call.on_response();
+    } else if began.elapsed() >= breaker.slow_after().max(core.election() * 2) {
+        // On very long links, a request times out before it is late.
+        call.failed();
+        core.leader_breaker.track_contact(core);
     }
     response
 }
@@ -90,19 +97,23 @@ pub(crate) async fn call<T>(
 /// of the leader is no reason to reject requests.
 async fn late(core: &Core, breaker: &CircuitBreaker) {
     let began = Instant::now();
-    // Over long distances, a write takes two round trips when all is well, and a heartbeat is one.
     let slow_after = breaker.slow_after().max(core.heartbeat() * 4);
     sleep(slow_after).await;
-    // Rejecting requests would shorten neither the distance nor the syncs that they wait for.
-    let distance = core
-        .leader()
-        .leader
-        .map_or(Duration::ZERO, |it| core.slack(it));
-    sleep((distance + core.applied.disk.latency() * 3).min(slow_after * 2)).await;
+    // Rejecting requests would shorten neither the syncs nor the retransmissions that they wait for.
+    sleep_until(began + longest_round_trip(core) * LOSSY_ROUND_TRIPS).await;
+    sleep((core.applied.disk.latency() * 3).min(slow_after * 2)).await;
     let interval = pacing::heartbeat_interval(core, core.me());
     let heard_until = core.leader_contact.last() + interval + core.heartbeat() * 2;
     if core.leader().leader.is_none() || heard_until < Instant::now() {
         sleep_until(began + slow_after.max(core.election() * 2)).await;
         core.leader_breaker.track_contact(core);
     }
+}
+
+/// Returns the round trip to the furthest connected voter. Even beside the leader, a request waits for other voters.
+fn longest_round_trip(core: &Core) -> Duration {
+    let voters = core.status.borrow().voters.clone();
+    let others = voters.iter().filter(|node| node.0 != core.me());
+    let round_trips = others.filter_map(|node| core.network.round_trip(PeerId(node.0)));
+    round_trips.max().unwrap_or_default()
 }

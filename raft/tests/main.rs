@@ -14,6 +14,7 @@ mod learners;
 mod lease_paths;
 mod leases;
 mod levels;
+mod long_links;
 mod members;
 mod on_disk;
 mod reading;

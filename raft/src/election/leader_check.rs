@@ -3,46 +3,43 @@
 //! The followers decide, because such a leader may be unable to complete a transfer. Each voter probes the leader
 //! through the stream that carries its clients' writes, and the leader responds once that voter has its log.
 //!
-//! If the probes stay slow, the voter tests whether it could do much better: a quorum must also find the leader slow,
-//! have fast disks and no stalls, and quickly receive twice what the leader delivers in a second.
-//! The test fails if all nodes are equally slow, or if the load would saturate any leader.
+//! 1. A probe is slow if it exceeds what this voter's own [`links`], disk and stalls would explain.
+//! 2. Slow probes must persist ([`suspicion`]).
+//! 3. A quorum must agree, and this voter must have the bandwidth for the current load.
+//! 4. Attempts that do not help are repeated less and less often.
+//!
+//! So the leader stays if all nodes or links are equally slow, or if the load would saturate any leader.
+pub(crate) mod links;
+mod suspicion;
+
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver as _;
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep_until};
 use transport::network::{Error, PeerId};
 
+use self::links::{Limits, Links};
+use self::suspicion::{Action, Suspicion};
 use super::{is_active, may_stand, poll_quorum};
 use crate::codec::{self, Raw};
-use crate::core::{Core, Leadership, Raft};
+use crate::core::{Core, Leadership, Raft, leader_replaced};
 use crate::message::service;
 use crate::store::disk_monitor::STALL_AFTER;
 use crate::types::index_of;
 
-/// In heartbeat intervals: the pause between probes, the latency at which one is always slow, the usual wait for its
-/// response, and the latency that counts for a probe without one.
-const INTERVAL: u32 = 2;
-const SLOW: u32 = 3;
-const WAIT: u32 = 4;
-const TIMEOUT: u32 = 10;
-/// Below this latency, a probe is not slow merely because earlier ones were much faster.
-const SLOW_MIN: Duration = Duration::from_millis(200);
+/// The time from the start of one probe to the next, at least.
+const INTERVAL_HEARTBEATS: u32 = 2;
 /// A slow leader is tolerated this much longer than a silent one.
 const GRACE: Duration = Duration::from_secs(1);
-/// A successor must be faster by this factor.
+/// A successor's disk, CPU and bandwidth must be better by this factor.
 const ADVANTAGE: u32 = 3;
-/// The size of a test of the links. A leader that would need a larger one is busy, not slow.
-const TEST_BYTES_MIN: u64 = 32 << 10;
-const TEST_BYTES_MAX: u64 = 4 << 20;
-/// The pause after a test doubles this often at most: to 3.4 minutes with the profile `lan`.
-const DOUBLINGS_MAX: u32 = 10;
-/// This many consecutive fast probes end that backoff.
-const HEALTHY_PROBES: u32 = 20;
-/// This many cancel a successful test. A flapping link passes one or two.
-const RECOVERED_PROBES: u32 = 3;
+/// The smallest test of the links. Its 40 packets also reveal a loss that an idle link hides.
+const TEST_BYTES_MIN: u128 = 48_000;
+/// A leader that would need a larger test is busy, not slow.
+const TEST_BYTES_MAX: u128 = 4 << 20;
 
 /// A request of [`service::PROBE`] or [`service::LINK_TEST`].
 #[derive(Debug, Serialize, Deserialize)]
@@ -55,54 +52,54 @@ pub(crate) enum Probe<'a> {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ProbeResponse {
-    /// What this node's disk, or a follower's stalls, add to a write.
+    /// What this node's disk, or a follower's stalls, add to a write. Only 0.11 and 0.12 use a follower's.
     pub(crate) delay: Duration,
     /// This node finds the leader slow, has none, or is a leader without a quorum.
     pub(crate) wants_leader: bool,
 }
 
 /// What one follower has measured.
-#[derive(Default)]
 struct LeaderCheck {
     leadership: Leadership,
-    /// The time spent in slow probes, less half of that in fast ones.
-    slow_for: Duration,
-    /// When `slow_for` was last zero, and the bytes that this node had applied by then.
-    baseline: Option<(Instant, u64)>,
-    fast_probes: u32,
-    /// The lowest latency of this leader.
-    fastest: Option<Duration>,
-    /// A test has succeeded, and the leader has not recovered since.
-    is_faster: bool,
-    /// Tests and replacements since a leader was last healthy.
-    attempts: u32,
-    next_test: Option<Instant>,
+    links: Links,
+    suspicion: Suspicion,
+    /// The lowest round trip to this leader, up to what the profile allows. Leader placement may have chosen it.
+    distance: Duration,
+    /// When there was last no suspicion, and the bytes that this node had applied by then.
+    baseline: (Instant, u64),
+}
+
+/// The result of a probe.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Verdict {
+    Fast,
+    /// No response came in time, or the leader has no quorum.
+    Slow,
+    SlowDisk {
+        is_hung: bool,
+    },
 }
 
 /// Probes the leader while this node is one of at least three voters. Never returns.
 pub(crate) async fn run(core: Arc<Core>) {
-    let mut check = LeaderCheck::default();
-    let mut last_probe = Instant::now();
+    let mut check = LeaderCheck {
+        leadership: Leadership::default(),
+        links: Links::default(),
+        suspicion: Suspicion::new(core.election() / 2 + GRACE),
+        distance: core.heartbeat(),
+        baseline: (Instant::now(), 0),
+    };
+    let mut leadership = core.leadership.subscribe();
     loop {
-        // After a probe that timed out, clients are waiting.
-        if last_probe.elapsed() < core.heartbeat() * WAIT {
-            sleep(core.heartbeat() * INTERVAL).await;
+        let next = Instant::now() + interval(&core);
+        if let Some((leader, limits)) = check.observe(&core) {
+            tokio::select! {
+                biased;
+                () = leader_replaced(&mut leadership, leader) => {}
+                () = check.step(&core, leader, limits) => {}
+            }
         }
-        last_probe = Instant::now();
-        let leadership = core.leader();
-        if leadership != check.leadership {
-            check.follow(&core, leadership);
-        }
-        let can_replace = {
-            let voters = &core.status.borrow().voters;
-            voters.len() > 2 && voters.contains(&core.options.node)
-        };
-        let leader = leadership
-            .leader
-            .filter(|it| can_replace && *it != core.me());
-        if let Some(leader) = leader {
-            check.step(&core, leader).await;
-        }
+        sleep_until(next).await;
     }
 }
 
@@ -136,170 +133,148 @@ pub(crate) async fn respond(
 }
 
 impl LeaderCheck {
-    fn follow(&mut self, core: &Core, leadership: Leadership) {
-        if self.is_faster {
-            // If the next leader is slow too, the cause is not the leader.
-            self.attempts += 2;
-            self.back_off(core);
+    /// Updates the leadership and the links. Returns the leader and its limits, if this node could replace it.
+    fn observe(&mut self, core: &Core) -> Option<(u64, Limits)> {
+        let leadership = core.leader();
+        if leadership != self.leadership {
+            self.leadership = leadership;
+            self.distance = core.heartbeat();
+            self.suspicion.restart();
         }
-        *self = Self {
-            leadership,
-            attempts: self.attempts,
-            next_test: self.next_test,
-            ..Self::default()
-        };
+        if self.suspicion.is_clear() {
+            self.baseline = (Instant::now(), applied_bytes(core));
+        }
+        let voters = core.status.borrow().voters.clone();
+        if !voters.contains(&core.options.node) {
+            return None;
+        }
+        let others = voters.iter().filter(|node| node.0 != core.me());
+        self.links.update(others.map(|node| {
+            let peer = PeerId(node.0);
+            let round_trip = core.network.round_trip(peer).unwrap_or(core.heartbeat());
+            (node.0, round_trip, core.network.lost_packets(peer))
+        }));
+        let leader = leadership.leader.filter(|it| *it != core.me())?;
+        if let Some(round_trip) = core.network.round_trip(PeerId(leader)) {
+            self.distance = self.distance.min(round_trip);
+        }
+        let limits = self.links.limits(leader, voters.len(), self.distance)?;
+        Some((leader, limits))
     }
 
-    async fn step(&mut self, core: &Core, leader: u64) {
-        let applied_bytes = || core.applied.applied_bytes.load(Ordering::Relaxed);
-        let (since, bytes) = *self
-            .baseline
-            .get_or_insert((Instant::now(), applied_bytes()));
+    async fn step(&mut self, core: &Core, leader: u64, limits: Limits) {
         let began = Instant::now();
-        let (round_trip, delay) = measure(core, leader).await;
-        let elapsed = began.elapsed().min(round_trip);
-        let latency = round_trip + delay;
-        let is_slow = self.is_slow(latency, core.heartbeat());
-        let limit = core.election() / 2 + GRACE;
-        self.record(is_slow, elapsed + core.heartbeat() * INTERVAL, limit);
-        let slow_term = if self.slow_for >= limit / 4 {
+        let verdict = probe(core, leader, limits).await;
+        let time = began.elapsed().max(interval(core));
+        let action = match verdict {
+            Verdict::Fast => {
+                self.suspicion.on_fast(time);
+                Action::Wait
+            }
+            Verdict::Slow => self.suspicion.on_slow(time, false),
+            Verdict::SlowDisk { is_hung } => self.suspicion.on_slow(time, is_hung),
+        };
+        let slow_term = if self.suspicion.wants_leader() {
             self.leadership.term
         } else {
             0
         };
         core.slow_term.store(slow_term, Ordering::Relaxed);
         let Ok(raft) = core.raft() else { return };
-        if !is_slow || core.leader() != self.leadership || !may_stand(core, &raft) {
+        if core.leader() != self.leadership || !may_stand(core, &raft) {
             return;
         }
-        // A probe follows the test, because all nodes may have recovered just before it.
-        if self.is_faster && self.slow_for >= limit {
-            self.replace(core, &raft, leader, latency).await;
-        } else if !self.is_faster
-            && self.slow_for >= limit / 2
-            && (self.next_test < Some(Instant::now()) || delay >= STALL_AFTER)
-        {
-            let rate = (applied_bytes() - bytes) / since.elapsed().as_secs().max(1);
-            let bytes = if delay > round_trip {
-                0
-            } else {
-                (2 * rate).max(TEST_BYTES_MIN)
-            };
-            // The first test is free, and shows whether the second is needed.
-            if bytes <= TEST_BYTES_MAX && test(core, &raft, leader, 0, latency).await {
-                // This one is about bandwidth, so it may take several round trips.
-                let latency = latency.max(core.heartbeat() * TIMEOUT);
-                self.is_faster = test(core, &raft, leader, bytes, latency).await;
-                self.back_off(core);
-            }
+        match action {
+            Action::Wait => {}
+            Action::Test => self.test(core, &raft, verdict, limits).await,
+            Action::Replace => self.replace(core, &raft, limits).await,
         }
     }
 
-    /// The profile's limit alone would miss heavy loss between voters that are nearer than the profile assumes.
-    fn is_slow(&mut self, latency: Duration, heartbeat: Duration) -> bool {
-        let fastest = self.fastest.map_or(latency, |it| it.min(latency));
-        self.fastest = Some(fastest);
-        latency >= heartbeat * SLOW || latency >= SLOW_MIN.max(fastest * ADVANTAGE)
-    }
-
-    fn record(&mut self, is_slow: bool, time: Duration, limit: Duration) {
-        if is_slow {
-            (self.slow_for, self.fast_probes) = ((self.slow_for + time).min(limit), 0);
+    /// Tests whether a quorum wants another leader, and receives data from this node much faster than the leader
+    /// delivers it. A slow disk needs no comparison of bandwidth.
+    async fn test(&mut self, core: &Core, raft: &Raft, verdict: Verdict, limits: Limits) {
+        // This costs no bandwidth. It also fails if the links have become longer than the transport yet reports.
+        let empty = Probe::Measure(Raw(&[]));
+        if !self.poll(core, raft, &empty, limits.response / 2).await {
             return;
         }
-        self.slow_for = self.slow_for.saturating_sub(time / 2);
-        self.fast_probes = self.fast_probes.saturating_add(1);
-        self.is_faster &= self.fast_probes < RECOVERED_PROBES;
-        if self.slow_for.is_zero() {
-            self.baseline = None;
+        if verdict != Verdict::Slow {
+            return self.suspicion.on_test(true);
         }
-        if self.fast_probes >= HEALTHY_PROBES {
-            (self.attempts, self.next_test) = (0, None);
+        let timeout = limits.response + interval(core);
+        let (since, applied_before) = self.baseline;
+        let applied = u128::from(applied_bytes(core) - applied_before);
+        let bytes =
+            applied * (timeout * ADVANTAGE).as_millis() / since.elapsed().as_millis().max(1);
+        if bytes <= TEST_BYTES_MAX {
+            let bytes = usize::try_from(bytes.max(TEST_BYTES_MIN)).expect("a few megabytes");
+            let padding = vec![0; bytes];
+            let padded = Probe::Measure(Raw(&padding));
+            let is_passed = self.poll(core, raft, &padded, timeout).await;
+            self.suspicion.on_test(is_passed);
         }
     }
 
-    fn back_off(&mut self, core: &Core) {
-        let pause = core.heartbeat() * INTERVAL * (1 << self.attempts.min(DOUBLINGS_MAX));
-        self.next_test = Some(Instant::now() + pause);
-        self.attempts += 1;
+    async fn replace(&mut self, core: &Core, raft: &Raft, limits: Limits) {
+        let Leadership { term, leader } = self.leadership;
+        let timeout = limits.response + interval(core);
+        if !self.poll(core, raft, &Probe::Replace(term), timeout).await {
+            return self.suspicion.on_test(false);
+        }
+        self.suspicion.restart();
+        let mut timer = core.election_timer.lock();
+        timer.fence(term, core.election());
+        // Otherwise another follower has already begun the election.
+        if timer.is_fenced(term) {
+            timer.expire();
+            tracing::warn!(
+                leader,
+                limit = ?limits.response,
+                "replacing a slow leader: check its network, disk and CPU"
+            );
+            metrics::counter!("yin_raft_slow_leaders_total").increment(1);
+        }
     }
 
-    async fn replace(&mut self, core: &Core, raft: &Raft, leader: u64, latency: Duration) {
-        let term = self.leadership.term;
+    /// Sends `probe` to the other followers. Returns whether a quorum responds within `timeout` that it wants another
+    /// leader.
+    async fn poll(&self, core: &Core, raft: &Raft, probe: &Probe<'_>, timeout: Duration) -> bool {
+        let service = match probe {
+            Probe::Measure(_) => service::LINK_TEST,
+            Probe::Replace(_) => service::PROBE,
+        };
+        let body = &codec::encode(probe);
         let agrees = |node| async move {
-            let body = (node != leader).then(|| codec::encode(&Probe::Replace(term)))?;
-            let timeout = core.request_timeout(node);
+            if Some(node) == self.leadership.leader {
+                return None;
+            }
             let response = core
                 .network
-                .request(PeerId(node), service::PROBE, body, timeout);
+                .request(PeerId(node), service, body.clone(), timeout);
             Some(decode(&response.await.ok()?)?.wants_leader)
         };
-        if poll_quorum(core, raft, agrees).await {
-            let mut timer = core.election_timer.lock();
-            timer.fence(term, core.election());
-            // Otherwise another follower has already begun the election.
-            if timer.is_fenced(term) {
-                timer.expire();
-                tracing::warn!(
-                    leader,
-                    ?latency,
-                    "replacing a slow leader: check its network, disk and CPU"
-                );
-                metrics::counter!("yin_raft_slow_leaders_total").increment(1);
-            }
-        }
-        self.follow(core, self.leadership);
+        poll_quorum(core, raft, agrees).await
     }
 }
 
-/// Returns the round trip of a probe, and the delay of the leader's disk. A leader that is unreachable or has no quorum
-/// counts as one that does not respond.
-async fn measure(core: &Core, leader: u64) -> (Duration, Duration) {
-    let began = Instant::now();
-    let timeout = core.heartbeat() * TIMEOUT;
-    // The leader is not blamed for its distance, or for this node's own delay.
-    let wait = core.heartbeat() * WAIT + core.slack(leader) + own_delay(core) * ADVANTAGE;
+/// Probes `leader` once. It may exceed `limits` by a multiple of this node's own delay.
+async fn probe(core: &Core, leader: u64, limits: Limits) -> Verdict {
+    let allowance = own_delay(core) * ADVANTAGE;
+    let timeout = limits.response + allowance;
     let body = codec::encode(&Probe::Measure(Raw(&[])));
     let response = core
         .network
-        .request(PeerId(leader), service::PROBE, body, wait.min(timeout));
-    let response = response.await;
-    let round_trip = began.elapsed().min(timeout);
-    match response.map(|it| decode(&it)) {
-        Ok(Some(ProbeResponse {
-            delay,
-            wants_leader,
-        })) => {
-            let round_trip = if wants_leader { timeout } else { round_trip };
-            (round_trip, delay.min(STALL_AFTER * ADVANTAGE))
-        }
-        // A rejection takes as long as a response.
-        Err(Error::Rejected { .. }) => (round_trip, Duration::ZERO),
-        _ => (timeout, Duration::ZERO),
+        .request(PeerId(leader), service::PROBE, body, timeout);
+    match response.await.map(|it| decode(&it)) {
+        Ok(Some(response)) if response.delay >= limits.disk + allowance => Verdict::SlowDisk {
+            is_hung: response.delay >= STALL_AFTER,
+        },
+        Ok(Some(response)) if !response.wants_leader => Verdict::Fast,
+        // A leader of 0.10.0 rejects the probe, which takes as long as a response.
+        Err(Error::Rejected { .. }) => Verdict::Fast,
+        _ => Verdict::Slow,
     }
-}
-
-/// Returns whether a quorum without `leader` wants another leader, and could store `bytes` from this node in a
-/// fraction of the leader's `latency`.
-async fn test(core: &Core, raft: &Raft, leader: u64, bytes: u64, latency: Duration) -> bool {
-    let padding = vec![0; usize::try_from(bytes).expect("a few megabytes")];
-    let body = &codec::encode(&Probe::Measure(Raw(&padding)));
-    let began = Instant::now();
-    let limit = latency / ADVANTAGE;
-    let is_fast = |node| async move {
-        let body = (node != leader).then(|| body.clone())?;
-        let lost = core.network.lost_packets(PeerId(node));
-        let response = core
-            .network
-            .request(PeerId(node), service::LINK_TEST, body, limit);
-        let response = decode(&response.await.ok()?)?;
-        let delay = response.delay.max(own_delay(core));
-        // If this link loses packets too, it may be as bad as the leader's, and merely idle.
-        let is_lossy = core.network.lost_packets(PeerId(node)) > lost;
-        let limit = if is_lossy { limit / ADVANTAGE } else { limit };
-        Some(response.wants_leader && began.elapsed().saturating_add(delay) <= limit)
-    };
-    poll_quorum(core, raft, is_fast).await
 }
 
 /// Waits until `follower` has the entries that this leader has now. The log travels on another connection than the
@@ -321,8 +296,7 @@ async fn until_replicated(raft: &Raft, follower: u64) {
     }
 }
 
-/// Returns what this node's disk or its stalls would add to a write, which needs the CPU twice. A test alone would not
-/// show stalls, because it can fall between two.
+/// Returns what this node's disk or its stalls would add to a write, which needs the CPU twice.
 fn own_delay(core: &Core) -> Duration {
     let stall = core.election_timer.lock().stall() * 2;
     stall.max(core.applied.disk.latency())
@@ -333,4 +307,12 @@ fn decode(response: &[u8]) -> Option<ProbeResponse> {
     decoded
         .inspect_err(|error| tracing::warn!(%error, "could not decode a response"))
         .ok()
+}
+
+fn interval(core: &Core) -> Duration {
+    core.heartbeat() * INTERVAL_HEARTBEATS
+}
+
+fn applied_bytes(core: &Core) -> u64 {
+    core.applied.applied_bytes.load(Ordering::Relaxed)
 }

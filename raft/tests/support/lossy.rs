@@ -1,5 +1,6 @@
 //! A network that drops responses: the request is executed, but the sender does not learn the
-//! outcome.
+//! outcome. It can also imitate the effects of packet loss.
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -7,9 +8,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use transport::memory::MemoryNetwork;
-use transport::network::{Error, Handlers, Network, PeerId, PeerMessage, SentCounts, Service};
+use transport::network::{
+    Error, Handlers, Network, PeerId, PeerMessage, SentCounts, Service, TrafficClass,
+};
+
+const PACKET_BYTES: u64 = 1_200;
 
 pub(crate) struct Lossy {
     inner: Arc<MemoryNetwork>,
@@ -17,6 +23,9 @@ pub(crate) struct Lossy {
     percent: AtomicU64,
     dice: AtomicU64,
     pub(crate) lost: AtomicU64,
+    packet_loss_percent: AtomicU64,
+    sent_packets: Mutex<BTreeMap<PeerId, u64>>,
+    forwarding_delays: Mutex<BTreeMap<PeerId, Duration>>,
 }
 
 impl Lossy {
@@ -27,11 +36,25 @@ impl Lossy {
             percent: AtomicU64::new(0),
             dice: AtomicU64::new(seed),
             lost: AtomicU64::new(0),
+            packet_loss_percent: AtomicU64::new(0),
+            sent_packets: Mutex::default(),
+            forwarding_delays: Mutex::default(),
         }
     }
 
     pub(crate) fn lose(&self, percent: u64) {
         self.percent.store(percent, Ordering::Relaxed);
+    }
+
+    /// Counts this share of further packets as lost, without delaying them.
+    pub(crate) fn report_packet_loss(&self, percent: u64) {
+        self.sent_packets.lock().clear();
+        self.packet_loss_percent.store(percent, Ordering::Relaxed);
+    }
+
+    /// Delays forwarded requests and probes to `peer`, without changing the link's round trip.
+    pub(crate) fn delay_forwarding(&self, peer: PeerId, delay: Duration) {
+        self.forwarding_delays.lock().insert(peer, delay);
     }
 
     fn is_lost(&self, service: Service) -> bool {
@@ -62,9 +85,19 @@ impl Network for Lossy {
         peer: PeerId,
         service: Service,
         body: Bytes,
-        timeout: Duration,
+        mut timeout: Duration,
     ) -> BoxFuture<'_, Result<Bytes, Error>> {
         Box::pin(async move {
+            *self.sent_packets.lock().entry(peer).or_default() +=
+                1 + body.len() as u64 / PACKET_BYTES;
+            let delay = self.forwarding_delays.lock().get(&peer).copied();
+            if let Some(delay) = delay.filter(|_| service.class == TrafficClass::Forward) {
+                tokio::time::sleep(delay.min(timeout)).await;
+                let reason = "timed out".to_owned();
+                timeout = timeout
+                    .checked_sub(delay)
+                    .ok_or(Error::NoResponse { peer, reason })?;
+            }
             let response = self.inner.request(peer, service, body, timeout).await;
             if self.is_lost(service) && response.is_ok() {
                 self.lost.fetch_add(1, Ordering::Relaxed);
@@ -96,6 +129,10 @@ impl Network for Lossy {
     }
     fn round_trip(&self, peer: PeerId) -> Option<Duration> {
         self.inner.round_trip(peer)
+    }
+    fn lost_packets(&self, peer: PeerId) -> u64 {
+        let sent = self.sent_packets.lock().get(&peer).copied().unwrap_or(0);
+        sent * self.packet_loss_percent.load(Ordering::Relaxed) / 100
     }
     fn sent(&self) -> SentCounts {
         self.inner.sent()

@@ -342,8 +342,13 @@ impl Network for SimTransport {
         None
     }
 
-    fn round_trip(&self, _peer: PeerId) -> Option<Duration> {
-        None
+    fn round_trip(&self, peer: PeerId) -> Option<Duration> {
+        let there = self.net.link(self.node, peer.0);
+        let back = self.net.link(peer.0, self.node);
+        let mean_jitter_ms = u64::midpoint(there.jitter_ms, back.jitter_ms);
+        Some(Duration::from_millis(
+            there.delay_ms + back.delay_ms + mean_jitter_ms,
+        ))
     }
 
     fn sent(&self) -> SentCounts {
