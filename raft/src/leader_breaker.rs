@@ -100,7 +100,7 @@ async fn late(core: &Core, breaker: &CircuitBreaker) {
     let slow_after = breaker.slow_after().max(core.heartbeat() * 4);
     sleep(slow_after).await;
     // Rejecting requests would shorten neither the syncs nor the retransmissions that they wait for.
-    sleep_until(began + longest_round_trip(core) * LOSSY_ROUND_TRIPS).await;
+    sleep(longest_round_trip(core) * LOSSY_ROUND_TRIPS).await;
     sleep((core.applied.disk.latency() * 3).min(slow_after * 2)).await;
     let interval = pacing::heartbeat_interval(core, core.me());
     let heard_until = core.leader_contact.last() + interval + core.heartbeat() * 2;

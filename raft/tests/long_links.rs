@@ -83,18 +83,19 @@ async fn a_leader_is_replaced_only_if_its_links_are_worse() {
     }
 }
 
+/// Half of the probes are fast. The successor needs the remaining 2 s of the budget.
 #[tokio::test(start_paused = true)]
 async fn a_flapping_leader_is_replaced_within_the_budget() {
     let cluster = spread(3, WAN, 40).await;
     let flap = async {
-        for _ in 0..15 {
-            cluster.isolate(1);
+        for _ in 0..10 {
+            delay_leader(&cluster, 200);
             sleep(Duration::from_millis(200)).await;
-            set_round_trips(&cluster, 1, 40);
+            delay_leader(&cluster, 0);
             sleep(Duration::from_millis(200)).await;
         }
     };
-    let (elections, ()) = tokio::join!(elections_within(&cluster, 6), flap);
+    let (elections, ()) = tokio::join!(elections_within(&cluster, 4), flap);
     assert_eq!(elections, 1);
 }
 
@@ -112,11 +113,24 @@ async fn a_leader_may_be_as_far_away_as_the_profile_allows() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_follower_alone_does_not_replace_the_leader() {
+async fn one_follower_alone_does_not_reject_the_leader() {
     let cluster = Cluster::of(3).await;
     let network = &cluster.node(2).network;
     network.delay_forwarding(PeerId(1), Duration::from_secs(1));
-    assert_eq!(elections_within(&cluster, 5).await, 0);
+    for count in 1..=10 {
+        cluster.send_message(1, "replicated").await.unwrap();
+        sleep(Duration::from_millis(400)).await;
+        assert_eq!(cluster.messages(2, Consistency::Local).await.len(), count);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_slow_leader_is_tolerated_as_long_as_a_silent_one() {
+    let cluster = spread(3, WAN, 20).await;
+    delay_leader(&cluster, 1_000);
+    assert_eq!(elections_within(&cluster, 2).await, 0);
+    delay_leader(&cluster, 0);
+    assert_eq!(elections_within(&cluster, 3).await, 0);
 }
 
 #[tokio::test(start_paused = true)]
@@ -124,7 +138,7 @@ async fn the_breaker_counts_in_round_trips() {
     for (profile, round_trip_ms, delay_ms, status) in [
         (WAN, 240, 2_500, BreakerStatus::Closed),
         (LAN, 240, 2_500, BreakerStatus::Closed),
-        (WAN, 240, 4_500, BreakerStatus::Open),
+        (WAN, 240, 5_500, BreakerStatus::Open),
         (WAN, 20, 1_500, BreakerStatus::Open),
     ] {
         // Two voters cannot replace their leader.

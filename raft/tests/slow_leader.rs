@@ -5,7 +5,6 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use storage::breaker::BreakerStatus;
 use tokio::time::Instant;
-use transport::memory::Link;
 use transport::network::PeerId;
 
 use crate::interface::{Consistency, Error};
@@ -49,20 +48,14 @@ async fn recovers(clients: &Replica) {
 #[tokio::test(start_paused = true)]
 async fn clients_do_not_wait_for_a_leader_that_is_too_slow() {
     let mut cluster = Cluster::of(3).await;
-    // A voter's probes would saturate the link below.
     cluster.join(4).await;
     let leader = cluster.leader().await;
     let id = 4;
     let node = cluster.node(id);
     let clients = node.replica.for_clients();
-    // A request to the leader has one byte, so it takes a bit more than a second. Heartbeats and their
-    // responses are urgent, and hardly take longer than before.
-    let slow = Link {
-        delay: Duration::from_millis(50),
-        bytes_per_second: Some(1),
-        ..Link::default()
-    };
-    cluster.hub.set_link(PeerId(id), PeerId(leader), slow);
+    // Heartbeats are urgent, and take no longer than before.
+    node.network
+        .delay_forwarding(PeerId(leader), Duration::from_millis(1_050));
     let responded = crowd(&clients, TIMEOUT).await;
     assert_eq!(responded, 20, "slow answers are answers");
     fails_at_once(&cluster, &clients).await;
@@ -71,7 +64,8 @@ async fn clients_do_not_wait_for_a_leader_that_is_too_slow() {
     let check = clients.for_node();
     let checked = check.read(Consistency::Linearizable, TIMEOUT).await;
     checked.unwrap();
-    cluster.hub.heal();
+    node.network
+        .delay_forwarding(PeerId(leader), Duration::ZERO);
     recovers(&clients).await;
 }
 

@@ -30,7 +30,7 @@ use crate::message::service;
 use crate::store::disk_monitor::STALL_AFTER;
 use crate::types::index_of;
 
-/// The time from the start of one probe to the next, at least.
+/// The time from the start of one probe to the next, while the leader is not under suspicion.
 const INTERVAL_HEARTBEATS: u32 = 2;
 /// A slow leader is tolerated this much longer than a silent one.
 const GRACE: Duration = Duration::from_secs(1);
@@ -85,18 +85,22 @@ pub(crate) async fn run(core: Arc<Core>) {
     let mut check = LeaderCheck {
         leadership: Leadership::default(),
         links: Links::default(),
-        suspicion: Suspicion::new(core.election() / 2 + GRACE),
+        suspicion: Suspicion::new(patience(&core)),
         distance: core.heartbeat(),
         baseline: (Instant::now(), 0),
     };
     let mut leadership = core.leadership.subscribe();
     loop {
-        let next = Instant::now() + interval(&core);
+        let began = Instant::now();
+        let mut next = began + interval(&core);
         if let Some((leader, limits)) = check.observe(&core) {
             tokio::select! {
                 biased;
                 () = leader_replaced(&mut leadership, leader) => {}
                 () = check.step(&core, leader, limits) => {}
+            }
+            if !check.suspicion.is_clear() {
+                next = began + short_interval(&core, limits);
             }
         }
         sleep_until(next).await;
@@ -165,10 +169,12 @@ impl LeaderCheck {
     async fn step(&mut self, core: &Core, leader: u64, limits: Limits) {
         let began = Instant::now();
         let verdict = probe(core, leader, limits).await;
+        // A slow probe counts for a whole interval, even if the next one follows sooner.
         let time = began.elapsed().max(interval(core));
         let action = match verdict {
             Verdict::Fast => {
-                self.suspicion.on_fast(time);
+                self.suspicion
+                    .on_fast(began.elapsed().max(short_interval(core, limits)));
                 Action::Wait
             }
             Verdict::Slow => self.suspicion.on_slow(time, false),
@@ -187,6 +193,7 @@ impl LeaderCheck {
         match action {
             Action::Wait => {}
             Action::Test => self.test(core, &raft, verdict, limits).await,
+            Action::Replace if self.baseline.0.elapsed() < patience(core) => {}
             Action::Replace => self.replace(core, &raft, limits).await,
         }
     }
@@ -311,6 +318,16 @@ fn decode(response: &[u8]) -> Option<ProbeResponse> {
 
 fn interval(core: &Core) -> Duration {
     core.heartbeat() * INTERVAL_HEARTBEATS
+}
+
+/// Returns the interval under suspicion. At the usual one, probes would miss half of the stalls of a flapping link.
+fn short_interval(core: &Core, limits: Limits) -> Duration {
+    interval(core).min(limits.response / 2)
+}
+
+/// Returns how long a leader is under suspicion, at least, before it is replaced.
+fn patience(core: &Core) -> Duration {
+    core.election() / 2 + GRACE
 }
 
 fn applied_bytes(core: &Core) -> u64 {
