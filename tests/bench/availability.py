@@ -69,6 +69,7 @@ SECONDS = {
     "stop": 2,
     "flap": 12,
     "mtu": 8,
+    "mtu-wan": 8,
     "path-mtu": 8,
     "stalls": 60,
     "load": 60,
@@ -78,13 +79,14 @@ SECONDS = {
     "far-node": 60,
     "longer-route": 30,
 }
-# These affect all nodes alike and have one round. Their result is the number of new terms.
-CONTINUOUS = ["stalls", "load", "loss"]
+# These affect all nodes alike and have one round.
+CONTINUOUS = ["stalls", "load", "loss", "mtu", "mtu-wan", "path-mtu"]
 ROUNDS = {"stop": 20, "flap": 8}
 WITHOUT_ETCD = ["flap", "load"]
 NODES = range(3)
 LINKS = list(itertools.permutations(NODES, 2))
 FLAP_SECONDS = 0.2
+LOW_MTU = 1280
 WRITERS_PER_NODE = 64
 WRITE_TIMEOUT = 5
 TEXT = "音" * 466
@@ -139,15 +141,25 @@ class SlowUplink(Throttle):
         return (busy_until - now) * self.RATE + size < self.capacity
 
 
+class Tunnel(Link):
+    """Drops packets above its MTU, without an ICMP error."""
+
+    def arrival(self, size):
+        return super().arrival(size) if size <= LOW_MTU else None
+
+
 class Yin(Cluster):
     def __init__(self, program, work, network, is_wan, count):
         config = f'[cluster]\nprofile = "{"wan" if is_wan else "lan"}"\n[api.limits]\n'
         config += "".join(f"{limit} = {{ per_second = 0, burst = 0 }}\n" for limit in LIMITS)
-        super().__init__(program, work, count, config, network)
+        super().__init__(program, work, count, config, network, started=min(count, len(NODES)))
         self.users = []
 
     def start_all(self):
         super().start_all()
+        # A learner that joined earlier could become a voter.
+        for node in range(self.started, len(self.urls)):
+            self.start_node(node, *self.join_flags())
         self.users = [register(url, f"user{node}") for node, url in enumerate(self.urls)]
 
     async def state(self, node):
@@ -280,6 +292,11 @@ async def injected(cluster, fault, leader, seconds):
         background = [asyncio.ensure_future(load(cluster, 8))]
         await asyncio.sleep(8)
         network.links = healthy
+    elif fault in ("mtu", "mtu-wan"):
+        for node in NODES:
+            network.run(node, "ip", "link", "set", f"tun{network.address(node)}", "mtu", str(LOW_MTU))
+    elif fault == "path-mtu":
+        network.links = {link: Tunnel() for link in LINKS}
     elif fault == "loss":
         network.links = {link: Link(jitter=0.04, loss=0.05) for link in LINKS}
     elif fault == "flap":
@@ -363,7 +380,7 @@ async def measure_long_path(cluster, path, seconds):
 
 
 async def run(name, program, subnet, fault, options):
-    is_wan = fault in ("kill-wan", "flap", *LONG_PATHS)
+    is_wan = fault in ("kill-wan", "mtu-wan", "flap", *LONG_PATHS)
     count = len(NODES) + (fault == "flap")
     directory = tempfile.mkdtemp(prefix=f"availability-{name}-", dir=options.dir)
     system = Etcd if name.startswith("etcd") else Yin
@@ -371,7 +388,7 @@ async def run(name, program, subnet, fault, options):
         if name.startswith("etcd-"):
             for node in NODES:
                 network.set_congestion_control(node, name.removeprefix("etcd-"))
-        if fault == "kill-wan":
+        if fault in ("kill-wan", "mtu-wan"):
             network.links = {link: Link(delay=0.06) for link in LINKS}
         elif fault == "flap":
             pairs = itertools.permutations(range(count), 2)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tests learners at edge sites: behind Linux's own NAT, a firewall or a narrow line. Needs root, nft and ffmpeg.
+"""Tests learners at edge sites: behind Linux's own NAT, a firewall or a poor line. Needs root, nft and ffmpeg.
 
     unshare --net tests/clients/edge.py --yin PATH [--only CASE ...]
 
@@ -9,7 +9,9 @@ import argparse
 import concurrent.futures
 import contextlib
 import json
+import random
 import shutil
+import socket
 import statistics
 import subprocess
 import sys
@@ -19,7 +21,7 @@ import urllib.parse
 import urllib.request
 
 from cluster import OPENER, TIMEOUT_S, Cluster, call, publish, register, until, v1, without_media_jobs
-from network import Link, Network, Throttle, require_own_namespace
+from network import Link, LongLink, Network, Throttle, require_own_namespace
 
 READY_S = 10
 GAP_S = 2
@@ -30,17 +32,23 @@ WARMING_RATIO = 1.3
 LINE_BYTES_PER_S = 500_000
 FIRST_BYTES = 250_000
 PAGE = 20
+LOSSY_JOIN_S = 20
+NEIGHBOUR_SHARE = 0.25
+NO_WRITE_LIMITS = """[api.limits]
+write_per_address = { per_second = 0, burst = 0 }
+write_per_user = { per_second = 0, burst = 0 }
+"""
 
 
 @contextlib.contextmanager
-def site(yin, work, voters, learners):
+def site(yin, work, voters, learners, config=""):
     """Yields a cluster in which only the voters run. The learners follow them in number, and share a zone."""
 
     def flags(node):
         return [*without_media_jobs(node), "--zone", "core" if node < voters else "shop"]
 
     count = voters + learners
-    with Network(count) as network, Cluster(yin, work, count, "", network, flags, started=voters) as cluster:
+    with Network(count) as network, Cluster(yin, work, count, config, network, flags, started=voters) as cluster:
         yield cluster
 
 
@@ -70,6 +78,21 @@ def publish_videos(cluster, count):
         video = publish(cluster.urls[0], login, f"video {number}", content)
         paths.insert(0, urllib.parse.urlsplit(video["play_url"]).path)
     return paths
+
+
+def write_messages(cluster, megabytes):
+    """Adds that much random text to the log."""
+    sender = register(cluster.urls[0], "sender")
+    recipient = register(cluster.urls[0], "recipient")
+
+    def write(_number):
+        text = "".join(chr(random.randrange(0x20000, 0x2A000)) for _ in range(500))
+        url = f"{cluster.urls[0]}/douyin/message/action/"
+        sent = call(url, "POST", token=sender["token"], to_user_id=recipient["user_id"], action_type=1, content=text)
+        assert sent["status_code"] == 0, sent
+
+    with concurrent.futures.ThreadPoolExecutor(16) as pool:
+        list(pool.map(write, range(megabytes * 500)))
 
 
 def play(cluster, node, path):
@@ -121,6 +144,20 @@ def moved(yin, work):
     with site(yin, work, voters=3, learners=1) as cluster:
         cluster.start_node(3, *cluster.join_flags())
         check_changes(cluster, 3)
+
+
+def floating(yin, work):
+    """So does a learner whose voter advertises a second address, from which its kernel would not send."""
+    with site(yin, work, voters=1, learners=1) as cluster:
+        network = cluster.network
+        second = network.new_public_address(0)
+        network.run(0, "ip", "address", "add", second, "dev", f"tun{network.address(0)}")
+        cluster.kill(0)
+        cluster.cluster[0] = "0.0.0.0:7001"
+        cluster.start_node(0, "--cluster-advertise", f"{second}:7001")
+        cluster.cluster[0] = f"{second}:7001"
+        join_behind_nat(cluster, 1)
+        check_changes(cluster, 1)
 
 
 def pair(yin, work):
@@ -190,8 +227,58 @@ def narrow(yin, work):
     assert ratio <= WARMING_RATIO, f"the ratio exceeds {WARMING_RATIO}"
 
 
+def lossy(yin, work):
+    """A learner copies 5 MB over a link with a round trip of 240 ms that loses 15 % in each direction."""
+    with site(yin, work, voters=1, learners=1, config=f'{NO_WRITE_LIMITS}[cluster]\nprofile = "wan"') as cluster:
+        write_messages(cluster, megabytes=5)
+        for link in [(0, 1), (1, 0)]:
+            cluster.network.links[link] = LongLink(0.24, loss=0.15)
+        cluster.spawn_node(1, *cluster.join_flags())
+        began = time.monotonic()
+        cluster.wait_until_ready(1, 3 * TIMEOUT_S)
+        seconds = time.monotonic() - began
+        sent = cluster.network.links[0, 1].throttle.bytes
+        print(f"  ready after {seconds:.1f} s, and {sent / 1e6:.1f} MB on the link")
+        assert sent > 5e6, "the data did not cross the link"
+        assert seconds <= LOSSY_JOIN_S, f"the join exceeds {LOSSY_JOIN_S} s"
+
+
+def neighbour(yin, work):
+    """While a learner copies the log over a line of 4 Mbit/s, a download with CUBIC keeps a quarter of that line."""
+    with site(yin, work, voters=1, learners=1, config=NO_WRITE_LIMITS) as cluster, contextlib.ExitStack() as stack:
+        write_messages(cluster, megabytes=10)
+        network = cluster.network
+        line = Throttle([LINE_BYTES_PER_S], queue_s=0.1)
+        for local in [None, 1]:
+            network.links[0, local] = Link(delay=0.03, throttle=line)
+            network.links[local, 0] = Link(delay=0.03)
+        network.set_congestion_control(0, "cubic")
+        listener = stack.enter_context(socket.create_server((network.address(None), 0)))
+        listener.settimeout(TIMEOUT_S)
+        script = "exec cat /dev/zero >/dev/tcp/%s/%d 2>/dev/null" % listener.getsockname()
+        sender = stack.enter_context(subprocess.Popen([*network.enter(0), "bash", "-c", script]))
+        stack.callback(sender.kill)
+        cluster.spawn_node(1, *cluster.join_flags())
+        download = stack.enter_context(listener.accept()[0])
+        download.settimeout(TIMEOUT_S)
+        joined = stack.enter_context(concurrent.futures.ThreadPoolExecutor()).submit(
+            cluster.wait_until_ready, 1, 3 * TIMEOUT_S
+        )
+        # The download runs only once the copy does: until it is read, flow control stops it.
+        until("the copy to begin", lambda: line.bytes > 1e6)
+        began = time.monotonic()
+        received = 0
+        while not joined.done():
+            received += len(download.recv(1 << 16))
+        joined.result()
+        seconds = time.monotonic() - began
+        share = received / seconds / LINE_BYTES_PER_S
+        print(f"  the download keeps {share:.0%} of the line during {seconds:.0f} s")
+        assert share >= NEIGHBOUR_SHARE, f"that is less than {NEIGHBOUR_SHARE:.0%}"
+
+
 def main():
-    cases = {case.__name__: case for case in [private, moved, pair, firewall, narrow]}
+    cases = {case.__name__: case for case in [private, moved, floating, pair, firewall, narrow, lossy, neighbour]}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--yin", required=True)
     parser.add_argument("--only", nargs="+", choices=cases, default=cases)

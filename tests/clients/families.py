@@ -27,6 +27,8 @@ COMMENTS = 20
 SOCKET_CALL = {"x86_64": 41, "aarch64": 198}
 DROP_UDP = "add table inet test; add chain inet test out { type filter hook output priority 0; }; " \
     "add rule inet test out udp dport 7001 drop"
+DROP_LARGE = "add table inet test; add chain inet test in { type filter hook input priority 0; }; " \
+    "add rule inet test in udp length > 1200 drop"
 
 
 def ip(host, family):
@@ -328,6 +330,46 @@ def renumbered(yin, work):
         register(cluster.urls[2], "ann")
 
 
+def write_large(url, login, recipient):
+    """Attempts a write that needs a full packet."""
+    message = {"to_user_id": recipient["user_id"], "action_type": 1, "content": "音" * 500}
+    with contextlib.suppress(OSError):
+        call(f"{url}/douyin/message/action/", "POST", token=login["token"], **message)
+
+
+def low_mtu(yin, work):
+    """A running node, a recovery and a new node name an interface whose MTU is too low for QUIC."""
+    words = "the MTU of the network interface towards 10.0.0."
+    with site(yin, work, [[4]] * 4) as cluster:
+        login = register(cluster.urls[0], "ann")
+        recipient = register(cluster.urls[0], "ben")
+        for node in [2, 3]:
+            cluster.network.configure(node, "link set eth0 mtu 1227")
+        cluster.spawn_node(3, *cluster.join_flags())
+        until("the new node to name the MTU", lambda: words in cluster.log(3))
+        write_large(cluster.urls[2], login, recipient)
+        until("the running node to name the MTU", lambda: words in cluster.on_host(2, "status")[1])
+        cluster.kill(2)
+        cluster.must_not_recover(2, words)
+        cluster.network.configure(3, "link set eth0 mtu 1228")
+        cluster.wait_until_ready(3)
+
+
+def low_path_mtu(yin, work):
+    """A path that silently drops large packets cannot be told from a firewall, so the messages name both."""
+    words = "an MTU of at least 1228 bytes (IPv6: 1248)"
+    with site(yin, work, [[6]] * 4) as cluster:
+        login = register(cluster.urls[0], "ann")
+        recipient = register(cluster.urls[0], "ben")
+        flags = cluster.join_flags()
+        for node in range(4):
+            cluster.network.run(node, "nft", DROP_LARGE)
+        cluster.spawn_node(3, *flags)
+        until("the new node to name the MTU", lambda: words in cluster.log(3))
+        write_large(cluster.urls[0], login, recipient)
+        until("a running node to name the MTU", lambda: any(words in cluster.log(node) for node in range(3)))
+
+
 def exec_without_ipv6(command):
     """Runs `command` as on a kernel with `ipv6.disable=1`: a seccomp filter fails socket(AF_INET6)."""
     load = 0x20
@@ -350,6 +392,7 @@ def main():
         exec_without_ipv6(sys.argv[2:])
     cases = [
         ipv6_only, ipv4_only, bare, mixed, recover_ipv4, recover_ipv6, cannot_send, late_ipv4, late_ipv6, renumbered,
+        low_mtu, low_path_mtu,
     ]
     cases = {case.__name__: case for case in cases}
     parser = argparse.ArgumentParser(description=__doc__)

@@ -16,6 +16,7 @@ export const PHRASES = [
   ["one more voter failure", "atRisk"],
   ["node {id} is running, but has received no log", "stuck"],
   ["the link between node {id} and node {other} is broken", "link"],
+  ["this node cannot send large packets", "mtu"],
   ["is not taken in under its address", "address"],
   ["the clock of node {id} is", "clock"],
   ["the majority's clocks are", "clocks"],

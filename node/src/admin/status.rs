@@ -10,6 +10,7 @@ use model::id::NodeId;
 use raft::role_reason;
 use storage::breaker::BreakerStatus;
 use transport::network::PeerId;
+use transport::socket::REQUIRED_MTU;
 use yin_data::directory::repair_advice;
 use yin_data::disk_space;
 
@@ -185,11 +186,10 @@ fn warnings_of_cluster(status: &StatusResponse, members: &MemberList) -> Vec<Str
     let mut warnings = Vec::from_iter(others.map(warning_of_stall));
     warnings.extend(warnings_of_buckets(status.node, members));
     if status.voters_alive == 0 && status.learners.contains(&status.node) {
-        warnings.push(
+        warnings.push(format!(
             "this learner reaches no voter, so it has no quorum: check its own network connection, and that outgoing \
-             UDP is allowed. Then run `yin status` on a voter"
-                .to_owned(),
-        );
+             UDP is allowed, with {REQUIRED_MTU}. Then run `yin status` on a voter"
+        ));
         return warnings;
     }
     if status.leader.is_none() {
@@ -248,7 +248,7 @@ fn warnings_of_replication(admin: &AdminContext) -> impl Iterator<Item = String>
     admin.observer.stuck().into_iter().map(|node| {
         format!(
             "node {node} is running, but has received no log for more than {} s, so its clients cannot write: unless \
-             it is copying a snapshot, check that UDP passes between it and every voter",
+             it is copying a snapshot, check that UDP passes between it and every voter, with {REQUIRED_MTU}",
             STUCK_AFTER.as_secs()
         )
     })
@@ -267,7 +267,7 @@ fn warnings_of_links(members: &MemberList) -> Vec<String> {
     let warnings = links.iter().map(|((one, other), relay)| {
         format!(
             "the link between node {one} and node {other} is broken, so node {relay} relays their requests: check \
-             that UDP passes in both directions between {} and {}",
+             that UDP passes in both directions between {} and {}, with {REQUIRED_MTU}",
             members[one].address, members[other].address
         )
     });
@@ -315,6 +315,9 @@ pub(crate) fn warnings_of_node(
         warnings.push(format!(
             "the media cache could not be opened: run `rm -r {data}/cache` and restart this node"
         ));
+    }
+    if let Some(error) = admin.network.low_mtu() {
+        warnings.push(format!("this node cannot send large packets: {error}"));
     }
     warnings.extend(admin.misplaced.borrow().clone());
     let rejected = status.rejected.iter();

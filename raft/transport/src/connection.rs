@@ -16,6 +16,7 @@ use crate::frame::{FrameError, FrameReader, HEADER_BYTES, StreamKind, VERSION};
 use crate::issuer::Credential;
 use crate::network::{PeerId, Service, TrafficClass};
 use crate::shared_stream::{SharedStream, StreamError, read_response_frame};
+use crate::socket::REQUIRED_MTU;
 use crate::writer::{OutgoingFrame, RequestStream};
 
 /// Priorities of the streams. When a connection is full, the highest number is sent first.
@@ -171,7 +172,11 @@ impl PeerConnection {
         }
         silence.timeouts += 1;
         if silence.timeouts >= TIMEOUTS_MAX && now - silence.heard >= SILENCE_MIN {
-            tracing::warn!(peer = %self.peer, timeouts = silence.timeouts, "closing an unresponsive connection");
+            tracing::warn!(
+                peer = %self.peer,
+                timeouts = silence.timeouts,
+                "closing an unresponsive connection: if that node runs, check that UDP passes, with {REQUIRED_MTU}"
+            );
             self.quic.close(close_codes::SILENT, b"no response");
         }
     }

@@ -31,9 +31,11 @@ use crate::join_server::JoinLimiter;
 use crate::network::{
     Error, Handlers, Network, PeerId, PeerMessage, SentCounts, Service, TrafficClass,
 };
+use crate::quic_socket::QuicSocket;
 use crate::relay::Trust;
 use crate::serve::{self, Serving};
 use crate::shared_stream::{StreamError, check_body_length};
+use crate::socket::MtuTooLow;
 use crate::{socket, tls};
 
 /// Messages to all addresses that may wait to be sent. Further ones are dropped.
@@ -84,6 +86,7 @@ pub struct Endpoint {
 /// The state that the endpoint's tasks share.
 pub(crate) struct EndpointState {
     address: SocketAddr,
+    pub(crate) socket: Arc<QuicSocket>,
     dialler: Arc<Dialler>,
     pool: ConnectionPool,
     counters: Arc<Counters>,
@@ -116,10 +119,11 @@ impl Endpoint {
         let socket = socket::udp(options.listen).map_err(socket_error)?;
         let bound = socket.local_addr().map_err(socket_error)?;
         let address = advertised(bound, options.advertise)?;
-        let endpoint = quinn::Endpoint::new(
+        let socket = Arc::new(QuicSocket::new(socket).map_err(socket_error)?);
+        let endpoint = quinn::Endpoint::new_with_abstract_socket(
             configs.endpoint,
             Some(configs.server),
-            socket,
+            socket.clone(),
             Arc::new(quinn::TokioRuntime),
         )
         .map_err(socket_error)?;
@@ -138,6 +142,7 @@ impl Endpoint {
         let (inbox, inbox_reader) = mpsc::channel(INBOX);
         let shared = Arc::new(EndpointState {
             address,
+            socket,
             pool: ConnectionPool::new(dialler.clone()),
             dialler,
             counters,
@@ -310,6 +315,10 @@ impl Network for Endpoint {
     fn lost_packets(&self, peer: PeerId) -> u64 {
         let connection = self.shared.pool.open_connection(peer);
         connection.map_or(0, |it| it.quic.stats().path.lost_packets)
+    }
+
+    fn low_mtu(&self) -> Option<MtuTooLow> {
+        self.shared.socket.low_mtu()
     }
 
     fn sent(&self) -> SentCounts {

@@ -22,6 +22,7 @@ use crate::dialler::client_endpoint;
 use crate::identity::{self, cluster_of, peer_of};
 use crate::issuer::Credential;
 use crate::network::{HandlerFuture, PeerId};
+use crate::socket::REQUIRED_MTU;
 use crate::tls::{self, ServerVerifier};
 use crate::token::PlainJoinToken;
 use crate::{close_codes, socket};
@@ -100,7 +101,7 @@ pub enum JoinError {
     BadResponse { address: String, reason: String },
     #[error(
         "no node responded in time; {0}; check the addresses, and that UDP is allowed between \
-         the machines"
+         the machines, with {REQUIRED_MTU}"
     )]
     NoResponse(String),
 }
@@ -143,7 +144,7 @@ pub async fn join(
                             address,
                             reason,
                             "could not join yet; retrying. Check that the node there is running, and that \
-                             outgoing UDP to its port is allowed"
+                             outgoing UDP to its port is allowed, with {REQUIRED_MTU}"
                         );
                     }
                     failures.push(format!("{address}: {reason}"));
@@ -232,15 +233,16 @@ async fn dial_at(
 ) -> Result<Connection, AttemptError> {
     let temporary = |error: String| AttemptError::Temporary(error);
     let pinned = Arc::new(PinnedCa::new(token.anchor));
-    let (endpoint, _) = client_endpoint(socket::ANY, remote)
-        .map_err(|error| temporary(format!("cannot send to {remote}: {error}")))?;
+    let unsent = |error| temporary(format!("cannot send to {remote}: {error}"));
+    let (endpoint, socket) = client_endpoint(socket::ANY, remote).map_err(unsent)?;
     let config = client_config(pinned.clone()).map_err(temporary)?;
     let connecting = endpoint
         .connect_with(config, remote, ANY_NODE)
         .map_err(|error| temporary(error.to_string()))?;
-    let dialled = timeout(DIAL_TIME, connecting)
-        .await
-        .map_err(|_| temporary("does not respond".into()))?;
+    let Ok(dialled) = timeout(DIAL_TIME, connecting).await else {
+        socket::check_silence(&socket, remote).map_err(unsent)?;
+        return Err(temporary("does not respond".into()));
+    };
     let address = address.to_owned();
     dialled.map_err(|error| match pinned.objection() {
         Some(reason) => AttemptError::Final(JoinError::WrongCluster { address, reason }),

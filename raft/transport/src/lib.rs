@@ -32,6 +32,7 @@ mod counters;
 mod dialler;
 mod incoming;
 mod join_server;
+mod quic_socket;
 mod serve;
 mod shared_stream;
 mod transfer;

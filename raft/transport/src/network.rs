@@ -11,6 +11,8 @@ use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
+use crate::socket::MtuTooLow;
+
 /// A node of the cluster, as its certificate names it. No id is used twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
@@ -201,6 +203,11 @@ pub trait Network: Send + Sync + 'static {
     /// Returns how many packets to `peer` were lost on the current direct connection; 0 if that is unknown.
     fn lost_packets(&self, _peer: PeerId) -> u64 {
         0
+    }
+
+    /// Returns the error if a packet has failed in the last 30 s because an interface's MTU is too low for QUIC.
+    fn low_mtu(&self) -> Option<MtuTooLow> {
+        None
     }
 
     /// Returns what this node has sent since it started, excluding connection maintenance.

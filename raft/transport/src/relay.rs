@@ -28,6 +28,7 @@ use self::route::{Path, Route};
 use crate::network::{
     Error, Handlers, Network, PeerId, PeerMessage, SentCounts, Service, TrafficClass,
 };
+use crate::socket::MtuTooLow;
 
 /// What this node's log says about who may relay, and for whom.
 #[derive(Clone, Debug, Default)]
@@ -237,6 +238,10 @@ impl Network for RelayNetwork {
 
     fn lost_packets(&self, peer: PeerId) -> u64 {
         self.direct.lost_packets(peer)
+    }
+
+    fn low_mtu(&self) -> Option<MtuTooLow> {
+        self.direct.low_mtu()
     }
 
     fn sent(&self) -> SentCounts {

@@ -79,10 +79,11 @@ impl Serving {
 pub(crate) struct SourceAddress(Mutex<Option<SocketAddr>>);
 
 impl SourceAddress {
-    /// Tells the pool if the address is new. quinn follows a migration, but has no event for it.
+    /// Tells the socket and the pool if the address is new. quinn follows a migration, but has no event for it.
     pub(crate) fn update(&self, shared: &EndpointState, connection: &Connection, peer: PeerId) {
         let source = address::remote(connection);
         if self.0.lock().replace(source) != Some(source) {
+            shared.socket.set_return_path(peer, connection);
             shared.pool().set_source(peer, source);
         }
     }

@@ -7,6 +7,11 @@ use socket2::{Domain, Socket, Type};
 /// All addresses of this machine, in both families.
 pub const ANY: IpAddr = IpAddr::V6(Ipv6Addr::UNSPECIFIED);
 
+/// What QUIC requires of every path, for advice to the operator. The figures include the IP and UDP headers.
+pub const REQUIRED_MTU: &str = "an MTU of at least 1228 bytes (IPv6: 1248)";
+/// The UDP payload that every path must carry (RFC 9000, section 14).
+pub(crate) const DATAGRAM_BYTES_MIN: usize = 1200;
+
 /// Connections that may wait until a server sets its own limit.
 const BACKLOG: i32 = 1024;
 
@@ -18,6 +23,22 @@ const RTM_GETROUTE: u16 = 26;
 const RTM_F_FIB_MATCH: u32 = 0x2000;
 const RTA_DST: u16 = 1;
 const RTNH_F_LINKDOWN: u32 = 16;
+// From `asm-generic/errno.h`.
+const EMSGSIZE: i32 = 90;
+
+/// The interface towards this address cannot send the smallest datagram that QUIC requires.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+#[error(
+    "the MTU of the network interface towards {0} is too low, since QUIC needs {REQUIRED_MTU}: raise it with `ip link \
+     set DEVICE mtu BYTES`"
+)]
+pub struct MtuTooLow(IpAddr);
+
+impl MtuTooLow {
+    pub(crate) fn towards(peer: SocketAddr) -> Self {
+        Self(peer.ip().to_canonical())
+    }
+}
 
 /// Opens a UDP socket at `address`, with these rules:
 ///
@@ -85,6 +106,11 @@ pub(crate) fn check_sending(socket: &UdpSocket, peer: SocketAddr) -> io::Result<
     socket.send_to(&[0], canonical(peer)).map(drop)
 }
 
+/// Returns whether a datagram was not sent because it exceeds the MTU.
+pub(crate) fn is_too_large(error: &io::Error) -> bool {
+    error.raw_os_error() == Some(EMSGSIZE)
+}
+
 /// Returns whether another machine, at `peer`, can respond to packets from `source`. An interface has only a
 /// link-local address while it is being configured, and the kernel then uses that one, or loopback.
 #[must_use]
@@ -96,9 +122,12 @@ pub fn can_respond(peer: IpAddr, source: IpAddr) -> bool {
 ///
 /// # Errors
 /// Those of [`check_sending`]. Also when `peer` is on another machine, and cannot respond to the source address, or
-/// the interface towards it has no carrier.
+/// the interface towards it has no carrier. [`MtuTooLow`] if `socket` forbids fragmentation, as those of quinn do.
 pub(crate) fn check_silence(socket: &UdpSocket, peer: SocketAddr) -> io::Result<()> {
-    check_sending(socket, peer)?;
+    match socket.send_to(&[0; DATAGRAM_BYTES_MIN], canonical(peer)) {
+        Err(error) if is_too_large(&error) => Err(io::Error::other(MtuTooLow::towards(peer))),
+        sent => sent,
+    }?;
     let source = source_towards(peer)?;
     let peer = peer.ip().to_canonical();
     if peer.is_loopback() || peer == source {

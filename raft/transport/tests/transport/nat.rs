@@ -1,12 +1,13 @@
 //! Tests peers whose packets come from another address than the one that they advertise.
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use tokio::net::UdpSocket;
 use tokio::sync::{mpsc, oneshot};
 use transport::address::outbound_only;
-use transport::endpoint::Endpoint;
+use transport::endpoint::{Endpoint, Options};
 use transport::network::{Network, PeerId};
+use transport::socket;
 
 use crate::support::{Cluster, FORWARD, LOOPBACK, bounded, call_peer, echo};
 
@@ -76,6 +77,28 @@ async fn a_peer_is_dialled_where_its_packets_last_came_from() {
         public.set_address(PeerId(2), advertised);
         let private = Translated::start(cluster.node(2), &public).await;
         for _ in 0..3 {
+            call_peer(&private.node, 1, FORWARD, b"x").await.unwrap();
+            call_peer(&public, 2, FORWARD, b"x").await.unwrap();
+            private.change_port().await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_peer_is_dialled_from_the_address_that_it_dialled() {
+    let cluster = Cluster::new();
+    for wildcard in [Ipv4Addr::UNSPECIFIED.into(), socket::ANY] {
+        let public = Endpoint::bind(Options {
+            listen: SocketAddr::new(wildcard, 0),
+            // The kernel would send from 127.0.0.1.
+            advertise: Some(SocketAddr::from(([127, 0, 0, 2], 0))),
+            identity: cluster.identity(1),
+            admission: None,
+        });
+        let public = public.unwrap();
+        public.serve(echo());
+        let private = Translated::start(cluster.node(2), &public).await;
+        for _ in 0..2 {
             call_peer(&private.node, 1, FORWARD, b"x").await.unwrap();
             call_peer(&public, 2, FORWARD, b"x").await.unwrap();
             private.change_port().await;
