@@ -127,10 +127,13 @@ async fn one_follower_alone_does_not_reject_the_leader() {
 #[tokio::test(start_paused = true)]
 async fn a_slow_leader_is_tolerated_as_long_as_a_silent_one() {
     let cluster = spread(3, WAN, 20).await;
-    delay_leader(&cluster, 1_000);
-    assert_eq!(elections_within(&cluster, 2).await, 0);
-    delay_leader(&cluster, 0);
-    assert_eq!(elections_within(&cluster, 3).await, 0);
+    let stall = async {
+        delay_leader(&cluster, 1_000);
+        sleep(Duration::from_millis(1_500)).await;
+        delay_leader(&cluster, 0);
+    };
+    let (elections, ()) = tokio::join!(elections_within(&cluster, 5), stall);
+    assert_eq!(elections, 0);
 }
 
 #[tokio::test(start_paused = true)]

@@ -32,8 +32,8 @@ use crate::types::index_of;
 
 /// The time from the start of one probe to the next, while the leader is not under suspicion.
 const INTERVAL_HEARTBEATS: u32 = 2;
-/// A slow leader is tolerated this much longer than a silent one.
-const GRACE: Duration = Duration::from_secs(1);
+/// A slow leader is tolerated for the election timeout plus this time: about as long as a silent one.
+const GRACE: Duration = Duration::from_millis(500);
 /// A successor's disk, CPU and bandwidth must be better by this factor.
 const ADVANTAGE: u32 = 3;
 /// The smallest test of the links. Its 40 packets also reveal a loss that an idle link hides.
@@ -225,6 +225,7 @@ impl LeaderCheck {
 
     async fn replace(&mut self, core: &Core, raft: &Raft, limits: Limits) {
         let Leadership { term, leader } = self.leadership;
+        let is_silent = !is_active(core, raft);
         let timeout = limits.response + interval(core);
         if !self.poll(core, raft, &Probe::Replace(term), timeout).await {
             return self.suspicion.on_test(false);
@@ -232,9 +233,12 @@ impl LeaderCheck {
         self.suspicion.restart();
         let mut timer = core.election_timer.lock();
         timer.fence(term, core.election());
-        // Otherwise another follower has already begun the election.
-        if timer.is_fenced(term) {
-            timer.expire();
+        if !timer.is_fenced(term) {
+            // Another follower has already begun the election.
+            return;
+        }
+        timer.expire();
+        if !is_silent {
             tracing::warn!(
                 leader,
                 limit = ?limits.response,
