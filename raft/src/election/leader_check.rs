@@ -282,7 +282,7 @@ async fn probe(core: &Core, leader: u64, limits: Limits) -> Verdict {
             is_hung: response.delay >= STALL_AFTER,
         },
         Ok(Some(response)) if !response.wants_leader => Verdict::Fast,
-        // A leader of 0.10.0 rejects the probe, which takes as long as a response.
+        // A rejection takes as long as a response.
         Err(Error::Rejected { .. }) => Verdict::Fast,
         _ => Verdict::Slow,
     }

@@ -124,13 +124,15 @@ impl ElectionTimer {
 
     /// Makes the timer expire at its next tick.
     pub(crate) fn expire(&mut self) {
-        (self.waited, self.delay) = (Duration::MAX, Duration::ZERO);
+        self.waited = Duration::MAX;
+        self.delay = Duration::ZERO;
     }
 
     /// Lets another candidate go first. If both are in their pre-votes, the one that `has_priority` continues.
     pub(crate) fn defer(&mut self, has_priority: bool) {
         if !self.has_deferred && (has_priority || !self.is_polling) {
-            (self.has_deferred, self.is_polling) = (true, false);
+            self.has_deferred = true;
+            self.is_polling = false;
             self.draw_delay();
         }
     }
@@ -158,7 +160,8 @@ impl ElectionTimer {
     pub(crate) fn fence(&mut self, term: u64, duration: Duration) {
         self.fence = Some((term, Instant::now() + duration));
         if self.vote.is_some_and(|vote| vote.leader_id.term <= term) {
-            (self.progress, self.waited) = (None, Duration::MAX);
+            self.progress = None;
+            self.waited = Duration::MAX;
         }
     }
 
@@ -177,8 +180,10 @@ impl ElectionTimer {
     }
 
     fn restart(&mut self) {
-        (self.progress, self.waited) = (Some(Instant::now()), Duration::ZERO);
-        (self.is_polling, self.has_deferred) = (false, false);
+        self.progress = Some(Instant::now());
+        self.waited = Duration::ZERO;
+        self.is_polling = false;
+        self.has_deferred = false;
         self.draw_delay();
     }
 

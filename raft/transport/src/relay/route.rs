@@ -208,7 +208,8 @@ impl RelayNetwork {
         let mut state = route.state.lock();
         if next != current && state.last_response <= Some(began) {
             tracing::debug!(peer = %route.peer, ?current, ?next, "changing the path to a peer");
-            (state.path, state.pending) = (next, Weak::new());
+            state.path = next;
+            state.pending = Weak::new();
             route.abandoned.notify_waiters();
         }
     }
