@@ -85,8 +85,8 @@ pub(crate) async fn call<T>(
     // An error that came in time is no response of the leader, or one about this request only.
     if response.is_ok() {
         call.on_response();
-    } else if began.elapsed() >= breaker.slow_after().max(core.election() * 2) {
-        // On very long links, a request times out before it is late.
+    } else if began.elapsed() >= breaker.slow_after().max(core.election() * 3 / 2) {
+        // On very long links, a request times out before it is late. This limit is below the timeout of a read.
         call.failed();
         core.leader_breaker.track_contact(core);
     }

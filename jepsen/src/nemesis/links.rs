@@ -178,7 +178,9 @@ impl Fault for Slowed {
         if !matches!(self.kind, Kind::Slow) {
             whole.cut.retain(|(from, _)| from == CLIENTS);
         }
-        whole.round_trip_ms = u64::try_from(self.round_trip.as_millis()).unwrap_or(u64::MAX);
+        if matches!(self.kind, Kind::Delay | Kind::LongLossy) {
+            whole.round_trip_ms = u64::try_from(self.round_trip.as_millis()).unwrap_or(u64::MAX);
+        }
         vec![whole]
     }
 

@@ -271,7 +271,7 @@ impl LeaderCheck {
 
 /// Probes `leader` once. It may exceed `limits` by a multiple of this node's own delay.
 async fn probe(core: &Core, leader: u64, limits: Limits) -> Verdict {
-    let allowance = own_delay(core) * ADVANTAGE;
+    let allowance = own_delay(core).min(STALL_AFTER * ADVANTAGE) * ADVANTAGE;
     let timeout = limits.response + allowance;
     let body = codec::encode(&Probe::Measure(Raw(&[])));
     let response = core

@@ -68,15 +68,27 @@ impl QuicSocket {
 
     fn send_on_return_path(&self, transmit: &Transmit) -> io::Result<()> {
         let paths = self.return_paths.read();
-        let path = paths.values().find(|it| it.0 == transmit.destination);
-        let (None, Some(&(_, local))) = (transmit.src_ip, path) else {
+        let path = paths
+            .values()
+            .find(|it| it.0 == transmit.destination)
+            .copied();
+        drop(paths);
+        let (None, Some((_, local))) = (transmit.src_ip, path) else {
             return self.send(transmit);
         };
         let mut from_local = transmit.clone();
         from_local.src_ip = Some(local);
         match self.send(&from_local) {
+            Err(error)
+                if error.kind() == io::ErrorKind::WouldBlock || socket::is_too_large(&error) =>
+            {
+                Err(error)
+            }
             // A floating address has moved to another machine.
-            Err(_) if !socket::is_own(local.to_canonical()) => self.send(transmit),
+            Err(_) if !socket::is_own(local.to_canonical()) => {
+                self.return_paths.write().retain(|_, path| path.1 != local);
+                self.send(transmit)
+            }
             sent => sent,
         }
     }

@@ -63,7 +63,7 @@ pub struct Disruption {
     pub down: Vec<String>,
     /// Links that are unusable. The direction does not matter, because a request needs both.
     pub cut: Vec<(String, String)>,
-    /// The longest round trip of the links that the fault degrades; 0 for other faults.
+    /// The longest round trip of the links that the fault lengthens; 0 for other faults.
     #[serde(default)]
     pub round_trip_ms: u64,
 }

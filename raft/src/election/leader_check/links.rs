@@ -38,7 +38,10 @@ impl Links {
         let before = std::mem::take(&mut self.0);
         for (node, round_trip, lost_packets) in voters {
             let last_loss = match before.get(&node) {
-                Some(link) if lost_packets > link.lost_packets => Some(Instant::now()),
+                // A lower count is that of a new connection, such as the one that a test of the link opens.
+                Some(link) if lost_packets > 0 && lost_packets != link.lost_packets => {
+                    Some(Instant::now())
+                }
                 Some(link) => link.last_loss,
                 None => None,
             };
@@ -104,7 +107,14 @@ mod tests {
     async fn a_loss_raises_the_limit_of_responses_for_a_hundred_round_trips() {
         let mut links = Links::default();
         // The count begins at zero again on a new connection.
-        for (lost, response_ms) in [(7, 400), (8, 1_600), (0, 1_600), (0, 400)] {
+        for (lost, response_ms) in [
+            (7, 400),
+            (8, 1_600),
+            (8, 1_600),
+            (3, 1_600),
+            (0, 1_600),
+            (0, 400),
+        ] {
             links.update([(2, ms(100), lost)]);
             let limits = links.limits(1, 3, ms(0)).unwrap();
             assert_eq!((limits.response, limits.disk), (ms(response_ms), ms(400)));
