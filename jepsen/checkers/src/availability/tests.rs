@@ -183,7 +183,10 @@ fn a_gap_on_long_links_has_a_budget_in_round_trips() {
             ..fault(FaultKind::Lossy, seconds, "")
         };
         let timeline = timeline(20..30, &[links, fault(Crash, 20..40, "n2")]);
-        assert_worst(&timeline, rating, "Crash");
+        let series = measure(&timeline);
+        let gap = &series[0].outages[0];
+        assert_eq!((gap.rating, &*gap.cause_name()), (rating, "Crash"));
+        assert_eq!(verdict(&series).is_valid(), rating == Within);
     }
 }
 
