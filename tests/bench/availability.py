@@ -290,7 +290,8 @@ async def injected(cluster, fault, leader, seconds):
     elif fault == "reconnect":
         network.links = {link: Link(loss=1) for link in LINKS if followers[0] in link}
         background = [asyncio.ensure_future(load(cluster, 8))]
-        await asyncio.sleep(8)
+        # With a fixed time, every round would end at the same point between two attempts to connect.
+        await asyncio.sleep(random.uniform(8, 10))
         network.links = healthy
     elif fault in ("mtu", "mtu-wan"):
         for node in NODES:
