@@ -32,7 +32,8 @@ WARMING_RATIO = 1.3
 LINE_BYTES_PER_S = 500_000
 FIRST_BYTES = 250_000
 PAGE = 20
-LOSSY_JOIN_S = 20
+# Half as long as release 0.12.0 takes. The usual time is 20 s, but it depends on which packets are lost.
+LOSSY_JOIN_S = 45
 NEIGHBOUR_SHARE = 0.25
 NO_WRITE_LIMITS = """[api.limits]
 write_per_address = { per_second = 0, burst = 0 }
