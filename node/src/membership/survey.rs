@@ -116,7 +116,11 @@ async fn ask_one(
         let reason = "it is behind a NAT or firewall, so it cannot be dialled";
         return Err(NoNode::Unsent(reason.to_owned()));
     }
-    let peer = endpoint.node_at(address).await?;
+    let peer = match endpoint.node_at(address).await {
+        // A burst of losses must not create a second leader.
+        Err(NoNode::Absent(_)) => endpoint.node_at(address).await?,
+        found => found?,
+    };
     if peer == endpoint.me() {
         return Err(NoNode::Absent(format!("{address} is a copy of this node")));
     }

@@ -5,6 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::select_all;
 use parking_lot::RwLock;
 use quinn::{ClientConfig, Connection, ConnectionError, EndpointConfig, TokioRuntime};
 use tokio::sync::watch;
@@ -22,6 +23,9 @@ use crate::{socket, tls};
 
 /// Time limit for a handshake, enough to repeat several lost packets on a slow link.
 pub(crate) const DIAL_TIME: Duration = Duration::from_millis(1500);
+/// The handshakes that may start within [`DIAL_TIME`] before a node counts as absent. On a long, lossy link, a single
+/// one often times out, because it doubles its pause after each loss.
+const HANDSHAKES: u32 = 4;
 /// A peer's source address is dialled this much later than its advertised one, which is therefore preferred.
 const SOURCE_DELAY: Duration = Duration::from_millis(100);
 
@@ -154,7 +158,15 @@ impl Dialler {
         let unsent = |error| NoNode::Unsent(format!("cannot send to {address}: {error}"));
         let own = self.endpoint.local_addr().map_err(unsent)?;
         let (endpoint, socket) = client_endpoint(own.ip(), address).map_err(unsent)?;
-        let connected = self.connect(&endpoint, address, None, Activity::Busy).await;
+        let handshake = async |number: u32| {
+            sleep(DIAL_TIME * number / (HANDSHAKES + 1)).await;
+            self.connect(&endpoint, address, None, Activity::Busy).await
+        };
+        let mut handshakes = Vec::new();
+        for number in 0..HANDSHAKES {
+            handshakes.push(Box::pin(handshake(number)));
+        }
+        let (connected, ..) = select_all(handshakes).await;
         if connected.is_err() {
             socket::check_silence(&socket, address).map_err(unsent)?;
         }

@@ -142,3 +142,26 @@ async fn a_mapping_that_the_peer_opened_does_not_make_it_dialable() {
     call_peer(&public, 2, FORWARD, b"x").await.unwrap();
     assert!(public.node_at(mapped).await.is_err());
 }
+
+#[tokio::test]
+async fn a_node_is_found_although_one_whole_handshake_is_lost() {
+    let cluster = Cluster::new();
+    let one = cluster.node(1);
+    let two = cluster.node(2);
+    let target = two.local_addr();
+    let relay = UdpSocket::bind(LOOPBACK).await.unwrap();
+    let address = relay.local_addr().unwrap();
+    tokio::spawn(async move {
+        let mut packet = vec![0; 65_536];
+        let (_, client) = relay.recv_from(&mut packet).await.unwrap();
+        // The start of the destination's connection id (RFC 9000, section 17.2).
+        let lost_id = packet[6..14].to_vec();
+        while let Ok((length, from)) = relay.recv_from(&mut packet).await {
+            let to = if from == target { client } else { target };
+            if packet[6..14] != lost_id {
+                relay.send_to(&packet[..length], to).await.unwrap();
+            }
+        }
+    });
+    assert_eq!(bounded(one.node_at(address)).await, Ok(PeerId(2)));
+}

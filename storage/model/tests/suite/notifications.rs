@@ -95,10 +95,12 @@ pub(crate) fn records(out: &mut String) {
         counted_likes: Some(3),
     };
     line(out, "Notification", &group);
-    let mut summary = Summary::default();
-    summary.count = 1;
-    summary.trimmed = 2;
-    summary.disabled = 3;
+    let summary = Summary {
+        count: 1,
+        trimmed: 2,
+        disabled: 3,
+        ..Summary::default()
+    };
     line(out, "Summary", &summary);
     let message = record::Message {
         id: MessageId(4097),
