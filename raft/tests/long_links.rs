@@ -61,12 +61,12 @@ async fn elections_within(cluster: &Cluster, seconds: u64) -> u64 {
 #[tokio::test(start_paused = true)]
 async fn a_leader_is_replaced_only_if_its_links_are_worse() {
     for (voters, profile, round_trip_ms, loss_percent, delay_ms, elections) in [
-        (3, WAN, 240, 0, 600, 0),
+        (3, WAN, 240, 0, 400, 0),
         (3, WAN, 240, 5, 2_000, 0),
         (5, WAN, 120, 15, 1_200, 0),
         (3, LAN, 240, 15, 2_000, 0),
         (3, LAN, 2, 30, 500, 0),
-        (3, WAN, 240, 0, 2_000, 1),
+        (3, WAN, 240, 0, 560, 1),
         (5, LAN, 400, 0, 2_000, 1),
         (3, WAN, 120, 5, 3_000, 1),
     ] {

@@ -5,9 +5,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Shorter round trips count as this one: scheduling and delayed acknowledgements then dominate.
-const ROUND_TRIP_MIN: Duration = Duration::from_millis(50);
+const ROUND_TRIP_MIN: Duration = Duration::from_millis(67);
 /// The limit without loss. A healthy probe takes up to two round trips, because it waits for the log.
-const CLEAN_ROUND_TRIPS: u32 = 4;
+const CLEAN_ROUND_TRIPS: u32 = 3;
 /// The limit with loss. At 15 %, 99 of 100 writes take less.
 pub(crate) const LOSSY_ROUND_TRIPS: u32 = 16;
 /// A link is lossy for this many round trips after it has lost a packet.
@@ -98,8 +98,8 @@ mod tests {
             (4, ms(100), 0),
         ]);
         let limit = |voters| Some(links.limits(1, voters, ms(0))?.response);
-        assert_eq!(limit(3), Some(ms(200)));
-        assert_eq!(limit(5), Some(ms(400)));
+        assert_eq!(limit(3), Some(ms(201)));
+        assert_eq!(limit(5), Some(ms(300)));
         assert_eq!(limit(8), None);
     }
 
@@ -108,16 +108,16 @@ mod tests {
         let mut links = Links::default();
         // The count begins at zero again on a new connection.
         for (lost, response_ms) in [
-            (7, 400),
+            (7, 300),
             (8, 1_600),
             (8, 1_600),
             (3, 1_600),
             (0, 1_600),
-            (0, 400),
+            (0, 300),
         ] {
             links.update([(2, ms(100), lost)]);
             let limits = links.limits(1, 3, ms(0)).unwrap();
-            assert_eq!((limits.response, limits.disk), (ms(response_ms), ms(400)));
+            assert_eq!((limits.response, limits.disk), (ms(response_ms), ms(300)));
             tokio::time::advance(ms(6_000)).await;
         }
     }
