@@ -54,6 +54,7 @@ impl Cluster {
         Endpoint::bind(endpoint::Options {
             listen: "127.0.0.1:0".parse().unwrap(),
             advertise: None,
+            discovers_mtu: true,
             identity: self.identity(peer),
             admission: None,
         })

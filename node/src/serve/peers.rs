@@ -19,6 +19,7 @@ use yin_data::directory::{DataDirectory, StoredIdentity};
 use yin_data::log_and_state::LogAndState;
 
 use crate::config::host_port::with_remedy;
+use crate::config::profile::Profile;
 use crate::config::settings::Config;
 use crate::membership::certificates;
 
@@ -36,6 +37,7 @@ pub(crate) async fn open_endpoint(
         let bound = Endpoint::bind(EndpointOptions {
             listen: config.cluster.listen.address,
             advertise: config.cluster.advertise.as_ref().map(|it| it.address),
+            discovers_mtu: matches!(config.cluster.profile, Profile::Lan),
             identity: identity.for_transport(),
             admission: None,
         });

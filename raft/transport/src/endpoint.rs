@@ -59,6 +59,9 @@ pub struct Options {
     /// The address at which other nodes reach this one, if not `listen`. Port 0 means the listening
     /// port. Required when `listen` is an unspecified address such as `[::]`.
     pub advertise: Option<SocketAddr>,
+    /// Whether peers may raise their datagrams above QUIC's minimum of 1,200 bytes. That makes transfers cheaper, but
+    /// they then stall for four or more round trips when the MTU falls.
+    pub discovers_mtu: bool,
     pub identity: NodeIdentity,
     /// Decides whether to admit joining nodes. Without it, they must retry later.
     pub admission: Option<Arc<dyn Admission>>,
@@ -109,7 +112,12 @@ impl Endpoint {
     /// # Panics
     /// Outside a tokio runtime.
     pub fn bind(options: Options) -> Result<Arc<Endpoint>, BindError> {
-        let configs = tls::quic_configs(&options.identity).map_err(BindError::Identity)?;
+        let mut configs = tls::quic_configs(&options.identity).map_err(BindError::Identity)?;
+        if !options.discovers_mtu {
+            let bytes = u16::try_from(socket::DATAGRAM_BYTES_MIN).expect("it fits");
+            let limited = configs.endpoint.max_udp_payload_size(bytes);
+            limited.expect("QUIC's minimum is valid");
+        }
         let own = Credential::of(&options.identity.certificate, &options.identity.cluster_id);
         let own = own.map_err(|error| BindError::Identity(error.to_string()))?;
         let socket_error = |source| BindError::Socket {
@@ -167,6 +175,7 @@ impl Endpoint {
             listen: SocketAddr::new(socket::ANY, 0),
             // No peer learns this address.
             advertise: Some(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))),
+            discovers_mtu: true,
             identity,
             admission: None,
         })

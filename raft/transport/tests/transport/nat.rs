@@ -92,6 +92,7 @@ async fn a_peer_is_dialled_from_the_address_that_it_dialled() {
             listen: SocketAddr::new(wildcard, 0),
             // The kernel would send from 127.0.0.1.
             advertise: Some(SocketAddr::from(([127, 0, 0, 2], 0))),
+            discovers_mtu: true,
             identity: cluster.identity(1),
             admission: None,
         });

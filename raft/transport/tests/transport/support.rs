@@ -81,6 +81,7 @@ pub(crate) fn bind(identity: NodeIdentity, listen: SocketAddr) -> Result<Arc<End
     Endpoint::bind(Options {
         listen,
         advertise: None,
+        discovers_mtu: true,
         identity,
         admission: None,
     })

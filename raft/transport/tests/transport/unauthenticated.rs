@@ -35,6 +35,28 @@ async fn try_stream(connection: &quinn::Connection, bytes: &[u8]) -> Option<Vec<
 }
 
 #[tokio::test]
+async fn a_peer_tries_larger_datagrams_only_if_this_node_allows_it() {
+    let cluster = Cluster::new();
+    let identity = cluster.identity(2);
+    for discovers_mtu in [true, false] {
+        let options = Options {
+            listen: LOOPBACK,
+            advertise: None,
+            discovers_mtu,
+            identity: cluster.identity(1),
+            admission: None,
+        };
+        let node = Endpoint::bind(options).unwrap();
+        node.serve(counting().0);
+        let connection = raw_client(&cluster, Some(&identity), b"yin/1", node.local_addr());
+        let connection = connection.await.unwrap();
+        try_stream(&connection, &request()).await.unwrap();
+        let probes = connection.stats().path.sent_plpmtud_probes;
+        assert_eq!(probes > 0, discovers_mtu);
+    }
+}
+
+#[tokio::test]
 async fn a_known_peer_may_call_by_hand() {
     let cluster = Cluster::new();
     let (handlers, calls) = counting();
@@ -222,6 +244,7 @@ async fn a_node_reports_where_it_is() {
         Endpoint::bind(Options {
             listen: listen.parse().unwrap(),
             advertise: advertise.map(|address| address.parse().unwrap()),
+            discovers_mtu: true,
             identity: cluster.identity(1),
             admission: None,
         })

@@ -47,6 +47,7 @@ pub(crate) fn impostor(identity: &NodeIdentity) -> Arc<Endpoint> {
     let bound = Endpoint::bind(Options {
         listen: "127.0.0.1:0".parse().expect("an address"),
         advertise: None,
+        discovers_mtu: true,
         identity: identity.clone(),
         admission: None,
     });
