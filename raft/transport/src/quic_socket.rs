@@ -29,7 +29,7 @@ pub(crate) struct QuicSocket {
     io: UdpSocket,
     state: UdpSocketState,
     /// The peers that have dialled another local address than the kernel would send from: the source address of each,
-    /// and that local address.
+    /// and that local address. quinn sends with a connection locked, so never call quinn while holding this lock.
     return_paths: RwLock<HashMap<PeerId, (SocketAddr, IpAddr)>>,
     low_mtu: Mutex<Option<(Instant, MtuTooLow)>>,
     last_logged: Mutex<Option<Instant>>,
@@ -46,14 +46,13 @@ impl QuicSocket {
         })
     }
 
-    /// Sends to the other end of an `incoming` connection from the address that it dialled, on outgoing connections
+    /// Sends to `remote` from the `local` address that it dialled, on outgoing connections
     /// too. Its NAT or firewall drops packets from the other addresses of this machine.
-    pub(crate) fn set_return_path(&self, peer: PeerId, incoming: &quinn::Connection) {
-        let remote = incoming.remote_address();
+    pub(crate) fn set_return_path(&self, peer: PeerId, remote: SocketAddr, local: Option<IpAddr>) {
         let default = socket::source_towards(remote).ok();
         let mut paths = self.return_paths.write();
         paths.retain(|id, (source, _)| *id != peer && *source != remote);
-        if let Some(local) = incoming.local_ip()
+        if let Some(local) = local
             && Some(local.to_canonical()) != default
         {
             paths.insert(peer, (remote, local));

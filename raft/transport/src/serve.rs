@@ -83,7 +83,9 @@ impl SourceAddress {
     pub(crate) fn update(&self, shared: &EndpointState, connection: &Connection, peer: PeerId) {
         let source = address::remote(connection);
         if self.0.lock().replace(source) != Some(source) {
-            shared.socket.set_return_path(peer, connection);
+            shared
+                .socket
+                .set_return_path(peer, connection.remote_address(), connection.local_ip());
             shared.pool().set_source(peer, source);
         }
     }
