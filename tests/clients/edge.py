@@ -81,19 +81,19 @@ def publish_videos(cluster, count):
     return paths
 
 
-def write_messages(cluster, megabytes):
-    """Adds that much random text to the log."""
+def write_messages(cluster, megabytes, node=0):
+    """Adds that much random text to the log, in writes of 2 kB at `node`."""
     sender = register(cluster.urls[0], "sender")
     recipient = register(cluster.urls[0], "recipient")
 
     def write(_number):
         text = "".join(chr(random.randrange(0x20000, 0x2A000)) for _ in range(500))
-        url = f"{cluster.urls[0]}/douyin/message/action/"
+        url = f"{cluster.urls[node]}/douyin/message/action/"
         sent = call(url, "POST", token=sender["token"], to_user_id=recipient["user_id"], action_type=1, content=text)
         assert sent["status_code"] == 0, sent
 
     with concurrent.futures.ThreadPoolExecutor(16) as pool:
-        list(pool.map(write, range(megabytes * 500)))
+        list(pool.map(write, range(round(megabytes * 500))))
 
 
 def play(cluster, node, path):
@@ -137,6 +137,8 @@ def private(yin, work):
     """A learner with only a private address joins, and survives changes of its public address and port."""
     with site(yin, work, voters=3, learners=1) as cluster:
         join_behind_nat(cluster, 3)
+        # Each needs two packets. Some kernels corrupt such a batch when they translate it.
+        write_messages(cluster, megabytes=0.02, node=3)
         check_changes(cluster, 3)
 
 

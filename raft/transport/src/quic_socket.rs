@@ -21,6 +21,9 @@ use crate::socket::{self, DATAGRAM_BYTES_MIN, MtuTooLow};
 
 /// An MTU that is too low is reported for this long after a datagram has failed.
 const MTU_REPORT_TIME: Duration = Duration::from_secs(30);
+/// Shorter batches are sent datagram by datagram. Some hosts corrupt batches (UDP segmentation offload). The congestion
+/// window then falls below this size, and so the connection still makes progress.
+const BATCH_DATAGRAMS_MIN: usize = 8;
 /// At most one error of sending is logged in this time.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -114,13 +117,18 @@ impl QuicSocket {
             *self.low_mtu.lock() = Some((Instant::now(), error));
             self.log(transmit.destination, &error);
         }
-        let mut last = transmit.clone();
-        last.contents = transmit.contents.chunks_exact(size).remainder();
-        last.segment_size = None;
-        if last.contents.is_empty() {
-            return Ok(());
+        match transmit.contents.chunks_exact(size).remainder() {
+            [] => Ok(()),
+            last => self.send_part(transmit, last),
         }
-        self.try_send(&last)
+    }
+
+    /// Sends one `datagram` of a batch.
+    fn send_part(&self, batch: &Transmit, datagram: &[u8]) -> io::Result<()> {
+        let mut single = batch.clone();
+        single.contents = datagram;
+        single.segment_size = None;
+        self.try_send(&single)
     }
 }
 
@@ -134,6 +142,13 @@ impl AsyncUdpSocket for QuicSocket {
 
     /// Fails only if the socket would block. For QUIC, any other error is a lost packet.
     fn try_send(&self, transmit: &Transmit) -> io::Result<()> {
+        if let Some(size) = transmit.segment_size
+            && transmit.contents.len() < size * BATCH_DATAGRAMS_MIN
+        {
+            // If the socket blocks halfway, quinn repeats the batch, and the peer drops the duplicates.
+            let mut datagrams = transmit.contents.chunks(size);
+            return datagrams.try_for_each(|datagram| self.send_part(transmit, datagram));
+        }
         match self.send_on_return_path(transmit) {
             Err(error) if socket::is_too_large(&error) => self.on_too_large(transmit),
             Err(error) if error.kind() != io::ErrorKind::WouldBlock => {
