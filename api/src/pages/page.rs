@@ -192,7 +192,7 @@ pub(crate) fn render(
     }
     let page = Page::current()?;
     let (html, policy) = complete(&page, app, head, root, site, content);
-    let policy = HeaderValue::try_from(policy).map_err(|error| {
+    let policy = HeaderValue::try_from(policy.into_bytes()).map_err(|error| {
         tracing::error!(%error, "a node's URL is not a valid header value");
         ApiError::from(Code::Internal)
     })?;

@@ -33,6 +33,7 @@ use model::engine::record;
 use model::id::{ID_MAX, UserId, VideoId};
 use model::privacy::visibility::{self, Context};
 use model::video::BlobRef;
+use percent_encoding::{CONTROLS, utf8_percent_encode};
 use raft::interface::Consistency;
 use storage::blob;
 use storage::breaker::OUTAGE_AFTER;
@@ -117,6 +118,7 @@ pub(crate) async fn media(
             Some(Located::ReplacedBy(blob)) => {
                 let mut location = url::file_name(VideoId(id), &blob);
                 location.extend(uri.query().into_iter().flat_map(|query| ["?", query]));
+                let location = utf8_percent_encode(&location, CONTROLS).to_string();
                 Some(Redirect::temporary(&location).into_response())
             }
             // Another tag is either outdated, or newer than this node's view.

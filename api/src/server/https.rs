@@ -204,7 +204,8 @@ async fn send_on(State(plain): State<PlainRequests>, request: Request, next: Nex
             let path = request.uri().path_and_query();
             let url = base + path.map_or("/", |path| path.as_str());
             // Not a permanent one: browsers would remember it after HTTPS is turned off.
-            (StatusCode::TEMPORARY_REDIRECT, [(LOCATION, url)]).into_response()
+            // As bytes, because a path may have unescaped UTF-8.
+            (StatusCode::TEMPORARY_REDIRECT, [(LOCATION, url.as_bytes())]).into_response()
         }
         None => {
             let reason = "this server requires HTTPS: begin the URL with https://\n";
@@ -267,15 +268,15 @@ mod tests {
         });
         let response = router.oneshot(request).await.unwrap();
         let location = response.headers().get(LOCATION);
-        let location = location.map_or("", |url| url.to_str().unwrap());
+        let location = location.map_or("", |url| str::from_utf8(url.as_bytes()).unwrap());
         (response.status().as_u16(), location.to_owned())
     }
 
     #[tokio::test]
     async fn plain_requests_are_sent_on_but_not_those_of_balancers() {
         let host = Some("yin.example:8080");
-        let url = "/douyin/feed/?latest_time=1";
-        let there = "https://yin.example:8080/douyin/feed/?latest_time=1";
+        let url = "/douyin/feed/?latest_time=1&name=猫";
+        let there = "https://yin.example:8080/douyin/feed/?latest_time=1&name=猫";
         assert_eq!(
             plain_get("192.0.2.1", url, host).await,
             (307, there.to_owned())

@@ -186,7 +186,7 @@ pub(crate) fn redirect(
     let divider = if query.is_empty() { "" } else { "&" };
     let target = format!("{nearest}{path}?{query}{divider}{REDIRECTED}");
     let headers = [
-        (LOCATION, HeaderValue::try_from(target).ok()?),
+        (LOCATION, HeaderValue::from_bytes(target.as_bytes()).ok()?),
         (CACHE_CONTROL, HeaderValue::from_static("no-store")),
     ];
     Some((StatusCode::TEMPORARY_REDIRECT, headers).into_response())

@@ -4,6 +4,7 @@ use axum::extract::RawQuery;
 use axum::response::{IntoResponse, NoContent, Redirect, Response};
 use http::header::{CACHE_CONTROL, REFERRER_POLICY};
 use model::account::methods::MethodChange;
+use percent_encoding::{CONTROLS, utf8_percent_encode};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -101,7 +102,8 @@ pub(super) async fn callback(RawQuery(query): RawQuery) -> Response {
         (CACHE_CONTROL, "no-store"),
         (REFERRER_POLICY, "no-referrer"),
     ];
-    let target = format!("../../#/oidc?{}", query.unwrap_or_default());
+    let query = query.unwrap_or_default();
+    let target = format!("../../#/oidc?{}", utf8_percent_encode(&query, CONTROLS));
     (headers, Redirect::to(&target)).into_response()
 }
 

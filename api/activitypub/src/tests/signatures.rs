@@ -159,9 +159,9 @@ fn split(lines: &[&'static str]) -> Headers {
 
 /// Sends those components that are valid header names.
 fn verify(headers: &Headers, key: &PrivateKey) -> Result<(), Error> {
-    let headers = headers
-        .iter()
-        .filter_map(|(name, value)| Some((name.parse().ok()?, value.parse().unwrap())));
+    let headers = headers.iter().filter_map(|(name, value)| {
+        Some((name.parse().ok()?, value.as_bytes().try_into().unwrap()))
+    });
     let request = Request {
         method: "POST",
         origin: &Url::parse("https://yin.example").unwrap(),
