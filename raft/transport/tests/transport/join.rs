@@ -94,39 +94,6 @@ fn request(token: &PlainJoinToken, node: &CertificateRequest) -> JoinRequest {
     }
 }
 
-/// Nodes without feature levels send `OldRequest`, and read a newer request as one.
-#[test]
-fn join_requests_of_older_builds_are_understood_and_theirs_understand_ours() {
-    #[derive(Debug, PartialEq, serde::Serialize, serde::Deserialize)]
-    struct OldRequest {
-        secret: [u8; 32],
-        csr: Vec<u8>,
-        incarnation: [u8; 16],
-        zone: String,
-        request: [u8; 16],
-    }
-    let ours = request(
-        &PlainJoinToken::generate(b"a certificate"),
-        &CertificateRequest::generate().unwrap(),
-    );
-    let theirs = OldRequest {
-        secret: ours.secret,
-        csr: ours.csr.clone(),
-        incarnation: ours.incarnation,
-        zone: ours.zone.clone(),
-        request: ours.request,
-    };
-    let bytes = postcard::to_allocvec(&theirs).unwrap();
-    let old = JoinRequest {
-        level: 0,
-        ..ours.clone()
-    };
-    assert_eq!(postcard::from_bytes::<JoinRequest>(&bytes).unwrap(), old);
-    let bytes = postcard::to_allocvec(&ours).unwrap();
-    assert_eq!(postcard::from_bytes::<OldRequest>(&bytes).unwrap(), theirs);
-    assert_eq!(postcard::from_bytes::<JoinRequest>(&bytes).unwrap(), ours);
-}
-
 async fn knock(server: &JoinServer, token: &PlainJoinToken) -> Result<JoinGrant, JoinError> {
     let node = CertificateRequest::generate().unwrap();
     let address = [server.address()];

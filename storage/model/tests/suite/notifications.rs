@@ -99,7 +99,6 @@ pub(crate) fn records(out: &mut String) {
         count: 1,
         trimmed: 2,
         disabled: 3,
-        ..Summary::default()
     };
     line(out, "Summary", &summary);
     let message = record::Message {
