@@ -243,7 +243,7 @@ impl OrderCertificate {
             let url = self
                 .create_order(&account, &secrets.ordered(), former)
                 .await?;
-            let key = KeyPair::generate()?.serialize_pem();
+            let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?.serialize_pem();
             tracing::info!(url, "ordering an HTTPS certificate");
             secrets.order = Some(OpenOrder {
                 url,

@@ -105,7 +105,7 @@ impl Authority {
     /// [`Error::ClusterId`] when the id cannot be part of a host name.
     pub fn generate(cluster_id: &str) -> Result<Authority, Error> {
         check_cluster_id(cluster_id)?;
-        let key = KeyPair::generate().map_err(crypto)?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(crypto)?;
         let mut params = CertificateParams::default();
         params.distinguished_name = rcgen::DistinguishedName::new();
         params
@@ -303,7 +303,7 @@ impl CertificateRequest {
     /// # Errors
     /// [`Error::Crypto`] when the operating system gives no random bytes.
     pub fn generate() -> Result<CertificateRequest, Error> {
-        let key = KeyPair::generate().map_err(crypto)?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(crypto)?;
         let mut params = CertificateParams::default();
         params.distinguished_name = rcgen::DistinguishedName::new();
         let csr = params.serialize_request(&key).map_err(crypto)?;

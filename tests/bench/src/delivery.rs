@@ -93,7 +93,11 @@ impl Delivery {
             ..dev_s3::Options::default()
         })
         .await?;
-        let made = rcgen::generate_simple_self_signed(["localhost".to_owned()])?;
+        // The curve of yin's own certificates.
+        let signing_key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
+        let cert =
+            rcgen::CertificateParams::new(["localhost".to_owned()])?.self_signed(&signing_key)?;
+        let made = rcgen::CertifiedKey { cert, signing_key };
         std::fs::write(dir.join("tls.crt"), made.cert.pem())?;
         std::fs::write(dir.join("tls.key"), made.signing_key.serialize_pem())?;
         let node = Node::new(dir.join("node"), dir.join("node.log"))?;
