@@ -9,7 +9,7 @@ use harness::client::{expect_response, login_of};
 use harness::clock::Clock;
 use harness::cluster::{Node, S3};
 use harness::process::{path, yin};
-use harness::wait::TIMEOUT;
+use harness::wait::{self, TIMEOUT};
 use model::engine::key;
 use model::engine::level::{LATEST, OLDEST};
 use serde_json::Value;
@@ -168,7 +168,10 @@ async fn slow_old_backups_are_rejected_reported_and_replaced() {
     let warning = format!("up to {old}: restoring them needs yin 0.12.0");
     let warns = |status: &Value| status["warnings"].to_string().contains(&warning);
     status_when(&node, "the warning", warns).await;
-    site.run("restore --from backups --data new");
+    // The warning may precede the end of the automatic backup.
+    let restore = "restore --from backups --data new";
+    let attempt = || async { harness::process::run(site.command(restore)).ok() };
+    wait::until("a backup that can be restored", TIMEOUT, attempt).await;
     site.run("backup --keep 1 --data data");
     status_when(&node, "no warning", |it| !warns(it)).await;
 }
