@@ -85,7 +85,7 @@ pub(crate) async fn run(core: Arc<Core>) {
     let mut check = LeaderCheck {
         leadership: Leadership::default(),
         links: Links::default(),
-        suspicion: Suspicion::new(patience(&core)),
+        suspicion: Suspicion::new(grace_period(&core)),
         distance: core.heartbeat(),
         baseline: (Instant::now(), 0),
     };
@@ -193,7 +193,7 @@ impl LeaderCheck {
         match action {
             Action::Wait => {}
             Action::Test => self.test(core, &raft, verdict, limits).await,
-            Action::Replace if self.baseline.0.elapsed() < patience(core) => {}
+            Action::Replace if self.baseline.0.elapsed() < grace_period(core) => {}
             Action::Replace => self.replace(core, &raft, limits).await,
         }
     }
@@ -330,7 +330,7 @@ fn short_interval(core: &Core, limits: Limits) -> Duration {
 }
 
 /// Returns how long a leader is under suspicion, at least, before it is replaced.
-fn patience(core: &Core) -> Duration {
+fn grace_period(core: &Core) -> Duration {
     core.election() / 2 + GRACE
 }
 

@@ -13,10 +13,10 @@ const HEALTHY_PROBES: u32 = 20;
 
 /// The evidence against a leader.
 ///
-/// At a quarter of `patience`, this node agrees with others that the leader is slow. At half, it stays until a test
+/// At a quarter of `grace_period`, this node agrees with others that the leader is slow. At half, it stays until a test
 /// succeeds. At the whole, it replaces the leader.
 pub(super) struct Suspicion {
-    patience: Duration,
+    grace_period: Duration,
     /// The time spent in slow probes, less half of that in fast ones.
     slow_for: Duration,
     is_tested: bool,
@@ -34,9 +34,9 @@ pub(super) enum Action {
 }
 
 impl Suspicion {
-    pub(super) fn new(patience: Duration) -> Self {
+    pub(super) fn new(grace_period: Duration) -> Self {
         Self {
-            patience,
+            grace_period,
             slow_for: Duration::ZERO,
             is_tested: false,
             fast_probes: 0,
@@ -50,17 +50,17 @@ impl Suspicion {
     }
 
     pub(super) fn wants_leader(&self) -> bool {
-        self.slow_for >= self.patience / 4
+        self.slow_for >= self.grace_period / 4
     }
 
     /// Records a slow probe that stands for `time`. No backoff protects a leader whose disk `is_hung`.
     pub(super) fn on_slow(&mut self, time: Duration, is_hung: bool) -> Action {
         let (threshold, action) = if self.is_tested {
-            (self.patience, Action::Replace)
+            (self.grace_period, Action::Replace)
         } else if is_hung || self.next_test <= Some(Instant::now()) {
-            (self.patience / 2, Action::Test)
+            (self.grace_period / 2, Action::Test)
         } else {
-            (self.patience / 2, Action::Wait)
+            (self.grace_period / 2, Action::Wait)
         };
         self.fast_probes = 0;
         self.slow_for = threshold.min(self.slow_for + self.weight(time));
@@ -99,9 +99,9 @@ impl Suspicion {
         self.fast_probes = 0;
     }
 
-    /// On long links, one unlucky probe can outlast the patience. So a replacement needs at least four.
+    /// On long links, one unlucky probe can outlast the grace period. So a replacement needs at least four.
     fn weight(&self, time: Duration) -> Duration {
-        time.min(self.patience / 4)
+        time.min(self.grace_period / 4)
     }
 
     fn back_off(&mut self, doublings: u32) {
@@ -114,7 +114,7 @@ impl Suspicion {
 mod tests {
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_secs(2);
+    const GRACE_PERIOD: Duration = Duration::from_secs(2);
 
     /// Records slow (`s`) and fast (`.`) probes of a minute each, and passes each test. Returns them with `T` for those
     /// that cause a test, and `R` for a replacement.
@@ -148,14 +148,14 @@ mod tests {
             ("s..s..s..s..s", "s..s..s..s..s", "sometimes slow"),
             ("ss....ssss", "sT....sTsR", "a recovery cancels the test"),
         ] {
-            let mut suspicion = Suspicion::new(PATIENCE);
+            let mut suspicion = Suspicion::new(GRACE_PERIOD);
             assert_eq!(actions(&mut suspicion, probes), expected, "{case}");
         }
     }
 
     #[tokio::test(start_paused = true)]
     async fn attempts_back_off_until_a_leader_is_healthy() {
-        let mut suspicion = Suspicion::new(PATIENCE);
+        let mut suspicion = Suspicion::new(GRACE_PERIOD);
         assert_eq!(actions(&mut suspicion, "ssssssss"), "sTsRssss");
         tokio::time::advance(Duration::from_secs(2)).await;
         assert_eq!(actions(&mut suspicion, "sss"), "TsR");
@@ -167,9 +167,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_failed_test_delays_the_next_unless_the_disk_hangs() {
-        let mut suspicion = Suspicion::new(PATIENCE);
+        let mut suspicion = Suspicion::new(GRACE_PERIOD);
         suspicion.on_test(false);
         assert_eq!(actions(&mut suspicion, "ssss"), "ssss");
-        assert_eq!(suspicion.on_slow(PATIENCE, true), Action::Test);
+        assert_eq!(suspicion.on_slow(GRACE_PERIOD, true), Action::Test);
     }
 }
