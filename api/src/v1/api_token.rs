@@ -54,8 +54,7 @@ struct ApiTokens {
 
 /// Create an API token
 ///
-/// It works in both APIs until it expires, is revoked, or the password changes. Requires the feature
-/// `login_methods`.
+/// It works in both APIs until it expires, is revoked, or the password changes.
 #[utoipa::path(
     post, path = "/v1/me/tokens", tag = "sessions", request_body = NewApiToken,
     responses((status = 201, description = "The new token", body = CreatedApiToken))

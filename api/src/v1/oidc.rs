@@ -23,8 +23,7 @@ struct OidcStart {
     /// The URL of the web app, if another node has served it.
     #[schema(nullable = false)]
     app_url: Option<String>,
-    /// Makes the provider authenticate the person again. Set it after a logout and after `login_too_old`. Requires the
-    /// feature `reauthentication`.
+    /// Makes the provider authenticate the person again. Set it after a logout and after `login_too_old`.
     #[serde(default)]
     reauthenticate: bool,
 }

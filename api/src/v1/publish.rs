@@ -74,8 +74,7 @@ struct NewVideo {
     /// The original date of an import, in RFC 3339: from 1974 until now. Requires `import_key`.
     #[schema(nullable = false)]
     created_at: Option<String>,
-    /// A future time in RFC 3339. The video is private until then, and then gets its `audience`. Requires the feature
-    /// `scheduling`.
+    /// A future time in RFC 3339. The video is private until then, and then gets its `audience`.
     #[schema(nullable = false)]
     publish_at: Option<String>,
 }
@@ -222,7 +221,7 @@ impl UploadForm for Form {
 /// Up to three subtitle tracks in the file become captions. If the response has the `status` `needs_consent`, the
 /// video is not published until the uploader agrees.
 ///
-/// With the feature `resumable_uploads`, the file can instead be sent to `/v1/uploads` with a tus 1.0 client. The body
+/// The file can instead be sent to `/v1/uploads` with a tus 1.0 client. The body
 /// is then `application/json`, with `upload_id` (the last segment of the upload's URL) in place of `file`. A repeat
 /// returns the same video.
 #[utoipa::path(

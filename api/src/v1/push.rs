@@ -43,8 +43,7 @@ struct PushKeys {
 
 /// Subscribe a device to push messages
 ///
-/// The subscription ends with this session. A user has at most 10; a further one replaces the oldest. Requires the
-/// feature `push`.
+/// The subscription ends with this session. A user has at most 10; a further one replaces the oldest.
 #[utoipa::path(
     post, path = "/v1/me/push-subscriptions", tag = "notifications", request_body = NewPushSubscription,
     responses((status = 201, description = "The device is subscribed"))

@@ -137,8 +137,7 @@ pub(super) fn subject(
 
 /// Report a video, a comment, a message or a user
 ///
-/// Needs no token. While your earlier report of the same target is open, that report is returned. Requires the
-/// feature `moderation`.
+/// Needs no token. While your earlier report of the same target is open, that report is returned.
 #[utoipa::path(
     post, path = "/v1/reports", tag = "reports", request_body = NewReport,
     responses((status = 201, description = "The report", body = Report))

@@ -97,7 +97,7 @@ struct Site {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     federation_domain: Option<String>,
-    /// The `applicationServerKey` for push subscriptions, in base64url. Absent without the feature `push`.
+    /// The `applicationServerKey` for push subscriptions, in base64url.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     push_public_key: Option<String>,

@@ -129,8 +129,8 @@ pub(super) async fn update_video(call: V1Call) -> HandlerResult {
 
 /// Delete a video
 ///
-/// The video disappears immediately, with its likes and comments. This cannot be undone. Requires the feature
-/// `deletion`. An admin can also delete another user's video once it is taken down, to free its disk space.
+/// The video disappears immediately, with its likes and comments. This cannot be undone. An admin can also delete
+/// another user's video once it is taken down, to free its disk space.
 #[utoipa::path(
     delete, path = "/v1/videos/{id}", tag = "videos",
     responses((status = 204, description = "The video is deleted"))

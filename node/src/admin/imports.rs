@@ -46,7 +46,6 @@ pub(crate) enum VideoResponse {
         /// The properties of the file, if it has hidden parts.
         undecided: Option<Properties>,
     },
-    #[serde(alias = "Refused", alias = "refused")]
     Rejected(String),
 }
 

@@ -31,19 +31,6 @@ pub(crate) struct SettingsReport {
     word_file: Option<(String, [u8; 32])>,
 }
 
-impl SettingsReport {
-    /// Reports the stored values that a node cannot use.
-    fn of_problems(problems: &BTreeMap<String, String>) -> Self {
-        let finding = |(name, reason): (&String, &String)| {
-            (name.clone(), format!("the value is not in use: {reason}"))
-        };
-        Self {
-            findings: problems.iter().map(finding).collect(),
-            word_file: None,
-        }
-    }
-}
-
 /// Checks the options that this node uses.
 pub(crate) async fn on_this_node(
     used: Arc<ClusterOptions>,
@@ -54,7 +41,11 @@ pub(crate) async fn on_this_node(
 }
 
 fn report(used: &ClusterOptions, limits: NodeLimits) -> SettingsReport {
-    let mut report = SettingsReport::of_problems(&used.problems);
+    let mut report = SettingsReport::default();
+    for (name, reason) in &used.problems {
+        let finding = format!("the value is not in use: {reason}");
+        report.findings.push((name.clone(), finding));
+    }
     for row in &SETTINGS {
         let name = row.spec.name;
         if let Some(value) = used.cluster_values.get(name) {

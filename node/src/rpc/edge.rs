@@ -234,7 +234,7 @@ pub(crate) fn url_source_name(source: UrlSource) -> &'static str {
     }
 }
 
-/// Older builds do not say it. Then the address counts as private.
+/// With an unknown name, the address counts as private.
 fn url_source(name: &str) -> UrlSource {
     match name {
         "advertised" => UrlSource::Advertised,
@@ -342,7 +342,7 @@ mod tests {
         ] {
             assert_eq!(url_source(url_source_name(source)), source);
         }
-        assert_eq!(url_source(""), UrlSource::Listening, "an older build");
+        assert_eq!(url_source(""), UrlSource::Listening);
     }
 
     #[test]

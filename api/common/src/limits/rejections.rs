@@ -52,7 +52,6 @@ pub struct RejectedClient {
     pub limit: String,
     /// An IPv4 address, the /64 of an IPv6 address, or a user, such as `user 42`.
     pub client: String,
-    #[serde(alias = "refused")]
     pub rejected: u64,
 }
 

@@ -105,7 +105,6 @@ pub enum ImportResult {
     Late,
     /// It already exists, or its user has since removed it.
     Known,
-    #[serde(alias = "Refused")]
     Rejected(Rejection),
 }
 

@@ -300,7 +300,7 @@ keys! {
     /// The HTTPS certificate, and the sealed keys of it and of the ACME account.
     0xd4 Acme {} => AcmeState [Global, Secret, Replaced];
 
-    // The admin area, from level 11 on.
+    // The admin area.
     /// A hash of the files of the site's icon; absent: the built-in icon.
     0xd5 IconTag {} => u64 [Global, Impersonal, Undone];
     /// The site's icon as a PNG file, by its width in pixels.
@@ -310,7 +310,7 @@ keys! {
     /// A user whose profile and videos are not offered to search engines, feed readers and other sites.
     0xd8 LimitedReach { user: UserId } => () [User, File("account.json"), Rule];
 
-    /// A moderator or an admin who is not deleted. This key and the following ones exist from level 11 on.
+    /// A moderator or an admin who is not deleted.
     0xe0 Staff { user: UserId } => () [Custom, Derived, Indirect];
     /// An open case, by the user whom it is about.
     0xe1 OpenCaseOf { user: UserId, case: u64 } => CaseSummary [Custom, Confidential, Undone];
@@ -359,7 +359,7 @@ keys! {
     /// Deleted messages by the age of their copies.
     0xf7 DeletedAge { since: Timestamp, user: UserId, message: MessageId } => () [Custom, Deleted, Indirect];
 
-    /// The keys that have replaced the cluster's first ones. This key and the following ones exist from level 12 on.
+    /// The keys that have replaced the cluster's first ones.
     0xfe00 RotatedKeys {} => Rotation [Global, Secret, Rule];
     /// The latest two keys of a node's certificates, newest first.
     0xfe01 KeysOfNode { node: NodeId } => Vec<NodeKey> [Global, Impersonal, Replaced];
@@ -380,7 +380,7 @@ keys! {
     /// Whose former identity this is.
     0xfe14 UserByFormerIdentity { hash: u64 } => UserId [Global, Former, Indirect];
 
-    /// The bar of a video that was taken down, from level 12 on.
+    /// The bar of a video that was taken down.
     0xfe30 BarOf { video: VideoId } => Bar [Custom, Confidential, Rule];
     /// The latest id of moderation when a person approved or restored a video. Earlier bars do not apply to it.
     0xfe31 Approved { video: VideoId } => u64 [Video, Confidential, Undone];

@@ -7,8 +7,7 @@ use model::error::Rejection;
 use model::id::{UserId, VideoId};
 use model::privacy::deletion::ForceDelete;
 use model::privacy::purge::{Part, PurgeId};
-use model::privacy::visibility::Audience;
-use model::privacy::visibility::{UserState, VideoState};
+use model::privacy::visibility::{Audience, Privacy, Role, UserState, VideoState};
 
 use super::{Expected, Oracle};
 
@@ -92,7 +91,8 @@ impl Oracle {
                     self.delete_video(video)?;
                 }
                 for user in self.users.iter_mut().filter(|it| it.id == owner) {
-                    (user.standing.role, user.standing.privacy) = Default::default();
+                    user.standing.role = Role::default();
+                    user.standing.privacy = Privacy::default();
                     files.extend(user.account.avatars.drain(..).map(|it| it.1));
                 }
                 self.forget_appeals(owner);

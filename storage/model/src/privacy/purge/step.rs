@@ -391,7 +391,8 @@ impl<V: View> Step<'_, '_, V> {
             for number in (messages + 1..=total).take(self.budget) {
                 let mut message = self.referenced(&pair.message(number))?;
                 if message.from == user {
-                    (message.text, message.video) = Default::default();
+                    message.text.clear();
+                    message.video = None;
                     self.tx.db.put(&pair.message(number), &message);
                 }
                 self.budget -= 1;
