@@ -62,7 +62,8 @@ async fn elections_within(cluster: &Cluster, seconds: u64) -> u64 {
 async fn a_leader_is_replaced_only_if_its_links_are_worse() {
     for (voters, profile, round_trip_ms, loss_percent, delay_ms, elections) in [
         (3, WAN, 240, 0, 400, 0),
-        (3, WAN, 240, 5, 2_000, 0),
+        (3, WAN, 240, 5, 700, 0),
+        (3, WAN, 240, 15, 2_000, 0),
         (5, WAN, 120, 15, 1_200, 0),
         (3, LAN, 240, 15, 2_000, 0),
         (3, LAN, 2, 30, 500, 0),
@@ -96,6 +97,34 @@ async fn a_flapping_leader_is_replaced_within_the_budget() {
         }
     };
     let (elections, ()) = tokio::join!(elections_within(&cluster, 4), flap);
+    assert_eq!(elections, 1);
+}
+
+/// The test of the links loses one packet.
+#[tokio::test(start_paused = true)]
+async fn a_rare_loss_does_not_protect_a_slow_leader() {
+    let cluster = spread(3, WAN, 40).await;
+    for node in cluster.nodes.values() {
+        node.network.report_packet_loss(3);
+    }
+    delay_leader(&cluster, 600);
+    assert_eq!(elections_within(&cluster, 4).await, 1);
+}
+
+/// Heartbeats and probes are fast. They use other connections than the log.
+#[tokio::test(start_paused = true)]
+async fn a_leader_whose_log_arrives_late_is_replaced() {
+    let cluster = Cluster::of(3).await;
+    for other in cluster.others(1) {
+        let network = &cluster.node(1).network;
+        network.delay_log(PeerId(other), Duration::from_millis(700));
+    }
+    let write = async {
+        for _ in 0..10 {
+            cluster.send_message(2, "late").await.unwrap();
+        }
+    };
+    let (elections, ()) = tokio::join!(elections_within(&cluster, 8), write);
     assert_eq!(elections, 1);
 }
 

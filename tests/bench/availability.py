@@ -4,7 +4,8 @@
 Each system has three nodes, each in a network namespace. This process routes their packets, and sends every node a
 write of 1.4 kB five times a second. A gap is the longest time between two successful writes at one node; the node that
 led before the fault does not count, unless the fault affects all nodes. With `flap`, the voters are 40 ms apart, and a
-learner is 180 ms from them. On long links, etcd runs with both BBR and CUBIC, and latencies are given in round trips.
+learner is 180 ms from them; with `flap-lossy`, all links also lose 1 % of their packets. On long links, etcd runs with
+both BBR and CUBIC, and latencies are given in round trips.
 
 Run it in a new network namespace, as `make bench NAME=availability` does.
 """
@@ -68,6 +69,7 @@ SECONDS = {
     "kill-wan": 12,
     "stop": 2,
     "flap": 12,
+    "flap-lossy": 12,
     "mtu": 8,
     "mtu-wan": 8,
     "path-mtu": 8,
@@ -81,8 +83,10 @@ SECONDS = {
 }
 # These affect all nodes alike and have one round.
 CONTINUOUS = ["stalls", "load", "loss", "mtu", "mtu-wan", "path-mtu"]
-ROUNDS = {"stop": 20, "flap": 8}
-WITHOUT_ETCD = ["flap", "load"]
+ROUNDS = {"stop": 20, "flap": 8, "flap-lossy": 8}
+# The loss of all links, also before the leader's flap.
+FLAP_LOSS = {"flap": 0, "flap-lossy": 0.01}
+WITHOUT_ETCD = [*FLAP_LOSS, "load"]
 NODES = range(3)
 LINKS = list(itertools.permutations(NODES, 2))
 FLAP_SECONDS = 0.2
@@ -300,7 +304,7 @@ async def injected(cluster, fault, leader, seconds):
         network.links = {link: Tunnel() for link in LINKS}
     elif fault == "loss":
         network.links = {link: Link(jitter=0.04, loss=0.05) for link in LINKS}
-    elif fault == "flap":
+    elif fault in FLAP_LOSS:
         background = [flap(network, leader, seconds)]
     elif fault == "stalls":
         background = [stall(cluster.processes[f"node{node}"], seconds) for node in NODES]
@@ -322,7 +326,7 @@ async def measure(cluster, fault, seconds):
     """Returns the longest gap, whether each write sent after 5 s failed, and the number of new terms."""
 
     # Voters back off if a successor becomes slow within 20 probes, so the rounds would not be independent.
-    healthy_seconds = 12 if fault == "flap" else 2
+    healthy_seconds = 12 if fault in FLAP_LOSS else 2
 
     async def is_healthy():
         return all(succeeded and end - start < 1 for _, start, end, succeeded in await load(cluster, healthy_seconds))
@@ -381,8 +385,8 @@ async def measure_long_path(cluster, path, seconds):
 
 
 async def run(name, program, subnet, fault, options):
-    is_wan = fault in ("kill-wan", "mtu-wan", "flap", *LONG_PATHS)
-    count = len(NODES) + (fault == "flap")
+    is_wan = fault in ("kill-wan", "mtu-wan", *FLAP_LOSS, *LONG_PATHS)
+    count = len(NODES) + (fault in FLAP_LOSS)
     directory = tempfile.mkdtemp(prefix=f"availability-{name}-", dir=options.dir)
     system = Etcd if name.startswith("etcd") else Yin
     with Network(count, subnet) as network:
@@ -391,9 +395,10 @@ async def run(name, program, subnet, fault, options):
                 network.set_congestion_control(node, name.removeprefix("etcd-"))
         if fault in ("kill-wan", "mtu-wan"):
             network.links = {link: Link(delay=0.06) for link in LINKS}
-        elif fault == "flap":
+        elif fault in FLAP_LOSS:
             pairs = itertools.permutations(range(count), 2)
-            network.links = {link: Link(delay=0.02 if link in LINKS else 0.09) for link in pairs}
+            loss = FLAP_LOSS[fault]
+            network.links = {link: Link(delay=0.02 if link in LINKS else 0.09, loss=loss) for link in pairs}
         elif fault in LONG_PATHS:
             network.links = LONG_PATHS[fault].links(is_faulty=False)
         # Under full load, the router would be the bottleneck.

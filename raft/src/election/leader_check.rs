@@ -19,7 +19,7 @@ use std::time::Duration;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep_until};
-use transport::network::{Error, PeerId};
+use transport::network::PeerId;
 
 use self::links::{Limits, Links};
 use self::suspicion::{Action, Suspicion};
@@ -37,9 +37,9 @@ const GRACE: Duration = Duration::from_millis(500);
 /// A successor's disk, CPU and bandwidth must be better by this factor.
 const ADVANTAGE: u32 = 3;
 /// The smallest test of the links. Its 40 packets also reveal a loss that an idle link hides.
-const TEST_BYTES_MIN: u128 = 48_000;
+const TEST_BYTES_MIN: usize = 48_000;
 /// A leader that would need a larger test is busy, not slow.
-const TEST_BYTES_MAX: u128 = 4 << 20;
+const TEST_BYTES_MAX: usize = 4 << 20;
 
 /// A request of [`service::PROBE`] or [`service::LINK_TEST`].
 #[derive(Debug, Serialize, Deserialize)]
@@ -149,20 +149,25 @@ impl LeaderCheck {
             self.baseline = (Instant::now(), applied_bytes(core));
         }
         let voters = core.status.borrow().voters.clone();
-        if !voters.contains(&core.options.node) {
+        if voters.len() < 3 || !voters.contains(&core.options.node) {
             return None;
         }
         let others = voters.iter().filter(|node| node.0 != core.me());
         self.links.update(others.map(|node| {
             let peer = PeerId(node.0);
-            let round_trip = core.network.round_trip(peer).unwrap_or(core.heartbeat());
-            (node.0, round_trip, core.network.lost_packets(peer))
+            (
+                node.0,
+                core.network.round_trip(peer),
+                core.network.packets(peer),
+            )
         }));
         let leader = leadership.leader.filter(|it| *it != core.me())?;
         if let Some(round_trip) = core.network.round_trip(PeerId(leader)) {
             self.distance = self.distance.min(round_trip);
         }
-        let limits = self.links.limits(leader, voters.len(), self.distance)?;
+        let limits = self
+            .links
+            .limits(leader, voters.len(), self.distance, core.heartbeat());
         Some((leader, limits))
     }
 
@@ -211,11 +216,8 @@ impl LeaderCheck {
         }
         let timeout = limits.response + interval(core);
         let (since, applied_before) = self.baseline;
-        let applied = u128::from(applied_bytes(core) - applied_before);
-        let bytes =
-            applied * (timeout * ADVANTAGE).as_millis() / since.elapsed().as_millis().max(1);
-        if bytes <= TEST_BYTES_MAX {
-            let bytes = usize::try_from(bytes.max(TEST_BYTES_MIN)).expect("a few megabytes");
+        let applied = applied_bytes(core) - applied_before;
+        if let Some(bytes) = test_bytes(applied, since.elapsed(), timeout) {
             let padding = vec![0; bytes];
             let padded = Probe::Measure(Raw(&padding));
             let is_passed = self.poll(core, raft, &padded, timeout).await;
@@ -282,8 +284,6 @@ async fn probe(core: &Core, leader: u64, limits: Limits) -> Verdict {
             is_hung: response.delay >= STALL_AFTER,
         },
         Ok(Some(response)) if !response.wants_leader => Verdict::Fast,
-        // A rejection takes as long as a response.
-        Err(Error::Rejected { .. }) => Verdict::Fast,
         _ => Verdict::Slow,
     }
 }
@@ -305,6 +305,15 @@ async fn until_replicated(raft: &Raft, follower: u64) {
             return;
         }
     }
+}
+
+/// Returns the bytes that a successor must send within `timeout`, if the leader has delivered `applied` bytes in
+/// `elapsed`; `None` if that leader is merely busy.
+fn test_bytes(applied: u64, elapsed: Duration, timeout: Duration) -> Option<usize> {
+    let bytes =
+        u128::from(applied) * (timeout * ADVANTAGE).as_millis() / elapsed.as_millis().max(1);
+    let bytes = usize::try_from(bytes).ok()?;
+    (bytes <= TEST_BYTES_MAX).then_some(bytes.max(TEST_BYTES_MIN))
 }
 
 /// Returns what this node's disk or its stalls would add to a write, which needs the CPU twice.
@@ -336,4 +345,17 @@ fn grace_period(core: &Core) -> Duration {
 
 fn applied_bytes(core: &Core) -> u64 {
     core.applied.applied_bytes.load(Ordering::Relaxed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_test_of_the_links_grows_with_the_load() {
+        let bytes = |applied| test_bytes(applied, Duration::from_secs(2), Duration::from_secs(1));
+        assert_eq!(bytes(0), Some(TEST_BYTES_MIN));
+        assert_eq!(bytes(1_000_000), Some(1_500_000));
+        assert_eq!(bytes(3_000_000), None);
+    }
 }

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use transport::memory::MemoryNetwork;
 use transport::network::{
-    Error, Handlers, Network, PeerId, PeerMessage, SentCounts, Service, TrafficClass,
+    Error, Handlers, Network, PacketCounts, PeerId, PeerMessage, SentCounts, Service, TrafficClass,
 };
 
 const PACKET_BYTES: u64 = 1_200;
@@ -25,7 +25,7 @@ pub(crate) struct Lossy {
     pub(crate) lost: AtomicU64,
     packet_loss_percent: AtomicU64,
     sent_packets: Mutex<BTreeMap<PeerId, u64>>,
-    forwarding_delays: Mutex<BTreeMap<PeerId, Duration>>,
+    delays: Mutex<BTreeMap<PeerId, (TrafficClass, Duration)>>,
 }
 
 impl Lossy {
@@ -38,7 +38,7 @@ impl Lossy {
             lost: AtomicU64::new(0),
             packet_loss_percent: AtomicU64::new(0),
             sent_packets: Mutex::default(),
-            forwarding_delays: Mutex::default(),
+            delays: Mutex::default(),
         }
     }
 
@@ -54,7 +54,14 @@ impl Lossy {
 
     /// Delays forwarded requests and probes to `peer`, without changing the link's round trip.
     pub(crate) fn delay_forwarding(&self, peer: PeerId, delay: Duration) {
-        self.forwarding_delays.lock().insert(peer, delay);
+        self.delays
+            .lock()
+            .insert(peer, (TrafficClass::Forward, delay));
+    }
+
+    /// Delays log entries to `peer` instead, but no heartbeats.
+    pub(crate) fn delay_log(&self, peer: PeerId, delay: Duration) {
+        self.delays.lock().insert(peer, (TrafficClass::Log, delay));
     }
 
     fn is_lost(&self, service: Service) -> bool {
@@ -90,8 +97,8 @@ impl Network for Lossy {
         Box::pin(async move {
             *self.sent_packets.lock().entry(peer).or_default() +=
                 1 + body.len() as u64 / PACKET_BYTES;
-            let delay = self.forwarding_delays.lock().get(&peer).copied();
-            if let Some(delay) = delay.filter(|_| service.class == TrafficClass::Forward) {
+            let delay = self.delays.lock().get(&peer).copied();
+            if let Some((_, delay)) = delay.filter(|(class, _)| *class == service.class) {
                 tokio::time::sleep(delay.min(timeout)).await;
                 let reason = "timed out".to_owned();
                 timeout = timeout
@@ -130,9 +137,10 @@ impl Network for Lossy {
     fn round_trip(&self, peer: PeerId) -> Option<Duration> {
         self.inner.round_trip(peer)
     }
-    fn lost_packets(&self, peer: PeerId) -> u64 {
+    fn packets(&self, peer: PeerId) -> PacketCounts {
         let sent = self.sent_packets.lock().get(&peer).copied().unwrap_or(0);
-        sent * self.packet_loss_percent.load(Ordering::Relaxed) / 100
+        let lost = sent * self.packet_loss_percent.load(Ordering::Relaxed) / 100;
+        PacketCounts { sent, lost }
     }
     fn sent(&self) -> SentCounts {
         self.inner.sent()

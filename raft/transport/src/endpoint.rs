@@ -29,7 +29,7 @@ use crate::issuer::Credential;
 use crate::join::Admission;
 use crate::join_server::JoinLimiter;
 use crate::network::{
-    Error, Handlers, Network, PeerId, PeerMessage, SentCounts, Service, TrafficClass,
+    Error, Handlers, Network, PacketCounts, PeerId, PeerMessage, SentCounts, Service, TrafficClass,
 };
 use crate::quic_socket::QuicSocket;
 use crate::relay::Trust;
@@ -321,9 +321,15 @@ impl Network for Endpoint {
         Some(connection.quic.rtt())
     }
 
-    fn lost_packets(&self, peer: PeerId) -> u64 {
-        let connection = self.shared.pool.open_connection(peer);
-        connection.map_or(0, |it| it.quic.stats().path.lost_packets)
+    fn packets(&self, peer: PeerId) -> PacketCounts {
+        let Some(connection) = self.shared.pool.open_connection(peer) else {
+            return PacketCounts::default();
+        };
+        let path = connection.quic.stats().path;
+        PacketCounts {
+            sent: path.sent_packets,
+            lost: path.lost_packets,
+        }
     }
 
     fn low_mtu(&self) -> Option<MtuTooLow> {

@@ -153,6 +153,13 @@ pub struct SentCounts {
     pub messages: u64,
 }
 
+/// The packets that this node has sent on one connection, and how many of them were lost.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct PacketCounts {
+    pub sent: u64,
+    pub lost: u64,
+}
+
 /// The network of one node.
 pub trait Network: Send + Sync + 'static {
     /// Returns the id of this node.
@@ -200,9 +207,9 @@ pub trait Network: Send + Sync + 'static {
     /// Returns the smoothed round-trip time to `peer`, if there is a connection.
     fn round_trip(&self, peer: PeerId) -> Option<Duration>;
 
-    /// Returns how many packets to `peer` were lost on the current direct connection; 0 if that is unknown.
-    fn lost_packets(&self, _peer: PeerId) -> u64 {
-        0
+    /// Returns the counts of the connection that carries requests to `peer`; zeros if they are unknown.
+    fn packets(&self, _peer: PeerId) -> PacketCounts {
+        PacketCounts::default()
     }
 
     /// Returns the error if a packet has failed in the last 30 s because an interface's MTU is too low for QUIC.

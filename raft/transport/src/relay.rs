@@ -26,7 +26,7 @@ use tokio::time::sleep;
 use self::envelope::{FORWARD, Header};
 use self::route::{Path, Route};
 use crate::network::{
-    Error, Handlers, Network, PeerId, PeerMessage, SentCounts, Service, TrafficClass,
+    Error, Handlers, Network, PacketCounts, PeerId, PeerMessage, SentCounts, Service, TrafficClass,
 };
 use crate::socket::MtuTooLow;
 
@@ -236,8 +236,9 @@ impl Network for RelayNetwork {
         relayed.or_else(|| self.direct.round_trip(peer))
     }
 
-    fn lost_packets(&self, peer: PeerId) -> u64 {
-        self.direct.lost_packets(peer)
+    fn packets(&self, peer: PeerId) -> PacketCounts {
+        let route = self.route(peer);
+        self.direct.packets(route.first_hop(route.path()))
     }
 
     fn low_mtu(&self) -> Option<MtuTooLow> {

@@ -3,15 +3,20 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::time::Instant;
+use transport::network::PacketCounts;
 
 /// Shorter round trips count as this one: scheduling and delayed acknowledgements then dominate.
 const ROUND_TRIP_MIN: Duration = Duration::from_millis(67);
 /// The limit without loss. A healthy probe takes up to two round trips, because it waits for the log.
 const CLEAN_ROUND_TRIPS: u32 = 3;
-/// The limit with loss. At 15 %, 99 of 100 writes take less.
+/// The limit from [`LOSS_MAX`] on. At 15 %, 99 of 100 writes take less.
 pub(crate) const LOSSY_ROUND_TRIPS: u32 = 16;
-/// A link is lossy for this many round trips after it has lost a packet.
-const LOSS_MEMORY_ROUND_TRIPS: u32 = 100;
+/// Up to this share of lost packets, the limit grows with its square: only repeated losses make many probes slow.
+const LOSS_MAX: f64 = 0.1;
+/// Only the packets of this many round trips count.
+const MEMORY_ROUND_TRIPS: u32 = 100;
+/// Losses are a share of at least this many packets, so that one loss on an idle link counts little.
+const PACKETS_MIN: u64 = 60;
 
 /// What the transport has measured of this node's links to other voters.
 #[derive(Default)]
@@ -26,57 +31,86 @@ pub(super) struct Limits {
     pub(super) disk: Duration,
 }
 
+#[derive(Default)]
 struct Link {
-    round_trip: Duration,
-    lost_packets: u64,
-    last_loss: Option<Instant>,
+    /// `None` without a connection.
+    round_trip: Option<Duration>,
+    counts: PacketCounts,
+    /// How much the counts have grown at each recent update.
+    recent: Vec<(Instant, PacketCounts)>,
 }
 
 impl Links {
-    /// Replaces the links. Each other voter has its id, its round trip and its connection's count of lost packets.
-    pub(super) fn update(&mut self, voters: impl IntoIterator<Item = (u64, Duration, u64)>) {
-        let before = std::mem::take(&mut self.0);
-        for (node, round_trip, lost_packets) in voters {
-            let last_loss = match before.get(&node) {
-                // A lower count is that of a new connection, such as the one that a test of the link opens.
-                Some(link) if lost_packets > 0 && lost_packets != link.lost_packets => {
-                    Some(Instant::now())
-                }
-                Some(link) => link.last_loss,
-                None => None,
-            };
-            let link = Link {
-                round_trip,
-                lost_packets,
-                last_loss,
-            };
+    /// Replaces the links. Each has the voter's id, and the round trip and the counts of its connection.
+    pub(super) fn update(
+        &mut self,
+        links: impl IntoIterator<Item = (u64, Option<Duration>, PacketCounts)>,
+    ) {
+        let mut before = std::mem::take(&mut self.0);
+        for (node, round_trip, counts) in links {
+            // The packets before the first update may be of any age.
+            let mut link = before.remove(&node).unwrap_or(Link {
+                counts,
+                ..Link::default()
+            });
+            link.update(round_trip, counts);
             self.0.insert(node, link);
         }
     }
 
-    /// Returns the limits of the worst link that this node needs for a quorum of `voters` without `leader`; `None` if it
-    /// has too few links. No link counts as shorter than `distance`.
-    pub(super) fn limits(&self, leader: u64, voters: usize, distance: Duration) -> Option<Limits> {
+    /// Returns the limits of the worst link that this node needs for a quorum of `voters` without `leader`. No link
+    /// counts as shorter than `distance`. With too few connections, it assumes a clean one with the round trip `assumed`.
+    pub(super) fn limits(
+        &self,
+        leader: u64,
+        voters: usize,
+        distance: Duration,
+        assumed: Duration,
+    ) -> Limits {
         let others = self.0.iter().filter(|(node, _)| **node != leader);
-        let mut limits: Vec<_> = others.map(|(_, link)| link.limits(distance)).collect();
+        let mut limits: Vec<_> = others
+            .filter_map(|(_, link)| Some(Limits::new(link.round_trip?.max(distance), link.loss())))
+            .collect();
         limits.sort_unstable();
-        limits.get((voters / 2).checked_sub(1)?).copied()
+        let needed = limits.get((voters / 2).saturating_sub(1));
+        needed.copied().unwrap_or(Limits::new(assumed, 0.0))
+    }
+}
+
+impl Limits {
+    fn new(round_trip: Duration, loss: f64) -> Self {
+        let round_trip = round_trip.max(ROUND_TRIP_MIN);
+        let clean = round_trip * CLEAN_ROUND_TRIPS;
+        let retransmissions = round_trip * LOSSY_ROUND_TRIPS - clean;
+        let share = loss.min(LOSS_MAX) / LOSS_MAX;
+        Self {
+            response: clean + retransmissions.mul_f64(share * share),
+            disk: clean,
+        }
     }
 }
 
 impl Link {
-    fn limits(&self, distance: Duration) -> Limits {
-        let round_trip = self.round_trip.max(distance).max(ROUND_TRIP_MIN);
-        let is_recent = |loss: Instant| loss.elapsed() < round_trip * LOSS_MEMORY_ROUND_TRIPS;
-        let round_trips = if self.last_loss.is_some_and(is_recent) {
-            LOSSY_ROUND_TRIPS
-        } else {
-            CLEAN_ROUND_TRIPS
-        };
-        Limits {
-            response: round_trip * round_trips,
-            disk: round_trip * CLEAN_ROUND_TRIPS,
+    fn update(&mut self, round_trip: Option<Duration>, counts: PacketCounts) {
+        let mut before = std::mem::replace(&mut self.counts, counts);
+        // A lower count is that of a new connection, such as the one that a test of the link opens.
+        if counts.sent < before.sent || counts.lost < before.lost {
+            before = PacketCounts::default();
         }
+        let growth = PacketCounts {
+            sent: counts.sent - before.sent,
+            lost: counts.lost - before.lost,
+        };
+        self.recent.push((Instant::now(), growth));
+        let memory = round_trip.unwrap_or_default().max(ROUND_TRIP_MIN) * MEMORY_ROUND_TRIPS;
+        self.recent.retain(|(time, _)| time.elapsed() < memory);
+        self.round_trip = round_trip;
+    }
+
+    fn loss(&self) -> f64 {
+        let sent: u64 = self.recent.iter().map(|(_, it)| it.sent).sum();
+        let lost: u64 = self.recent.iter().map(|(_, it)| it.lost).sum();
+        lost as f64 / sent.max(PACKETS_MIN) as f64
     }
 }
 
@@ -91,34 +125,43 @@ mod tests {
     #[test]
     fn the_nearest_quorum_without_the_leader_sets_the_limit() {
         let mut links = Links::default();
-        links.update([
-            (1, ms(60), 0),
-            (2, ms(300), 0),
-            (3, ms(1), 0),
-            (4, ms(100), 0),
-        ]);
-        let limit = |voters| Some(links.limits(1, voters, ms(0))?.response);
-        assert_eq!(limit(3), Some(ms(201)));
-        assert_eq!(limit(5), Some(ms(300)));
-        assert_eq!(limit(8), None);
+        let round_trips = [
+            (1, Some(60)),
+            (2, Some(300)),
+            (3, Some(1)),
+            (4, Some(100)),
+            (5, None),
+        ];
+        links.update(round_trips.map(|(node, it)| (node, it.map(ms), PacketCounts::default())));
+        let limit = |voters| links.limits(1, voters, ms(0), ms(250)).response;
+        assert_eq!(limit(3), ms(201));
+        assert_eq!(limit(5), ms(300));
+        assert_eq!(limit(7), ms(900));
+        assert_eq!(limit(9), ms(750));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_loss_raises_the_limit_of_responses_for_a_hundred_round_trips() {
+    async fn the_limit_of_responses_follows_the_recent_share_of_lost_packets() {
         let mut links = Links::default();
-        // The count begins at zero again on a new connection.
-        for (lost, response_ms) in [
-            (7, 300),
-            (8, 1_600),
-            (8, 1_600),
-            (3, 1_600),
-            (0, 1_600),
-            (0, 300),
+        for (after_s, sent, lost, response_ms) in [
+            (0, 1_000, 500, 300),
+            (0, 1_020, 501, 336),
+            (0, 1_100, 505, 625),
+            (0, 1_200, 540, 1_600),
+            // A new connection.
+            (0, 100, 0, 1_600),
+            (0, 3_800, 0, 313),
+            (9, 3_800, 0, 313),
+            (1, 3_800, 0, 300),
         ] {
-            links.update([(2, ms(100), lost)]);
-            let limits = links.limits(1, 3, ms(0)).unwrap();
-            assert_eq!((limits.response, limits.disk), (ms(response_ms), ms(300)));
-            tokio::time::advance(ms(6_000)).await;
+            tokio::time::advance(Duration::from_secs(after_s)).await;
+            links.update([(2, Some(ms(100)), PacketCounts { sent, lost })]);
+            let limits = links.limits(1, 3, ms(0), ms(0));
+            assert!(
+                limits.response.abs_diff(ms(response_ms)) < ms(1),
+                "{limits:?}"
+            );
+            assert_eq!(limits.disk, ms(300));
         }
     }
 }

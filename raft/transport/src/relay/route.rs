@@ -147,8 +147,16 @@ impl Route {
         }
     }
 
-    fn path(&self) -> Path {
+    pub(super) fn path(&self) -> Path {
         self.state.lock().path
+    }
+
+    /// Returns the node to which this one sends its packets on `path`.
+    pub(super) fn first_hop(&self, path: Path) -> PeerId {
+        match path {
+            Path::Direct => self.peer,
+            Path::Via(relay) => relay,
+        }
     }
 }
 
@@ -279,11 +287,7 @@ impl RelayNetwork {
     }
 
     fn ping_timeout(&self, route: &Route, path: Path) -> Duration {
-        let first_hop = match path {
-            Path::Direct => route.peer,
-            Path::Via(relay) => relay,
-        };
-        self.response_time(first_hop) * PING_TIMEOUT_FACTOR
+        self.response_time(route.first_hop(path)) * PING_TIMEOUT_FACTOR
     }
 
     /// Returns the time in which a working link responds, even if it is slower than expected.
