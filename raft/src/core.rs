@@ -11,7 +11,7 @@ use model::time::{self, Timestamp};
 use parking_lot::{Mutex, RwLock};
 use storage::log::LogStore;
 use storage::state::SharedView;
-use tokio::sync::{Semaphore, broadcast, mpsc, watch};
+use tokio::sync::{Notify, Semaphore, broadcast, mpsc, watch};
 use tokio::time::Instant;
 use transport::network::{Network, PeerId};
 
@@ -97,6 +97,8 @@ pub(crate) struct Core {
     pub(crate) is_eligible: AtomicBool,
     /// The term whose leader this node finds slow, or 0.
     pub(crate) slow_term: AtomicU64,
+    /// Notified whenever the current leader reports that it has no quorum.
+    pub(crate) leader_lost_quorum: Notify,
     pub(crate) is_disk_low: AtomicBool,
     /// At the leader: so many voters are low on disk space that no write could be committed.
     pub(crate) is_quorum_low: AtomicBool,
@@ -170,6 +172,7 @@ impl Core {
             election_timer: Mutex::new(ElectionTimer::new(options.timing.clone(), parts.start)),
             is_eligible: AtomicBool::new(true),
             slow_term: AtomicU64::new(0),
+            leader_lost_quorum: Notify::new(),
             options,
             network: parts.network,
             log: parts.log,

@@ -5,7 +5,7 @@ use futures_util::future::join_all;
 use model::id::NodeId;
 use storage::breaker::BreakerStatus;
 use tokio::time::sleep;
-use transport::memory::Link;
+use transport::memory::{Link, LinkFault};
 use transport::network::PeerId;
 
 use crate::interface::Consistency;
@@ -109,6 +109,27 @@ async fn a_rare_loss_does_not_protect_a_slow_leader() {
     }
     delay_leader(&cluster, 600);
     assert_eq!(elections_within(&cluster, 4).await, 1);
+}
+
+/// Its heartbeats keep arriving, and on these links four probes would take half a minute to time out.
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_cannot_receive_is_replaced_within_the_budget() {
+    for voters in [3, 5] {
+        let cluster = spread(voters, LAN, 500).await;
+        sleep(Duration::from_secs(3)).await;
+        for node in cluster.nodes.values() {
+            node.network.report_packet_loss(15);
+        }
+        let silent = Link {
+            fault: LinkFault::Silent,
+            delay: Duration::from_millis(250),
+            ..Link::default()
+        };
+        for other in cluster.others(1) {
+            cluster.hub.set_link(PeerId(other), PeerId(1), silent);
+        }
+        assert_eq!(elections_within(&cluster, 8).await, 1, "{voters} voters");
+    }
 }
 
 /// Heartbeats and probes are fast. They use other connections than the log.

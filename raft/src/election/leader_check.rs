@@ -3,7 +3,8 @@
 //! The followers decide, because such a leader may be unable to complete a transfer. Each voter probes the leader
 //! through the stream that carries its clients' writes, and the leader responds once that voter has its log.
 //!
-//! 1. A probe is slow if it exceeds what this voter's own [`links`], disk and stalls would explain.
+//! 1. A probe is slow if it exceeds what this voter's own [`links`], disk and stalls would explain, or if the leader
+//!    reports that it has no quorum.
 //! 2. Slow probes must persist ([`suspicion`]).
 //! 3. A quorum must agree, and this voter must have the bandwidth for the current load.
 //! 4. Attempts that do not help are repeated less and less often.
@@ -48,6 +49,8 @@ pub(crate) enum Probe<'a> {
     Measure(#[serde(borrow)] Raw<'a>),
     /// A quorum has agreed to replace the leader of this term.
     Replace(u64),
+    /// From the leader of this term, which has no quorum and may not receive probes. 0.11 and 0.12 reject it.
+    NoQuorum(u64),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -103,6 +106,7 @@ pub(crate) async fn run(core: Arc<Core>) {
                 next = began + short_interval(&core, limits);
             }
         }
+        report_lost_quorum(&core);
         sleep_until(next).await;
     }
 }
@@ -125,6 +129,12 @@ pub(crate) async fn respond(
             delay: disk.age(),
             wants_leader: !is_active,
         };
+    }
+    if let Probe::NoQuorum(reported) = probe
+        && *reported == term
+        && leader == Some(from)
+    {
+        core.leader_lost_quorum.notify_waiters();
     }
     let wants_leader = !is_active || core.slow_term.load(Ordering::Relaxed) == term;
     if wants_leader && let Probe::Replace(term) = probe {
@@ -173,7 +183,11 @@ impl LeaderCheck {
 
     async fn step(&mut self, core: &Core, leader: u64, limits: Limits) {
         let began = Instant::now();
-        let verdict = probe(core, leader, limits).await;
+        let verdict = tokio::select! {
+            biased;
+            () = core.leader_lost_quorum.notified() => Verdict::Slow,
+            verdict = probe(core, leader, limits) => verdict,
+        };
         // A slow probe counts for a whole interval, even if the next one follows sooner.
         let time = began.elapsed().max(interval(core));
         let action = match verdict {
@@ -255,7 +269,7 @@ impl LeaderCheck {
     async fn poll(&self, core: &Core, raft: &Raft, probe: &Probe<'_>, timeout: Duration) -> bool {
         let service = match probe {
             Probe::Measure(_) => service::LINK_TEST,
-            Probe::Replace(_) => service::PROBE,
+            Probe::Replace(_) | Probe::NoQuorum(_) => service::PROBE,
         };
         let body = &codec::encode(probe);
         let agrees = |node| async move {
@@ -285,6 +299,28 @@ async fn probe(core: &Core, leader: u64, limits: Limits) -> Verdict {
         },
         Ok(Some(response)) if !response.wants_leader => Verdict::Fast,
         _ => Verdict::Slow,
+    }
+}
+
+/// Tells the voters if this node leads without a quorum. If it can send but not receive, its heartbeats would
+/// otherwise prevent an election until several probes have timed out.
+fn report_lost_quorum(core: &Arc<Core>) {
+    let Leadership { term, leader } = core.leader();
+    let Ok(raft) = core.raft() else { return };
+    if leader != Some(core.me()) || is_active(core, &raft) {
+        return;
+    }
+    let body = codec::encode(&Probe::NoQuorum(term));
+    for node in raft.voter_ids().filter(|node| *node != core.me()) {
+        let network = Arc::clone(&core.network);
+        let body = body.clone();
+        let timeout = core.request_timeout(node);
+        // No response is expected, and the next report must not wait for one.
+        tokio::spawn(core.until_stopped(async move {
+            network
+                .request(PeerId(node), service::PROBE, body, timeout)
+                .await
+        }));
     }
 }
 
