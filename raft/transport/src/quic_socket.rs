@@ -21,8 +21,8 @@ use crate::socket::{self, DATAGRAM_BYTES_MIN, MtuTooLow};
 
 /// An MTU that is too low is reported for this long after a datagram has failed.
 const MTU_REPORT_TIME: Duration = Duration::from_secs(30);
-/// Shorter batches are sent datagram by datagram. Some hosts corrupt batches (UDP segmentation offload). The congestion
-/// window then falls below this size, and so the connection still makes progress.
+/// Shorter batches are sent datagram by datagram. Some hosts corrupt batches (UDP segmentation offload). Single writes
+/// then still pass, and so do transfers on short links, whose congestion window falls below this size.
 const BATCH_DATAGRAMS_MIN: usize = 8;
 /// At most one error of sending is logged in this time.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
