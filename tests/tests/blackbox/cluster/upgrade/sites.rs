@@ -155,6 +155,8 @@ async fn slow_old_backups_are_rejected_reported_and_replaced() {
         site.rejects(&restore, ADVICE).await;
     }
     site.run("restore --from backups --with-blobs --data restored");
+    let listed = site.run("backup list --from backups");
+    assert_eq!(listed.matches("needs yin 0.12.0").count(), 2, "{listed}");
 
     // Now only backups of 0.9.0 remain, and the log that leads from them to the present.
     let mut clusters = site.path("backups").read_dir().expect("listed");
