@@ -351,7 +351,7 @@ pub(crate) static SETTINGS: [SettingRow; 40] = [
         "breaker.leader.slow_ms",
         number(10, 600_000),
         "ms",
-        "A request to the leader counts as slow if it takes longer than this.",
+        "A request to the leader counts as slow after this time plus 16 round trips to the furthest voter.",
     ),
     SettingRow {
         spec: SettingSpec {
@@ -383,8 +383,8 @@ pub(crate) fn read_from_state() -> impl Iterator<Item = &'static SettingSpec> {
 pub(crate) fn unknown(name: &str) -> String {
     if obsolete::SETTINGS.contains(&name) {
         return format!(
-            "{name} was removed, and a built-in value applies (see the changelog): `yin config set {name} --default` \
-             deletes a stored value"
+            "{name} was removed, and a built-in value applies (see the changelog): delete it from yin.toml and, if \
+             `yin status` names a stored value, reset that with `--default`"
         );
     }
     format!("{name} is not a cluster setting: `yin config list` shows all settings")
