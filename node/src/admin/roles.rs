@@ -13,7 +13,7 @@ use crate::admin::protocol::MemberInfo;
 use crate::membership::observer::{DRAINING, role_name};
 
 /// Gossip needs at least this long to notice a failure.
-const CONTACT_RECENT: Duration = Duration::from_secs(2);
+pub(crate) const CONTACT_RECENT: Duration = Duration::from_secs(2);
 
 /// Returns Raft's `leader`, unless it is down. Recent contact, as shown by this node's [`api::staleness`], overrides
 /// gossip, which knows no living peers just after a start.

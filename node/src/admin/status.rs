@@ -1,5 +1,6 @@
 //! The handlers for `yin status` and `yin members`, and the warnings that they report.
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use api::federation::status::FederationStatus;
 use api_video::delivery::cache::MediaCache;
@@ -18,6 +19,9 @@ use crate::admin::context::{AdminContext, AdminState, ReadyNode};
 use crate::admin::protocol::{MemberInfo, StatusResponse};
 use crate::admin::{availability, blobs, clocks, community, erasure, roles};
 use crate::membership::observer::{STUCK_AFTER, role_name};
+
+/// Gossip needs about three rounds to find that a peer is alive.
+const GOSSIP_WAIT: Duration = Duration::from_secs(3);
 
 /// Returns the members and the nodes in gossip, except `retired` ones that are down. Gossip forgets a dead node
 /// after 15 minutes, but its vote still counts.
@@ -52,6 +56,7 @@ pub(crate) async fn show(
     State(state): State<AdminState>,
     ReadyNode(admin): ReadyNode,
 ) -> Json<StatusResponse> {
+    wait_for_gossip(&admin).await;
     let status = admin.replica.status();
     let standing = if_readable(admin.observer.standing()).await;
     let members = present(&admin, &standing.retired);
@@ -117,10 +122,37 @@ pub(crate) async fn show(
     shape.warnings.extend(clocks::warnings(&survey));
     let of_node = warnings_of_node(&admin, shape.bucket_problem.clone());
     shape.warnings.extend(of_node);
-    shape.warnings.extend(warnings_of_keys(&admin).await);
-    let of_settings = if_readable(availability::setting_warnings(&state, &admin)).await;
-    shape.warnings.extend(of_settings);
+    let of_configuration = warnings_of_configuration(&state, &admin).await;
+    shape.warnings.extend(of_configuration);
     Json(shape)
+}
+
+/// Warns of keys and settings that are not in use as intended.
+async fn warnings_of_configuration(state: &AdminState, admin: &AdminContext) -> Vec<String> {
+    let mut warnings = warnings_of_keys(admin).await;
+    warnings.extend(if_readable(availability::setting_warnings(state, admin)).await);
+    warnings
+}
+
+/// Waits briefly if a quorum has just confirmed this node's state, but gossip knows too few living voters. That is so
+/// after a start, and must not be reported as a lost quorum.
+async fn wait_for_gossip(admin: &AdminContext) {
+    let staleness = api::staleness(&admin.replica).await;
+    if staleness.is_none_or(|it| it >= roles::CONTACT_RECENT) {
+        return;
+    }
+    let voters = admin.replica.status().voters;
+    let mut members = admin.members.clone();
+    let has_majority = members.wait_for(|members| {
+        let alive = voters.iter().filter(|it| admin.is_alive(**it, members));
+        failures_left(alive.count(), voters.len()) >= 0
+    });
+    if tokio::time::timeout(GOSSIP_WAIT, has_majority)
+        .await
+        .is_err()
+    {
+        tracing::debug!("gossip knows no majority, although the leader has one");
+    }
 }
 
 /// Warns of erasures and conversions that cannot complete.
