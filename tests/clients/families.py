@@ -366,8 +366,13 @@ def low_path_mtu(yin, work):
             cluster.network.run(node, "nft", DROP_LARGE)
         cluster.spawn_node(3, *flags)
         until("the new node to name the MTU", lambda: words in cluster.log(3))
-        write_large(cluster.urls[0], login, recipient)
-        until("a running node to name the MTU", lambda: any(words in cluster.log(node) for node in range(3)))
+
+        def is_named():
+            # A single write can succeed after some retransmissions.
+            write_large(cluster.urls[0], login, recipient)
+            return any(words in cluster.log(node) for node in range(3))
+
+        until("a running node to name the MTU", is_named)
 
 
 def exec_without_ipv6(command):
