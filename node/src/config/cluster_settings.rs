@@ -383,8 +383,8 @@ pub(crate) fn read_from_state() -> impl Iterator<Item = &'static SettingSpec> {
 pub(crate) fn unknown(name: &str) -> String {
     if obsolete::SETTINGS.contains(&name) {
         return format!(
-            "{name} was removed, and a built-in value applies (see the changelog): delete it from yin.toml and, if \
-             `yin status` names a stored value, reset that with `--default`"
+            "{name} was removed, and a built-in value applies (see the changelog): `yin config set {name} --default` \
+             deletes a stored value. If none is stored, delete the setting from yin.toml"
         );
     }
     format!("{name} is not a cluster setting: `yin config list` shows all settings")
