@@ -47,11 +47,7 @@ assert.ok(size <= BYTES_MAX, `the animation exceeds ${BYTES_MAX} bytes: record i
 
 /** Returns the `start` and `end` time, and the `changes` of the elements of animation.html, each `{time, id, value}`. */
 async function record() {
-  const prepare = async (context) => {
-    await loggedIn(mei)(context);
-    // The load of the recording could make another node seem nearer than the leader.
-    await context.route("**/edge/nearest?*", (route) => route.abort());
-  };
+  const prepare = loggedIn(mei);
   const open = (route, options) =>
     Person.arrive(browser, `${URLS[leader]}/#/${route}`, { ...options, ...NO_DELAY }, prepare);
   const admin = await open("admin", { viewport: { width: 580, height: 640 } });

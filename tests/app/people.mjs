@@ -109,6 +109,16 @@ function freezeVideos() {
   addEventListener("timeupdate", freeze, true);
 }
 
+/**
+ * Runs in the page. All nodes of a test are equally near, but on a busy machine the app may measure otherwise. It would
+ * then leave the node that a story is about to stop.
+ */
+function hideNearerNodes() {
+  const { fetch } = globalThis;
+  globalThis.fetch = async (url, options) =>
+    String(url).includes("edge/nearest") ? Response.json({ nodes: [] }) : fetch(url, options);
+}
+
 export class Person {
   static all = [];
   /** Whether a failure also saves a Playwright trace. Recording one takes much CPU time. */
@@ -144,6 +154,7 @@ export class Person {
       if (message.type() === "error") note(message.text());
     });
     await person.context.addInitScript(recordNotices);
+    await person.context.addInitScript(hideNearerNodes);
     if (isStill) await person.context.addInitScript(freezeVideos);
     await delayResponses(person.context, delayMs);
     await prepare?.(person.context);
