@@ -53,7 +53,7 @@ async function leave(node, state) {
   const grace = setTimeout(stay, GRACE_MS);
   const working = others.map(async (other) => {
     const otherState = await probe(other);
-    if (otherState === "lagging" && state === "unreachable" && currentNode.value === node) currentNode.value = other;
+    if (otherState === "lagging" && state === "unreachable" && currentNode.value === node) failOverTo(other);
     return otherState === "current" ? other : Promise.reject();
   });
   const found = await Promise.any(working).catch(() => null);

@@ -37,7 +37,7 @@ export const nodes = [...new Set([home, ...urlsIn("yin-nodes")])];
 const [homeAlias = home] = urlsIn("yin-url");
 /** The node that is asked first. */
 export const currentNode = new Store(home);
-/** Whether the app has left a node that failed for one that works. */
+/** Whether the app has left a node that failed for one that responds. */
 export const hasFailedOver = new Store(false);
 /** The node that the last response called nearer, or null. */
 export const nearerNode = new Store(null);

@@ -26,6 +26,13 @@ for (let seed = first; seed < first + SCHEDULES; seed++) {
   await run(seed).catch((error) => assert.fail(`seed ${seed}: ${error.message}`));
 }
 
+// The page's node dies, and the others are still electing a leader.
+app.hasFailedOver.value = false;
+serve((request) => (request.node === NODES[0] ? refusal() : cutOff({ ...request, node: NODES[0] })));
+await elapse(5_000);
+assert.notEqual(app.currentNode.value, app.home);
+assert.ok(app.hasFailedOver.value, "the change to a node without a leader is announced too");
+
 async function run(seed) {
   serve(site.handle);
   await elapse(10_000);
