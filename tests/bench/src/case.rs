@@ -10,6 +10,10 @@ use crate::binary::label;
 
 /// Number of connections for open loops and for all comparisons that name no other number.
 pub(crate) const USUAL: usize = 64;
+/// The default of `--connections`.
+pub(crate) const CONNECTIONS: [usize; 3] = [1, USUAL, 256];
+/// Replaces that default for `like`. A few writers lose the most if group commit waits in vain.
+const LIKE_CONNECTIONS: [usize; 5] = [1, 2, 4, USUAL, 256];
 /// Number of connections for the load beside a measured open loop.
 pub(crate) const BESIDE: usize = 16;
 
@@ -140,7 +144,8 @@ pub(crate) fn cases(run: &Run, has_etcd: bool, has_stack: bool) -> Vec<Case> {
         .chain(stack.into_iter().filter(|_| has_stack))
         .filter(|(.., name)| is_wanted(run, name))
         .flat_map(|(target, what, name)| {
-            run.connections.iter().map(move |&connections| Case {
+            let counts = connection_counts(run, what);
+            counts.iter().map(move |&connections| Case {
                 name: name.to_owned(),
                 target,
                 what,
@@ -177,6 +182,14 @@ pub(crate) fn cases(run: &Run, has_etcd: bool, has_stack: bool) -> Vec<Case> {
         std::iter::once(case).chain(before)
     };
     cases.into_iter().flat_map(with_before).collect()
+}
+
+fn connection_counts(run: &Run, what: Workload) -> &[usize] {
+    if what == Workload::Http(Scenario::Like) && run.connections == CONNECTIONS {
+        &LIKE_CONNECTIONS
+    } else {
+        &run.connections
+    }
 }
 
 /// Returns the wanted cases that write far below saturation, as real sites do.

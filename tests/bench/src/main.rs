@@ -85,7 +85,8 @@ struct Run {
     /// Measures only these scenarios and baselines, by name.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
-    #[arg(long, value_delimiter = ',', default_value = "1,64,256")]
+    /// Numbers of connections of the closed loops. With the default, `like` also runs with 2 and 4.
+    #[arg(long, value_delimiter = ',', default_values_t = case::CONNECTIONS)]
     connections: Vec<usize>,
     /// Writes per second of `like-steady` and `etcd-put-steady`.
     #[arg(long, value_delimiter = ',', default_value = "50,500")]
