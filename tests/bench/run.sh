@@ -19,6 +19,9 @@ make bench NAME=… [OPTION=VALUE …]; see docs/guides/benchmarks.md
                   CLIPS="FILE …" ONLY=cpu|bytes BINARY=
   playback      playback on slow and lossy links against the previous release; needs root
                   ONLY=transfer,0.8,2,10,lossy,first,memory TRACES="FILE:RTT_MS …" VISITS= SEED= KEEP=1 BINARY=
+  audience      the cost of a viewer-minute, of idle tabs and of stored views, against 0.12.0
+                  ONLY=viewers,tabs,views VIEWERS=200 SECONDS=60 TABS=8000 TABS_AGAIN=3000 VIDEOS=25000
+                  VIEWS=20000000 BEFORE_FILL=PATH
   availability  outages under faults against 0.12.0 and etcd; needs root and strace
                   ONLY="FAULT …" ROUNDS= BINARY= ETCD=PATH
   soak          whether memory, threads and open files stop growing under mixed load
@@ -70,7 +73,7 @@ bench() {
     "$release/bench" "$@" --yin "$release/yin" --dir "$dir" "${flags[@]}"
 }
 
-# media COMMAND...: these measure ffmpeg and a browser, so the development build is enough.
+# media COMMAND...: runs a benchmark in JavaScript. For those of ffmpeg and a browser, the development build is enough.
 media() {
     YIN_APP_TOOLS=$(tests/scripts/app-tools.sh)
     export YIN_APP_TOOLS
@@ -122,6 +125,13 @@ playback)
     pass_words "${TRACES:-}"
     browser=$(tests/scripts/chromium.sh)
     media unshare --net node tests/bench/media/playback.mjs --browser "$browser" ${KEEP:+--keep}
+    ;;
+audience)
+    build test-deps release-tools
+    pass_before ea06af3f
+    pass ONLY VIEWERS TABS TABS_AGAIN VIDEOS VIEWS BEFORE_FILL
+    pass_words "${DURATION:+--seconds $DURATION}"
+    media node tests/bench/media/audience.mjs --yin "$release/yin" --fill "$release/fill"
     ;;
 availability)
     pass_yin release release

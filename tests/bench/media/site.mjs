@@ -5,9 +5,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { call, logIn, register, until } from "../../app/sample.mjs";
 
-const ENV = { PATH: process.env.PATH, YIN_S3_ACCESS_KEY: "bench", YIN_S3_SECRET_KEY: "bench-secret-key" };
+export const ENV = { PATH: process.env.PATH, YIN_S3_ACCESS_KEY: "bench", YIN_S3_SECRET_KEY: "bench-secret-key" };
 
-const freePort = () => Number(execFileSync(new URL("../../scripts/free-port.py", import.meta.url).pathname));
+export const freePort = () => Number(execFileSync(new URL("../../scripts/free-port.py", import.meta.url).pathname));
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
 
 /** Starts the program `yin` with its data in `dir`, listening on `address`. The processes end with this one. */
