@@ -8,7 +8,7 @@
     feed/fullscreen.js feed/session.js feed/speed.js feed/videos.js feed/views.js
     lib/account.js lib/keys.js lib/reactions.js lib/records.js lib/route.js lib/server.js lib/site.js lib/store.js
     lib/changes.js lib/code.js lib/list.js lib/outage.js lib/texts.js lib/times.js lib/video.js
-    playback/link.js playback/policy.js playback/scheduler.js playback/stream.js
+    playback/av1.js playback/link.js playback/policy.js playback/scheduler.js playback/stream.js
     ui/cover.js ui/html.js ui/icon.js ui/later.js ui/modal.js ui/navigation.js ui/notice.js ui/share.js
     lib/direction.js lib/links.js lib/visits.js ui/avatar.js ui/scroll.js ui/subpage.js ui/text.js ui/theme.js
   `

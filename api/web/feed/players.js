@@ -15,7 +15,7 @@ const HEDGE_MS = 1_000;
 const PREFETCH_BYTES_MAX = 8_000_000;
 /** A smaller and shorter download measures the latency rather than the bandwidth. */
 const SAMPLE = { bytes: 50_000, ms: 2_000 };
-/** A stream or HLS that has its data, but does not play for this long, is replaced by a plain file. */
+/** A stream or HLS that has its data, but does not play for this long, is replaced by H.264 or a plain file. */
 const STUCK_MS = 5_000;
 const RETRY_MS = 3_000;
 /** A key moves by a tenth of the video, within these limits. */
@@ -261,7 +261,7 @@ class Player {
       this.#unload();
       this.state.value = GONE;
     } else if (this.#isAdaptive && (stream?.failure || now - this.#progress.at > STUCK_MS)) {
-      this.reload(true);
+      this.reload(!stream?.suspectAv1());
     } else if (!stream && this.state.value === UNREACHABLE && now - this.#dataAt > RETRY_MS) {
       this.retry();
     }
@@ -272,7 +272,7 @@ class Player {
   }
 
   get isAhead() {
-    if (this.stream) return this.stream.gap.ahead >= AHEAD_S - 0.5;
+    if (this.stream) return this.stream.gap.ahead >= Math.min(AHEAD_S - 0.5, scheduler.urgentS());
     const { buffered, currentTime, duration } = this.element;
     const end = buffered.length ? buffered.end(buffered.length - 1) : 0;
     return end >= Math.min(currentTime + AHEAD_S, duration - 0.1);
@@ -319,7 +319,7 @@ class Player {
   async #failed() {
     const { video, element } = this;
     if (!video) return;
-    if (this.#isAdaptive) return this.reload(true);
+    if (this.#isAdaptive) return this.reload(!this.stream?.suspectAv1());
     const node = currentNode.value;
     const response = await fetch(element.src, { method: "HEAD" }).catch(() => null);
     if (video !== this.video) return;
@@ -415,6 +415,7 @@ function loadNext() {
   if (!isActive) return scheduler.schedule([]);
   if (!autoplay.value || !(current.stream || current.isAhead)) return scheduler.schedule([current.stream]);
   const isPlainDue = current.isAhead && scheduler.conditions().quality !== "saver";
+  if (next.stream?.isOutdated) next.discard();
   if (next.video && (isPlainDue || scheduler.streamOf(next.video))) next.open();
   scheduler.schedule([current.stream, next.stream, later && scheduler.streamOf(later)]);
 }

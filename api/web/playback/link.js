@@ -12,6 +12,8 @@ const SAMPLE_BYTES = 16_000;
 /** The link counts as unsteady for this long after its rate has fallen below `LOW_RATE` and half of its average. */
 const UNSTEADY_S = 30;
 const LOW_RATE = 250_000;
+/** `lowestRate` covers this time. */
+const RECENT_S = 15;
 /** That of one sample is at least 0.13. */
 const EXPIRED_WEIGHT = 0.01;
 
@@ -24,6 +26,8 @@ export class Link {
   /** The sample in progress. `wasIdle`: it includes the wait for a first byte. */
   #sample = { start: 0, bytes: 0, wasIdle: true };
   #fellAt = -Infinity;
+  /** The `rate` after each recent sample, and its `time`. */
+  #history = [];
 
   get rate() {
     return Math.min(...this.#rates);
@@ -39,6 +43,11 @@ export class Link {
 
   isUnsteady(now) {
     return now - this.#fellAt < UNSTEADY_S;
+  }
+
+  /** Returns the lowest of the recent estimates. */
+  lowestRate(now) {
+    return Math.min(this.rate, ...this.#recent(now).map(({ rate }) => rate));
   }
 
   begin(now) {
@@ -83,6 +92,10 @@ export class Link {
     }
   }
 
+  #recent(now) {
+    return this.#history.filter(({ time }) => now - time < RECENT_S);
+  }
+
   #elapsed(now) {
     const all = now - this.#sample.start;
     return this.#sample.wasIdle ? Math.max(all - this.latency, all / 4) : all;
@@ -92,6 +105,7 @@ export class Link {
     const [, slow] = this.#rates;
     this.add(this.#sample.bytes, this.#elapsed(now));
     const [quick] = this.#rates;
+    this.#history = [...this.#recent(now), { rate: this.rate, time: now }];
     if (quick < Math.min(slow / 2, LOW_RATE)) this.#fellAt = now;
     this.#sample = { start: now, bytes: 0, wasIdle: false };
   }

@@ -6,8 +6,10 @@
 /** The share of the link that a video may take, without and with a buffer of `SAFE_S`. */
 const SHARES = [0.6, 0.8];
 const SAFE_S = 2.5;
-/** Below this, nothing may compete with the current video. */
+/** Below this buffer, nothing may compete with the current video, unless the link is fast. */
 export const URGENT_S = 1.7;
+/** A fast link has at most this latency, and its lowest recent rate is at least this multiple of the video's. */
+const FAST = { latency: 0.08, multiple: 2.5, urgentS: 1.2 };
 const SAVER_HEIGHT = 360;
 /** A group is replaced at most this long before it plays, because the viewer may leave. */
 const REPLACE_S = 5;
@@ -16,19 +18,34 @@ const DECODED_S = 0.4;
 
 const heightOf = ({ width, height }) => Math.min(width, height) || 0;
 
+/** Returns whether the link refills the buffer so quickly that a short one is enough. */
+export function isFastLink(sources, { quality, lowestRate, latency, isUnsteady }) {
+  const largest = chooseSource(sources, { quality, rate: Infinity });
+  return !isUnsteady && latency <= FAST.latency && lowestRate >= FAST.multiple * largest.rate;
+}
+
+/** Returns the buffer below which nothing may compete with the current video. */
+export function urgentBuffer({ isFast, speed = 1 }) {
+  return (isFast ? FAST.urgentS : URGENT_S) * speed;
+}
+
 /**
  * Returns the index of the video to load, or -1. `videos` are the current one and those that follow, each with its
  * `position`, the seconds `ahead` that are loaded or requested, and whether a request `isPending`.
  *
- * A third of all viewers leave within three seconds, so the buffer grows only with the time watched.
+ * A third of all viewers leave within three seconds, so the buffer grows only with the time watched. What it holds
+ * at a swipe is most of the data that is never shown.
  */
-export function chooseVideo(videos, { quality, isUnsteady, speed = 1 }) {
+export function chooseVideo(videos, { quality, isUnsteady, isFast, speed = 1 }) {
   const isSaver = quality === "saver";
-  const buffer = Math.min(isSaver ? 3 : 5, 2 + videos[0].position / 4) + (isUnsteady && !isSaver ? 2 : 0);
+  const urgent = urgentBuffer({ isFast });
+  const { position } = videos[0];
+  const grown = isFast ? Math.max(urgent, position / 6) : 2 + position / 4;
+  const buffer = Math.min(isSaver ? 3 : 5, grown) + (isUnsteady && !isSaver ? 2 : 0);
   const goals = [
-    [0, URGENT_S],
+    [0, urgent],
     [1, 0.9],
-    [0, 2],
+    [0, Math.min(2, buffer)],
     ...(isSaver
       ? []
       : [
@@ -37,7 +54,7 @@ export function chooseVideo(videos, { quality, isUnsteady, speed = 1 }) {
         ]),
     [0, buffer],
   ];
-  if (videos[0].isPending && videos[0].ahead < URGENT_S * speed) return -1;
+  if (videos[0].isPending && videos[0].ahead < urgent * speed) return -1;
   return goals.find(([at, goal]) => videos[at]?.ahead < goal * speed && !videos[at].isPending)?.[0] ?? -1;
 }
 
@@ -51,20 +68,20 @@ export function chooseSource(sources, { quality, rate, speed = 1 }, ahead = 0) {
 
 /**
  * Returns the `number` of a group to load again from a taller `source`, or `null`. The download must end before the
- * group plays, in this loop or the next, and before the `gap` becomes urgent.
+ * group plays, in this loop or the next, and before the `gap` becomes urgent. A group whose source is no longer among
+ * `sources` is replaced in any size.
  */
 export function chooseReplacement(
   { sources, loaded, gap, duration },
-  { quality, rate, latency, isUnsteady, speed = 1 },
+  { quality, rate, latency, isUnsteady, isFast, speed = 1 },
 ) {
-  if (quality === "saver" || isUnsteady) return null;
+  const mayEnlarge = quality !== "saver" && !isUnsteady;
   const source = chooseSource(sources, { quality, rate });
   const group = loaded.find(({ source: present, seconds, ahead }) => {
     const download = (source.rate * seconds) / rate + latency;
     const playsIn = ahead > download + DECODED_S * speed ? ahead : ahead + duration;
-    return (
-      heightOf(present) < heightOf(source) && playsIn < REPLACE_S * speed && gap.ahead - download > URGENT_S * speed
-    );
+    const isBetter = !sources.includes(present) || (mayEnlarge && heightOf(present) < heightOf(source));
+    return isBetter && playsIn < REPLACE_S * speed && gap.ahead - download > urgentBuffer({ isFast, speed });
   });
   return group ? { number: group.number, source } : null;
 }

@@ -1,8 +1,17 @@
 // Makes all requests of adaptive playback, so that they never compete by accident.
 //
 // boot.js loads this folder before the app, so it imports nothing else.
+import { DecoderMonitor } from "./av1.js";
 import { Link } from "./link.js";
-import { URGENT_S, chooseReplacement, chooseSource, chooseVideo, shouldAbandon, sourcesOf } from "./policy.js";
+import {
+  chooseReplacement,
+  chooseSource,
+  chooseVideo,
+  isFastLink,
+  shouldAbandon,
+  sourcesOf,
+  urgentBuffer,
+} from "./policy.js";
 import { MediaSourceClass, Stream, typeOf } from "./stream.js";
 
 const TICK_MS = 100;
@@ -17,7 +26,7 @@ const REQUEST_BYTES = 200_000;
 const PROBE = { bytes: 64_000, intervalS: 4, intervalMaxS: 30 };
 
 const now = () => performance.now() / 1_000;
-const urgentS = () => URGENT_S * options.speed;
+export const urgentS = () => urgentBuffer(conditions());
 /** What the app tells the scheduler, and wants to know. */
 export const options = {
   quality: null,
@@ -36,7 +45,7 @@ let wanted = [];
 let errors = 0;
 let retryAt = 0;
 let timer = null;
-let hasAv1 = false;
+const monitor = new DecoderMonitor();
 
 // The headers of a video arrive together with its first data. Taking that wait for the latency would inflate the rate.
 for (const { requestStart, responseStart } of /** @type {PerformanceNavigationTiming[]} */ (
@@ -45,37 +54,27 @@ for (const { requestStart, responseStart } of /** @type {PerformanceNavigationTi
   if (responseStart > requestStart) link.responded((responseStart - requestStart) / 1_000);
 }
 
-navigator.mediaCapabilities
-  ?.decodingInfo({
-    type: "media-source",
-    video: { contentType: 'video/mp4; codecs="av01.0.05M.08"', width: 1280, height: 720, bitrate: 1e6, framerate: 30 },
-  })
-  .then(
-    (it) => {
-      hasAv1 = it.supported && it.powerEfficient;
-    },
-    () => {},
-  );
-
 /** Returns the conditions that the policy decides by, in the time of the video: at double speed, the link is half as fast. */
 export function conditions() {
   const quality = options.quality ?? (navigator.connection?.saveData ? "saver" : null);
-  return {
+  const measured = {
     quality,
     speed: options.speed,
     rate: (link.rivals > 0 ? link.rate / 2 : link.rate) / options.speed,
+    lowestRate: link.lowestRate(now()) / options.speed,
     latency: link.latency * options.speed,
     isUnsteady: link.isUnsteady(now()),
   };
+  return { ...measured, isFast: Boolean(wanted[0]) && isFastLink(wanted[0].sources, measured) };
 }
 
 /** Returns the stream of a video, or `null` if it needs a `nativeSource`. */
 export function streamOf(video) {
   if (!streams.has(video.id)) {
-    const sources = sourcesOf(video, hasAv1).filter(
+    const sources = sourcesOf(video, true).filter(
       (it) => it.index_range && MediaSourceClass?.isTypeSupported(typeOf(it)),
     );
-    if (sources.length === 0) return null;
+    if (sources.every((it) => it.kind === "av1")) return null;
     streams.set(video.id, new Stream(sources));
   }
   return streams.get(video.id);
@@ -139,6 +138,7 @@ export function silenceOf({ request }) {
 
 function tick() {
   link.received(0, now());
+  monitor.observe(wanted[0]?.isDecodingAv1 ? wanted[0].element : null, now());
   for (const stream of wanted) if (stream?.request) supervise(stream);
   for (const stream of wanted) stream?.check();
   sendNext();

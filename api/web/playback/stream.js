@@ -2,6 +2,7 @@
 //
 // A *group* reaches from one key frame to the next. All sources have the same groups, so each group may come from
 // another source. Fragments wait here until the stream has an element. The browser may evict any of them again.
+import { isUsable, suspendAv1 } from "./av1.js";
 import { URGENT_S } from "./policy.js";
 
 /** iPhones have only the managed kind. */
@@ -9,6 +10,8 @@ export const MediaSourceClass = globalThis.ManagedMediaSource ?? globalThis.Medi
 /** A request covers at least this much, except at the end of a group. */
 const REQUEST_S = 0.85;
 const HOLE_MAX_S = 0.5;
+/** With less data ahead, a browser may wait for more. */
+const RESUME_S = 0.5;
 /** If the browser drops the data for one position more often, it does not accept the stream. */
 const EVICTIONS_MAX = 5;
 
@@ -39,6 +42,9 @@ export class Stream {
   probes = 0;
   /** `null`, or why it cannot continue: "gone" for a URL that has stopped working, or "unsupported". */
   failure = null;
+  #sources;
+  /** The AV1 source, once it has supplied a fragment. */
+  #av1 = null;
   /**
    * The `start`, `end` and `content` of each group. Empty until the first index has arrived.
    *
@@ -58,7 +64,23 @@ export class Stream {
 
   /** Each of `sources` gets its `init` segment and `groups` once they are loaded. */
   constructor(sources) {
-    this.sources = sources;
+    this.#sources = sources;
+  }
+
+  /** The sources to load from. AV1 remains if no other source has the same groups. */
+  get sources() {
+    const usable = this.#sources.filter(isUsable);
+    return usable.length > 0 ? usable : this.#sources;
+  }
+
+  /** Whether it has loaded AV1, which has been suspended since. */
+  get isOutdated() {
+    return Boolean(this.#av1) && !isUsable(this.#av1);
+  }
+
+  /** Whether its position is in AV1, with enough data that a delay is not caused by the link. */
+  get isDecodingAv1() {
+    return this.#upcoming[0]?.group.content?.source === this.#av1 && this.gap.ahead > RESUME_S;
   }
 
   get position() {
@@ -134,7 +156,7 @@ export class Stream {
     const isAligned =
       spans.length === this.#groups.length &&
       spans.every(({ start }, number) => Math.abs(start - this.#groups[number].start) < 0.05);
-    if (!isAligned) this.sources = this.sources.filter((it) => it !== source);
+    if (!isAligned) this.#sources = this.#sources.filter((it) => it !== source);
   }
 
   /** Takes consecutive `fragments` of a group. If they begin it, they replace its content. */
@@ -148,6 +170,7 @@ export class Stream {
     const { content } = group;
     // Their key frame has been evicted.
     if (!content) return;
+    if (source.kind === "av1") this.#av1 = source;
     content.count += fragments.length;
     content.isComplete = content.count === all.length;
     this.#open = content.isComplete ? null : group;
@@ -182,6 +205,12 @@ export class Stream {
     // GStreamer 1.22 shows reordered frames two frames late, so WebKitGTK has no picture at 0 when it loops.
     const next = rangesOf(this.element).find(([start]) => start > this.position && start < this.position + HOLE_MAX_S);
     if (next && this.gap.ahead > HOLE_MAX_S) this.element.currentTime = next[0] + 0.001;
+  }
+
+  /** Call this when it cannot be played. Returns whether AV1 may be the cause, so that a new stream may work. */
+  suspectAv1() {
+    if (this.#av1) suspendAv1();
+    return Boolean(this.#av1);
   }
 
   attach(element) {

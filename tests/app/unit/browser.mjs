@@ -18,15 +18,16 @@ symlinkSync(`${process.env.YIN_APP_TOOLS}/node_modules`, `${copy}/node_modules`)
 
 const timers = new Set();
 let now = 0;
+let instances = 0;
 
 /** Returns the exports of these modules, such as "lib/list". */
 export async function load(...names) {
   return Object.assign({}, ...(await Promise.all(names.map((name) => import(`${copy}/${name}.js`)))));
 }
 
-/** Returns a second instance of a module, which shares its imports and the storage with the first. */
+/** Returns another instance of a module, which shares its imports and the storage with the first. */
 export function loadAgain(name) {
-  return import(`${copy}/${name}.js?again`);
+  return import(`${copy}/${name}.js?${++instances}`);
 }
 
 /** Advances the clock, and runs all that is due. */

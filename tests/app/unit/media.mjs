@@ -1,17 +1,24 @@
 // A model of a <video> element, its Media Source, and the server of its renditions.
+import { strict as assert } from "node:assert";
+
 import { delay, reply, serve } from "./browser.mjs";
 
 const FRAGMENT_S = 0.5;
 const GROUP_FRAGMENTS = 4;
 const INIT_BYTES = 8;
-/** The bytes of a fragment, by height. Each begins with its height and its number. */
-const SIZES = { 720: 150_000, 240: 20_000 };
+const FRAMES_PER_S = 30;
+/** The bytes of a fragment, by the name of its source. Each begins with the index of that name, and its number. */
+const SIZES = { 720: 150_000, 240: 20_000, av1: 90_000 };
+const NAMES = [720, 240, "av1"];
+
+/** The share of AV1 frames that the device drops, and the speed at which it plays them. */
+export const av1Decoder = { dropped: 0, speed: 1 };
 
 const objects = new Map();
 let ids = 0;
 
 class SourceBuffer extends EventTarget {
-  /** The height of each fragment that it has. */
+  /** The height of each fragment that it has, or "av1". */
   heights = [];
   /** With this many fragments, it is full. */
   capacity = Infinity;
@@ -25,8 +32,9 @@ class SourceBuffer extends EventTarget {
 
   appendBuffer(bytes) {
     if (this.heights.filter(Boolean).length >= this.capacity) throw new DOMException("full", "QuotaExceededError");
-    for (let at = 0; at < bytes.length - INIT_BYTES; at += SIZES[10 * bytes[at]]) {
-      const height = 10 * bytes[at];
+    for (let at = 0; at < bytes.length - INIT_BYTES; at += SIZES[NAMES[bytes[at]]]) {
+      const height = NAMES[bytes[at]];
+      assert.equal(this.type.includes("av01"), height === "av1");
       const number = bytes[at + 1];
       const isKey = number % GROUP_FRAGMENTS === 0;
       // Frames depend on their key frame, and are dropped after a discontinuity.
@@ -38,7 +46,9 @@ class SourceBuffer extends EventTarget {
     this.#update();
   }
 
-  changeType() {}
+  changeType(type) {
+    this.type = type;
+  }
 
   evict(start, end) {
     this.heights.fill(0, start / FRAGMENT_S, end / FRAGMENT_S);
@@ -60,7 +70,7 @@ class MediaSource extends EventTarget {
   static isTypeSupported = () => true;
   readyState = "open";
   buffer = new SourceBuffer();
-  addSourceBuffer = () => this.buffer;
+  addSourceBuffer = (type) => Object.assign(this.buffer, { type });
   endOfStream() {}
 }
 
@@ -76,6 +86,8 @@ export class Video extends EventTarget {
   /** The heights of the pictures that it has shown; 0 for a hole. */
   shown = new Set();
   canPlayType = () => "maybe";
+  frames = { totalVideoFrames: 0, droppedVideoFrames: 0 };
+  getVideoPlaybackQuality = () => ({ ...this.frames });
   #timer;
 
   get buffer() {
@@ -101,6 +113,7 @@ export class Video extends EventTarget {
 
   load() {
     this.playbackRate = this.defaultPlaybackRate;
+    this.frames = { totalVideoFrames: 0, droppedVideoFrames: 0 };
     this.#stop();
   }
 
@@ -119,29 +132,41 @@ export class Video extends EventTarget {
 
   #advance() {
     const height = this.buffer?.heights[Math.floor(this.currentTime / FRAGMENT_S)] ?? 0;
-    if (this.buffer && !(this.buffer.hasStarted ||= height > 0)) return;
+    if (this.buffer && !(this.buffer.hasStarted ||= height !== 0)) return;
     this.shown.add(height);
-    const ms = Math.round(this.currentTime * 1_000) + 10 * this.playbackRate;
+    const { dropped, speed } = height === "av1" ? av1Decoder : { dropped: 0, speed: 1 };
+    const stepMs = 10 * this.playbackRate * speed;
+    const frames = (FRAMES_PER_S * stepMs) / 1_000;
+    this.frames.totalVideoFrames += frames;
+    this.frames.droppedVideoFrames += frames * dropped;
+    const ms = Math.round(this.currentTime * 1_000) + stepMs;
     this.currentTime = (ms / 1_000) % (objects.get(this.src)?.duration ?? Infinity);
     if (ms % 250 === 0) this.emit("timeupdate");
   }
 }
 
-/** Serves a video over a `link`, whose `rate` in bytes per second may change. Returns it with its `requests`. */
-export function serveVideo(seconds, link) {
+/**
+ * Serves a video over a `link`, whose `rate` in bytes per second may change. Returns it with its `requests`. With an
+ * `av1Height`, it also has AV1.
+ */
+export function serveVideo(seconds, link, av1Height = null) {
   const count = seconds / FRAGMENT_S;
   const headBytes = INIT_BYTES + 32 + 12 * count;
   const files = {};
-  const sources = Object.entries(SIZES).map(([height, size]) => {
-    const file = (files[height] = Buffer.alloc(headBytes + count * size));
+  const names = NAMES.filter((name) => name !== "av1" || av1Height);
+  const sources = names.map((name, index) => {
+    const size = SIZES[name];
+    const file = (files[name] = Buffer.alloc(headBytes + count * size));
     file.writeUint32BE(1 / FRAGMENT_S, INIT_BYTES + 16);
     for (let number = 0; number < count; number++) {
       const entry = [size, 1, number % GROUP_FRAGMENTS ? 0 : 2 ** 31];
       entry.forEach((value, at) => file.writeUint32BE(value, INIT_BYTES + 32 + 12 * number + 4 * at));
-      file.set([height / 10, number], headBytes + number * size);
+      file.set([index, number], headBytes + number * size);
     }
     const ranges = { init_range: `0-${INIT_BYTES - 1}`, index_range: `${INIT_BYTES}-${headBytes - 1}` };
-    return { kind: "rendition", url: `http://a/${height}`, width: height, height, bytes: file.length, ...ranges };
+    const height = name === "av1" ? av1Height : name;
+    const format = name === "av1" ? { kind: "av1", codecs: "av01" } : { kind: "rendition", codecs: "avc1" };
+    return { ...format, url: `http://a/${name}`, width: height, height, bytes: file.length, ...ranges };
   });
   const requests = serve(({ path, headers, signal }) => {
     if (!headers.Range) return reply(200, {});

@@ -2,10 +2,10 @@
 import { strict as assert } from "node:assert";
 import { test } from "node:test";
 
-import { elapse, load } from "./browser.mjs";
+import { elapse, load, within } from "./browser.mjs";
 import { Video, serveVideo } from "./media.mjs";
 
-const app = await load("feed/players", "feed/session", "feed/captions", "feed/speed");
+const app = await load("feed/players", "feed/session", "feed/captions", "feed/speed", "playback/scheduler");
 const SLOW = 75_000;
 const FAST = 2_500_000;
 const player = app.playerAt(0);
@@ -42,6 +42,28 @@ test("the small start of a video is replaced before it loops, and only once", as
     await elapse(10_000);
     assert.deepEqual(requests, []);
   }
+});
+
+test("on a fast link, a short view leaves little unplayed, and other downloads get their turn", async () => {
+  start(60, FAST);
+  await elapse(3_000);
+  for (let step = 0; step < 8; step++) {
+    await within(500, app.untilBuffered());
+    const { ahead } = player.stream.gap;
+    assert.ok(ahead > 1 && ahead < 1.8, `${ahead} s are buffered`);
+  }
+  assert.deepEqual(await heights(30), [720]);
+  assert.ok(player.stream.gap.ahead > 4.5);
+});
+
+test("a stream that does not play its short buffer leads to the plain file", async () => {
+  start(60, FAST);
+  await elapse(3_000);
+  for (let tries = 0; tries < 100 && player.stream.gap.ahead > 1.4; tries++) await elapse(10);
+  // The position no longer changes.
+  element.playbackRate = Number.MIN_VALUE;
+  await elapse(6_000);
+  assert.equal(element.src, "http://a/720");
 });
 
 test("a looping video notices a faster link, unless the viewer saves data", async () => {

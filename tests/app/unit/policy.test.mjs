@@ -4,7 +4,10 @@ import { test } from "node:test";
 
 import { load } from "./browser.mjs";
 
-const { Link, chooseSource, chooseVideo, shouldAbandon, sourcesOf } = await load("playback/policy", "playback/link");
+const { Link, chooseSource, chooseVideo, isFastLink, shouldAbandon, sourcesOf } = await load(
+  "playback/policy",
+  "playback/link",
+);
 
 test("the current video comes first, then the next ones, and the buffer is bounded", () => {
   const choose = (aheads, current = {}, conditions = {}) =>
@@ -23,6 +26,21 @@ test("the current video comes first, then the next ones, and the buffer is bound
   );
   assert.equal(choose([3], {}, { isUnsteady: true }), 0);
   assert.equal(choose([3, 1, 0], { position: 600 }, { quality: "saver" }), -1);
+  const chooseFast = (aheads, position) => choose(aheads, { position }, { isFast: true });
+  assert.deepEqual(
+    [chooseFast([1.1, 0, 0], 0), chooseFast([1.3, 1, 0], 0), chooseFast([1.3, 2, 1], 0), chooseFast([4.9], 600)],
+    [0, 1, -1, 0],
+  );
+});
+
+test("a link is fast if it is near, steady, and has carried the largest size with room to spare", () => {
+  const sources = [
+    { width: 240, height: 240, rate: 10 },
+    { width: 720, height: 720, rate: 100 },
+  ];
+  const isFast = (changes) => isFastLink(sources, { rate: 400, lowestRate: 300, latency: 0.04, ...changes });
+  assert.ok(isFast({}));
+  assert.deepEqual([{ lowestRate: 150 }, { latency: 0.1 }, { isUnsteady: true }].map(isFast), [false, false, false]);
 });
 
 test("the size follows the link, the buffer and the viewer's choice", () => {
@@ -76,6 +94,17 @@ test("the estimate ignores latency and idle time, and falls during silence", () 
   link.begin(20);
   link.received(0, 21);
   assert.ok(link.rate < 100_000 && link.isUnsteady(21));
+});
+
+test("the lowest rate outlasts a recovery for a while", () => {
+  const link = new Link();
+  link.begin(0);
+  link.responded(0);
+  for (const second of [1, 2, 3]) link.received(2_000_000, second);
+  link.received(700_000, 4);
+  for (const second of [5, 6, 7, 8]) link.received(2_000_000, second);
+  assert.ok(link.lowestRate(8) < 1_000_000 && link.rate > 1_800_000);
+  assert.equal(link.lowestRate(40), link.rate);
 });
 
 test("the pause before a retransmission does not lower the estimate", () => {
