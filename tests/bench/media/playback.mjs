@@ -2,22 +2,34 @@
 //
 // A visit opens a share link with an empty cache, and swipes ten times. *Start* and *swipe* are the seconds until the
 // picture moves. *Total wait* is their sum plus the stalls, per visit.
-// *Data* is the bytes on the link, including the app, divided by the bytes watched.
+// *kB/s* is the bytes on the link, including the app, per second watched. bytes.mjs divides them by their purpose.
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { basename, resolve } from "node:path";
 import { parseArgs } from "node:util";
 
+import { PURPOSES, bytesByPurpose, recordDownloads } from "./bytes.mjs";
 import { shape } from "./link.mjs";
 import { measureMemory } from "./memory.mjs";
-import { printHeader, printRow, quantile, startSite } from "./site.mjs";
+import { poll, printHeader, printRow, quantile, startSite } from "./site.mjs";
 import { measureTransfers } from "./transfer.mjs";
-import { PHONE, openBrowser } from "../../app/people.mjs";
+import { DESKTOP, PHONE, openBrowser } from "../../app/people.mjs";
 
 const text = (value) => ({ type: "string", default: value });
 const { values: args, positionals: traces } = parseArgs({
   allowPositionals: true,
-  options: { yin: text(), before: text(), browser: text(), dir: text(), only: text(""), visits: text("10"), seed: text("1"), keep: { type: "boolean" } },
+  options: {
+    yin: text(),
+    before: text(),
+    browser: text(),
+    dir: text(),
+    only: text(""),
+    viewers: text("phone"),
+    clips: text(""),
+    visits: text("10"),
+    seed: text("1"),
+    keep: { type: "boolean" },
+  },
 });
 const dir = resolve(args.dir, "playback");
 /** The seconds for which each video is watched. A third of real viewers leave within three. */
@@ -27,6 +39,8 @@ const LINKS = [["0.8", 150, [0.8]], ["2", 100, [2]], ["10", 40, [10]], ["lossy",
   const [file, roundTrip] = it.split(":");
   return [basename(file, ".txt"), Number(roundTrip), readFileSync(file, "utf8").trim().split("\n").map(Number)];
 })];
+const DEVICES = { phone: PHONE, desktop: DESKTOP };
+const clips = args.clips.split(" ").filter(Boolean);
 const isChosen = (name) => !args.only || args.only.split(",").includes(name);
 const sum = (numbers) => numbers.reduce((all, it) => all + it, 0);
 
@@ -36,74 +50,120 @@ const sites = await Promise.all(builds.map(prepare));
 if (isChosen("transfer")) await measureTransfers(sites);
 const browser = await openBrowser(args.browser, "--ignore-certificate-errors");
 const links = LINKS.filter(([name]) => isChosen(name));
-if (links.length > 0) printHeader("Link", "Build", "Start", "Swipe p50", "Swipe p90", "Stalled %", "Total wait", "Mean height", "Data");
-for (const link of links) {
-  const visits = sites.map(() => []);
-  // The builds take turns, so that other load on the machine affects both.
-  for (let number = 0; number < args.visits; number++) {
-    for (const [at, site] of sites.entries()) visits[at].push(await visit(site, link, number));
-  }
-  for (const [at, site] of sites.entries()) report(site, link[0], visits[at]);
-}
+if (links.length > 0) await measureVisits();
 if (isChosen("first")) await measureFirstVisits();
 await browser.close();
 if (isChosen("memory")) await measureMemory(args.browser, `${dir}/profile`, `https://127.0.0.1:${sites.at(-1).port}/#/latest`, repeatFeed);
 console.log(`\nThe plots are in ${dir}.`);
 process.exit();
 
-/** Publishes 720p videos of 1.6 to 2.8 Mbit/s. Their noise is coarse, so that small renditions reach their limits too. */
+/** Publishes the clips and makes them popular, so that they get AV1. Without clips, publishes synthetic videos. */
 async function prepare([name, yin]) {
   const site = await startSite(resolve(yin), `${dir}/${name}`, "0.0.0.0");
-  for (let number = 0; site.isNew && number < 3; number++) {
-    const file = `${dir}/${number}.mp4`;
-    const kbps = 1_600 + 600 * number;
-    const recipe = `-v error -f lavfi -i testsrc2=180x320:r=30,noise=alls=18:allf=t,scale=720:1280 -f lavfi -i anoisesrc=seed=1
-      -t ${16 + 2 * number} -ac 2 -aac_coder fast -preset superfast -b:v ${kbps}k -maxrate ${kbps}k -bufsize ${kbps}k -g 60`;
-    if (!existsSync(file)) execFileSync("ffmpeg", [...recipe.split(/\s+/), file]);
-    await site.author.publish(`Video ${number}`, file);
+  const latest = async () => (await site.author.call("GET", "feeds/latest")).items;
+  if (site.isNew) {
+    const files = clips.length > 0 ? clips : [0, 1, 2].map(synthesize);
+    for (const [number, file] of files.entries()) await site.author.publish(`Video ${number}`, file);
   }
   await site.idle();
-  return { ...site, name, videos: (await site.author.call("GET", "feeds/latest")).items };
+  if (clips.length > 0) {
+    site.admin("config set media.av1_views_min 1");
+    const views = (await latest()).map(({ id }) => ({ video_id: id, watched_ms: 10_000 }));
+    await site.viewer.call("POST", "views", { views });
+    await poll(async () => (await latest()).every(({ sources }) => sources.some((it) => it.kind === "av1")), 1_000);
+  }
+  return { ...site, name, videos: await latest() };
 }
 
-/** Runs in the page: repeats the feed's videos under new ids, which saves transcoding. The app caches no fragments. */
+/** Returns a 720p file of 1.6 to 2.8 Mbit/s. Its noise is coarse, so that small renditions reach their limits too. */
+function synthesize(number) {
+  const file = `${dir}/${number}.mp4`;
+  const kbps = 1_600 + 600 * number;
+  const recipe = `-v error -f lavfi -i testsrc2=180x320:r=30,noise=alls=18:allf=t,scale=720:1280 -f lavfi -i anoisesrc=seed=1
+    -t ${16 + 2 * number} -ac 2 -aac_coder fast -preset superfast -b:v ${kbps}k -maxrate ${kbps}k -bufsize ${kbps}k -g 60`;
+  if (!existsSync(file)) execFileSync("ffmpeg", [...recipe.split(/\s+/), file]);
+  return file;
+}
+
+/**
+ * Runs in the page: repeats the feed's videos under new ids, which saves transcoding. The app caches no fragments.
+ * Each URL ends with `#` and the video's place in the feed.
+ */
 function repeatFeed() {
   const original = fetch;
   globalThis.fetch = async (url, options) => {
     const response = await original(url, options);
     if (!`${url}`.includes("v1/feeds/")) return response;
-    const items = (await response.json()).items.sort((one, other) => other.id - one.id);
-    return Response.json({ items: ["", "001", "002", "003"].flatMap((suffix) => items.map((it) => ({ ...it, id: it.id + suffix }))) });
+    const videos = (await response.json()).items.sort((one, other) => other.id - one.id);
+    const items = Array.from({ length: 13 }, (_, place) => {
+      const video = videos[place % videos.length];
+      const id = place < videos.length ? video.id : `${video.id}00${place}`;
+      return { ...video, id, sources: video.sources.map((it) => ({ ...it, url: `${it.url}#${place}` })) };
+    });
+    return Response.json({ items });
   };
 }
 
-async function visit(site, [, roundTrip, rates, loss], number) {
+async function measureVisits() {
+  printHeader("Link", "Viewer", "Build", "Start", "Swipe p50", "Swipe p90", "Stalled %", "Total wait", "Mean height", "Dropped frames %", "kB/s");
+  const byteRows = [];
+  for (const link of links) {
+    for (const device of args.viewers.split(",")) {
+      const visits = sites.map(() => []);
+      // The builds take turns, so that other load on the machine affects both.
+      for (let number = 0; number < args.visits; number++) {
+        for (const [at, site] of sites.entries()) visits[at].push(await visit(site, link, device, number));
+      }
+      for (const [at, site] of sites.entries()) {
+        const labels = [link[0], device, site.name];
+        report(labels, visits[at]);
+        const rates = PURPOSES.map((purpose) => kilobytesPerSecond(visits[at], (it) => it.purposes[purpose]));
+        byteRows.push([...labels, ...rates]);
+      }
+    }
+  }
+  printHeader("Link", "Viewer", "Build", ...PURPOSES.map((it) => `${it}, kB/s`));
+  for (const row of byteRows) printRow(...row);
+}
+
+function kilobytesPerSecond(visits, bytesOf) {
+  const played = sum(visits.flatMap((it) => it.samples).map((it) => it.step));
+  return sum(visits.map(bytesOf)) / played / 1_000;
+}
+
+async function visit(site, [, roundTrip, rates, loss], device, number) {
   let state = Number(args.seed) * 7_919 + number * 104_729;
   const random = () => (state = (state * 48_271) % 2_147_483_647);
   const watched = [WATCHED[0], ...WATCHED.slice(1).map((it) => [random(), it]).sort((a, b) => a[0] - b[0]).map(([, it]) => it)];
-  const context = await browser.newContext(PHONE);
+  const context = await browser.newContext(DEVICES[device]);
   const page = await context.newPage();
   page.on("pageerror", (error) => { throw error; });
   await page.addInitScript(viewer, watched);
   await page.addInitScript(repeatFeed);
+  await page.addInitScript(recordDownloads);
   // Each visit begins 40 s later in a trace.
   const link = await shape(site.port, { roundTrip, loss, rates: rates.map((_, at) => rates[(at + 400 * number) % rates.length]) });
   await page.goto(`${link.url}/v/${site.videos[0].id}`, { waitUntil: "commit" });
+  // Just after the commit, `evaluate` can still reach the empty first page.
+  await page.waitForFunction(() => "viewed" in globalThis);
   const result = { ...(await page.evaluate(() => globalThis.viewed)), bytes: await link.end() };
+  const downloads = await page.evaluate(() => globalThis.downloads);
   await context.close();
-  return result;
+  return { ...result, purposes: await bytesByPurpose(site, downloads, result) };
 }
 
 /** Runs in the page. The viewer gives up on a video after waiting for 8 seconds in all, or 15 for the first. */
 function viewer(watched) {
   const waits = [];
   const samples = [];
+  const frames = { total: 0, dropped: 0 };
   const now = () => performance.now() / 1_000;
   const watch = async (place, began) => {
     let played = 0;
     let stalled = 0;
     let position = 0;
     let movedAt = null;
+    let quality = null;
     const isPatient = () => now() - began - played < (place ? 8 : 15);
     while ((played < watched[place] && isPatient()) || (!document.querySelectorAll(".feed article")[place + 1]?.ariaPosInSet && now() - began < 60)) {
       await new Promise((done) => setTimeout(done, movedAt ? 50 : 5));
@@ -117,8 +177,11 @@ function viewer(watched) {
       movedAt = now();
       stalled = stalled + (late > 0.08 ? late : 0);
       const ahead = video.buffered.length ? video.buffered.end(video.buffered.length - 1) - position : 0;
-      samples.push({ time: now(), place, step, ahead, height: video.videoWidth });
+      samples.push({ time: now(), place, position, step, ahead, height: Math.min(video.videoWidth, video.videoHeight) });
+      quality = video.getVideoPlaybackQuality();
     }
+    frames.total += quality?.totalVideoFrames ?? 0;
+    frames.dropped += quality?.droppedVideoFrames ?? 0;
     waits[place] ??= now() - began;
     return stalled + now() - (movedAt ?? now());
   };
@@ -128,24 +191,21 @@ function viewer(watched) {
       document.querySelectorAll(".feed article")[place].scrollIntoView({ behavior: "instant" });
       stalled += await watch(place, now());
     }
-    return { waits, samples, stalled };
+    return { waits, samples, stalled, frames };
   })();
 }
 
-function report({ name, videos }, link, visits) {
+function report(labels, visits) {
   const samples = visits.flatMap((it) => it.samples);
   const swipes = visits.flatMap((it) => it.waits.slice(1));
   const integral = (of) => sum(samples.map((it) => it.step * of(it)));
-  const rate = ({ place, height }) => {
-    const { sources, duration_ms } = videos[place % videos.length];
-    return (1_000 * sources.findLast((it) => it.width === height).bytes) / duration_ms;
-  };
   const played = integral(() => 1);
   const stalled = sum(visits.map((it) => it.stalled));
-  printRow(link, name, quantile(visits.map((it) => it.waits[0]), 0.5), quantile(swipes, 0.5), quantile(swipes, 0.9),
+  const dropped = sum(visits.map((it) => it.frames.dropped)) / sum(visits.map((it) => it.frames.total));
+  printRow(...labels, quantile(visits.map((it) => it.waits[0]), 0.5), quantile(swipes, 0.5), quantile(swipes, 0.9),
     (100 * stalled) / (played + stalled), (stalled + sum(visits.flatMap((it) => it.waits))) / visits.length,
-    integral((it) => it.height) / played, sum(visits.map((it) => it.bytes)) / integral(rate));
-  writeFileSync(`${dir}/${link}-${name}.svg`, plot(visits));
+    integral((it) => it.height) / played, 100 * dropped, kilobytesPerSecond(visits, (it) => it.bytes));
+  writeFileSync(`${dir}/${labels.join("-")}.svg`, plot(visits));
 }
 
 /** Draws one row for each visit. Gaps are waits, and vertical lines are swipes. */
