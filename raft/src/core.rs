@@ -105,6 +105,8 @@ pub(crate) struct Core {
     /// Limits the writes of clients that are in progress.
     pub(crate) write_permits: Semaphore,
     pub(crate) proposals: mpsc::Sender<QueuedWrite>,
+    /// Notified after each write that enters `proposals`.
+    pub(crate) proposal_queued: Notify,
     pub(crate) outgoing: mpsc::Sender<OutgoingWrite>,
     pub(crate) write_origins: WriteOrigins,
     pub(crate) reads: mpsc::Sender<QueuedRead>,
@@ -194,6 +196,7 @@ impl Core {
             is_disk_low: AtomicBool::default(),
             is_quorum_low: AtomicBool::default(),
             proposals,
+            proposal_queued: Notify::new(),
             outgoing,
             write_origins: WriteOrigins::default(),
             reads,

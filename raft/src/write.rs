@@ -5,6 +5,7 @@
 //! no attempt can have reached the log.
 pub(crate) mod batcher;
 pub(crate) mod commit_index;
+mod group_commit;
 pub(crate) mod origins;
 pub(crate) mod proposer;
 

@@ -102,3 +102,21 @@ async fn overlapping_writes_share_entries_and_wait_at_most_four_milliseconds() {
     cluster.send_message(1, "alone").await.unwrap();
     assert_eq!(began.elapsed(), 2 * MS);
 }
+
+#[tokio::test(start_paused = true)]
+async fn clients_that_wait_for_their_responses_share_entries_without_a_delay() {
+    let cluster = cluster().await;
+    for clients in [2, 4, 16] {
+        let client = async |number: u32| {
+            sleep(number % 2 * MS).await;
+            for _ in 0..50 {
+                cluster.send_message(1, "hello").await.unwrap();
+            }
+        };
+        let began = Instant::now();
+        join_all((0..clients).map(client)).await;
+        // One client needs 100 ms, and with a delay for each entry they would need 250.
+        let elapsed = began.elapsed();
+        assert!(elapsed <= 115 * MS, "{clients} clients: {elapsed:?}");
+    }
+}

@@ -4,16 +4,15 @@
 //! many commands, while a single write is proposed immediately. A few entries are in flight concurrently, so a
 //! batch need not wait for the previous one's sync.
 //!
-//! An entry costs about ten times as much as one more command in it. While writes overlap, the first write of an
-//! entry therefore waits briefly for others (group commit). The writes of a single client never overlap.
+//! An entry costs about ten times as much as one more command in it, so its first write may wait for others: see
+//! [`super::group_commit`].
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures_util::StreamExt;
+use futures_util::FutureExt as _;
 use futures_util::future::join;
-use futures_util::stream::FuturesUnordered;
 use model::account::token::TokenHash;
 use model::engine::command::{Command, Operation, Reply, RequestId};
 use model::engine::level;
@@ -34,9 +33,7 @@ use crate::read::session_lease::leader::{begin_revocation, revoke_leases};
 use crate::status;
 use crate::time::entry_times::EntryMoment;
 use crate::types::{CommandBatch, Types};
-
-/// How long the first write of a group waits for others. Timers round up by at most 1 ms.
-const GROUP_DELAY: Duration = Duration::from_millis(3);
+use crate::write::group_commit::InFlight;
 
 /// Proposes `write` of a client of this node, if this node leads. Waits at most `timeout` for its outcome.
 pub(crate) async fn propose(core: &Core, write: Write, timeout: Duration) -> WriteOutcome {
@@ -121,7 +118,10 @@ fn enqueue(core: &Core, write: Write) -> ControlFlow<WriteOutcome, OutcomeReceiv
     check_level(core, write.operation.level())?;
     let (queued, receiver) = queued_write(write);
     match core.proposals.try_send(queued) {
-        Ok(()) => ControlFlow::Continue(receiver),
+        Ok(()) => {
+            core.proposal_queued.notify_one();
+            ControlFlow::Continue(receiver)
+        }
         Err(mpsc::error::TrySendError::Full(_)) => {
             metrics::counter!("yin_raft_writes_rejected_total", "reason" => "queue").increment(1);
             ControlFlow::Break(core.rejected("the leader's write queue is full"))
@@ -199,42 +199,34 @@ fn check_level(core: &Core, needed: u32) -> ControlFlow<WriteOutcome> {
 /// Runs until the replica stops.
 pub(crate) async fn run(core: Arc<Core>, mut queue: mpsc::Receiver<QueuedWrite>) {
     let mut stopping = core.stopping.subscribe();
-    let mut in_flight = FuturesUnordered::new();
+    let mut in_flight = InFlight::new();
     // The first write of a new leader that has not compared clocks yet. Others wait in the queue.
     let mut held: Option<QueuedWrite> = None;
-    // When the previous entry began, if it had several writes.
-    let mut last_group: Option<Instant> = None;
     loop {
         let has_capacity = in_flight.len() < core.options.limits.entries_in_flight_max
             || (in_flight.len() < FAR_IN_FLIGHT_MAX && is_quorum_far(&core));
         let first = tokio::select! {
             biased;
             _ = stopping.wait_for(|is_stopping| *is_stopping) => return,
-            Some(()) = in_flight.next(), if !in_flight.is_empty() => continue,
+            writes = in_flight.next() => {
+                in_flight.note_end(writes, queue.len());
+                continue;
+            }
             () = core.stamps.opened(core.heartbeat()), if held.is_some() => held.take(),
             first = queue.recv(), if has_capacity && held.is_none() => first,
         };
         let Some(first) = first else { return };
-        let delay = GROUP_DELAY.saturating_sub(first.waited());
-        let follows_group = last_group.is_some_and(|it| it.elapsed() < 3 * GROUP_DELAY);
-        if (follows_group || !in_flight.is_empty()) && !delay.is_zero() {
-            let delay = tokio::time::sleep(delay);
-            tokio::pin!(delay);
-            // Earlier entries complete meanwhile.
-            loop {
-                tokio::select! {
-                    biased;
-                    Some(()) = in_flight.next(), if !in_flight.is_empty() => {}
-                    () = &mut delay => break,
-                }
-            }
-        }
+        let waiting = || 1 + queue.len();
+        in_flight
+            .wait_for_group(first.waited(), waiting, &core.proposal_queued)
+            .await;
         yield_to_others().await;
         match stamp(&core) {
             Ok(Some(stamp)) => {
                 if let Some(entry) = gather(&core, stamp, first, &mut queue) {
-                    last_group = (entry.responses.len() > 1).then(Instant::now);
-                    in_flight.push(entry.propose(&core));
+                    let writes = entry.responses.len();
+                    let proposed = entry.propose(&core);
+                    in_flight.push(writes, proposed.map(move |()| writes));
                 }
             }
             Ok(None) => held = Some(first),
