@@ -357,7 +357,7 @@ def low_mtu(yin, work):
 
 def low_path_mtu(yin, work):
     """A path that silently drops large packets cannot be told from a firewall, so the messages name both."""
-    words = "an MTU of at least 1228 bytes (IPv6: 1248)"
+    words = "an MTU of at least 1228 bytes (IPv6: 1280)"
     with site(yin, work, [[6]] * 4) as cluster:
         login = register(cluster.urls[0], "ann")
         recipient = register(cluster.urls[0], "ben")

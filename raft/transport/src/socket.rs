@@ -8,7 +8,8 @@ use socket2::{Domain, Socket, Type};
 pub const ANY: IpAddr = IpAddr::V6(Ipv6Addr::UNSPECIFIED);
 
 /// What QUIC requires of every path, for advice to the operator. The figures include the IP and UDP headers.
-pub const REQUIRED_MTU: &str = "an MTU of at least 1228 bytes (IPv6: 1248)";
+/// QUIC would need only 1248 bytes with IPv6, but Linux turns IPv6 off on an interface below 1280.
+pub const REQUIRED_MTU: &str = "an MTU of at least 1228 bytes (IPv6: 1280)";
 /// The UDP payload that every path must carry (RFC 9000, section 14).
 pub(crate) const DATAGRAM_BYTES_MIN: usize = 1200;
 
