@@ -22,6 +22,7 @@ use crate::engine::view::View;
 use crate::error::{Fault, Rejection};
 use crate::id::NodeId;
 use crate::page::Page;
+use crate::video::viewing;
 
 /// The longest value of a setting.
 pub const VALUE_BYTES_MAX: usize = 64 << 10;
@@ -106,12 +107,13 @@ pub(crate) const TOKEN_LIFETIME_DAYS: SettingSpec = SettingSpec {
 /// The settings that commands or the leader's plan read from the state. They are the same on every
 /// node. Their ranges and defaults affect how the log is applied, so a new row or a changed range
 /// needs a feature level.
-pub static APPLIED: [SettingSpec; 5] = [
+pub static APPLIED: [SettingSpec; 6] = [
     CHAT_FRIENDS_ONLY,
     VOTERS,
     TOKEN_LIFETIME_DAYS,
     crate::privacy::erasure::DEADLINE,
     crate::moderation::REVIEW,
+    viewing::STORED_MAX,
 ];
 
 impl SettingKind {
@@ -340,7 +342,7 @@ impl ChangeSettings {
 
         let before = tx.totals.revision;
         for SettingEdit { name, value, seen } in self.edits {
-            let new = check(&name, &value)?;
+            let new = check(&name, &value, tx.has_v0_13())?;
             crate::federation::policy::check_setting(&name, &new)?;
             let stored = tx.db.read(&key::Configured { name: name.clone() })?;
             let latest = stored.as_ref().map_or(0, |setting| setting.revision);
@@ -372,13 +374,15 @@ impl ChangeSettings {
 
 /// Checks an edit as far as all replicas must agree on it, and returns the canonical value. The texts of
 /// rejections are stored in replies: never change them.
-fn check(name: &str, value: &str) -> Result<String, Rejection> {
+fn check(name: &str, value: &str, has_v0_13: bool) -> Result<String, Rejection> {
     let reject = |rule: &str| Rejection::InvalidSetting(format!("{name} {rule}"));
     if value.len() > VALUE_BYTES_MAX {
         return Err(reject("is too long"));
     }
     let (setting, node) = split_node(name);
-    let Some(spec) = APPLIED.iter().find(|spec| spec.name == setting) else {
+    // Earlier releases store any value under this name.
+    let is_known = has_v0_13 || setting != viewing::STORED_MAX.name;
+    let Some(spec) = APPLIED.iter().find(|spec| spec.name == setting && is_known) else {
         return Ok(value.to_owned());
     };
     if node.is_some() {

@@ -1,12 +1,14 @@
 //! What users have watched, and their preferences for the "for you" feed.
 //!
 //! A node gathers views and proposes them as one [`RecordViews`], which is stored as one value. Batches may repeat a
-//! view. Each node's index removes the repeats, and the leader adds the rest to the videos with [`CountViews`].
+//! view. The leader removes the repeats, and adds the rest to the videos with [`CountViews`].
 use serde::{Deserialize, Serialize};
 
+use crate::cluster::setting::{self, SettingKind, SettingSpec};
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
 use crate::engine::key::{self, Key as _};
+use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
@@ -19,8 +21,20 @@ use crate::video::{self, statistics};
 
 /// The maximum number of signals that a node puts into one batch. A [`CountViews`] names at most twice as many videos.
 pub const BATCH_MAX: usize = 5_000;
-/// Above this many stored signals, batches expire early. It bounds the memory of the index.
-pub const STORED_MAX: u64 = 5_000_000;
+/// Applies from [`level::V0_13`].
+pub(crate) const STORED_MAX: SettingSpec = SettingSpec {
+    name: "feed.views_max",
+    kind: SettingKind::Number {
+        min: 10_000,
+        max: 1_000_000_000,
+    },
+    unit: "views",
+    default: Some("50000000"),
+    purpose: "The number of stored views, skips and likes above which the oldest expire early. Each takes about 10 \
+              bytes on every disk.",
+};
+/// The limit before that level.
+const STORED_MAX_V0_12: u64 = 5_000_000;
 /// The watch time of a long view, as in the KuaiRand data set.
 pub const LONG_VIEW_MS: u64 = 18_000;
 /// The watch time that counts as a view.
@@ -145,6 +159,14 @@ pub fn retention_ms(view: &impl View) -> Result<u64, Fault> {
     Ok((erasure::deadline_ms(view)? / 5).min(RETENTION_MS_MAX))
 }
 
+/// Returns the number of stored signals above which the oldest batches expire early.
+pub fn stored_max(view: &impl View) -> Result<u64, Fault> {
+    match level::of(view)? {
+        level::V0_13.. => setting::applied(view, &STORED_MAX),
+        _ => Ok(STORED_MAX_V0_12),
+    }
+}
+
 /// Returns the number of signals in `groups`.
 #[must_use]
 pub fn size(groups: &[Group]) -> u64 {
@@ -157,10 +179,14 @@ pub(crate) fn sweep(tx: &mut Transaction<'_, impl View>, limit: usize) -> Result
         return Ok(0);
     };
     let retention_ms = retention_ms(&tx.db)?;
+    let stored_max = stored_max(&tx.db)?;
     let mut due = Vec::new();
     for entry in batches(&tx.db, progress.expired).take(limit) {
         let (key, batch) = entry?;
-        if key.id.0 + retention_ms > tx.request_time.0 && progress.stored <= STORED_MAX {
+        // An early expiry must not lose views that have yet to be counted.
+        let may_expire_early = key.id <= progress.counted || !tx.has_v0_13();
+        let is_excess = progress.stored > stored_max && may_expire_early;
+        if key.id.0 + retention_ms > tx.request_time.0 && !is_excess {
             break;
         }
         progress.stored = progress.stored.saturating_sub(size(&batch.groups));

@@ -1,6 +1,7 @@
 //! Samples, script syntax and stored data of views, statistics and feed preferences.
 use model::engine::command::{Operation, Reply};
 use model::engine::level;
+use model::engine::sweep::Sweep;
 use model::id::{UserId, VideoId};
 use model::privacy::journal;
 use model::time::Timestamp;
@@ -127,4 +128,56 @@ fn a_long_view_reaches_the_end_or_18_seconds() {
             ]
         );
     }
+}
+
+/// Stores three batches of 5,000 views at `level`, and sets their limit to 10,000.
+fn beyond_the_limit(level: u32) -> World {
+    let mut world = World::at(1000);
+    world.run("", level::raise(level));
+    for user in 1..=3 {
+        let signals = Vec::from_iter((0..5_000).map(|it| (VideoId(it), Signal::Watched)));
+        let groups = vec![Group::new(UserId(user), 0, signals)];
+        let plays = None;
+        world.run("", RecordViews { groups, plays }.into());
+    }
+    let limit = world.setting("feed.views_max", "10000");
+    assert_eq!(world.run("", limit), Reply::Done);
+    world
+}
+
+fn count_all(world: &mut World) {
+    let last = viewing::progress(&world.memory).unwrap().last;
+    assert_eq!(world.run("", count(VideoId(1), 0, last.0)), Reply::Done);
+}
+
+fn stored_after_sweep(world: &mut World) -> u64 {
+    world.run("", Sweep { limit: 100 }.into());
+    viewing::progress(&world.memory).unwrap().stored
+}
+
+#[test]
+fn views_beyond_the_limit_expire_once_they_are_counted() {
+    let mut world = beyond_the_limit(level::V0_13);
+    assert_eq!(stored_after_sweep(&mut world), 15_000);
+    count_all(&mut world);
+    assert_eq!(stored_after_sweep(&mut world), 10_000);
+
+    let too_low = world.setting("feed.views_max", "9999");
+    assert_ne!(world.run("", too_low), Reply::Done);
+    let default = world.setting("feed.views_max", "");
+    world.run("", default);
+    assert_eq!(viewing::stored_max(&world.memory).unwrap(), 50_000_000);
+}
+
+#[test]
+fn the_limit_of_views_is_an_unknown_setting_until_all_nodes_are_upgraded() {
+    let mut world = beyond_the_limit(level::V0_12);
+    count_all(&mut world);
+    assert_eq!(stored_after_sweep(&mut world), 15_000);
+    assert_eq!(viewing::stored_max(&world.memory).unwrap(), 5_000_000);
+
+    let invalid = world.setting("feed.views_max", "many");
+    assert_eq!(world.run("", invalid), Reply::Done);
+    world.run("", level::raise(level::V0_13));
+    assert_eq!(viewing::stored_max(&world.memory).unwrap(), 50_000_000);
 }
