@@ -23,7 +23,9 @@ pub(super) async fn settle(cluster: &Cluster) {
     }
     // The first node has applied all batches once it has applied this.
     cluster.propose(model::engine::level::raise(0)).await;
-    api::views::count(&cluster.first().app).await.unwrap();
+    api::views::count(&cluster.first().app, std::time::Duration::ZERO)
+        .await
+        .unwrap();
 }
 
 #[tokio::test]

@@ -7,21 +7,37 @@ const RECOMMENDED_MAX: u64 = 100_000;
 /// An estimate for both indexes when they are full of typical texts, without the stored views.
 const FULL_BYTES: u64 = 700_000_000;
 
-/// The capacity of the indexes, from 1 to 100 percent of the maximum. The default is [`Coverage::FULL`].
+/// The capacity of the indexes, from 1 to 100 percent of the maximum, and the memory for views. The default is [`Coverage::FULL`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Coverage {
     percent: u64,
+    views_bytes: u64,
 }
 
 impl Coverage {
-    pub const FULL: Self = Self { percent: 100 };
+    pub const FULL: Self = Self::at(100);
 
     /// Returns the largest coverage whose [estimate](Self::bytes) is at most `bytes`, or else the smallest one.
     #[must_use]
     pub fn within(bytes: u64) -> Self {
-        let mut descending = (1..=100).rev().map(|percent| Self { percent });
+        let mut descending = (1..=100).rev().map(Self::at);
         let found = descending.find(|it| it.bytes() <= bytes && it.survives_restores());
-        found.unwrap_or(Self { percent: 1 })
+        found.unwrap_or(Self::at(1))
+    }
+
+    /// Limits the memory for the stored views, which is otherwise unlimited. The feeds then know only the newest.
+    #[must_use]
+    pub fn with_views(self, views_bytes: u64) -> Self {
+        Self {
+            views_bytes,
+            ..self
+        }
+    }
+
+    /// Returns the memory for the stored views, which [`Self::bytes`] does not include.
+    #[must_use]
+    pub fn views_bytes(self) -> u64 {
+        self.views_bytes
     }
 
     /// Returns the estimated memory of both indexes on a site that fills them.
@@ -49,6 +65,13 @@ impl Coverage {
     /// Returns whether the slots of each ring remain consecutive when a restore skips ids.
     fn survives_restores(self) -> bool {
         IDS_SKIPPED.is_multiple_of(self.searched()) && IDS_SKIPPED.is_multiple_of(self.contents())
+    }
+
+    const fn at(percent: u64) -> Self {
+        Self {
+            percent,
+            views_bytes: u64::MAX,
+        }
     }
 
     fn of(self, full: u64) -> u64 {

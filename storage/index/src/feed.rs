@@ -1,12 +1,14 @@
 //! The quality and trend of videos, similar videos and each user's history, derived from the stored batches of views.
 //!
-//! Quality and trend are exact functions of the stored batches, so they are the same on a node that has followed the
-//! log for weeks and on one that has just started. For that, their counters are integers from which an expired signal
-//! is subtracted, and a repeated signal replaces the earlier one.
+//! Quality and trend are exact functions of the indexed batches. If all fit, they are the same on a node that has
+//! followed the log for weeks and on one that has just started. For that, their counters are integers from which an
+//! expired signal is subtracted, and a repeated signal replaces the earlier one.
 //!
 //! The signals of suspended and deleted users have no weight, nor have those for one's own videos.
 #![expect(clippy::cast_possible_truncation, reason = "all are below 2^32")]
+mod capacity;
 mod catalog;
+mod count;
 mod entry;
 mod quality;
 mod rank;
@@ -16,19 +18,19 @@ mod trend;
 mod tuning;
 mod update;
 
-use std::collections::{BTreeMap, VecDeque};
 use std::sync::OnceLock;
 
 use hashbrown::{HashMap, HashSet};
 use model::id::{UserId, VideoId};
 use model::time::Timestamp;
 use model::video::following::Source;
-use model::video::viewing::{BATCH_MAX, CountViews, Group, Signal};
+use model::video::viewing::{Group, Signal};
 use smallvec::SmallVec;
 
 pub use self::catalog::Description;
 use self::catalog::{Catalog, Video};
-use self::entry::{APPROVAL, Entry, IMPRESSION, LONG_VIEW, VIEW, WEIGHT, roles};
+pub use self::count::Uncounted;
+use self::entry::{APPROVAL, Entry, FIRST_VIEW, IMPRESSION, LONG_VIEW, VIEW, WEIGHT, roles};
 pub use self::rank::{CANDIDATES_MIN, Reason, Request, VideoSet};
 pub use self::taste::{SOURCES_MAX, Viewer};
 pub use self::tuning::{SETTINGS, Tuning};
@@ -39,6 +41,11 @@ const LINKED: usize = 8;
 const LINKS_MAX: usize = 32;
 /// A user's further signals are dropped while this many are stored.
 const USER_SIGNALS_MAX: usize = 10_000;
+/// An index that lacks some of the stored signals scales that limit down, but leaves this much for one busy day.
+const USER_SIGNALS_MIN: usize = 3_000;
+/// The index ignores a user's signals beyond this many, because each costs time for all earlier ones. Only nodes that
+/// do not know all of a user's signals can store so many.
+const USER_INDEXED_MAX: usize = 2 * USER_SIGNALS_MAX;
 /// The weight of a view at the epoch. Weights grow with time instead of fading.
 const UNIT: f64 = (1 << 24) as f64;
 /// The half-lives of a view in the trend: two hours, a day and a week.
@@ -47,12 +54,6 @@ const HALF_LIVES_S: [u64; 3] = [7_200, 86_400, 604_800];
 const LINK_HALF_LIFE_S: u64 = HALF_LIVES_S[2];
 /// The epoch advances after this many of the shortest half-life, so that no counter overflows.
 const EPOCH_HALF_LIVES: u64 = 8;
-/// More uncounted views than this, or more than a batch with the sums of plays, wait for [`COUNT_DELAY_MS`], so that a
-/// popular video needs one write for many.
-const COUNT_AT_ONCE_MAX: usize = 200;
-const COUNT_DELAY_MS: u64 = 60_000;
-/// One command counts about this many views and sums of plays at most, which bounds what it reads.
-const COUNTED_MAX: usize = 20 * BATCH_MAX;
 const UNKNOWN: UserId = UserId(0);
 
 /// The index behind the trending and for-you feeds.
@@ -61,18 +62,20 @@ pub struct FeedIndex {
     tuning: Tuning,
     /// The id of the last batch, which is also the time at which trends are compared.
     last: Timestamp,
+    /// The batches up to this id have expired, or did not fit.
     expired: Timestamp,
-    counted: Timestamp,
     epoch: Timestamp,
     /// Each user's signals, oldest first.
     users: HashMap<UserId, Vec<Entry>>,
+    /// The number of entries in `users`.
+    signals: u64,
+    /// The number of signals in the state.
+    stored: u64,
     /// The slots of the latest likes of `users`, however old they are.
     likes: HashMap<UserId, Vec<u32>>,
     catalog: Catalog,
     /// Those of `users` who are suspended or deleted.
     excluded: HashSet<UserId>,
-    /// For each batch after `counted`: its first views, each with a 1, and the videos of its plays, each with a 0.
-    uncounted: VecDeque<(Timestamp, Vec<(VideoId, u64)>)>,
     /// Each author's latest position in the following feed, and the video there.
     newest: HashMap<UserId, (u64, VideoId)>,
     /// The same for the positions of each user's reposts.
@@ -127,12 +130,13 @@ impl FeedIndex {
         self.rescale(self.tuning, batch.max(self.epoch));
         self.last = batch;
         self.trending = OnceLock::new();
-        let mut viewed = Vec::new();
         for group in groups {
             let mut entries = self.users.remove(&group.user).unwrap_or_default();
+            let count = group.signals.len().min(USER_INDEXED_MAX - entries.len());
             // Doubling would waste a quarter of their memory.
-            entries.reserve_exact(group.signals.len());
-            for &(video, signal) in &group.signals {
+            entries.reserve_exact(count);
+            self.signals += count as u64;
+            for &(video, signal) in &group.signals[..count] {
                 let slot = self.catalog.hold(video);
                 let entry = Entry {
                     batch,
@@ -141,22 +145,20 @@ impl FeedIndex {
                     signal,
                     flags: roles(signal) | self.weight(group.user, slot),
                 };
-                if self.push(group.user, &mut entries, entry) {
-                    viewed.push((video, 1));
-                }
+                self.push(group.user, &mut entries, entry);
             }
             self.users.insert(group.user, entries);
-        }
-        if batch > self.counted && !viewed.is_empty() {
-            self.leave_uncounted(batch, viewed);
         }
     }
 
     /// Removes the batches up to the id `expired`. Links are left to fade.
     pub fn expire(&mut self, expired: Timestamp) {
-        if expired <= self.expired {
-            return;
+        if expired > self.expired {
+            self.remove_until(expired);
         }
+    }
+
+    fn remove_until(&mut self, expired: Timestamp) {
         self.expired = expired;
         self.trending = OnceLock::new();
         let scale = (self.tuning, self.epoch);
@@ -165,7 +167,8 @@ impl FeedIndex {
             for entry in entries.drain(..count) {
                 entry.count(&mut self.catalog, scale, -1);
             }
-            entries.shrink_to(2 * entries.len());
+            self.signals -= count as u64;
+            entries.shrink_to(entries.len() + entries.len() / 4);
             !entries.is_empty()
         });
         self.excluded.retain(|user| self.users.contains_key(user));
@@ -179,8 +182,8 @@ impl FeedIndex {
         let latest = &entries[entries.len().saturating_sub(group.signals.len())..];
         let is_latest =
             |(video, _): &(VideoId, Signal)| latest.iter().any(|it| self.id(it.slot) == *video);
-        let keeps_repeats =
-            entries.len() < USER_SIGNALS_MAX / 2 && !group.signals.iter().all(is_latest);
+        let limit = self.user_limit();
+        let keeps_repeats = entries.len() < limit / 2 && !group.signals.iter().all(is_latest);
         group.signals.retain_mut(|(video, signal)| {
             let key = (self.catalog.find(*video), group.generation);
             let old = entries
@@ -192,8 +195,17 @@ impl FeedIndex {
             }
             is_new || keeps_repeats
         });
-        let space = USER_SIGNALS_MAX.saturating_sub(entries.len());
+        let space = limit.saturating_sub(entries.len());
         group.signals.truncate(space);
+    }
+
+    /// Returns how many signals of one user this index may have. Without the scaling, a few accounts could push each
+    /// other's signals out of a small index, and then store any number.
+    fn user_limit(&self) -> usize {
+        let scaled = (USER_SIGNALS_MAX as u64 * self.signals).checked_div(self.stored);
+        scaled.map_or(USER_SIGNALS_MAX, |it| {
+            (it as usize).clamp(USER_SIGNALS_MIN, USER_SIGNALS_MAX)
+        })
     }
 
     /// Returns the videos that a user has watched, latest first, each with a unique, descending sort key.
@@ -206,48 +218,8 @@ impl FeedIndex {
             .map(|(number, it)| ((it.batch.0 << 16) + number as u64, self.id(it.slot)))
     }
 
-    /// Returns the command that counts the next views, if that is due at the request time `now`.
-    #[must_use]
-    pub fn due_counts(&self, now: Timestamp) -> Option<CountViews> {
-        let listed = self.uncounted.iter().flat_map(|it| &it.1);
-        let is_view = |it: &&(VideoId, u64)| it.1 > 0;
-        let is_many = listed.clone().nth(BATCH_MAX).is_some()
-            || listed.filter(is_view).nth(COUNT_AT_ONCE_MAX).is_some();
-        let mut until = self.uncounted.front()?.0;
-        if is_many && now.0 < until.0 + COUNT_DELAY_MS {
-            return None;
-        }
-        let mut views = BTreeMap::new();
-        let mut size = 0;
-        for (batch, videos) in &self.uncounted {
-            if views.len() >= BATCH_MAX || size >= COUNTED_MAX {
-                break;
-            }
-            until = *batch;
-            size += videos.len();
-            for (video, count) in videos {
-                *views.entry(*video).or_default() += count;
-            }
-        }
-        views.retain(|_, count| *count > 0);
-        let batches = (self.counted, until);
-        let views = views.into_iter().collect();
-        Some(CountViews { batches, views })
-    }
-
-    fn leave_uncounted(
-        &mut self,
-        batch: Timestamp,
-        videos: impl IntoIterator<Item = (VideoId, u64)>,
-    ) {
-        match self.uncounted.back_mut() {
-            Some((last, listed)) if *last == batch => listed.extend(videos),
-            _ => self.uncounted.push_back((batch, Vec::from_iter(videos))),
-        }
-    }
-
-    /// Appends a signal to the user's `entries`, and counts it. Returns whether it is the first view of its video.
-    fn push(&mut self, user: UserId, entries: &mut Vec<Entry>, entry: Entry) -> bool {
+    /// Appends a signal to the user's `entries`, and counts it.
+    fn push(&mut self, user: UserId, entries: &mut Vec<Entry>, mut entry: Entry) {
         let scale = (self.tuning, self.epoch);
         let taken = roles(entry.signal);
         entry.count(&mut self.catalog, scale, 1);
@@ -265,8 +237,10 @@ impl FeedIndex {
             self.catalog.observe(entry.slot, first.has(APPROVAL));
         }
         self.link(user, first, entries, 1);
+        if first.has(VIEW) {
+            entry.flags |= FIRST_VIEW;
+        }
         entries.push(entry);
-        first.has(VIEW)
     }
 
     /// Adds all signals of one user to the counters and links, or subtracts them.
@@ -327,21 +301,28 @@ impl FeedIndex {
         self.epoch = epoch;
         self.trending = OnceLock::new();
         let videos = &mut self.catalog.videos;
-        let mut is_used = vec![false; videos.len()];
-        videos.iter_mut().for_each(|it| it.trend = [0; 3]);
+        for video in videos.iter_mut() {
+            video.trend = [0; 3];
+            video.links.iter_mut().for_each(|it| it.1 *= fading);
+        }
+        for entry in self.users.values().flatten() {
+            entry.count_trend(&mut videos[entry.slot as usize], (tuning, epoch), 1);
+        }
+        self.free_unused_videos();
+    }
+
+    /// Removes the links of the videos without signals or likes, and frees those that are not among the newest.
+    fn free_unused_videos(&mut self) {
+        let mut is_used = vec![false; self.catalog.videos.len()];
         for entry in self.users.values().flatten() {
             is_used[entry.slot as usize] = true;
-            entry.count_trend(&mut videos[entry.slot as usize], (tuning, epoch), 1);
         }
         for slot in self.likes.values().flatten() {
             is_used[*slot as usize] = true;
         }
         for slot in 0..is_used.len() as u32 {
             let video = &mut self.catalog[slot];
-            video.links.retain_mut(|(other, strength)| {
-                *strength *= fading;
-                is_used[*other as usize]
-            });
+            video.links.retain(|(other, _)| is_used[*other as usize]);
             if !is_used[slot as usize] {
                 video.is_used = false;
                 video.links = Vec::new();

@@ -1,16 +1,17 @@
 //! An index that follows random batches must agree with one that is rebuilt, and with a naive count.
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use harness::rng::Rng;
-use index::feed::{Description, FeedIndex, Reason, Request, VideoSet, Viewer};
+use index::feed::{Description, FeedIndex, Reason, Request, Uncounted, VideoSet, Viewer};
 use index::{Coverage, Index as _};
 use model::cluster::setting::{ChangeSettings, SettingEdit};
 use model::engine::command::{Command, Operation, RequestId};
+use model::engine::event::Event;
 use model::engine::memory::Memory;
 use model::engine::sweep::Sweep;
 use model::id::{UserId, VideoId};
 use model::time::{self, Timestamp};
-use model::video::viewing::{self, Group, RecordViews, Signal};
+use model::video::viewing::{self, CountViews, Group, RecordViews, Signal};
 
 const SIGNALS: [Signal; 5] = [
     Signal::Skipped,
@@ -31,6 +32,108 @@ fn set(name: &str, value: &str) -> Operation {
         author,
         reason,
     })
+}
+
+/// Applies `operation` at `time_ms`, which no other one may have.
+fn apply(state: &mut Memory, time_ms: u64, operation: Operation) -> Vec<Event> {
+    let command = Command {
+        request: RequestId(u128::from(time_ms).to_be_bytes()),
+        issued: time::request_time(state).expect("memory can be read"),
+        stamp: Timestamp(time_ms),
+        actor: None,
+        operation,
+    };
+    let outcome = model::engine::apply::apply(state, command).expect("memory can be read");
+    state.commit(outcome.changes);
+    outcome.events
+}
+
+/// Returns what a leader proposes. Its index is `None` while it is being built.
+fn due_counts(state: &Memory, index: Option<&FeedIndex>) -> Vec<CountViews> {
+    let Some(mut uncounted) = Uncounted::read(state, 60_000).expect("memory can be read") else {
+        return Vec::new();
+    };
+    if let Some(index) = index {
+        uncounted.search_index(index);
+    }
+    uncounted.into_commands(state).expect("memory can be read")
+}
+
+fn record(user: UserId, signals: Vec<(VideoId, Signal)>) -> Operation {
+    let groups = vec![Group::new(user, 0, signals)];
+    let plays = None;
+    RecordViews { groups, plays }.into()
+}
+
+fn latest_state() -> Memory {
+    let mut state = Memory::default();
+    let raise = model::engine::level::raise(model::engine::level::LATEST);
+    apply(&mut state, 1, raise);
+    state
+}
+
+#[test]
+fn counts_are_exact_whatever_the_memory_of_the_leader() {
+    let mut rng = Rng::new(harness::tier::seed());
+    let mut state = latest_state();
+    let mut indexes = [0, 4_000, 20_000, u64::MAX]
+        .map(|bytes| FeedIndex::build(&state, Coverage::FULL.with_views(bytes)).unwrap());
+    let mut viewed = BTreeSet::new();
+    let mut counted = BTreeMap::new();
+    for step in 1..400 {
+        let user = UserId(rng.below(9));
+        let signals = Vec::from_iter(
+            (0..3).map(|_| (VideoId(rng.below(40)), SIGNALS[rng.index(SIGNALS.len())])),
+        );
+        let views = signals.iter().filter(|it| it.1.is_view());
+        viewed.extend(views.map(|it| (it.0, user)));
+        let mut time_ms = 25_000 * step;
+        let events = apply(&mut state, time_ms, record(user, signals));
+        for index in &mut indexes {
+            index.update(&state, &events).unwrap();
+        }
+        let leader = match step {
+            399 => indexes.last(),
+            _ if rng.in_thousand(500) => continue,
+            _ => indexes.get(rng.index(indexes.len() + 1)),
+        };
+        for command in due_counts(&state, leader) {
+            for (video, count) in &command.views {
+                *counted.entry(*video).or_default() += count;
+            }
+            time_ms += 1;
+            apply(&mut state, time_ms, command.into());
+        }
+    }
+    let mut expected = BTreeMap::<VideoId, u64>::new();
+    for (video, _) in viewed {
+        *expected.entry(video).or_default() += 1;
+    }
+    assert_eq!(counted, expected);
+    assert!(indexes[2].expired() > Timestamp(0));
+}
+
+#[test]
+fn a_small_index_holds_the_newest_views_also_after_a_restart() {
+    let mut state = latest_state();
+    // About a hundred views, each of a video that only this view keeps in the index.
+    let coverage = Coverage::FULL.with_views(63_000);
+    let mut followed = FeedIndex::build(&state, coverage).unwrap();
+    let user = UserId(1);
+    for number in 1..=500 {
+        let view = record(user, vec![(VideoId(number), Signal::Watched)]);
+        let events = apply(&mut state, 1_000 * number, view);
+        followed.update(&state, &events).unwrap();
+    }
+    let rebuilt = FeedIndex::build(&state, coverage).unwrap();
+    let without_memory = FeedIndex::build(&state, Coverage::FULL.with_views(0)).unwrap();
+    assert_eq!(without_memory.history(user, 0).count(), 0);
+    for index in [followed, rebuilt] {
+        let history = Vec::from_iter(index.history(user, 0).map(|it| it.1.0));
+        assert!((85..=100).contains(&history.len()), "{}", history.len());
+        let newest = (1..=500).rev().take(history.len());
+        assert_eq!(history, Vec::from_iter(newest));
+    }
 }
 
 #[test]
@@ -58,17 +161,9 @@ fn slow_a_rebuilt_index_has_the_same_ranks_after_repeats_expiry_and_new_settings
             .into(),
         };
         let is_view = matches!(operation, Operation::RecordViews(_)) && signal.is_view();
-        let command = Command {
-            request: RequestId(u128::from(step).to_be_bytes()),
-            issued: time::request_time(&state).unwrap(),
-            // The steps span three epochs of 16 hours.
-            stamp: Timestamp(60_000 * step),
-            actor: None,
-            operation,
-        };
-        let outcome = model::engine::apply::apply(&state, command).unwrap();
-        state.commit(outcome.changes);
-        followed.update(&state, &outcome.events).unwrap();
+        // The steps span three epochs of 16 hours.
+        let events = apply(&mut state, 60_000 * step, operation);
+        followed.update(&state, &events).unwrap();
         let rebuilt = FeedIndex::build(&state, Coverage::FULL).unwrap();
         assert!(followed.trending().eq(rebuilt.trending()));
         let videos = Vec::from_iter(rebuilt.trending());
@@ -81,8 +176,12 @@ fn slow_a_rebuilt_index_has_the_same_ranks_after_repeats_expiry_and_new_settings
         let progress = viewing::progress(&state).unwrap();
         stored.retain(|_, batch| *batch > progress.expired);
         let is_first = is_view && stored.insert((user, video), progress.last).is_none();
-        let until = followed.due_counts(Timestamp(0)).map(|it| it.batches.1);
-        assert!(!is_view || (until == Some(progress.last)) == is_first);
+        let mut counted = 0;
+        for command in due_counts(&state, Some(&followed)) {
+            counted += command.views.len();
+            apply(&mut state, 60_000 * step + 1, command.into());
+        }
+        assert_eq!(counted, usize::from(is_first));
     }
     assert!(viewing::progress(&state).unwrap().stored < 200);
 }

@@ -424,7 +424,7 @@ impl Boot {
                 draining: watch::channel(false).1,
                 load: api::Load::default(),
                 traces: Traces::default(),
-                memory: api::ApiMemory::default(),
+                memory: memory_of(self.id),
             },
         )
         .map_err(|invalid| invalid.to_string())?;
@@ -443,4 +443,13 @@ impl Boot {
         });
         Ok((front, app))
     }
+}
+
+/// Every second node has no memory for views, so it counts them from the state when it leads.
+fn memory_of(node: u64) -> api::ApiMemory {
+    let mut memory = api::ApiMemory::default();
+    if node.is_multiple_of(2) {
+        memory.indexes = memory.indexes.with_views(0);
+    }
+    memory
 }

@@ -5,16 +5,17 @@ use std::time::Duration;
 
 use api_common::http::error::{ApiError, Code};
 use api_common::limits::rate_limit::LimitKey;
+use api_common::runtime;
 use futures_util::future::BoxFuture;
-use index::feed::FeedIndex;
+use index::feed::{FeedIndex, Uncounted};
 use jobs::{Job, Progress, Spec};
-use model::error::Fault;
 use model::id::{UserId, VideoId};
 use model::time::{self, Timestamp};
 use model::video::statistics::{PlayList, Plays};
 use model::video::viewing::{self, BATCH_MAX, Group, RecordViews, Signal};
 use parking_lot::Mutex;
 use raft::interface::{Consistency, Error, Reading};
+use serde::{Deserialize, Serialize};
 use storage::state::SharedView;
 use tokio::sync::Notify;
 
@@ -25,8 +26,10 @@ use crate::service::discovery::indexes::Followed;
 /// The maximum number of signals that wait for the next flush, in all and per user.
 const WAITING_MAX: usize = 20 * BATCH_MAX;
 const USER_WAITING_MAX: usize = 1_000;
-/// The maximum number of commands in one run of the counting job.
+/// How often one run of the counting job reads uncounted batches, at most.
 const COUNTS_MAX: usize = 10;
+/// Many views wait for this many intervals of the recording job before they are counted.
+const COUNT_DELAY_INTERVALS: u32 = 60;
 /// In one period, a node counts one view and one skip of a video per user, and this many of each per address of guests,
 /// who may share it.
 const GUEST_PLAYS_MAX: u8 = 20;
@@ -183,7 +186,7 @@ pub fn jobs(app: App, interval: Duration) -> [Box<dyn Job>; 2] {
         .every(2 * interval)
         .run(move || {
             let app = app.clone();
-            async move { Ok(count(&app).await?) }
+            async move { count(&app, COUNT_DELAY_INTERVALS * interval).await }
         });
     [record, counter]
 }
@@ -262,18 +265,80 @@ pub async fn flush(app: &App) -> Result<(), Error> {
     Ok(())
 }
 
-/// Adds the stored views to the counts of their videos, as far as that is due.
-pub async fn count(app: &App) -> Result<(), Error> {
-    let index = &app.views.index;
+/// Adds the stored views to the counts of their videos, as far as that is due. Many wait for `delay`.
+///
+/// # Errors
+/// If the state cannot be read, or the log is unavailable. The next call continues.
+pub async fn count(app: &App, delay: Duration) -> anyhow::Result<()> {
+    let delay_ms = u64::try_from(delay.as_millis())?;
     let replica = app.parts.replica.for_node();
     for _ in 0..COUNTS_MAX {
         let Reading { view, position, .. } = replica.read(Consistency::Local, TIMEOUT).await?;
-        let now = time::request_time(&view).map_err(|Fault(reason)| Error::Stopped { reason })?;
-        let Some(Some(counts)) = index.read(position, |it| it.due_counts(now)).await else {
+        let progress = viewing::progress(&view)?;
+        if progress.last <= progress.counted.max(progress.expired) {
+            break;
+        }
+        let read = move || Uncounted::read(&view, delay_ms).map(|it| it.map(|it| (it, view)));
+        let Some((mut uncounted, view)) = runtime::run(&app.parts.blocking, read).await?? else {
             break;
         };
-        // A rejection means that another leader has counted them.
-        replica.propose(counts.into(), TIMEOUT).await?;
+        let index = &app.views.index;
+        index.read(position, |it| uncounted.search_index(it)).await;
+        let finish = move || uncounted.into_commands(&view);
+        let commands = runtime::run(&app.parts.hashing, finish).await??;
+        if commands.is_empty() {
+            break;
+        }
+        for command in commands {
+            // A rejection means that another leader has counted them.
+            replica.propose(command.into(), TIMEOUT).await?;
+        }
     }
     Ok(())
+}
+
+/// How many views are stored, and how far back they reach. Skips and likes count as views.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct ViewStatus {
+    pub stored: u64,
+    /// The limit of `stored`.
+    pub stored_max: u64,
+    pub retention_ms: u64,
+    /// How far back the stored views reach, if `stored_max` makes that less than the retention.
+    pub stored_ms: Option<u64>,
+    /// How far back this node's index reaches, if its memory does not hold all stored views.
+    pub indexed_ms: Option<u64>,
+    /// Whether this node's index is unavailable, as after a start.
+    pub is_building: bool,
+}
+
+/// Returns the status of this node's views.
+///
+/// # Errors
+/// If the state cannot be read.
+pub async fn status(app: &App) -> anyhow::Result<ViewStatus> {
+    let replica = app.parts.replica.for_node();
+    let position = replica.read(Consistency::Local, TIMEOUT).await?.position;
+    let unindexed = app.views.index.read(position, FeedIndex::expired).await;
+    // This view is at least as recent as the index, whose latest expiry would otherwise look like a lack of memory.
+    let view = replica.read(Consistency::Local, TIMEOUT).await?.view;
+    let progress = viewing::progress(&view)?;
+    let stored_max = viewing::stored_max(&view)?;
+    let retention_ms = viewing::retention_ms(&view)?;
+    let now = time::request_time(&view)?;
+    let reach_ms = |expired: Timestamp| {
+        let age_ms = now.0.saturating_sub(expired.0);
+        (expired.0 > 0 && age_ms < retention_ms).then_some(age_ms)
+    };
+    // Otherwise the reach is short because the limit or the retention was raised recently.
+    let is_at_limit = progress.stored + BATCH_MAX as u64 > stored_max;
+    let unindexed_stored = unindexed.filter(|it| *it > progress.expired);
+    Ok(ViewStatus {
+        stored: progress.stored,
+        stored_max,
+        retention_ms,
+        stored_ms: reach_ms(progress.expired).filter(|_| is_at_limit),
+        indexed_ms: unindexed_stored.and_then(reach_ms),
+        is_building: unindexed.is_none(),
+    })
 }

@@ -117,6 +117,11 @@ impl Catalog {
         slot
     }
 
+    /// Returns the number of videos that are indexed only because of their signals.
+    pub(super) fn older_count(&self) -> usize {
+        self.slots.len() - self.newest.len()
+    }
+
     /// Returns the videos of a list, best first.
     pub(super) fn list(&self, list: List) -> impl Iterator<Item = VideoId> {
         let entries = self.lists.range((list, 0)..=(list, u64::MAX));

@@ -16,6 +16,8 @@ pub(super) const LIKE: u8 = 1 << 3;
 pub(super) const APPROVAL: u8 = 1 << 4;
 /// Not a role: the user is active, and not the video's author.
 pub(super) const WEIGHT: u8 = 1 << 5;
+/// Not a role: when it was added, the index had no other view of this video by this user.
+pub(super) const FIRST_VIEW: u8 = 1 << 6;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Entry {
@@ -23,7 +25,7 @@ pub(super) struct Entry {
     pub(super) slot: u32,
     pub(super) generation: u16,
     pub(super) signal: Signal,
-    /// The roles that no later signal has taken, and [`WEIGHT`].
+    /// The roles that no later signal has taken, [`WEIGHT`] and [`FIRST_VIEW`].
     pub(super) flags: u8,
 }
 

@@ -51,6 +51,7 @@ impl Index for FeedIndex {
             index.catalog.push_newest(video);
             index.describe(view, video, &record)?;
         }
+        index.skip_oldest(view)?;
         index.update(view, &[Event::ViewsChanged])?;
         Ok(index)
     }
@@ -66,23 +67,17 @@ impl Index for FeedIndex {
         }
         let progress = viewing::progress(view)?;
         self.rescale(Tuning::read(view)?, progress.last);
-        self.counted = progress.counted;
+        self.expire(progress.expired);
         for entry in viewing::batches(view, self.last.max(progress.expired)) {
             let (key, batch) = entry?;
             for group in &batch.groups {
                 self.read_owners(view, group)?;
             }
             self.add(key.id, &batch.groups);
-            if key.id > self.counted
-                && let Some(plays) = view.read(&key::PlayBatch { id: key.id })?
-            {
-                self.leave_uncounted(key.id, plays.0.iter().map(|it| (it.0, 0)));
-            }
+            self.trim();
         }
         self.last = progress.last;
-        self.expire(progress.expired);
-        let done = progress.counted.max(progress.expired);
-        self.uncounted.retain(|(batch, _)| *batch > done);
+        self.stored = progress.stored;
         self.refresh(time::last_stamp(view)?);
         Ok(())
     }
