@@ -6,7 +6,7 @@ use api_common::limits::queue::{LISTS, PASSWORDS, QUEUES, UPLOADS};
 use api_common::limits::rate_limit::LimitScope;
 use api_common::limits::rejections::{
     BODIES, CONNECTIONS, FEDERATION_ACCOUNTS, FEDERATION_FETCHES, FEDERATION_INBOX,
-    FEDERATION_WRITES, MAILS, OVERLOAD, REQUESTS_MAX, STREAMS, WRONG_PASSWORDS,
+    FEDERATION_WRITES, MAILS, NODE_FULL, OVERLOAD, REQUESTS_MAX, STREAMS, WRONG_PASSWORDS,
 };
 use metrics::{Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge};
 use model::moderation::outbox::Hook;
@@ -233,6 +233,7 @@ fn begin() {
         MAILS,
         OVERLOAD,
         REQUESTS_MAX,
+        NODE_FULL,
         STREAMS,
         WRONG_PASSWORDS,
     ];

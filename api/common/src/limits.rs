@@ -3,6 +3,7 @@ pub mod connections;
 pub mod fair_share;
 pub mod keyed_limit;
 pub mod keyed_semaphore;
+pub mod memory;
 pub mod overload;
 pub mod queue;
 pub mod rate_limit;

@@ -15,6 +15,7 @@ use api_common::http::error::{ApiError, Code};
 use api_common::http::route::{Route, RouteClass, Tag, method_label};
 use api_common::http::trace::{RequestTrace, TracedSteps, WriteStatus};
 use api_common::limits::rate_limit::{Allowance, LimitKey};
+use api_common::limits::rejections::NODE_FULL;
 use api_common::traces::FinishedRequest;
 use api_common::{runtime, traces};
 use axum::body::{Body, HttpBody as _};
@@ -30,7 +31,7 @@ use tracing::Level;
 
 use crate::edge::hint;
 use crate::server::streamed::{StreamedBody, StreamedRequest};
-use crate::server::{cors, nearest, routes};
+use crate::server::{cors, nearest, probe, routes};
 use crate::service::app::App;
 use crate::service::call::session::POSITION_HEADER;
 use crate::{federation, v1};
@@ -46,6 +47,7 @@ const REQUEST_ID_CHARACTERS_MAX: usize = 64;
 const SLOW: Duration = Duration::from_secs(1);
 const DISK_STALLED: &str =
     "the disk of this node does not respond: retry later, or use another node";
+const FULL: &str = "this node has no room for more viewers: use another node, or retry later";
 const NO_STORE: HeaderValue = HeaderValue::from_static("no-store");
 
 /// The outermost layer.
@@ -81,6 +83,7 @@ where
         let in_flight = (!is(Tag::Events)).then(|| app.parts.load.enter());
         let in_use = peer.map(|peer| peer.usage.enter(is(Tag::Media) || is(Tag::Events)));
         let early = cors::preflight(&info.method).or_else(|| info.redirect(&app, &request));
+        let early = early.or_else(|| info.reject_viewer());
         let early = early.or_else(|| info.reject_upload(&app));
         // The router's services begin their work only when the future is polled.
         let handled = match early {
@@ -141,6 +144,8 @@ struct RequestInfo {
     origin: Origin,
     /// Whether errors have the format of `/v1`.
     is_v1: bool,
+    /// Whether the node was full when the connection arrived.
+    is_overflow: bool,
     method: Method,
     version: Version,
     trace: RequestTrace,
@@ -155,6 +160,7 @@ impl RequestInfo {
         let route =
             matched.and_then(|path| Route::find(app.routes, request.method(), path.as_str()));
         let origin = Origin::of(request.extensions(), request.headers(), &app.parsed.proxies);
+        let peer = request.extensions().get::<ConnectionInfo>();
         let traces = &app.parts.traces;
         let traced = traces.origin(request.headers(), origin.is_proxied);
         if route.is_some_and(Route::is_endpoint) {
@@ -165,6 +171,7 @@ impl RequestInfo {
             nearest: nearest::nearer_node(app, request, &origin, route),
             origin,
             is_v1: v1::owns(request.uri().path()) || federation::owns(request.uri().path()),
+            is_overflow: peer.is_some_and(|it| it.usage.is_overflow()),
             method: request.method().clone(),
             version: request.version(),
             trace: RequestTrace::new(started, traced, route),
@@ -186,6 +193,18 @@ impl RequestInfo {
                 "the request timed out: retry, or use another node"
             }
         }
+    }
+
+    /// On an overflow connection, rejects what needs a lasting connection or makes the app choose this node. The app's
+    /// files, logins, health checks, other servers and the rest of the API are served.
+    fn reject_viewer(&self) -> Option<Response> {
+        let route = self.route.filter(|_| self.is_overflow)?;
+        // Behind a proxy, the app may know no other node, and its established viewers share the new connections.
+        let is_playback = !self.origin.is_proxied && (route.is(Tag::Feed) || route.is(Tag::Media));
+        let is_lasting = route.is(Tag::Events) || route.class == RouteClass::Upload;
+        let is_of_viewer = is_playback || is_lasting || route.path == probe::PATH;
+        let error = || ApiError::new(Code::Overloaded, FULL).by(NODE_FULL);
+        is_of_viewer.then(|| error().into_response())
     }
 
     /// Rejects an upload before its handler can block a thread on a stalled disk.
@@ -241,8 +260,8 @@ impl RequestInfo {
         if failed || self.endpoint().is_some() {
             headers.insert(CACHE_CONTROL, NO_STORE);
         }
-        // HTTP/2 has no such header. Its connections end when this node closes its port.
-        if self.version < Version::HTTP_2 && *app.parts.draining.borrow() {
+        // HTTP/2 has no such header. Its connections end when this node closes its port, or with their overflow slot.
+        if self.version < Version::HTTP_2 && (self.is_overflow || *app.parts.draining.borrow()) {
             headers.insert(CONNECTION, HeaderValue::from_static("close"));
         }
     }

@@ -16,6 +16,8 @@ use crate::edge::nodes::NodeMap;
 use crate::service::app::App;
 use crate::service::call::Call;
 
+pub(crate) const PATH: &str = "/edge/probe";
+
 /// Lets scripts of any origin read the exact times of their request.
 const TIMING_ALLOW_ORIGIN: HeaderName = HeaderName::from_static("timing-allow-origin");
 

@@ -28,8 +28,8 @@ fn own_routes() -> Vec<Row<App>> {
     let app_file = page::file.layer(CompressionLayer::new());
     vec![
         row(Read, Method::GET,  "/edge/nearest",          nearest::nearest).on_error(r#","nodes":[]"#),
-        row(Read, Method::GET,  "/edge/probe",            probe::probe),
-        row(Read, Method::POST, "/edge/probe",            probe::report),
+        row(Read, Method::GET,  probe::PATH,              probe::probe),
+        row(Read, Method::POST, probe::PATH,              probe::report),
         row(File, Method::GET,  "/",                      share::home).tag(Tag::Page),
         row(File, Method::GET,  "/v/{id}",                share::video).tag(Tag::Page),
         row(File, Method::GET,  "/@{name}",               share::profile).tag(Tag::Page),

@@ -12,6 +12,7 @@ use api_common::http::body::{GuardedBody, TrackedBody};
 use api_common::http::log_throttle::is_new_cause;
 use api_common::http::sendfile::{FileSlot, PlainSocket};
 use api_common::limits::connections::{ConnectionLimit, ConnectionSlot, ConnectionSlots, Usage};
+use api_common::limits::memory::MemoryLimit;
 use api_common::limits::rejections::Rejections;
 use api_common::options::{InvalidSetting, Options};
 use axum::body::{Body, Bytes, HttpBody};
@@ -53,6 +54,10 @@ const UNSENT_BYTES: u32 = 64 << 10;
 const BACKLOG: i32 = 4_096;
 /// The pause before the next try when the system has no more sockets.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// A full node accepts this many more connections, or an eighth of what its open files allow if that is less.
+const OVERFLOW_MAX: usize = 256;
+/// Those take requests for this long. The client's next connection may find a free slot.
+const OVERFLOW_LIFETIME: Duration = Duration::from_secs(5);
 /// How often a silent connection gets a ping.
 const PING_EVERY: Duration = Duration::from_secs(20);
 
@@ -99,6 +104,8 @@ impl Bounds {
             connections: ConnectionLimit {
                 possible: connections_max,
                 wanted: Arc::new(options.connections_max.into()),
+                memory: MemoryLimit::NONE,
+                overflow: 0,
                 rejections: Rejections::default(),
             },
             grace,
@@ -115,11 +122,15 @@ impl Bounds {
         Self { https, ..self }
     }
 
-    /// Lets `app` change the connection limit later, and report the clients that exceed it.
+    /// Lets `app` change the connection limit later, and report the clients that exceed it. The limit then also
+    /// follows the memory budget, and `app` rejects the viewers beyond it.
     #[must_use]
     pub fn tuned_by(mut self, app: &App) -> Self {
         self.connections.wanted = Arc::clone(&app.connections_max);
         self.connections.rejections = app.rejections.clone();
+        self.connections.memory = app.parts.memory.process;
+        self.connections.overflow = OVERFLOW_MAX.min(self.connections.possible / 8);
+        self.connections.possible -= self.connections.overflow;
         self
     }
 }
@@ -285,7 +296,8 @@ async fn open(
     };
     tokio::select! {
         biased;
-        opened = https.begin(stream) => opened.map(Some),
+        // Boxed, so that an open connection does not keep the memory of its handshake.
+        opened = Box::pin(https.begin(stream)) => opened.map(Some),
         () = stop.cancelled() => Ok(None),
     }
 }
@@ -312,7 +324,7 @@ async fn respond(
         biased;
         ended = connection.as_mut() => return ended,
         () = stop.cancelled() => {}
-        () = stays_idle(&usage, idle_max) => {}
+        () = expires(&usage, idle_max) => {}
     }
     connection.as_mut().graceful_shutdown();
     let cut_off = async {
@@ -340,8 +352,12 @@ async fn stays_silent(usage: &Usage, silence_max: Duration) {
     }
 }
 
-/// Returns when there has been no request for `idle_max`. hyper itself has such a limit only for HTTP/1.
-async fn stays_idle(usage: &Usage, idle_max: Duration) {
+/// Returns when there has been no request for `idle_max`, or an overflow connection has had its time. hyper itself has
+/// an idle limit only for HTTP/1.
+async fn expires(usage: &Usage, idle_max: Duration) {
+    if usage.is_overflow() {
+        return time::sleep(OVERFLOW_LIFETIME).await;
+    }
     loop {
         let left = idle_max.saturating_sub(usage.idle());
         if left.is_zero() {

@@ -15,6 +15,7 @@ use api_common::http::proxy_hints::ProxyHints;
 use api_common::http::recent_requests::RecentRequests;
 use api_common::http::route::{Route, RouteClass};
 use api_common::limits::fair_share::{Pool, Share};
+use api_common::limits::memory::MemoryLimit;
 use api_common::limits::overload::OverloadDetector;
 use api_common::limits::rejections::{REQUESTS_MAX, Rejections};
 use api_common::limits::scheduler::{FairScheduler, parallel};
@@ -114,6 +115,8 @@ pub struct NodeParts {
 /// The API's shares of the node's memory budget.
 #[derive(Clone, Copy, Debug)]
 pub struct ApiMemory {
+    /// The whole budget without that of child processes. Connections may use what is free.
+    pub process: MemoryLimit,
     pub indexes: Coverage,
     /// For request bodies, without uploads. It is raised if necessary, so that a client can send the largest body.
     pub bodies_bytes: usize,
@@ -125,6 +128,7 @@ impl Default for ApiMemory {
     /// Returns the shares of a node with ample memory.
     fn default() -> Self {
         Self {
+            process: MemoryLimit::NONE,
             indexes: Coverage::FULL,
             bodies_bytes: 256 << 20,
             fetch_bytes: 512 << 20,

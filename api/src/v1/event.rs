@@ -12,7 +12,7 @@ use api_common::http::address::ConnectionInfo;
 use api_common::http::error::{ApiError, Code, HandlerResult};
 use api_common::http::response::Unbuffered;
 use api_common::limits::connections::Usage;
-use api_common::limits::rejections::STREAMS;
+use api_common::limits::rejections::{NODE_FULL, STREAMS};
 use axum::Extension;
 use axum::body::Body;
 use axum::extract::{FromRequest as _, Request, State};
@@ -77,6 +77,9 @@ pub(super) async fn stream_events(State(api): State<V1>, request: Request) -> Ha
     let header = request.headers().get("last-event-id");
     let header = header.map(|it| String::from_utf8_lossy(it.as_bytes()).into_owned());
     let peer = request.extensions().get::<ConnectionInfo>();
+    if let Some(peer) = peer {
+        peer.usage.note_stream();
+    }
     let peer = peer.filter(|_| request.version() < Version::HTTP_2);
     let connection = peer.map(|it| Arc::clone(&it.usage));
     let call = V1Call::from_request(request, &api).await?;
@@ -94,6 +97,10 @@ pub(super) async fn stream_events(State(api): State<V1>, request: Request) -> Ha
     if app.listeners.streams_of(caller.user) >= STREAMS_PER_USER_MAX {
         let reason = "you have too many event streams: close some, and use one for each device";
         return Err(ApiError::new(Code::RateLimited, reason).by(STREAMS));
+    }
+    let open = usize::try_from(api.streams.taken()).unwrap_or(usize::MAX);
+    if !app.parts.memory.process.allows_stream(open) {
+        return Err(ApiError::from(Code::Overloaded).by(NODE_FULL));
     }
     let slot = api.streams.slot(call.origin.client);
     let slot = slot.ok_or_else(|| ApiError::from(Code::Overloaded).by(STREAMS))?;

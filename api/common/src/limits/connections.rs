@@ -5,33 +5,44 @@
 //! victim belongs to the address with the most connections, or to any address if none has many.
 //! Idle connections are closed first, least recently used first.
 //!
+//! A server with an *overflow* closes no connection that is in use for a newcomer, unless its client has many. The
+//! newcomer gets an overflow slot instead, on which the router tells viewers to use another node.
+//!
 //! Example: a client opens 10,000 connections and sends nothing. It keeps half of all slots, and each of its new
 //! connections replaces one of its old ones. Other clients still connect immediately.
-use std::collections::HashMap;
+mod usage;
+
+use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
 
+pub use self::usage::{InUse, Usage};
 use crate::http::address::{Networks, subnet};
+use crate::limits::memory::MemoryLimit;
 use crate::limits::rate_limit::LimitKey;
 use crate::limits::rejections::{CONNECTIONS, Rejections};
 
 /// A search for connections to close takes a while. So it closes several at once: one in this many, if they
 /// have no request or their client has many.
 const CLOSED_SHARE: usize = 32;
+/// With an overflow, a connection counts as in use for this long after a request. A player pauses between its ranges.
+const RECENT: Duration = Duration::from_secs(5);
+/// A download does for this long. The app's ranges take seconds, so one that takes longer may be paused.
+const DOWNLOAD_RECENT: Duration = Duration::from_secs(30);
+/// With an overflow, a client with more connections has many, whatever the limit.
+const FEW_MAX: usize = 16;
+/// A new connection counts as in use too, unless more than one connection in this many has sent no request.
+const SILENT_SHARE: usize = 4;
+/// How long a measurement of the memory is used, and the result of a search that found nothing to close.
+const REUSE_FOR: Duration = Duration::from_millis(100);
 /// How often it is logged that connections are closed.
 const WARN_EVERY: Duration = Duration::from_secs(60);
-/// A connection that moves fewer than [`PROGRESS_BYTES_MIN`] in this time is stalled. With the handover of
-/// leadership (5 s at most), a shutdown then takes less than the 10 s that Docker allows.
-const STALL_MAX: Duration = Duration::from_secs(4);
-/// More than pings or a trickle amount to, and less than the slowest mobile network carries.
-const PROGRESS_BYTES_MIN: u64 = 4 << 10;
 
 /// How many connections a server may have.
 #[derive(Clone, Debug)]
@@ -40,6 +51,9 @@ pub struct ConnectionLimit {
     pub possible: usize,
     /// What the operator wants, which may change. 0: as many as the system allows.
     pub wanted: Arc<AtomicUsize>,
+    pub memory: MemoryLimit,
+    /// The number of overflow slots, in addition to these limits.
+    pub overflow: usize,
     /// Counts the clients whose connections are closed.
     pub rejections: Rejections,
 }
@@ -64,8 +78,16 @@ struct OpenConnections {
     connections: HashMap<u64, Connection>,
     /// Without trusted proxies.
     by_client: HashMap<IpAddr, ClientConnections>,
+    /// By the number of the connection, so the oldest is first.
+    overflow: BTreeMap<u64, Connection>,
     next: u64,
     warned: Option<Instant>,
+    /// When the memory was last measured, and how many connections it allowed.
+    measured: Option<(Instant, usize)>,
+    /// The most connections that had sent a request at a measurement.
+    peak: usize,
+    /// When a search last found nothing to close.
+    found_full: Option<Instant>,
 }
 
 /// The connections of one address.
@@ -80,30 +102,6 @@ struct Connection {
     /// `None`: a trusted proxy, which serves many clients.
     client: Option<IpAddr>,
     usage: Arc<Usage>,
-}
-
-/// What a connection is used for.
-#[derive(Debug)]
-pub struct Usage {
-    begun: Instant,
-    /// When its last request began or ended, in milliseconds since the server began.
-    last_ms: AtomicU64,
-    was_requested: AtomicBool,
-    /// Requests whose response is incomplete.
-    requests: AtomicU32,
-    /// Those of them that the client can resume elsewhere: videos and event streams.
-    videos: AtomicU32,
-    /// Bytes received and sent, plus the work noted on its behalf.
-    progress: AtomicU64,
-    /// Cancelled when the connection must close.
-    cut: CancellationToken,
-}
-
-/// A request in flight on a connection.
-#[derive(Debug)]
-pub struct InUse {
-    usage: Arc<Usage>,
-    is_video: bool,
 }
 
 /// One connection's slot, which is released on drop.
@@ -144,6 +142,7 @@ impl Drop for ConnectionSlot {
                 open.by_client.remove(&client);
             }
         }
+        open.overflow.remove(&self.number);
         drop(open);
         self.shared.ended.notify_waiters();
     }
@@ -188,34 +187,38 @@ impl ConnectionSlots {
 
     fn try_take(&self, client: Option<IpAddr>) -> Option<ConnectionSlot> {
         let mut open = self.shared.open();
-        let free = self.limit.now().saturating_sub(open.connections.len());
+        let connections_max = self.limit.now().min(open.memory_allows(&self.limit.memory));
+        let free = connections_max.saturating_sub(open.connections.len());
         let its = client.and_then(|client| open.by_client.get(&client));
         let mut its = its.copied().unwrap_or_default();
-        if its.connections >= free {
+        let mut is_full = open.found_full.is_some_and(|it| it.elapsed() < REUSE_FOR);
+        if its.connections >= free && !is_full {
             // What was freed for this address may have gone to others.
             let is_awaited = || free > 0 || open.is_ending();
             if its.granted == 0 || !is_awaited() {
-                its.granted = open.make_space(&self.limit);
+                its.granted = open.make_space(&self.limit, connections_max);
+                is_full = its.granted == 0 && self.limit.overflow > 0;
+                open.found_full = is_full.then(Instant::now);
             }
             if free > 0 {
                 its.granted = its.granted.saturating_sub(1);
             }
         }
-        if let Some(client) = client {
-            its.connections += usize::from(free > 0);
-            open.by_client.insert(client, its);
+        its.connections += usize::from(free > 0);
+        match client {
+            Some(client) if its.connections == 0 && is_full => drop(open.by_client.remove(&client)),
+            Some(client) => drop(open.by_client.insert(client, its)),
+            None => {}
         }
-        if free == 0 {
+        if free == 0 && !(is_full && open.make_overflow_space(self.limit.overflow)) {
             return None;
         }
         let number = open.next;
         open.next += 1;
-        let usage = Arc::new(Usage::new(self.shared.begun));
-        let connection = Connection {
-            client,
-            usage: Arc::clone(&usage),
-        };
-        open.connections.insert(number, connection);
+        let mut usage = Usage::new(self.shared.begun);
+        usage.is_overflow = free == 0;
+        let usage = Arc::new(usage);
+        open.insert(number, client, Arc::clone(&usage));
         Some(ConnectionSlot {
             shared: Arc::clone(&self.shared),
             number,
@@ -232,6 +235,59 @@ impl SharedConnections {
 }
 
 impl OpenConnections {
+    fn insert(&mut self, number: u64, client: Option<IpAddr>, usage: Arc<Usage>) {
+        let connection = Connection { client, usage };
+        if connection.usage.is_overflow {
+            self.overflow.insert(number, connection);
+        } else {
+            self.connections.insert(number, connection);
+        }
+    }
+
+    /// Returns how many connections the memory allows.
+    fn memory_allows(&mut self, memory: &MemoryLimit) -> usize {
+        let reserved = memory.reserved_connections();
+        // One client may hold half of the limit, so up to here the result does not matter.
+        if self.connections.len() < reserved / 2 {
+            return reserved;
+        }
+        if let Some((_, allowed)) = self.measured.filter(|it| it.0.elapsed() < REUSE_FOR) {
+            return allowed;
+        }
+        let established = self.connections.len() - self.count_silent();
+        self.peak = self.peak.max(established);
+        let allowed = memory.connections(established, self.peak);
+        self.measured = Some((Instant::now(), allowed));
+        allowed
+    }
+
+    fn count_silent(&self) -> usize {
+        let connections = self.connections.values();
+        connections.filter(|it| !it.usage.was_requested()).count()
+    }
+
+    /// Returns whether an overflow slot is free. Otherwise it closes one connection there: of a client with many, or
+    /// else one that has its response, or else the oldest.
+    fn make_overflow_space(&self, overflow_max: usize) -> bool {
+        if self.overflow.len() < overflow_max {
+            return true;
+        }
+        let mut counts = HashMap::<IpAddr, usize>::new();
+        for client in self.overflow.values().filter_map(|it| it.client) {
+            *counts.entry(client).or_default() += 1;
+        }
+        let victim = self.overflow.values().min_by_key(|it| {
+            let is_open = !it.usage.cut.is_cancelled();
+            let has_few = it.client.is_none_or(|client| counts[&client] <= FEW_MAX);
+            let is_waiting = it.usage.is_used() || !it.usage.was_requested();
+            (is_open, has_few, is_waiting)
+        });
+        if let Some(victim) = victim {
+            victim.usage.close();
+        }
+        false
+    }
+
     /// Returns whether a connection that was asked to close is still open.
     fn is_ending(&self) -> bool {
         let mut connections = self.connections.values();
@@ -240,10 +296,9 @@ impl OpenConnections {
 
     /// Closes connections of the clients that have the most, or of any if none has many. Returns how many.
     ///
-    /// Idle connections are closed first. If no client has many, at most one busy connection is closed. A client
-    /// with many loses several at once, because all new connections wait during each search.
-    fn make_space(&mut self, limit: &ConnectionLimit) -> usize {
-        let connections_max = limit.now();
+    /// Idle connections are closed first. If no client has many, at most one busy connection is closed, or none if
+    /// there is an overflow. A client with many loses several at once, because all new connections wait during each search.
+    fn make_space(&mut self, limit: &ConnectionLimit, connections_max: usize) -> usize {
         let count = |connection: &Connection| {
             // A proxy's connections count as different clients.
             let its = connection.client.map(|client| self.by_client[&client]);
@@ -252,10 +307,22 @@ impl OpenConnections {
         let connections = self.connections.values();
         let staying = connections.filter(|connection| !connection.usage.cut.is_cancelled());
         let most = staying.clone().map(count).max().unwrap_or(0);
-        let has_none_many = most <= connections_max.div_ceil(CLOSED_SHARE);
+        let is_within_share = most <= connections_max.div_ceil(CLOSED_SHARE);
+        let has_none_many = is_within_share && (limit.overflow == 0 || most <= FEW_MAX);
         let mut candidates: Vec<&Connection> = staying
             .filter(|connection| has_none_many || count(connection) == most)
             .collect();
+        if has_none_many && limit.overflow > 0 {
+            let is_flooded = self.count_silent() > connections_max / SILENT_SHARE;
+            candidates.retain(|it| {
+                it.usage.idle() >= RECENT
+                    || it.usage.has_only_downloads_for(DOWNLOAD_RECENT)
+                    || (is_flooded && !it.usage.was_requested())
+            });
+            if candidates.is_empty() {
+                return 0;
+            }
+        }
         candidates.sort_by_cached_key(|connection| connection.usage.need());
         let batch = candidates
             .iter()
@@ -287,119 +354,6 @@ impl OpenConnections {
     }
 }
 
-impl Usage {
-    pub fn new(begun: Instant) -> Self {
-        let usage = Self {
-            begun,
-            last_ms: AtomicU64::new(0),
-            was_requested: AtomicBool::new(false),
-            requests: AtomicU32::new(0),
-            videos: AtomicU32::new(0),
-            progress: AtomicU64::new(0),
-            cut: CancellationToken::new(),
-        };
-        usage.note();
-        usage
-    }
-
-    fn note(&self) {
-        let now = u64::try_from(self.begun.elapsed().as_millis()).unwrap_or(u64::MAX);
-        self.last_ms.store(now, Ordering::Relaxed);
-    }
-
-    /// A key to sort by: connections that their clients need least come first. Those are the ones without a
-    /// request, then the ones with only videos, because players fetch the rest again. Of the same kind, the
-    /// longest unused one comes first.
-    fn need(&self) -> (bool, bool, u64) {
-        let requests = self.requests.load(Ordering::Relaxed);
-        let has_others = requests > self.videos.load(Ordering::Relaxed);
-        let last_ms = self.last_ms.load(Ordering::Relaxed);
-        (requests > 0, has_others, last_ms)
-    }
-
-    fn is_used(&self) -> bool {
-        self.requests.load(Ordering::Relaxed) > 0
-    }
-
-    /// The head of a request has arrived.
-    pub fn on_request(&self) {
-        self.was_requested.store(true, Ordering::Relaxed);
-        self.note();
-    }
-
-    pub fn was_requested(&self) -> bool {
-        self.was_requested.load(Ordering::Relaxed)
-    }
-
-    /// Returns for how long there has been no request.
-    pub fn idle(&self) -> Duration {
-        if self.is_used() {
-            return Duration::ZERO;
-        }
-        let last = Duration::from_millis(self.last_ms.load(Ordering::Relaxed));
-        self.begun.elapsed().saturating_sub(last)
-    }
-
-    /// Returns whether it may be closed at shutdown. Yes with only videos in flight: players fetch the rest elsewhere. With
-    /// nothing in flight, its last response may still be in transit.
-    pub fn can_be_cut(&self) -> bool {
-        let videos = self.videos.load(Ordering::Relaxed);
-        self.requests.load(Ordering::Relaxed) == videos && (videos > 0 || !self.was_requested())
-    }
-
-    /// Closes the connection immediately.
-    pub fn close(&self) {
-        self.cut.cancel();
-    }
-
-    /// These bytes were received or sent.
-    pub fn note_bytes(&self, bytes: &[u8]) {
-        self.progress
-            .fetch_add(bytes.len() as u64, Ordering::Relaxed);
-    }
-
-    /// The node is working on a request, although no bytes move.
-    pub fn note_work(&self) {
-        self.progress
-            .fetch_add(PROGRESS_BYTES_MIN, Ordering::Relaxed);
-    }
-
-    /// Returns when the connection has made no progress for [`STALL_MAX`], counted from this call on.
-    pub async fn stalls(&self) {
-        const CHECKS: u32 = 8;
-        let mut mark = self.progress.load(Ordering::Relaxed);
-        let mut failed = 0;
-        while failed < CHECKS {
-            tokio::time::sleep(STALL_MAX / CHECKS).await;
-            let progress = self.progress.load(Ordering::Relaxed);
-            failed += 1;
-            if progress - mark >= PROGRESS_BYTES_MIN {
-                mark = progress;
-                failed = 0;
-            }
-        }
-    }
-
-    /// A request begins, for a video or anything else.
-    pub fn enter(self: &Arc<Self>, is_video: bool) -> InUse {
-        self.requests.fetch_add(1, Ordering::Relaxed);
-        self.videos.fetch_add(is_video.into(), Ordering::Relaxed);
-        InUse {
-            usage: Arc::clone(self),
-            is_video,
-        }
-    }
-}
-
-impl Drop for InUse {
-    fn drop(&mut self) {
-        let videos = &self.usage.videos;
-        videos.fetch_sub(self.is_video.into(), Ordering::Relaxed);
-        self.usage.requests.fetch_sub(1, Ordering::Relaxed);
-        self.usage.note();
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -413,6 +367,8 @@ mod tests {
         let limit = ConnectionLimit {
             possible: connections_max,
             wanted: Arc::default(),
+            memory: MemoryLimit::NONE,
+            overflow: 0,
             rejections: Rejections::default(),
         };
         ConnectionSlots::new(limit, proxies)
@@ -530,6 +486,108 @@ mod tests {
         };
         let (_third, ()) = tokio::join!(slots.take(address("10.0.0.1")), ends);
         assert!(slots.shared.open().by_client.len() == 1);
+    }
+
+    /// Returns 64 slots and two overflow slots.
+    fn with_overflow() -> ConnectionSlots {
+        let mut slots = slots(64);
+        slots.limit.overflow = 2;
+        slots
+    }
+
+    /// Takes one slot for each of `count` addresses.
+    fn crowd(slots: &ConnectionSlots, count: usize) -> Vec<ConnectionSlot> {
+        let clients = (0..count).map(|it| format!("10.1.{}.{}", it / 256, it % 256));
+        clients.flat_map(|it| taken(slots, &it, 1)).collect()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn newcomers_overflow_until_a_viewer_has_been_idle_for_long() {
+        let slots = with_overflow();
+        let mut viewers = crowd(&slots, 64);
+        // The others are still in their handshakes.
+        viewers[..60].iter().for_each(|it| it.usage.on_request());
+        let mut newcomers = taken(&slots, "10.0.0.1", 2);
+        assert!(newcomers.iter().all(|it| it.usage.is_overflow()));
+        assert!(slots.try_take(None).is_none());
+        assert!(is_cut(&newcomers[0]));
+        assert_eq!(end(&mut newcomers), 1);
+        assert!(slots.try_take(None).unwrap().usage.is_overflow());
+        assert_eq!(end(&mut viewers), 0);
+        assert_eq!(slots.shared.open().by_client.len(), 64);
+
+        let _streams = Vec::from_iter(viewers[1..].iter().map(|it| it.usage.enter(true)));
+        tokio::time::advance(RECENT).await;
+        assert!(slots.try_take(None).is_none());
+        assert!(is_cut(&viewers[0]));
+        assert_eq!(end(&mut viewers), 1);
+        assert!(!slots.try_take(None).unwrap().usage.is_overflow());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn paused_downloads_behind_a_proxy_make_room_but_event_streams_do_not() {
+        let slots = with_overflow();
+        let mut proxied = Vec::from_iter((0..64).map(|_| slots.try_take(None).unwrap()));
+        proxied.iter().for_each(|it| it.usage.on_request());
+        let _in_use = Vec::from_iter(proxied.iter().map(|it| it.usage.enter(true)));
+        proxied[..63].iter().for_each(|it| it.usage.note_stream());
+        assert!(slots.try_take(None).unwrap().usage.is_overflow());
+        tokio::time::advance(DOWNLOAD_RECENT).await;
+        assert!(slots.try_take(None).is_none());
+        assert!(is_cut(&proxied[63]));
+        assert_eq!(end(&mut proxied), 1);
+    }
+
+    #[test]
+    fn a_request_in_the_overflow_outlasts_answered_connections_and_a_flood() {
+        let mut slots = with_overflow();
+        slots.limit.overflow = 20;
+        let viewers = crowd(&slots, 64);
+        viewers.iter().for_each(|it| it.usage.on_request());
+        let operator = taken(&slots, "10.0.0.1", 1);
+        let answered = taken(&slots, "10.0.0.2", 2);
+        answered.iter().for_each(|it| it.usage.on_request());
+        let mut flood = taken(&slots, "10.0.0.3", 17);
+        assert!(slots.try_take(None).is_none());
+        assert_eq!(end(&mut flood), 1);
+        let _newcomer = slots.try_take(None).unwrap();
+        assert!(slots.try_take(None).is_none());
+        assert!(is_cut(&answered[0]));
+        assert!(!is_cut(&operator[0]));
+    }
+
+    #[test]
+    fn silent_connections_of_many_addresses_do_not_fill_a_node() {
+        let slots = with_overflow();
+        let mut flood = crowd(&slots, 64);
+        assert!(slots.try_take(None).is_none());
+        assert!(end(&mut flood) > 0);
+        assert!(!slots.try_take(None).unwrap().usage.is_overflow());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_memory_limits_the_connections_and_one_client_gets_half() {
+        let limited = || {
+            let mut slots = with_overflow();
+            slots.limit.possible = 10_000;
+            // This reserves 100 connections, and leaves no memory for more.
+            slots.limit.memory = MemoryLimit {
+                bytes: 76_800_000,
+                measure: || Ok(76_800_000),
+            };
+            slots
+        };
+        let slots = limited();
+        let viewers = crowd(&slots, 100);
+        viewers.iter().for_each(|it| it.usage.on_request());
+        assert!(!viewers.iter().any(|it| it.usage.is_overflow()));
+        assert!(slots.try_take(None).unwrap().usage.is_overflow());
+
+        let slots = limited();
+        let mut flood = taken(&slots, "10.0.0.1", 50);
+        assert_eq!(end(&mut flood), 0);
+        flood.extend(taken(&slots, "10.0.0.1", 1));
+        assert!(end(&mut flood) > 0);
     }
 
     #[test]

@@ -56,6 +56,11 @@ impl<K: Hash + Eq + Clone> Pool<K> {
         }))
     }
 
+    /// Returns the amount that all clients hold.
+    pub fn taken(&self) -> u64 {
+        self.0.held.lock().all
+    }
+
     /// Returns an empty share.
     pub fn share(&self, client: Option<K>) -> Share<K> {
         Share {

@@ -16,6 +16,8 @@ pub const OVERLOAD: &str = "overload";
 pub const REQUESTS_MAX: &str = "requests_max";
 /// Connections that were closed for new ones (`api.connections_max`).
 pub const CONNECTIONS: &str = "connections";
+/// New viewers at a node that has as many connections as its memory, its open files or `api.connections_max` allow.
+pub const NODE_FULL: &str = "node_full";
 /// Too many event streams of one user, from one address, or in total.
 pub const STREAMS: &str = "streams";
 /// Too many bytes of bodies in memory.
@@ -105,6 +107,15 @@ impl Rejections {
         });
         shapes.truncate(count);
         shapes
+    }
+
+    /// Returns whether `limit` has rejected a request in the last 10 to 20 minutes.
+    #[must_use]
+    pub fn has_any(&self, limit: &str) -> bool {
+        let mut windows = self.0.lock();
+        windows.move_on();
+        let mut entries = windows.before.keys().chain(windows.present.keys());
+        entries.any(|entry| entry.0 == limit)
     }
 }
 

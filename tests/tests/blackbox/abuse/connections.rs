@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 use harness::client::{Client, clip, expect_response};
 use harness::cluster::Node;
 use harness::process::words;
-use harness::wait::TIMEOUT;
+use harness::wait::{self, TIMEOUT};
 use rustix::process::{Resource, Rlimit, Signal, getrlimit, setrlimit};
 use tests::cluster::Cluster;
-use tokio::io::AsyncWriteExt as _;
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpSocket, TcpStream};
 use transport::identity::CertificateRequest;
 use transport::join::{JoinError, JoinRequest, join};
@@ -106,6 +106,81 @@ async fn beside_a_crowd(node: &Node, name: &str) -> (Duration, Duration) {
     let begun = Instant::now();
     node.ready().await;
     (others, begun.elapsed())
+}
+
+/// Sends a GET request on a new connection from 127.0.1.`host`. Returns the head of the response in lower case.
+async fn get_from(
+    host: u8,
+    node: &Node,
+    path: &str,
+    token: &str,
+) -> (String, BufReader<TcpStream>) {
+    let socket = TcpSocket::new_v4().expect("a socket");
+    let address = SocketAddr::from(([127, 0, 1, host], 0));
+    socket.bind(address).expect("an address of loopback");
+    let mut stream = BufReader::new(socket.connect(node.http).await.expect("connected"));
+    let request =
+        format!("GET {path} HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer {token}\r\n\r\n");
+    stream.write_all(request.as_bytes()).await.expect("sent");
+    let head = read_until(&mut stream, "\r\n\r\n").await;
+    (head.to_lowercase(), stream)
+}
+
+async fn read_until(stream: &mut BufReader<TcpStream>, end: &str) -> String {
+    let mut text = String::new();
+    let read = async {
+        while !text.contains(end) {
+            let bytes = stream.read_line(&mut text).await.expect("a line");
+            assert!(bytes > 0, "the connection ended after {text:?}");
+        }
+    };
+    tokio::time::timeout(TIMEOUT, read).await.expect("in time");
+    text
+}
+
+#[tokio::test]
+async fn a_full_node_keeps_its_viewers_and_sends_new_ones_elsewhere() {
+    let mut cluster = Cluster::start(1).await;
+    let mut tokens = Vec::new();
+    for name in ["ada", "bob", "cem"] {
+        tokens.push(cluster.nodes[0].client().register(name).await.token);
+    }
+    cluster.stop(0).await;
+    cluster.configure("[api]\nconnections_max = 64\n");
+    cluster.run(0);
+    let node = &cluster.nodes[0];
+    node.ready().await;
+
+    let mut viewers = Vec::new();
+    let rejection = loop {
+        let host = u8::try_from(viewers.len() + 1).expect("a small number");
+        assert!(host <= 65, "the limit does not apply");
+        let token = &tokens[viewers.len() % tokens.len()];
+        match get_from(host, node, "/v1/events", token).await {
+            (head, stream) if head.starts_with("http/1.1 200") => viewers.push(stream),
+            (head, _) => break head,
+        }
+    };
+    assert!(viewers.len() >= 60, "{}: {rejection}", viewers.len());
+    for part in ["http/1.1 503", "retry-after: 1", "connection: close"] {
+        assert!(rejection.contains(part), "{rejection}");
+    }
+    for (host, path) in (100..).zip(["/", "/readyz", "/v1/me"]) {
+        let (head, _) = get_from(host, node, path, &tokens[0]).await;
+        assert!(head.starts_with("http/1.1 200"), "{path}: {head}");
+    }
+    let warnings = node.query("status").expect("a status")["warnings"].to_string();
+    assert!(warnings.contains("this node was full"), "{warnings}");
+    for viewer in &mut viewers {
+        read_until(viewer, "event: ping").await;
+    }
+
+    drop(viewers);
+    wait::until("room for a viewer", TIMEOUT, || async {
+        let (head, _) = get_from(200, node, "/v1/feeds/latest", &tokens[0]).await;
+        head.starts_with("http/1.1 200").then_some(())
+    })
+    .await;
 }
 
 /// How many wrong join tokens are tried.

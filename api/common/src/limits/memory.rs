@@ -1,0 +1,100 @@
+//! Derives the number of connections from the memory budget.
+//!
+//! A share of the budget is reserved for connections. Further ones may use what the caches and indexes leave free.
+//! That is measured, because a connection needs between 30 and 115 kB, and most sites never fill their caches.
+use std::io;
+
+/// The estimate for a new connection with TLS, HTTP/2 and an event stream.
+const CONNECTION_BYTES: usize = 48_000;
+/// The limits are in these parts of the budget. One part is reserved.
+const PARTS: usize = 16;
+/// Up to this many parts in use, the number of connections may grow.
+const GROWTH_PARTS: usize = 14;
+/// Up to this many, new connections may replace ended ones, whose memory the allocator may have kept.
+const REPLACEMENT_PARTS: usize = 15;
+
+/// The memory that this process may use.
+#[derive(Clone, Copy, Debug)]
+pub struct MemoryLimit {
+    pub bytes: usize,
+    /// Returns the bytes in use. It is called only when the reserved connections are taken.
+    pub measure: fn() -> io::Result<usize>,
+}
+
+impl MemoryLimit {
+    pub const NONE: Self = Self {
+        bytes: usize::MAX,
+        measure: || Ok(0),
+    };
+
+    /// Returns the number of connections that are allowed whatever the memory in use.
+    #[must_use]
+    pub fn reserved_connections(&self) -> usize {
+        self.bytes / PARTS / CONNECTION_BYTES
+    }
+
+    /// Returns how many connections the memory allows in all. `established` of them have already allocated theirs, and
+    /// `peak` is the highest such number so far.
+    #[must_use]
+    pub fn connections(&self, established: usize, peak: usize) -> usize {
+        let used = self.used();
+        let within = |parts: usize| {
+            let free = (self.bytes / PARTS * parts).saturating_sub(used);
+            established + free / CONNECTION_BYTES
+        };
+        let replaced = within(REPLACEMENT_PARTS).min(peak);
+        let allowed = within(GROWTH_PARTS).max(replaced);
+        allowed.max(self.reserved_connections())
+    }
+
+    /// Returns whether another event stream may join `open` ones. One connection can carry many.
+    #[must_use]
+    pub fn allows_stream(&self, open: usize) -> bool {
+        open < self.reserved_connections() || self.used() < self.bytes / PARTS * REPLACEMENT_PARTS
+    }
+
+    /// Returns 0 if the measurement fails, which leaves the limit of open files.
+    fn used(&self) -> usize {
+        (self.measure)().unwrap_or_else(|error| {
+            tracing::debug!(%error, "cannot measure the memory");
+            0
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// 100 connections.
+    const PART: usize = 100 * CONNECTION_BYTES;
+
+    fn using<const USED: usize>() -> MemoryLimit {
+        MemoryLimit {
+            bytes: PARTS * PART,
+            measure: || Ok(USED * PART),
+        }
+    }
+
+    #[test]
+    fn connections_get_their_reserve_and_the_free_memory() {
+        assert_eq!(using::<4>().connections(0, 0), 1_000);
+        assert_eq!(using::<13>().connections(900, 900), 1_000);
+        assert_eq!(using::<14>().connections(1_000, 1_000), 1_000);
+        assert_eq!(using::<20>().connections(3, 1_000), 100);
+    }
+
+    #[test]
+    fn ended_connections_are_replaced_although_their_memory_was_not_returned() {
+        assert_eq!(using::<14>().connections(500, 1_000), 600);
+        assert_eq!(using::<14>().connections(950, 1_000), 1_000);
+        assert_eq!(using::<15>().connections(500, 1_000), 500);
+    }
+
+    #[test]
+    fn streams_beyond_the_reserve_need_free_memory() {
+        assert!(using::<14>().allows_stream(5_000));
+        assert!(using::<15>().allows_stream(99));
+        assert!(!using::<15>().allows_stream(100));
+    }
+}
