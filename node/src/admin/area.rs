@@ -90,7 +90,12 @@ impl Operator for AdminArea {
                 report::of_others(admin),
             );
             let own = report::PageReport {
-                warnings: status::warnings_of_node(admin, admin.bucket.problem()),
+                warnings: status::warnings_of_node(
+                    &self.state,
+                    admin,
+                    admin.bucket.problem(),
+                    status.views,
+                ),
                 ..report::PageReport::default()
             };
             // The status has this node's warnings too, perhaps with other numbers.

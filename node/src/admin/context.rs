@@ -4,7 +4,6 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use api::import::Importer;
 use api_common::http::recent_requests::RecentRequests;
 use api_common::limits::rejections::Rejections;
 use api_video::delivery::cache::MediaCache;
@@ -144,20 +143,12 @@ pub(crate) fn unavailable(error: impl std::fmt::Display) -> Response {
     failure(StatusCode::SERVICE_UNAVAILABLE, error)
 }
 
-/// What the API gives operators while it serves clients.
-struct ServingApi {
-    health: api::Health,
-    rejections: Rejections,
-    recent_requests: RecentRequests,
-    importer: Importer,
-}
-
 /// The shared state of the handlers: the startup progress, and later the running node.
 #[derive(Clone)]
 pub(crate) struct AdminState {
     startup_progress: watch::Receiver<String>,
     running: Arc<OnceLock<AdminContext>>,
-    serving: Arc<OnceLock<ServingApi>>,
+    serving: Arc<OnceLock<api::App>>,
     pub(crate) metrics: PrometheusHandle,
     /// IANA name of the time zone in which hours are displayed.
     pub(crate) time_zone: Arc<str>,
@@ -200,12 +191,7 @@ impl AdminState {
     /// Records that the node now serves clients.
     pub(crate) fn set_serving(&self, app: &api::App) {
         // This happens only once, too.
-        let _ = self.serving.set(ServingApi {
-            health: app.health.clone(),
-            rejections: app.rejections.clone(),
-            recent_requests: app.recent_requests.clone(),
-            importer: Importer::new(app.clone()),
-        });
+        let _ = self.serving.set(app.clone());
     }
 
     /// Records the address of the admin port.
@@ -249,9 +235,9 @@ impl AdminState {
         self.serving.get().map(|it| &it.recent_requests)
     }
 
-    /// Returns the importer of videos and passwords; `None` while clients are not served yet.
-    pub(crate) fn importer(&self) -> Option<&Importer> {
-        self.serving.get().map(|it| &it.importer)
+    /// Returns the API; `None` while clients are not served yet.
+    pub(crate) fn app(&self) -> Option<&api::App> {
+        self.serving.get()
     }
 
     /// Returns what a starting node is doing or waiting for.

@@ -123,6 +123,6 @@ async fn video(
 
 /// Returns the importer. The error describes what a starting node is doing.
 fn importer(state: &AdminState) -> Result<Importer, String> {
-    let importer = state.importer().cloned();
+    let importer = state.app().cloned().map(Importer::new);
     importer.ok_or_else(|| state.startup_progress())
 }

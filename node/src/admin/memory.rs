@@ -1,11 +1,12 @@
 //! Measures this node's memory for `yin status`.
 use std::cmp::Reverse;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
+use api_common::limits::rejections::NODE_FULL;
 
-use crate::admin::context::AdminContext;
+use crate::admin::context::{AdminContext, AdminState};
 use crate::admin::protocol::{MemoryStatus, MemoryUser};
-use crate::config::memory_limit::number_after;
+use crate::config::memory_limit;
 
 /// Returns `None` if the kernel or RocksDB does not report its figure.
 pub(crate) fn status(admin: &AdminContext) -> Option<MemoryStatus> {
@@ -13,10 +14,32 @@ pub(crate) fn status(admin: &AdminContext) -> Option<MemoryStatus> {
     measure(admin).inspect_err(log).ok()
 }
 
+/// Warns if this node uses more than its budget, or has recently rejected viewers.
+pub(crate) fn warnings(state: &AdminState, admin: &AdminContext) -> Vec<String> {
+    let mut warnings = Vec::from_iter(status(admin).as_ref().and_then(warning_of_budget));
+    if state.rejections().is_some_and(|it| it.has_any(NODE_FULL)) {
+        warnings.push(
+            "this node was full, and has rejected new viewers in the last 20 minutes: add a node, or raise \
+             `memory_bytes`, the open file limit or `api.connections_max`, whichever it has reached"
+                .to_owned(),
+        );
+    }
+    warnings
+}
+
+fn warning_of_budget(memory: &MemoryStatus) -> Option<String> {
+    (memory.used_bytes > memory.budget_bytes).then(|| {
+        format!(
+            "this node uses {} MiB, more than its memory budget of {} MiB, and accepts few viewers: add memory \
+             and raise `memory_bytes`, or restart it",
+            memory.used_bytes >> 20,
+            memory.budget_bytes >> 20
+        )
+    })
+}
+
 fn measure(admin: &AdminContext) -> Result<MemoryStatus> {
-    let process = std::fs::read_to_string("/proc/self/status")?;
-    let used_kib = number_after(&process, "RssAnon:").context("the kernel reports no RssAnon")?;
-    let used_bytes = (used_kib as u64) << 10;
+    let used_bytes = memory_limit::used()? as u64;
     let state = admin.scrub.source.stores.state.memory_usage()?;
     let user = |name: &str, bytes| MemoryUser {
         name: name.to_owned(),
@@ -28,7 +51,7 @@ fn measure(admin: &AdminContext) -> Result<MemoryStatus> {
         user("memtables", state.memtables_bytes),
     ];
     let rest = used_bytes.saturating_sub(users.iter().map(|it| it.bytes).sum());
-    users.push(user("indexes and other", rest));
+    users.push(user("indexes, connections and other", rest));
     users.sort_by_key(|it| Reverse(it.bytes));
     let budget = &admin.budget;
     Ok(MemoryStatus {
@@ -39,4 +62,24 @@ fn measure(admin: &AdminContext) -> Result<MemoryStatus> {
         media_jobs_max: budget.media_jobs,
         searched_max: budget.api.indexes.searched(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn exceeding_the_budget_is_a_warning() {
+        let using = |mib: u64| MemoryStatus {
+            budget_bytes: 256 << 20,
+            used_bytes: mib << 20,
+            users: Vec::new(),
+            hashes_max: 1,
+            media_jobs_max: 0,
+            searched_max: 1,
+        };
+        assert_eq!(warning_of_budget(&using(256)), None);
+        let warning = warning_of_budget(&using(376)).unwrap();
+        assert!(warning.contains("uses 376 MiB"), "{warning}");
+    }
 }

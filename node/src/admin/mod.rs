@@ -42,3 +42,4 @@ pub(crate) mod traces;
 pub(crate) mod traffic;
 pub(crate) mod transfer;
 pub(crate) mod users;
+pub(crate) mod views;

@@ -2,6 +2,7 @@
 use std::collections::BTreeMap;
 
 use api::federation::status::FederationStatus;
+use api::views::ViewStatus;
 use api_video::delivery::cache::CacheStats;
 use serde::{Deserialize, Serialize};
 use yin_backup::health::{BackupRecord, Restorable};
@@ -37,6 +38,9 @@ pub(crate) struct StatusResponse {
     /// `None` if it could not be measured.
     #[serde(default)]
     pub(crate) memory: Option<MemoryStatus>,
+    /// `None` while the node serves no clients.
+    #[serde(default)]
+    pub(crate) views: Option<ViewStatus>,
     /// `None` if the cache could not be opened.
     pub(crate) media_cache: Option<CacheStats>,
     /// Where this node stores videos: the local disk, or a bucket and its endpoint.

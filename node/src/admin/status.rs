@@ -3,6 +3,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use api::federation::status::FederationStatus;
+use api::views::ViewStatus;
 use api_video::delivery::cache::MediaCache;
 use axum::Json;
 use axum::extract::State;
@@ -17,7 +18,7 @@ use yin_data::disk_space;
 
 use crate::admin::context::{AdminContext, AdminState, ReadyNode};
 use crate::admin::protocol::{MemberInfo, StatusResponse};
-use crate::admin::{availability, blobs, clocks, community, erasure, roles};
+use crate::admin::{availability, blobs, clocks, community, erasure, memory, roles, views};
 use crate::membership::observer::{STUCK_AFTER, role_name};
 
 /// Gossip needs about three rounds to find that a peer is alive.
@@ -68,6 +69,8 @@ pub(crate) async fn show(
     let staleness = api::staleness(&admin.replica).await;
     let suggestions = suggestions(&admin).await;
     let federation = if_readable(FederationStatus::read(&admin.replica)).await;
+    let views = views::status(&state).await;
+    let reasons = role_reason::explain(&standing).into_iter();
     let mut shape = StatusResponse {
         cluster_id: admin.cluster_id.clone(),
         node: admin.me.0,
@@ -83,23 +86,18 @@ pub(crate) async fn show(
         staleness_ms: staleness.and_then(|it| it.as_millis().try_into().ok()),
         voters: status.voters.iter().map(|id| id.0).collect(),
         learners: status.learners.iter().map(|id| id.0).collect(),
-        roles: role_reason::explain(&standing)
-            .into_iter()
-            .map(|(node, reason)| (node.0, reason))
-            .collect(),
+        roles: reasons.map(|(node, reason)| (node.0, reason)).collect(),
         voters_changing: status.is_changing,
         voters_alive,
         failures_left: failures_left(voters_alive, status.voters.len()),
         disk_free_bytes: disk.free_bytes,
         is_disk_low: disk.is_low,
-        memory: super::memory::status(&admin),
+        memory: memory::status(&admin),
+        views,
         media_cache: admin.cache.as_ref().map(MediaCache::stats),
         video_location: admin.bucket.location(),
         bucket_problem: admin.bucket.problem(),
-        breakers: admin
-            .breakers()
-            .map(|it| (it.name().to_owned(), it.status().name().to_owned()))
-            .collect(),
+        breakers: breaker_states(&admin),
         ffmpeg: ffmpeg(&admin),
         ffmpeg_problem: admin.cover_worker.ffmpeg_problem.clone(),
         automatic_captions: automatic_captions(&admin),
@@ -114,16 +112,16 @@ pub(crate) async fn show(
         restorable: backups.restorable,
         page: state.page_address(&admin.address),
     };
-    shape.warnings = warnings_of_cluster(&shape, &members);
-    shape.warnings.extend(warnings_of_replication(&admin));
-    shape.warnings.extend(backups.warnings);
-    let of_jobs = warnings_of_jobs(&admin, &members).await;
-    shape.warnings.extend(of_jobs);
-    shape.warnings.extend(clocks::warnings(&survey));
-    let of_node = warnings_of_node(&admin, shape.bucket_problem.clone());
-    shape.warnings.extend(of_node);
-    let of_configuration = warnings_of_configuration(&state, &admin).await;
-    shape.warnings.extend(of_configuration);
+    let mut warnings = warnings_of_cluster(&shape, &members);
+    warnings.extend(warnings_of_replication(&admin));
+    warnings.extend(backups.warnings);
+    warnings.extend(warnings_of_jobs(&admin, &members).await);
+    warnings.extend(clocks::warnings(&survey));
+    warnings.extend(views.as_ref().and_then(views::warning_of_cluster));
+    let bucket_problem = shape.bucket_problem.clone();
+    warnings.extend(warnings_of_node(&state, &admin, bucket_problem, views));
+    warnings.extend(warnings_of_configuration(&state, &admin).await);
+    shape.warnings = warnings;
     Json(shape)
 }
 
@@ -173,6 +171,12 @@ async fn suggestions(admin: &AdminContext) -> Vec<String> {
 fn failures_left(alive: usize, voters: usize) -> i64 {
     let signed = |count| i64::try_from(count).unwrap_or(0);
     signed(alive) - signed(voters / 2 + 1)
+}
+
+fn breaker_states(admin: &AdminContext) -> BTreeMap<String, String> {
+    let breakers = admin.breakers();
+    let states = breakers.map(|it| (it.name().to_owned(), it.status().name().to_owned()));
+    states.collect()
 }
 
 fn ffmpeg(admin: &AdminContext) -> Option<String> {
@@ -233,11 +237,11 @@ fn warnings_of_cluster(status: &StatusResponse, members: &MemberList) -> Vec<Str
     match status.failures_left {
         // A sole voter with a stalled disk has no other voters to restart.
         _ if status.voters.len() == 1 && status.voters.contains(&status.node) => {}
-        ..0 => warnings.push(
-            "there is no quorum, so writes are blocked. Restart the other voters or, if they are permanently \
-             lost, run `yin recover` on this node"
-                .to_owned(),
-        ),
+        ..0 => warnings.push(format!(
+            "there is no quorum, so writes are blocked. If the other voters are running, check that UDP passes \
+             between the nodes, with {REQUIRED_MTU}. Otherwise restart them or, if they are permanently lost, run \
+             `yin recover` on this node"
+        )),
         // This is normal for a healthy cluster of one or two voters.
         0 if status.voters_alive < status.voters.len() => warnings.push(
             "one more voter failure would stop all writes: `yin members` shows which nodes are down"
@@ -317,10 +321,12 @@ fn pod_of(name: &str) -> Option<(&str, &str)> {
 
 /// Returns the warnings about this node. The operator page shows those of all nodes.
 ///
-/// The caller reads `bucket_problem`, so that a response which also has it as a field is consistent.
+/// The caller reads `bucket_problem` and `views`, so that a response which also has them as fields is consistent.
 pub(crate) fn warnings_of_node(
+    state: &AdminState,
     admin: &AdminContext,
     bucket_problem: Option<String>,
+    views: Option<ViewStatus>,
 ) -> Vec<String> {
     let status = admin.replica.status();
     let data = admin.directory.path().display();
@@ -363,6 +369,8 @@ pub(crate) fn warnings_of_node(
     warnings.extend(super::jobs::warnings(&admin.jobs.statuses()));
     warnings.extend(admin.https.iter().flat_map(api::Https::warnings));
     warnings.extend(admin.oidc.iter().flat_map(|it| it.warnings()));
+    warnings.extend(memory::warnings(state, admin));
+    warnings.extend(views.as_ref().and_then(views::warning_of_node));
     warnings
 }
 

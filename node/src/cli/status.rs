@@ -83,6 +83,7 @@ fn status(status: &StatusResponse) -> String {
         ("free disk", gib(status.disk_free_bytes)),
         ("memory", memory(status)),
         ("memory allows", memory_limits(status)),
+        ("views", views(status)),
         ("videos", status.video_location.clone()),
         ("media cache", media_cache(status)),
         ("circuit breakers", breakers(status)),
@@ -153,6 +154,11 @@ fn memory(status: &StatusResponse) -> String {
         memory.budget_bytes >> 20,
         users.join(", ")
     )
+}
+
+fn views(status: &StatusResponse) -> String {
+    let views = status.views.as_ref();
+    views.map_or_else(|| "unknown".to_owned(), crate::admin::views::describe)
 }
 
 fn memory_limits(status: &StatusResponse) -> String {

@@ -3,14 +3,17 @@
 //! Each part enforces its own share. The sizes of the indexes and of child processes are estimates.
 use anyhow::{Result, ensure};
 use api::{ApiMemory, Coverage};
+use api_common::limits::memory::MemoryLimit;
 use api_common::limits::scheduler::parallel;
 use api_common::options::Options;
 use yin_data::config::StorageMemory;
 
+use crate::config::memory_limit;
+
 const MIB: usize = 1 << 20;
 /// An empty node and the cache of its log.
 const BASE_BYTES: usize = 32 * MIB;
-/// The least for all caches, memtables and buffers together.
+/// The least for the views and all caches, memtables and buffers together.
 const BUFFERS_BYTES_MIN: usize = 29 * MIB;
 /// One media job. A node that transcoded 4K HEVC peaked at 364 MiB.
 const MEDIA_JOB_BYTES: usize = 384 * MIB;
@@ -63,10 +66,11 @@ impl MemoryBudget {
         let hashes = (own / 8 / hash_bytes).clamp(1, parallel(options.password.parallel_max));
         let covers = (own / BYTES_PER_COVER).clamp(1, parallel(options.upload.covers_parallel_max));
         let indexes = Coverage::within(own as u64 / 4);
-        // For connections, uploads, compactions, and what the allocator retains.
+        // For the reserved connections, uploads, compactions, and what the allocator retains.
         let headroom = own / 8;
         let taken = BASE_BYTES + headroom + hashes * hash_bytes + usize::try_from(indexes.bytes())?;
-        let percent = (own - taken) / 100;
+        let views_bytes = (own - taken) / 4;
+        let percent = (own - taken - views_bytes) / 100;
         // Only the two caches gain from more than these. Larger memtables would prolong the replay after a crash.
         let storage_max = StorageMemory::default();
         let api_max = ApiMemory::default();
@@ -76,10 +80,14 @@ impl MemoryBudget {
                 value_cache_bytes: 25 * percent,
                 block_cache_bytes: 20 * percent,
                 memtable_bytes: storage_max.memtable_bytes.min(10 * percent),
-                media_bytes: storage_max.media_bytes.min(5 * percent),
+                media_bytes: storage_max.media_bytes.min(5 * percent).max(MIB),
             },
             api: ApiMemory {
-                indexes,
+                process: MemoryLimit {
+                    bytes: own,
+                    measure: memory_limit::used,
+                },
+                indexes: indexes.with_views(views_bytes as u64),
                 bodies_bytes: api_max.bodies_bytes.min(10 * percent),
                 fetch_bytes: api_max.fetch_bytes.min(20 * percent),
             },
@@ -118,6 +126,7 @@ mod tests {
                     budget.api.bodies_bytes,
                     budget.api.fetch_bytes,
                     budget.api.indexes.bytes().try_into().unwrap(),
+                    budget.api.indexes.views_bytes().try_into().unwrap(),
                     budget.hashes * hash_mib as usize * MIB,
                 ];
                 assert!(shares.iter().all(|it| *it >= MIB), "{budget:?}");

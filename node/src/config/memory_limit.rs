@@ -18,6 +18,14 @@ pub(crate) fn find() -> Result<usize> {
     Ok(limits.into_iter().fold(physical_bytes()?, usize::min))
 }
 
+/// Returns the resident anonymous memory of this process in bytes, without its child processes.
+pub(crate) fn used() -> std::io::Result<usize> {
+    let process = std::fs::read_to_string("/proc/self/status")?;
+    let used_kib = number_after(&process, "RssAnon:");
+    let missing = || std::io::Error::other("the kernel reports no RssAnon");
+    Ok(used_kib.ok_or_else(missing)? << 10)
+}
+
 /// Disables transparent huge pages for this process and its children, if `budget_bytes` is small.
 #[allow(unsafe_code, reason = "the standard library has no `prctl`")]
 pub(crate) fn restrict_huge_pages(budget_bytes: usize) {
@@ -34,7 +42,7 @@ pub(crate) fn restrict_huge_pages(budget_bytes: usize) {
 }
 
 /// Returns the number after `name` in a file such as `/proc/meminfo`.
-pub(crate) fn number_after(text: &str, name: &str) -> Option<usize> {
+fn number_after(text: &str, name: &str) -> Option<usize> {
     let rest = text.lines().find_map(|line| line.strip_prefix(name))?;
     rest.split_whitespace().next()?.parse().ok()
 }

@@ -47,13 +47,14 @@ pub(crate) fn service(state: &AdminState) -> (Service, Arc<dyn Handler>) {
 
 /// Returns this node's report.
 pub(crate) async fn own(state: &AdminState, admin: &AdminContext) -> PageReport {
+    let views = crate::admin::views::status(state).await;
     let requests = state.recent_requests();
     let minutes = requests.map(|requests| requests.by_minute(SystemClock.now()));
     PageReport {
         minutes: minutes.unwrap_or_default(),
         problems: status::if_readable(problems(state, admin)).await,
         media_cache: admin.cache.as_ref().map(MediaCache::stats),
-        warnings: status::warnings_of_node(admin, admin.bucket.problem()),
+        warnings: status::warnings_of_node(state, admin, admin.bucket.problem(), views),
     }
 }
 
