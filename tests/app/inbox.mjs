@@ -64,7 +64,7 @@ export async function inboxStory({ browser, home, third, out, sample, step }) {
   });
 
   await step("cleo's node is far away, so a nearer one serves her", async () => {
-    const cleo = await Person.arrive(browser, home.url, { ...PHONE, isStill: true });
+    const cleo = await Person.arrive(browser, home.url, { ...PHONE, isStill: true, seesNearerNodes: true });
     await cleo.watches();
     await cleo.context.route(`${home.url}/**`, async (route) => {
       await sleep(FAR_MS);

@@ -128,10 +128,11 @@ export class Person {
 
   /**
    * `delayMs` is the range `[min, max]` of `delayResponses`. With `isStill`, which saves CPU time, nothing is
-   * animated and videos advance only during `watches`. The other options are those of Playwright's contexts.
+   * animated and videos advance only during `watches`. Without `seesNearerNodes`, the app leaves a node only after a
+   * failure. The other options are those of Playwright's contexts.
    * `prepare(context)` runs before the page opens.
    */
-  static async arrive(browser, url, { delayMs, isStill, ...options } = {}, prepare = undefined) {
+  static async arrive(browser, url, { delayMs, isStill, seesNearerNodes, ...options } = {}, prepare = undefined) {
     const person = new Person();
     if (isStill) options.reducedMotion = "reduce";
     person.context = await browser.newContext({ locale: "en-US", serviceWorkers: "block", ...options });
@@ -154,7 +155,7 @@ export class Person {
       if (message.type() === "error") note(message.text());
     });
     await person.context.addInitScript(recordNotices);
-    await person.context.addInitScript(hideNearerNodes);
+    if (!seesNearerNodes) await person.context.addInitScript(hideNearerNodes);
     if (isStill) await person.context.addInitScript(freezeVideos);
     await delayResponses(person.context, delayMs);
     await prepare?.(person.context);
