@@ -57,15 +57,18 @@ for (const { requestStart, responseStart } of /** @type {PerformanceNavigationTi
 /** Returns the conditions that the policy decides by, in the time of the video: at double speed, the link is half as fast. */
 export function conditions() {
   const quality = options.quality ?? (navigator.connection?.saveData ? "saver" : null);
+  const divisor = (link.rivals > 0 ? 2 : 1) * options.speed;
   const measured = {
     quality,
     speed: options.speed,
-    rate: (link.rivals > 0 ? link.rate / 2 : link.rate) / options.speed,
-    lowestRate: link.lowestRate(now()) / options.speed,
+    rate: link.rate / divisor,
+    lowestRate: link.lowestRate(now()) / divisor,
     latency: link.latency * options.speed,
     isUnsteady: link.isUnsteady(now()),
   };
-  return { ...measured, isFast: Boolean(wanted[0]) && isFastLink(wanted[0].sources, measured) };
+  // At a low frame rate, a short buffer may have too few frames for the decoder to begin.
+  const isDecoding = wanted[0]?.element?.readyState >= HTMLMediaElement.HAVE_FUTURE_DATA;
+  return { ...measured, isFast: isDecoding && isFastLink(wanted[0].sources, measured) };
 }
 
 /** Returns the stream of a video, or `null` if it needs a `nativeSource`. */
