@@ -85,7 +85,7 @@ impl MemoryBudget {
             api: ApiMemory {
                 process: MemoryLimit {
                     bytes: own,
-                    measure: memory_limit::used,
+                    measure: memory_limit::needed,
                 },
                 indexes: indexes.with_views(views_bytes as u64),
                 bodies_bytes: api_max.bodies_bytes.min(10 * percent),

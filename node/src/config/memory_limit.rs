@@ -26,6 +26,30 @@ pub(crate) fn used() -> std::io::Result<usize> {
     Ok(used_kib.ok_or_else(missing)? << 10)
 }
 
+/// Like [`used`], but first lets the allocator return its free pages. Otherwise a node that has been full would stay so.
+pub(crate) fn needed() -> std::io::Result<usize> {
+    #[cfg(all(target_env = "gnu", not(feature = "jemalloc")))]
+    release_free_pages();
+    used()
+}
+
+/// Unlike jemalloc, glibc keeps free pages in the middle of its heap. This takes milliseconds, so it skips most calls.
+#[cfg(all(target_env = "gnu", not(feature = "jemalloc")))]
+#[allow(unsafe_code, reason = "the standard library has no `malloc_trim`")]
+fn release_free_pages() {
+    use std::time::{Duration, Instant};
+
+    const INTERVAL: Duration = Duration::from_secs(2);
+    static LAST: parking_lot::Mutex<Option<Instant>> = parking_lot::Mutex::new(None);
+
+    let mut last = LAST.lock();
+    if last.is_none_or(|it| it.elapsed() >= INTERVAL) {
+        *last = Some(Instant::now());
+        // SAFETY: the function takes no pointers, and has no preconditions.
+        unsafe { libc::malloc_trim(0) };
+    }
+}
+
 /// Disables transparent huge pages for this process and its children, if `budget_bytes` is small.
 #[allow(unsafe_code, reason = "the standard library has no `prctl`")]
 pub(crate) fn restrict_huge_pages(budget_bytes: usize) {
