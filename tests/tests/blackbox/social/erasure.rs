@@ -182,7 +182,15 @@ async fn assert_rest_is_intact(cluster: &Cluster) {
         "--data",
         path(&node.data),
     ];
-    let output = run(&restore).await.expect("the backups are still usable");
+    // A backup that began under the short deadline still replaces the previous one, perhaps during the restore.
+    let outcome = wait::until("a restore without deletions", TIMEOUT, || async {
+        let listed = BTreeSet::from_iter(files_below(&backups(cluster)));
+        let outcome = run(&restore).await;
+        let remaining = BTreeSet::from_iter(files_below(&backups(cluster)));
+        (outcome.is_ok() || listed.is_subset(&remaining)).then_some(outcome)
+    })
+    .await;
+    let output = outcome.expect("the backups are still usable");
     assert!(output.contains("all counters are correct"), "{output}");
 }
 
