@@ -56,7 +56,7 @@ const BACKLOG: i32 = 4_096;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// A full node accepts this many more connections, or an eighth of what its open files allow if that is less.
 const OVERFLOW_MAX: usize = 256;
-/// Those take requests for this long. The client's next connection may find a free slot.
+/// An overflow connection accepts requests for this long. The client's next connection may find a free slot.
 const OVERFLOW_LIFETIME: Duration = Duration::from_secs(5);
 /// How often a silent connection gets a ping.
 const PING_EVERY: Duration = Duration::from_secs(20);

@@ -2,7 +2,7 @@
 //!
 //! It waits while an earlier entry is in flight, and then until as many writes are queued as were in progress when
 //! that entry ended. Clients that each wait for their response therefore share an entry as soon as all are back, and a
-//! single client never waits. Independent writes arrive in no such rhythm, and mostly wait for [`GROUP_DELAY`].
+//! single client never waits. Independent writes mostly wait for [`GROUP_DELAY`].
 use std::time::Duration;
 
 use futures_util::StreamExt as _;

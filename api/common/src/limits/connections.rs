@@ -33,11 +33,11 @@ use crate::limits::rejections::{CONNECTIONS, Rejections};
 const CLOSED_SHARE: usize = 32;
 /// With an overflow, a connection counts as in use for this long after a request. A player pauses between its ranges.
 const RECENT: Duration = Duration::from_secs(5);
-/// A download does for this long. The app's ranges take seconds, so one that takes longer may be paused.
+/// A download that has lasted this long may be closed. The app's ranges take seconds, so it is probably paused.
 const DOWNLOAD_RECENT: Duration = Duration::from_secs(30);
-/// With an overflow, a client with more connections has many, whatever the limit.
+/// With an overflow, a client with more connections than this can lose busy ones to a newcomer.
 const FEW_MAX: usize = 16;
-/// A new connection counts as in use too, unless more than one connection in this many has sent no request.
+/// A connection without a request is closed early only if more than one connection in this many has none.
 const SILENT_SHARE: usize = 4;
 /// How long a measurement of the memory is used, and the result of a search that found nothing to close.
 const REUSE_FOR: Duration = Duration::from_millis(100);

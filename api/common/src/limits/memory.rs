@@ -17,7 +17,7 @@ const REPLACEMENT_PARTS: usize = 15;
 #[derive(Clone, Copy, Debug)]
 pub struct MemoryLimit {
     pub bytes: usize,
-    /// Returns the bytes in use. It is called only when the reserved connections are taken.
+    /// Returns the bytes in use. It is called only when at least half of the reserved connections are open.
     pub measure: fn() -> io::Result<usize>,
 }
 

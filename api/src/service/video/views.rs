@@ -28,7 +28,7 @@ const WAITING_MAX: usize = 20 * BATCH_MAX;
 const USER_WAITING_MAX: usize = 1_000;
 /// How often one run of the counting job reads uncounted batches, at most.
 const COUNTS_MAX: usize = 10;
-/// Many views wait for this many intervals of the recording job before they are counted.
+/// On a busy site, counting is delayed by this many intervals of the recording job.
 const COUNT_DELAY_INTERVALS: u32 = 60;
 /// In one period, a node counts one view and one skip of a video per user, and this many of each per address of guests,
 /// who may share it.
