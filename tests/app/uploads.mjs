@@ -220,13 +220,19 @@ await glanceAt(ada, "upload-rejected", out);
 
 console.log("a proxy's size limit makes the chunks smaller, and posting again after a lost response makes one video");
 const tooLarge = { status: 413, headers: { "Access-Control-Allow-Origin": "*", "Access-Control-Expose-Headers": "*" } };
-await ada.routeOnce("**/v1/uploads/*", (route) => route.fulfill(tooLarge), "PATCH");
+let oversized = 0;
+// By size, because the restored draft of the rejected file may send its small chunk first.
+await ada.context.route("**/v1/uploads/*", (route) => {
+  if ((route.request().postDataBuffer()?.length ?? 0) <= 4 * CHUNK) return route.fallback();
+  oversized += 1;
+  return route.fulfill(tooLarge);
+});
 await ada.page.goto("about:blank");
 await ada.page.goto(`${survivor.url}/#/upload`);
 await choose("IMG_4714.mp4");
 await ada.page.getByLabel("Title").fill("Only once");
 await ada.sees("Ready to post");
-assert.ok(patches.some((it) => it.url === patches.at(-1).url && it.offset === 4 * CHUNK));
+assert.ok(oversized > 0, "no chunk exceeded the limit");
 const published = new Promise((resolve) => {
   ada.routeOnce("**/v1/videos", (route) => route.fetch().then(resolve));
 });
