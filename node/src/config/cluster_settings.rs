@@ -133,7 +133,7 @@ pub(crate) static SETTINGS: [SettingRow; 40] = [
         "api.connections_max",
         number(16, 1_000_000),
         "connections",
-        "Maximum number of client connections per node, capped by its open file limit and its memory.",
+        "Maximum number of client connections per node. By default, only its open file limit and its memory apply.",
     ),
     api_option(
         "api.limits.cluster_wide",

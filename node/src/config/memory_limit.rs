@@ -21,8 +21,9 @@ pub(crate) fn find() -> Result<usize> {
 /// Returns the resident anonymous memory of this process in bytes, without its child processes.
 pub(crate) fn used() -> std::io::Result<usize> {
     let process = std::fs::read_to_string("/proc/self/status")?;
-    let used_kib = number_after(&process, "RssAnon:");
-    let missing = || std::io::Error::other("the kernel reports no RssAnon");
+    // Emulated kernels may report only the total, which includes mapped files.
+    let used_kib = number_after(&process, "RssAnon:").or_else(|| number_after(&process, "VmRSS:"));
+    let missing = || std::io::Error::other("the kernel reports no resident memory");
     Ok(used_kib.ok_or_else(missing)? << 10)
 }
 

@@ -3,6 +3,7 @@
 //! A share of the budget is reserved for connections. Further ones may use what the caches and indexes leave free.
 //! That is measured, because a connection needs between 30 and 115 kB, and most sites never fill their caches.
 use std::io;
+use std::sync::Once;
 
 /// The estimate for a new connection with TLS, HTTP/2 and an event stream.
 const CONNECTION_BYTES: usize = 48_000;
@@ -53,11 +54,14 @@ impl MemoryLimit {
         open < self.reserved_connections() || self.used() < self.bytes / PARTS * REPLACEMENT_PARTS
     }
 
-    /// Returns 0 if the measurement fails, which leaves the limit of open files.
+    /// Returns the whole budget if the measurement fails, which leaves the reserved connections.
     fn used(&self) -> usize {
+        static WARNED: Once = Once::new();
         (self.measure)().unwrap_or_else(|error| {
-            tracing::debug!(%error, "cannot measure the memory");
-            0
+            WARNED.call_once(|| {
+                tracing::warn!(%error, "cannot measure the memory, so only the reserved connections are accepted");
+            });
+            self.bytes
         })
     }
 }
@@ -89,6 +93,16 @@ mod tests {
         assert_eq!(using::<14>().connections(500, 1_000), 600);
         assert_eq!(using::<14>().connections(950, 1_000), 1_000);
         assert_eq!(using::<15>().connections(500, 1_000), 500);
+    }
+
+    #[test]
+    fn without_a_measurement_only_the_reserve_is_allowed() {
+        let limit = MemoryLimit {
+            bytes: PARTS * PART,
+            measure: || Err(io::ErrorKind::NotFound.into()),
+        };
+        assert_eq!(limit.connections(100, 100), 100);
+        assert!(!limit.allows_stream(100));
     }
 
     #[test]
