@@ -26,20 +26,25 @@ use crate::service::video::media_access::MediaUrls;
 
 /// The default limit of a frame's width and height, in pixels.
 const SIDE_MAX: u64 = 640;
+/// How many other nodes the browser tries if this one does not serve the video, for example because it is full.
+const FALLBACKS_MAX: usize = 3;
 
 /// `GET /embed/{id}`
 pub(crate) async fn page(State(app): State<App>, head: Parts) -> Response {
     let player = async {
         let call = admit(&app, &head)?;
         let (reader, item) = find_embeddable(&call, &head.uri.to_string()).await?;
-        let urls = [call.base().as_str(), call.site().as_str()];
         let reached = BaseUrl::of_request(&head.uri, &head.headers, &call.origin);
         let reached = reached.as_ref().map_or("", BaseUrl::as_str);
-        let hosts = format!("'self'{}", policy_sources(urls.into_iter(), reached));
+        let mut fallbacks = app.parts.edge.nodes().others(reached);
+        fallbacks.truncate(FALLBACKS_MAX);
+        let own = [call.base().as_str(), call.site().as_str()];
+        let urls = own.into_iter().chain(fallbacks.iter().map(String::as_str));
+        let hosts = format!("'self'{}", policy_sources(urls, reached));
         Ok::<_, ApiError>((
             hosts,
             escape_html(&labelled_title(&item)),
-            player(&call, &reader, &item)?,
+            player(&call, &reader, &item, &fallbacks)?,
         ))
     };
     let (status, (hosts, title, body)) = match player.await {
@@ -176,11 +181,27 @@ fn frame_size(item: &VideoItem, limits: [Option<u64>; 2]) -> (u64, u64) {
     )
 }
 
+/// Returns `<source>` elements for the video at `url`, and for the same file at each of the nodes `fallbacks`.
+fn sources(url: &str, fallbacks: &[String]) -> String {
+    let path = url.rfind("/media/").map(|start| &url[start..]);
+    let others = fallbacks
+        .iter()
+        .filter_map(|node| Some(format!("{node}{}", path?)));
+    let urls = std::iter::once(url.to_owned()).chain(others);
+    let elements = urls.map(|it| format!(r#"<source src="{}">"#, escape_html(&it)));
+    Vec::from_iter(elements).concat()
+}
+
 /// Nothing but the cover is loaded until the viewer plays the video.
-fn player(call: &Call, reader: &Reader, item: &VideoItem) -> Result<String, ApiError> {
+fn player(
+    call: &Call,
+    reader: &Reader,
+    item: &VideoItem,
+    fallbacks: &[String],
+) -> Result<String, ApiError> {
     let urls = MediaUrls::of(call, &reader.view, None, std::slice::from_ref(item))?;
-    let [source, cover, page, title, author, site] = [
-        urls.url("video", item, item.playable()),
+    let sources = sources(&urls.url("video", item, item.playable()), fallbacks);
+    let [cover, page, title, author, site] = [
         urls.url("cover", item, &item.cover),
         url::video_page(call.site(), item),
         labelled_title(item),
@@ -207,6 +228,6 @@ fn player(call: &Call, reader: &Reader, item: &VideoItem) -> Result<String, ApiE
     };
     Ok(format!(
         r#"<a href="{page}" target="_blank" rel="noopener"><h1 dir="auto">{title}</h1><small>{author} · <bdi>{site}</bdi></small></a>
-<video src="{source}" poster="{cover}" preload="none" controls playsinline{cors}>{tracks}</video>"#
+<video poster="{cover}" preload="none" controls playsinline{cors}>{sources}{tracks}</video>"#
     ))
 }

@@ -83,7 +83,7 @@ where
         let in_flight = (!is(Tag::Events)).then(|| app.parts.load.enter());
         let in_use = peer.map(|peer| peer.usage.enter(is(Tag::Media) || is(Tag::Events)));
         let early = cors::preflight(&info.method).or_else(|| info.redirect(&app, &request));
-        let early = early.or_else(|| info.reject_viewer());
+        let early = early.or_else(|| info.reject_viewer(request.uri().path()));
         let early = early.or_else(|| info.reject_upload(&app));
         // The router's services begin their work only when the future is polled.
         let handled = match early {
@@ -196,11 +196,13 @@ impl RequestInfo {
     }
 
     /// On an overflow connection, rejects what needs a lasting connection or makes the app choose this node. The app's
-    /// files, logins, health checks, other servers and the rest of the API are served.
-    fn reject_viewer(&self) -> Option<Response> {
+    /// files, covers, captions, logins, health checks, other servers and the rest of the API are served.
+    fn reject_viewer(&self, path: &str) -> Option<Response> {
         let route = self.route.filter(|_| self.is_overflow)?;
+        let is_small = path.starts_with("/media/cover/") || path.starts_with("/media/captions/");
+        let is_video = route.is(Tag::Media) && !is_small;
         // Behind a proxy, the app may know no other node, and its established viewers share the new connections.
-        let is_playback = !self.origin.is_proxied && (route.is(Tag::Feed) || route.is(Tag::Media));
+        let is_playback = !self.origin.is_proxied && (route.is(Tag::Feed) || is_video);
         let is_lasting = route.is(Tag::Events) || route.class == RouteClass::Upload;
         let is_of_viewer = is_playback || is_lasting || route.path == probe::PATH;
         let error = || ApiError::new(Code::Overloaded, FULL).by(NODE_FULL);

@@ -211,3 +211,18 @@ async fn pages_and_videos_are_redirected_if_the_operator_wants_it() {
         }
     }
 }
+
+#[tokio::test]
+async fn an_embedded_player_falls_back_to_the_other_nodes() {
+    let cluster = Cluster::one().await;
+    let client = cluster.client();
+    let video = client.publish(&client.register("anna").await, "A").await;
+    add_nodes(&cluster, 10);
+    let page = client.get(&format!("/embed/{video}")).await;
+    let policy = page.header("content-security-policy").unwrap();
+    for node in [cluster.first().url("").as_str(), SECOND, THIRD] {
+        let source = format!(r#"<source src="{node}/media/video/{video}-"#);
+        assert!(page.text.contains(&source), "{}", page.text);
+        assert!(policy.contains(node), "{policy}");
+    }
+}

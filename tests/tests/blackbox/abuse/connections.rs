@@ -169,6 +169,13 @@ async fn a_full_node_keeps_its_viewers_and_sends_new_ones_elsewhere() {
         let (head, _) = get_from(host, node, path, &tokens[0]).await;
         assert!(head.starts_with("http/1.1 200"), "{path}: {head}");
     }
+    for (host, path, status) in [
+        (110, "/media/video/1-0000000000000000.mp4", "503"),
+        (111, "/media/cover/1-0000000000000000.jpg", "404"),
+    ] {
+        let (head, _) = get_from(host, node, path, &tokens[0]).await;
+        assert!(head.starts_with(&format!("http/1.1 {status}")), "{head}");
+    }
     let warnings = node.query("status").expect("a status")["warnings"].to_string();
     assert!(warnings.contains("this node was full"), "{warnings}");
     for viewer in &mut viewers {
