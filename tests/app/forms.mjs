@@ -42,7 +42,7 @@ export async function formsStory({ browser, home, out, sample, step }) {
       await lin.press("Close");
       await edit("Four friends");
       release(problem);
-      await lin.sees(problem?.detail ?? "Rain again");
+      await (problem ? lin.seesNotice(problem.detail) : lin.sees("Rain again"));
       // Nor does a tap beside it.
       await lin.page.mouse.click(2, 2);
       assert.equal(await lin.field("Title").inputValue(), "Four friends again");

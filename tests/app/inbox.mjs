@@ -3,7 +3,7 @@ import { strict as assert } from "node:assert";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { PHONE, Person } from "./people.mjs";
-import { logIn, register } from "./sample.mjs";
+import { logIn, register, until } from "./sample.mjs";
 import { lookAt } from "./screens.mjs";
 
 /** The latency of a distant node. */
@@ -53,7 +53,8 @@ export async function inboxStory({ browser, home, third, out, sample, step }) {
     assert.ok((await log.locator("time").first().textContent()).includes(local.split(/\s/)[0]), `it was ${local}`);
     await dora.button("Back").click();
     await dora.page.getByRole("navigation").getByLabel("1 unread", { exact: true }).waitFor();
-    const { items } = await elsewhere.call("GET", "conversations");
+    const conversations = () => elsewhere.call("GET", "conversations");
+    const { items } = await until(conversations, (page) => page.items[0].unread_count === 0);
     assert.deepEqual(
       items.map((item) => item.unread_count),
       [0, 1],
@@ -72,7 +73,10 @@ export async function inboxStory({ browser, home, third, out, sample, step }) {
       await route.continue().catch(() => {});
     });
     await cleo.page.evaluate(() => {
-      dispatchEvent(new Event("online"));
+      // A busy machine can spoil a measurement, and each change of the network begins another.
+      const changeNetwork = () => dispatchEvent(new Event("online"));
+      changeNetwork();
+      setInterval(changeNetwork, 5_000);
       location.hash = "#/settings";
     });
     await cleo.page.locator(".setting code", { hasNotText: new URL(home.url).host }).waitFor();

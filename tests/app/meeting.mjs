@@ -3,6 +3,7 @@ import { strict as assert } from "node:assert";
 
 import { TIMED } from "./delays.mjs";
 import { DESKTOP, PHONE, Person } from "./people.mjs";
+import { call, until } from "./sample.mjs";
 import { lookAt } from "./screens.mjs";
 
 /** The longest failover, checked in long runs. One election takes 2 s, and a second one may be needed. */
@@ -10,9 +11,15 @@ const FAILOVER_MS = 6_000;
 const clip = new URL("clips/sea.mp4", import.meta.url).pathname;
 const title = "My first evening here";
 
-export async function meetingStory({ browser, home, second, out, step }) {
+export async function meetingStory({ browser, home, second, third, out, step }) {
   const ada = await Person.arrive(browser, home.url, { ...PHONE, isStill: true });
   const ben = await Person.arrive(browser, second.url, { ...DESKTOP, ...TIMED, isStill: true });
+  let video;
+  /** The app shows a write before it is stored, and the other person may read it at any node. */
+  const untilStored = async (path, test) => {
+    const token = await ben.token();
+    for (const { url } of [home, second, third]) await until(() => call(url, token, "GET", path), test);
+  };
 
   await step("ada likes a video and registers without leaving it", async () => {
     await Promise.all([ada.watches(), ben.watches()]);
@@ -56,6 +63,9 @@ export async function meetingStory({ browser, home, second, out, step }) {
     await ben.button("Comments").click();
     await ben.write("Add a comment…", "What a light!");
     await ben.sees("What a light!");
+    const { items } = await call(home.url, await ada.token(), "GET", "feeds/latest");
+    video = items.find((it) => it.title === title);
+    await untilStored(`videos/${video.id}/comments`, (page) => page.items.length === 1);
   });
 
   await step("ada replies, and follows him back", async () => {
@@ -66,6 +76,7 @@ export async function meetingStory({ browser, home, second, out, step }) {
     await lookAt(ada, "reply", out);
     await ada.button("Send").click();
     await ada.page.locator(".replies").getByText("It only lasted a minute.").waitFor();
+    await untilStored(`videos/${video.id}/comments`, (page) => page.items[0].reply_count === 1);
     await ben.button("Close").click();
     await ben.button("Comments").click();
     await ben.button("View 1 reply").click();
@@ -75,6 +86,7 @@ export async function meetingStory({ browser, home, second, out, step }) {
     await ada.page.getByRole("link", { name: "1 follower" }).click();
     await ada.button("Follow").click();
     await ada.button("Following").waitFor();
+    await untilStored(`users/${video.author.id}`, (user) => user.follows_you);
   });
 
   await step("they talk", async () => {

@@ -143,7 +143,7 @@ export class Person {
     person.page = await person.context.newPage();
     Person.all.push(person);
     // Enough for a busy machine.
-    person.page.setDefaultTimeout(90_000);
+    person.context.setDefaultTimeout(90_000);
     const note = (fault) => {
       if (!HARMLESS.test(fault)) person.faults.push(fault);
     };
@@ -177,17 +177,24 @@ export class Person {
     );
   }
 
-  /** Holds back the next such request. Returns a function that sends it, or else responds with the given `problem`. */
+  /**
+   * Holds back the next such write, and the app's retries of it. Returns a function that sends it, or else responds with
+   * the given `problem`.
+   */
   async holdNext(method, pattern) {
     let release;
     const released = new Promise((resolve) => {
       release = resolve;
     });
-    const handle = async (route) => {
-      const problem = await released;
+    let heldKey;
+    await this.context.route(pattern, async (route) => {
+      if (route.request().method() !== method) return route.fallback();
+      const key = route.request().headers()["idempotency-key"];
+      assert.ok(key, `${method} ${pattern} has no idempotency key`);
+      heldKey ??= key;
+      const problem = key === heldKey && (await released);
       await (problem ? route.fulfill({ status: problem.status, json: problem }) : route.fallback());
-    };
-    await this.routeOnce(pattern, handle, method);
+    });
     return release;
   }
 

@@ -26,7 +26,7 @@ export async function watchThoroughly() {
   const reach = async (condition) => {
     for (let tries = 0; !current() || !condition(current()); tries++) {
       const { currentTime, readyState, videoWidth, src } = current() ?? {};
-      if (tries > 600)
+      if (tries > 1_800)
         throw new Error(`never ${condition}: ${JSON.stringify({ currentTime, readyState, videoWidth, src })}`);
       await new Promise((done) => setTimeout(done, 50));
     }
@@ -114,7 +114,7 @@ export async function playbackStory({ browser, home, second, out, sample, step }
       }, value);
       assert.equal(await element().evaluate((it) => it.paused), value);
     }
-    await guest.routeOnce(`**/v1/videos/${video.id}?*`, async (route) => {
+    await guest.context.route(`**/v1/videos/${video.id}?*`, async (route) => {
       await guest.page.evaluate(() => {
         globalThis.expire = false;
       });

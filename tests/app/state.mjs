@@ -40,7 +40,7 @@ export async function leavingStory({ browser, home, sample, step }) {
       const other = await una.context.newPage();
       await other.goto(`${home.url}/#/settings`);
       await other.getByRole("button", { name: "Log out" }).click();
-      await other.getByText("You’re logged out.").waitFor();
+      await other.waitForFunction(() => globalThis.notices.some((text) => text.includes("You’re logged out.")));
       await other.close();
     },
     "a revocation": async () => call(home.url, await una.token(), "DELETE", "me/sessions/current"),

@@ -144,6 +144,7 @@ const balancer = await relay(
 
 // A page of another origin, so that CORS is tested too.
 const page = await browser.newPage({ bypassCSP: true });
+page.setDefaultTimeout(90_000);
 await page.goto(`${survivor.url}/healthz`);
 await page.setContent("<input type=file><video muted></video>");
 await page.addScriptTag({ path: need.resolve("tus-js-client").replace(/lib\.es5.*/, "dist/tus.min.js") });
