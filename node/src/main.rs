@@ -30,6 +30,11 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 const LOG_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 fn main() -> ExitCode {
+    #[allow(unsafe_code, reason = "the environment cannot be changed safely")]
+    // SAFETY: no other thread has been started yet.
+    unsafe {
+        config::source::unset_empty_variables();
+    }
     permissions::restrict_new_files();
     let cli = match Cli::from_arguments() {
         Ok(cli) => cli,

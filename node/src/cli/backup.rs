@@ -17,6 +17,7 @@ use crate::admin::backups::BackupRequest;
 use crate::cli::client::{self, AdminArgs};
 use crate::cli::output::{self, Output, table};
 use crate::config::settings::Config;
+use crate::config::source::ConfigSource;
 
 const REQUEST_EVERY: Duration = Duration::from_millis(100);
 const BAR: usize = 30;
@@ -73,9 +74,8 @@ pub(crate) struct AccessArgs {
 /// Flags that name the bucket of the videos.
 #[derive(Debug, Default, Args)]
 pub(crate) struct BucketArgs {
-    /// A node's configuration file, from which the sections `s3` and `backup` are read.
-    #[arg(long, env = "YIN_CONFIG")]
-    pub(crate) config: Option<PathBuf>,
+    #[command(flatten)]
+    config: ConfigSource,
     /// S3 endpoint URL.
     #[arg(long, env = "YIN_S3_ENDPOINT")]
     pub(crate) s3_endpoint: Option<String>,
@@ -94,7 +94,7 @@ impl AccessArgs {
     /// Returns whether the flags specify the video bucket.
     pub(crate) fn names_video_bucket(&self) -> bool {
         let flags = &self.bucket;
-        flags.config.is_some() || flags.s3_endpoint.is_some() || flags.s3_bucket.is_some()
+        flags.config.is_given() || flags.s3_endpoint.is_some() || flags.s3_bucket.is_some()
     }
 
     /// Returns the settings in the configuration file, overridden by the flags.
@@ -109,8 +109,7 @@ impl AccessArgs {
 impl BucketArgs {
     /// Returns the configuration file's settings, overridden by the flags.
     pub(crate) fn read(&self) -> Result<Config> {
-        let config = self.config.as_deref().map(Config::read_without_addresses);
-        let mut config = config.transpose()?.unwrap_or_default();
+        let mut config = self.config.read_without_addresses()?;
         for warning in &config.obsolete {
             tracing::warn!("{warning}");
         }

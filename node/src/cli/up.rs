@@ -22,6 +22,10 @@ pub(crate) struct UpArgs {
     #[arg(long, env = "YIN_BEHIND_PROXY", value_name = "NETWORK")]
     #[arg(value_delimiter = ',', num_args = 0..=1, default_missing_value = "127.0.0.1,::1")]
     behind_proxy: Vec<String>,
+    /// Serves plain HTTP on port 8080 of all addresses instead of loopback, unless another address is set. The container
+    /// image sets this, so that a published port reaches the site.
+    #[arg(long, env = "YIN_ALL_ADDRESSES", num_args = 0..=1, default_missing_value = "true")]
+    all_addresses: Option<bool>,
     #[command(flatten)]
     serve: ServeArgs,
 }
@@ -31,6 +35,7 @@ pub(crate) fn prepare(
     UpArgs {
         domain,
         behind_proxy,
+        all_addresses,
         mut serve,
     }: UpArgs,
 ) -> Result<Config> {
@@ -40,7 +45,7 @@ pub(crate) fn prepare(
     );
     let is_local = domain.is_none() && behind_proxy.is_empty() && serve.join.is_empty();
     // A server's operator chooses the directory. Otherwise a forgotten flag would start an empty site.
-    if is_local && serve.data.is_none() && serve.config.is_none() {
+    if is_local && serve.data.is_none() && !serve.config.is_given() {
         serve.data = Some(local_site::data()?);
     }
     match domain {
@@ -52,6 +57,12 @@ pub(crate) fn prepare(
     }
     let mut config = Config::load(&serve)?;
     config.is_up = true;
+    let is_default =
+        serve.http_listen.is_none() && config.http.listen == HttpConfig::default().listen;
+    if all_addresses == Some(true) && is_default {
+        let port = config.http.listen.address.port();
+        config.http.listen = SocketAddr::new(socket::ANY, port).into();
+    }
     let is_remote = !behind_proxy.is_empty()
         && !behind_proxy
             .iter()
@@ -70,8 +81,7 @@ pub(crate) fn prepare(
 
 /// Adds the flags that `--domain` implies, unless other flags or the configuration file set those values.
 fn serve_domain(domain: String, flags: &mut ServeArgs) -> Result<()> {
-    let file = flags.config.as_deref().map(Config::read).transpose()?;
-    let file = file.unwrap_or_default();
+    let file = flags.config.read()?;
     let on_port = |port| SocketAddr::new(socket::ANY, port).into();
     let listen = Some(file.http.listen).filter(|it| *it != HttpConfig::default().listen);
     let listen = (flags.http_listen).get_or_insert_with(|| listen.unwrap_or_else(|| on_port(443)));

@@ -6,12 +6,12 @@ use clap::Args;
 
 use crate::config::host_port::HostPort;
 use crate::config::profile::Profile;
+use crate::config::source::ConfigSource;
 
 #[derive(Debug, Args)]
 pub(crate) struct ServeArgs {
-    /// Configuration file (TOML). Flags and environment variables override it.
-    #[arg(long, env = "YIN_CONFIG")]
-    pub(crate) config: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) config: ConfigSource,
     /// Data directory.
     #[arg(long, env = "YIN_DATA")]
     pub(crate) data: Option<PathBuf>,

@@ -101,7 +101,8 @@ pub(crate) fn with_remedy(error: &io::Error, flag: &str) -> anyhow::Error {
     let remedy = match error.kind() {
         ErrorKind::PermissionDenied => {
             "Ports below 1024 need a capability: run `sudo setcap cap_net_bind_service=+ep \
-             $(command -v yin)`, or set AmbientCapabilities=CAP_NET_BIND_SERVICE in the systemd unit, or"
+             $(command -v yin)`, set AmbientCapabilities=CAP_NET_BIND_SERVICE in the systemd unit, start the \
+             container with `--sysctl net.ipv4.ip_unprivileged_port_start=0`, or"
         }
         ErrorKind::AddrInUse if is_web => {
             "`sudo ss -ltnp` shows which program has the port. If it is a web server, keep \

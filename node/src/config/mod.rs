@@ -14,3 +14,4 @@ pub(crate) mod operators;
 pub(crate) mod own_address;
 pub(crate) mod profile;
 pub(crate) mod settings;
+pub(crate) mod source;

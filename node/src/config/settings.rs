@@ -201,10 +201,7 @@ impl Config {
     /// # Errors
     /// When the file cannot be read, has an unknown field, or a value is invalid.
     pub(crate) fn load(flags: &ServeArgs) -> Result<Self> {
-        let mut config = match &flags.config {
-            Some(path) => Self::read(path)?,
-            None => Self::default(),
-        };
+        let mut config = flags.config.read()?;
         config.overlay(flags);
         config.check()?;
         config.divide_memory(flags.test_cache_bytes)?;
@@ -242,27 +239,16 @@ impl Config {
         }
     }
 
-    pub(crate) fn read(path: &Path) -> Result<Self> {
-        Self::read_without(path, &[])
-    }
-
-    /// Like [`Self::read`], but ignores the sections with this node's addresses. A command that opens none of them
-    /// must also work when their names no longer resolve.
-    pub(crate) fn read_without_addresses(path: &Path) -> Result<Self> {
-        Self::read_without(path, &["http", "https", "cluster", "admin", "pprof"])
-    }
-
-    fn read_without(path: &Path, sections: &[&str]) -> Result<Self> {
-        let text = std::fs::read_to_string(path)
-            .with_context(|| format!("reading the configuration {}", path.display()))?;
-        Self::parse(&text, sections).or_else(|mut error| {
+    /// Parses the TOML `text`, except for the named sections.
+    pub(super) fn parse(text: &str, ignored_sections: &[&str]) -> Result<Self, toml::de::Error> {
+        Self::from_toml(text, ignored_sections).map_err(|mut error| {
             // With the text, the message shows the line.
-            error.set_input(Some(&text));
-            Err(error).with_context(|| format!("parsing {}", path.display()))
+            error.set_input(Some(text));
+            error
         })
     }
 
-    fn parse(text: &str, ignored_sections: &[&str]) -> Result<Self, toml::de::Error> {
+    fn from_toml(text: &str, ignored_sections: &[&str]) -> Result<Self, toml::de::Error> {
         let mut file = DeTable::parse(text)?;
         for section in ignored_sections {
             file.get_mut().remove(*section);
@@ -469,9 +455,7 @@ mod tests {
     use super::*;
 
     fn parse(text: &str) -> Result<Config> {
-        let file = tempfile::NamedTempFile::new()?;
-        std::fs::write(file.path(), text)?;
-        let config = Config::read(file.path())?;
+        let config = Config::parse(text, &[])?;
         config.check()?;
         Ok(config)
     }
@@ -506,13 +490,11 @@ mod tests {
 
     #[test]
     fn the_budget_replaces_old_cache_sizes_and_keeps_the_cost_of_a_hash() {
-        let file = tempfile::NamedTempFile::new().unwrap();
         let text = "memory_bytes = 256_000_000
             api.password.parallel_max = 8
             storage.block_cache_bytes = 67_108_864
             storage.value_cache_bytes = 67_108_864";
-        std::fs::write(file.path(), text).unwrap();
-        let mut config = Config::read(file.path()).unwrap();
+        let mut config = Config::parse(text, &[]).unwrap();
         config.divide_memory(None).unwrap();
         assert_eq!(config.obsolete.len(), 2);
         assert!(config.storage.memory.value_cache_bytes < 32 << 20);

@@ -181,6 +181,34 @@ async fn without_a_data_directory_a_local_site_is_kept_in_the_home_directory() {
 }
 
 #[tokio::test]
+async fn the_environment_alone_configures_a_site_and_empty_variables_are_unset() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = dir.path().join("data");
+    let mut node = Node::new(data.clone(), dir.path().join("log")).unwrap();
+    let bare_up = |text: &str| {
+        let mut up = Command::new(yin());
+        hide_settings(&mut up);
+        up.arg("up").env("YIN_DATA", &data);
+        up.env("YIN_CONFIG_TEXT", text);
+        for name in "CONFIG DOMAIN BEHIND_PROXY JOIN S3_BUCKET S3_PATH_STYLE MEMORY_BYTES MAIL_PASSWORD_FILE LOG".split(' ') {
+            up.env(format!("YIN_{name}"), "");
+        }
+        up
+    };
+    let misspelt = bare_up("[medai]").output().unwrap();
+    let errors = String::from_utf8_lossy(&misspelt.stderr);
+    assert!(errors.contains("parsing YIN_CONFIG_TEXT"), "{errors}");
+
+    let text = format!(
+        "http.listen = '{}'\ncluster.listen = '{}'\nmedia.jobs_max = 0",
+        node.http, node.cluster
+    );
+    node.start(bare_up(&text)).unwrap();
+    node.ready().await;
+    assert!(data.join("videos.json").exists());
+}
+
+#[tokio::test]
 async fn slow_one_command_makes_a_site_whose_videos_survive_a_restore_and_a_move() {
     let mut cluster = empty_server(None).await;
     let client = cluster.nodes[0].client();
