@@ -31,10 +31,13 @@ pub struct S3Config {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct StorageConfig {
-    /// With less free space than this, the node transfers leadership and rejects writes.
-    pub disk_reserve_bytes: u64,
-    /// With less free space than this, uploads are rejected, because they are spooled on this disk.
-    pub(crate) spool_reserve_bytes: u64,
+    /// See [`StorageConfig::disk_reserve`].
+    pub disk_reserve_bytes: Option<u64>,
+    /// See [`StorageConfig::spool_reserve`].
+    pub(crate) spool_reserve_bytes: Option<u64>,
+    /// The size of the volume, which limits the default reserves: see [`crate::disk_space::volume_bytes`].
+    #[serde(skip)]
+    pub volume_bytes: u64,
     /// Size of one preallocated log segment.
     #[serde(skip)]
     pub log_segment_bytes: u64,
@@ -91,6 +94,24 @@ impl S3Config {
     }
 }
 
+impl StorageConfig {
+    /// Returns the free bytes below which the node transfers leadership and rejects writes. The default is an eighth
+    /// of the volume, up to 512 MiB.
+    #[must_use]
+    pub fn disk_reserve(&self) -> u64 {
+        let default = (self.volume_bytes / 8).min(512 << 20);
+        self.disk_reserve_bytes.unwrap_or(default)
+    }
+
+    /// Returns the free bytes below which uploads are rejected, because they are spooled on this disk. The default is
+    /// a quarter of the volume, up to 1 GiB. It is never less than the other reserve.
+    pub(crate) fn spool_reserve(&self) -> u64 {
+        let default = (self.volume_bytes / 4).min(1 << 30);
+        let configured = self.spool_reserve_bytes.unwrap_or(default);
+        configured.max(self.disk_reserve())
+    }
+}
+
 impl Default for S3Config {
     fn default() -> Self {
         Self {
@@ -111,8 +132,9 @@ impl Default for S3Config {
 impl Default for StorageConfig {
     fn default() -> Self {
         Self {
-            disk_reserve_bytes: 512 << 20,
-            spool_reserve_bytes: 1 << 30,
+            disk_reserve_bytes: None,
+            spool_reserve_bytes: None,
+            volume_bytes: u64::MAX,
             log_segment_bytes: 64 << 20,
             memory: StorageMemory::default(),
             media_cache_bytes: 10 << 30,
@@ -136,5 +158,25 @@ impl Default for StorageMemory {
 impl std::fmt::Debug for SavedKeys {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("SavedKeys")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_default_reserves_follow_the_volume() {
+        let reserves_mib = |volume_mib: u64, disk_mib: Option<u64>| {
+            let storage = StorageConfig {
+                volume_bytes: volume_mib << 20,
+                disk_reserve_bytes: disk_mib.map(|it| it << 20),
+                ..StorageConfig::default()
+            };
+            [storage.disk_reserve() >> 20, storage.spool_reserve() >> 20]
+        };
+        assert_eq!(reserves_mib(1_024, None), [128, 256]);
+        assert_eq!(reserves_mib(40_000, None), [512, 1_024]);
+        assert_eq!(reserves_mib(1_024, Some(600)), [600, 600]);
     }
 }

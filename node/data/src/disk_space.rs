@@ -11,7 +11,7 @@ use jobs::{Job, Spec};
 use parking_lot::Mutex;
 use raft::disk_monitor::DiskMonitor;
 use raft::options::DiskSpace;
-use rustix::fs::{FallocateFlags, fallocate};
+use rustix::fs::{FallocateFlags, fallocate, statvfs};
 use rustix::io::Errno;
 use storage::free_space::{self, FreeSpace, Reserve};
 
@@ -36,6 +36,17 @@ pub fn check(reserve: &Reserve) -> FreeSpace {
     })
 }
 
+/// Returns the size of the volume of the data directory, or of that of its local videos if it is smaller. Neither
+/// directory has to exist yet. Returns `u64::MAX` if no size is reported.
+#[must_use]
+pub fn volume_bytes(data: &Path) -> u64 {
+    let paths = [data.to_owned(), data.join(local::DIRECTORY)];
+    // Opening the directory reports such an error better.
+    let volumes = paths.iter().filter_map(|it| statvfs(existing(it)).ok());
+    let sizes = volumes.map(|it| it.f_blocks.saturating_mul(it.f_frsize));
+    sizes.filter(|it| *it > 0).min().unwrap_or(u64::MAX)
+}
+
 /// Returns the check that the replica calls.
 pub fn low_space_check(reserve: &Arc<Reserve>) -> raft::options::DiskProbe {
     let reserve = reserve.clone();
@@ -57,7 +68,7 @@ impl UploadDisks {
     pub fn new(data: &Path, storage: &StorageConfig) -> Self {
         Self {
             data: data.to_owned(),
-            reserve_bytes: storage.spool_reserve_bytes.max(storage.disk_reserve_bytes),
+            reserve_bytes: storage.spool_reserve(),
         }
     }
 
@@ -237,6 +248,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let new = dir.path().join("not/there/yet");
         assert!(is_same_disk(dir.path(), &new).unwrap());
+        assert!(volume_bytes(&new) < u64::MAX);
+        assert_eq!(volume_bytes(Path::new("/proc")), u64::MAX);
         assert!(!is_same_disk(&new, Path::new("/proc")).unwrap());
         for path in [new.as_path(), Path::new("not-there-yet")] {
             check_space(path, 1, 0).unwrap();

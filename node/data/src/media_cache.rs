@@ -33,7 +33,7 @@ pub async fn open(
         directory: data.join(DIRECTORY),
         memory_bytes: storage.memory.media_bytes,
         bytes_max: storage.media_cache_bytes,
-        reserve_bytes: storage.disk_reserve_bytes.max(storage.spool_reserve_bytes),
+        reserve_bytes: storage.spool_reserve(),
         open_files_max,
     };
     let opened = async { tokio::task::spawn_blocking(|| MediaCache::open(options)).await? };

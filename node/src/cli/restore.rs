@@ -160,7 +160,9 @@ async fn order(flags: &RestoreArgs) -> Result<RestoreParams> {
     } else {
         Videos::Skip
     };
-    let reserve = Config::default().storage.disk_reserve_bytes;
+    let mut storage = Config::default().storage;
+    storage.volume_bytes = yin_data::disk_space::volume_bytes(&flags.data);
+    let reserve = storage.disk_reserve();
     Ok(RestoreParams {
         from,
         selection: Selection {

@@ -12,6 +12,7 @@ use serde::de::IntoDeserializer as _;
 use toml::de::{DeTable, ValueDeserializer};
 use yin_backup::config::BackupConfig;
 use yin_data::config::{S3Config, StorageConfig};
+use yin_data::disk_space;
 use yin_data::secrets::{environment_secret, secret};
 
 use crate::config::flags::ServeArgs;
@@ -204,6 +205,7 @@ impl Config {
         let mut config = flags.config.read()?;
         config.overlay(flags);
         config.check()?;
+        config.storage.volume_bytes = disk_space::volume_bytes(&config.data);
         config.divide_memory(flags.test_cache_bytes)?;
         let least = config.cluster.profile.ready_timeout_ms_min();
         config.api.ready_timeout_ms = config.api.ready_timeout_ms.max(least);
@@ -326,7 +328,7 @@ impl Config {
         set(&mut self.s3.bucket, flags.s3_bucket.as_ref());
         set(&mut self.s3.region, flags.s3_region.as_ref());
         set(&mut self.s3.path_style, flags.s3_path_style.as_ref());
-        set(
+        set_optional(
             &mut self.storage.disk_reserve_bytes,
             flags.disk_reserve_bytes.as_ref(),
         );

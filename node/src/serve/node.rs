@@ -205,7 +205,7 @@ impl RunningNode {
         memory_limit::restrict_huge_pages(config.budget.bytes);
         let cover_worker = http_api::cover_worker(config).await?;
         let clock: Arc<dyn Clock> = Arc::new(SystemClock);
-        let reserved_bytes = config.storage.disk_reserve_bytes;
+        let reserved_bytes = config.storage.disk_reserve();
         let reserve = Arc::new(Reserve::new(directory.path(), reserved_bytes));
         let endpoint = open_endpoint(config, &identity).await?;
         let network = peers::with_relays(config, &endpoint);

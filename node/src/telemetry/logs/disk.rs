@@ -53,7 +53,7 @@ impl DiskOptions {
         (storage.logs_bytes_max > 0).then(|| Self {
             folder: data.join(FOLDER),
             bytes_max: storage.logs_bytes_max,
-            reserve_bytes: storage.disk_reserve_bytes,
+            reserve_bytes: storage.disk_reserve(),
         })
     }
 }
