@@ -197,6 +197,7 @@ impl DataDirectory {
     /// support its feature level. Such a directory is not changed.
     pub fn lock(path: &Path) -> Result<Self> {
         std::fs::create_dir_all(path)
+            .map_err(|error| permissions::with_remedy(error, path))
             .with_context(|| format!("creating the data directory {}", path.display()))?;
         permissions::reject_root(path)?;
         let lock = OpenOptions::new()
@@ -205,6 +206,7 @@ impl DataDirectory {
             .write(true)
             .mode(0o600)
             .open(path.join("lock"))
+            .map_err(|error| permissions::with_remedy(error, path))
             .with_context(|| format!("opening {}/lock", path.display()))?;
         if let Err(error) =
             rustix::fs::flock(&lock, rustix::fs::FlockOperation::NonBlockingLockExclusive)

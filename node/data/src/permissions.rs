@@ -5,7 +5,7 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::Path;
 
 use rustix::fs::Mode;
-use rustix::process::{geteuid, umask};
+use rustix::process::{getegid, geteuid, umask};
 
 use crate::directory::is_there;
 
@@ -15,6 +15,35 @@ const OTHERS: u32 = 0o077;
 /// From now on, new files and directories are only for the owner, whatever umask the shell set.
 pub fn restrict_new_files() {
     umask(Mode::from_raw_mode(OTHERS));
+}
+
+/// Adds this process's user id to an error that was caused by a lack of permission. In a container, the operator often
+/// does not know that id.
+#[must_use]
+pub fn with_user_id(error: anyhow::Error) -> anyhow::Error {
+    // RocksDB, and errors that came from another task, have only the text.
+    let text = format!("{error:#}");
+    if !text.contains("Permission denied") {
+        return error;
+    }
+    let user = geteuid().as_raw();
+    let group = getegid().as_raw();
+    let text = text.trim_end_matches('.');
+    anyhow::anyhow!("{text}. This process has the user id {user} and the group id {group}")
+}
+
+/// Adds the remedy to an error from creating or locking the data directory `data`.
+pub(crate) fn with_remedy(error: std::io::Error, data: &Path) -> anyhow::Error {
+    if error.kind() != ErrorKind::PermissionDenied {
+        return error.into();
+    }
+    let user = geteuid().as_raw();
+    let group = getegid().as_raw();
+    anyhow::anyhow!(
+        "{error}. If this directory belongs to a site, run yin as its owner. Otherwise create it as root, and run \
+         `chown -R {user}:{group} {}`; for a container, do that to the volume's directory on the host",
+        data.display()
+    )
 }
 
 /// Prevents root from writing to the data directory of another user's node, which could not read the new files.
@@ -97,6 +126,21 @@ mod tests {
 
     fn open(path: &Path, mode: u32) {
         std::fs::set_permissions(path, Permissions::from_mode(mode)).unwrap();
+    }
+
+    #[test]
+    fn only_a_lack_of_permission_names_the_user() {
+        let explained = |errno: rustix::io::Errno| {
+            let error = anyhow::Error::from(std::io::Error::from(errno));
+            format!("{:#}", with_user_id(error.context("opening data/lock")))
+        };
+        let denied = explained(rustix::io::Errno::ACCESS);
+        let user = format!("user id {} ", geteuid().as_raw());
+        assert!(
+            denied.contains(&user) && denied.contains("data/lock"),
+            "{denied}"
+        );
+        assert!(!explained(rustix::io::Errno::NOENT).contains("user id"));
     }
 
     #[test]
