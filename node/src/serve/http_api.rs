@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use api::edge::Edge;
 use api::edge::nodes::UrlSource;
 use api::{App, Health, Load};
@@ -197,8 +197,8 @@ pub(crate) fn transcoding_problem(config: &Config, worker: &CoverWorker) -> Stri
 /// Returns the worker that reads uploaded videos: this program again, as a sandboxed process. Looks for ffmpeg
 /// and whisper.cpp.
 pub(crate) async fn cover_worker(config: &Config) -> Result<CoverWorker> {
-    let own = std::env::current_exe().context("finding the path of this executable")?;
-    let mut worker = CoverWorker::new(own, ["internal", "cover"]);
+    // Unlike its path, this leads to the running build also after another has been installed.
+    let mut worker = CoverWorker::new("/proc/self/exe", ["internal", "cover"]);
     let configured = config.media.ffmpeg.as_deref();
     let path = std::env::var_os("PATH");
     let path = path.unwrap_or_default();
