@@ -31,6 +31,7 @@ export const PHRASES = [
   ["corrupt data was kept", "keptData"],
   ["stop the node, and", "repair"],
   ["accepts no uploads or media jobs", "wrongBucket"],
+  ["has those of another site", "otherSite"],
   ["files of videos or images are", "files"],
   ["files that belong to no video", "unknownFiles"],
   ["no video can be stored in", "uploads"],

@@ -7,6 +7,7 @@ mod bucket_contents;
 mod bucket_rules;
 pub mod corrupt;
 mod lost;
+mod other_clusters;
 
 use std::time::Duration;
 
@@ -26,6 +27,7 @@ use yin_data::disk_space;
 use self::bucket_contents::CheckContents;
 use self::bucket_rules::ReadRules;
 use self::lost::CheckLost;
+use self::other_clusters::FindOtherClusters;
 use crate::source::BackupSource;
 use crate::store::BackupStore;
 use crate::stored_file::StoredFile;
@@ -49,7 +51,7 @@ pub struct Scrub {
 }
 
 impl Scrub {
-    pub fn jobs(&self, bucket: &MonitoredBucket) -> [Box<dyn Job>; 6] {
+    pub fn jobs(&self, bucket: &MonitoredBucket) -> [Box<dyn Job>; 7] {
         let [suspects, sizes, hashes] = [(); 3].map(|()| self.clone());
         [
             Spec::every_node("check-failed-videos")
@@ -63,6 +65,7 @@ impl Scrub {
                 .run(move || hashes.clone().continue_pass()),
             CheckLost::job(self.clone()),
             CheckContents::job(self.clone(), bucket.clone()),
+            FindOtherClusters::job(self.clone(), bucket.clone()),
             ReadRules::job(self.clone(), bucket.clone()),
         ]
     }

@@ -249,6 +249,15 @@ impl Sweeper {
         }
     }
 
+    /// Returns whether the bucket has a video of the cluster with the id `other`.
+    ///
+    /// # Errors
+    /// [`Error`] when the bucket does not respond.
+    pub async fn has_videos_of(&self, other: &str) -> Result<bool, Error> {
+        let mut keys = self.blobs.list(&blob_key::folder(other, BlobKind::Video));
+        Ok(keys.try_next().await?.is_some())
+    }
+
     /// Returns the folders that only this cluster uses.
     pub fn folders(&self) -> [String; 2] {
         [BlobKind::Video, BlobKind::Cover].map(|kind| blob_key::folder(&self.cluster, kind))

@@ -23,6 +23,8 @@ pub struct Integrity {
     /// Blobs that a request or a backup failed to read, until the scrub checks them.
     pub suspects: Mutex<BTreeSet<String>>,
     pub unknown: Mutex<UnknownFiles>,
+    /// The warning that the bucket has the videos of another cluster, and none of this one.
+    pub other_cluster: Mutex<Option<String>>,
     pub standing: watch::Sender<Standing>,
     /// See [`FileFaults::repairs`].
     repairs: AtomicU64,
@@ -161,7 +163,7 @@ impl Integrity {
             KEYS_MAX => format!("at least {KEYS_MAX}"),
             count => count.to_string(),
         };
-        let mut warnings = Vec::new();
+        let mut warnings = Vec::from_iter(self.other_cluster.lock().clone());
         if let Standing::Doubted(warning) = &*self.standing.borrow() {
             warnings.push(warning.clone());
         } else if let Some(bucket) = bucket {

@@ -93,9 +93,15 @@ async fn slow_neither_a_new_cluster_nor_a_copy_deletes_videos() {
         &cluster,
         &format!("{}/v/20260101/orphan.mp4", id_of(&fresh)),
     );
-    let _fresh = Other::start(&cluster, fresh);
+    let fresh = Other::start(&cluster, fresh);
     wait::until("the new cluster to sweep", TIMEOUT, || async {
         (!orphan.exists()).then_some(())
+    })
+    .await;
+    let advice = format!("(cluster {})", id_of(&cluster.nodes[0].data));
+    wait::until("the new cluster to name the old one", TIMEOUT, || async {
+        let warnings = fresh.status()?["warnings"].to_string();
+        (warnings.contains(&advice) && warnings.contains("yin restore")).then_some(())
     })
     .await;
     let copy = Other::start(&cluster, copy);
