@@ -190,6 +190,27 @@ async fn a_deletion_reaches_every_server_that_fetched_even_if_it_is_verified_lat
 }
 
 #[tokio::test]
+async fn a_follow_is_answered_at_the_followers_own_inbox() {
+    let sender = Sender::start().await;
+    let site = &sender.site;
+    let internet = &site.cluster.internet;
+    let follower = sender.peer("a.example");
+    let shared = "https://a.example/inbox";
+    let mut actor = follower.document();
+    actor["endpoints"] = json!({"sharedInbox": shared});
+    internet.serve(&actor);
+    internet.change(shared, |it| it.status = 202);
+
+    follower.gets(202, "Follow", &*site.actor).await;
+    assert_eq!(sender.received(&follower).await, "Accept");
+    sender.edit(json!({"title": "For all"})).await;
+    assert_eq!(sender.received(&follower).await, "");
+    let for_all = internet.take_accepted(shared);
+    assert_eq!(for_all.len(), 1);
+    assert_eq!(for_all[0]["type"], "Update");
+}
+
+#[tokio::test]
 async fn thirty_changes_cost_few_deliveries() {
     let sender = Sender::start().await;
     let site = &sender.site;

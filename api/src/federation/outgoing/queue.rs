@@ -186,13 +186,16 @@ impl<V: View> StoredQueue<'_, V> {
             Kind::Accept { follower, .. } | Kind::Reject { follower, .. } => vec![follower],
             Kind::KeyReplaced => Vec::from_iter(member),
         };
+        // PeerTube 8.2.1 ignores the answer to a follow at its shared inbox.
+        let is_personal = matches!(change.kind, Kind::Accept { .. } | Kind::Reject { .. });
         // A local user stands for their followers.
         let mut inboxes = BTreeSet::new();
         for user in users {
             match remote::account(self.view, user)? {
                 None => inboxes.extend(remote::follower_inboxes(self.view, user, host)?),
                 Some(it) if it.host() == host => {
-                    inboxes.insert(it.endpoints.shared_inbox.unwrap_or(it.endpoints.inbox));
+                    let shared = it.endpoints.shared_inbox.filter(|_| !is_personal);
+                    inboxes.insert(shared.unwrap_or(it.endpoints.inbox));
                 }
                 Some(_) => {}
             }
