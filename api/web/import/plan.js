@@ -1,9 +1,9 @@
 // Decides what to send, and with which fields. The import page and deploy/import-videos.mjs share it.
 import { keyOfOwn } from "./formats/yin.js";
 import { read } from "./read.js";
+import { DESCRIPTION_MAX } from "./values.js";
 
 const TITLE_MAX = 100;
-const DESCRIPTION_MAX = 2_200;
 const CAPTIONS_BYTES_MAX = 1 << 20;
 /** The API rejects earlier dates. */
 const EARLIEST = Date.UTC(1974, 0);

@@ -1,5 +1,7 @@
 // Paths, texts, times and keys, as the formats need them.
 
+/** The longest description that the API accepts, in characters. */
+export const DESCRIPTION_MAX = 2_200;
 export const VIDEO = /\.(mp4|m4v|mov|webm|mkv|avi|3gp|3g2|mts|m2ts|mpe?g|wmv|flv|ogv)$/i;
 export const PHOTO = /\.(jpe?g|png|webp|heic|heif|avif|image)$/i;
 

@@ -242,6 +242,34 @@ test("captions are found for names with dots", async () => {
   assert.deepEqual(column(videos, "captions"), [{ und: "b.mp4.srt" }, { und: "my.cat.srt" }]);
 });
 
+test("PeerTube's tags become hashtags, and its Markdown plain text", async () => {
+  const imported = async (row) => {
+    const { files } = fixture("peertube");
+    Object.assign(files["peertube/videos.json"].videos[0], row);
+    return fieldsOf((await found(files)).videos[0], {});
+  };
+  for (const [description, tags, expected] of [
+    [null, ["ramen", "street food", "拉面", "!?"], "#ramen #streetfood #拉面"],
+    ["More #Ramen", ["ramen", "tea"], "More #Ramen\n\n#tea"],
+    ["## Soup\n**Hot** and _salty_, 很**辣**", [], "Soup\nHot and salty, 很辣"],
+    [
+      "[Wiki](https://a.example/Soup_(food)) <https://b.example>",
+      [],
+      "Wiki (https://a.example/Soup_(food)) https://b.example",
+    ],
+    ["2 * 3 * 4, snake_case_name, https://a.example/_x_", [], "2 * 3 * 4, snake_case_name, https://a.example/_x_"],
+  ])
+    assert.equal((await imported({ description, tags })).description, expected);
+  assert.match((await imported({ description: "a ".repeat(2_000), tags: ["tea"] })).description, /^#tea/);
+  for (const [language, expected] of [
+    ["zh-Hant", "zh-Hant"],
+    ["ca-valencia", "ca"],
+    ["zxx", undefined],
+    [null, undefined],
+  ])
+    assert.equal((await imported({ language })).language, expected);
+});
+
 test("a plan omits what is there, completes the last captions, and keeps to the quotas", async () => {
   const files = filesOf(fixture("peertube").files);
   const { items } = await plan(files, SITE, []);

@@ -1,8 +1,10 @@
 // The exports of PeerTube, Mastodon and Loops.
-import { folderOf, keyOf, nameOf, splitText, timeOf } from "../values.js";
+import { DESCRIPTION_MAX, folderOf, keyOf, nameOf, splitText, timeOf } from "../values.js";
 
 const PUBLIC = ["https://www.w3.org/ns/activitystreams#Public", "as:Public", "Public"];
 const ENTITIES = { amp: "&", lt: "<", gt: ">", quot: '"', apos: "'", nbsp: " " };
+/** The part of a tag that the API accepts. PeerTube's `zxx` means that nothing is spoken. */
+const LANGUAGE = /^(?!zxx)[a-z]{2,3}(-[a-z]{4})?(-([a-z]{2}|\d{3}))?(?=-|$)/i;
 const MONTHS = "Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec".split(" ");
 
 /** @param {import("../scan.js").Scan} scan */
@@ -16,7 +18,8 @@ export async function readPeerTube(scan) {
         file: locate(archiveFiles?.videoFile),
         key: keyOf("peertube", row.uuid),
         title: row.name,
-        description: row.description,
+        description: withHashtags(plainMarkdown(row.description ?? ""), row.tags ?? [], row.name),
+        language: row.language?.match(LANGUAGE)?.[0],
         time: timeOf(row.originallyPublishedAt) ?? timeOf(row.publishedAt),
         audience: row.privacy ? ({ 1: "public", 2: "unlisted" }[row.privacy] ?? "private") : "unknown",
         captions: Object.fromEntries(
@@ -88,6 +91,27 @@ function plainText(markup) {
     .replace(/<\/p>\s*/gi, "\n\n")
     .replace(/<[^<>]*>/g, "")
     .replace(/&(?:#(\d{1,6}|x[\da-f]{1,5})|([a-z]{2,4}));/gi, decode);
+}
+
+/** Removes the marks of emphasis and headings, and writes a link as its text and its address. */
+function plainMarkdown(text) {
+  const link = (_, label, url) => (label && label !== url ? `${label} (${url})` : url);
+  return text
+    .replace(/!?\[([^[\]\n]*)\]\(((?:[^()\s]|\([^()\s]*\))+)(?: "[^"\n]*")?\)/g, link)
+    .replace(/<(https?:\/\/[^<>\s]+)>/g, "$1")
+    .replace(/^#{1,6} +/gm, "")
+    .replace(/(^|[\s(])(\*{1,3}|_{1,3}|~~|`)([^\s*_~`](?:[^\n]*?\S)??)\2(?![\p{L}\p{N}])/gu, "$1$3")
+    .replace(/\*\*([^*\n]+)\*\*/g, "$1");
+}
+
+/** Appends the `tags` that neither `description` nor `title` has as hashtags. They outlast a description that is cut. */
+function withHashtags(description, tags, title) {
+  const words = (text) => text.match(/[\p{L}\p{N}\p{M}_]+/gu) ?? [];
+  const present = `${title} ${description}`.toLowerCase().match(/#[\p{L}\p{N}\p{M}_]+/gu) ?? [];
+  const hashtags = new Set(tags.map((tag) => `#${words(tag).join("")}`));
+  const line = [...hashtags].filter((it) => it !== "#" && !present.includes(it.toLowerCase())).join(" ");
+  const fits = description.length + line.length + 2 <= DESCRIPTION_MAX;
+  return (fits ? `${description}\n\n${line}` : `${line}\n\n${description}`).trim();
 }
 
 /** Reads "March 1, 2024, 10:00 am" as UTC. */
