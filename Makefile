@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help demo stop node-kill node-start bench release-tools compare release build check-web check test \
+.PHONY: help demo stop node-kill node-start bench release-tools compare install release build check-web check test \
 	test-long test-debian explore foreign-s3 stores clients sim model-runs chaos chaos-profiles chaos-selftest \
 	mutants lint fmt docs book reference check-deps check-deploy rocksdb release-rocksdb deps packages \
 	check-packages demo-deps test-deps long-deps clean-data animation
@@ -46,7 +46,7 @@ Try yin
   make node-start  restarts that node (N=1)
   make stop        stops the demo
   make clean-data  stops the demo and deletes ./data
-  make release     builds an optimized `yin` for servers
+  make install     installs an optimized `yin` and its unit (PREFIX=/usr/local)
 
 Develop
   make deps        installs missing packages and RocksDB, for plain cargo
@@ -93,6 +93,9 @@ release-tools: release-rocksdb
 
 compare: release-rocksdb
 	@tests/ratchet/compare.sh $(BEFORE)
+
+install:
+	@deploy/install.sh
 
 release: release-rocksdb
 	@$(RELEASE_ENV); $(RELEASE) -p node --bin yin; deploy/smoke-test.sh "$$CARGO_TARGET_DIR/release/yin"; \
@@ -142,7 +145,8 @@ test-long: long-deps docs release
 		else echo "SKIPPED server-test.sh, the chart's pods, distance.py, edge.py, families.py, the chaos runs and test-debian: they need root"; fi
 
 test-debian:
-	@tests/scripts/fresh-debian.sh $(SUITE)
+	@tests/scripts/fresh-debian.sh quick_start $(SUITE)
+	@tests/scripts/fresh-debian.sh public_site $(SUITE)
 
 explore: test-deps rocksdb
 	@tests/scripts/explore.sh $(or $(MINUTES),10)

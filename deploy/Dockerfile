@@ -23,7 +23,10 @@ RUN --mount=type=cache,target=/cache \
     && source deploy/env.sh \
     && cargo build --locked --release -p node --features jemalloc --bin yin \
     && deploy/smoke-test.sh "$CARGO_TARGET_DIR/release/yin" \
-    && install -m 0755 "$CARGO_TARGET_DIR/release/yin" /usr/local/bin/yin
+    && install -m 0755 "$CARGO_TARGET_DIR/release/yin" /usr/local/bin/yin \
+    && mkdir -p /usr/share/doc/yin \
+    && cp LICENSE /usr/share/doc/yin \
+    && deploy/notices.sh >/usr/share/doc/yin/THIRD-PARTY-NOTICES
 
 FROM debian:bookworm-slim
 # ffmpeg transcodes uploads, libstdc++ is for RocksDB, and the CA certificates are for an S3 server over
@@ -37,18 +40,20 @@ RUN apt-get update \
     && install -d -o yin -g yin -m 0700 /var/lib/yin /var/lib/yin-s3 /run/yin-join \
     && install -d -o yin -g yin -m 0755 /run/yin-admin
 COPY --from=build /usr/local/bin/yin /usr/local/bin/yin
-COPY deploy/yin.toml /etc/yin/yin.toml
+COPY --from=build /usr/share/doc/yin /usr/share/doc/yin
 # For `docker exec CONTAINER yin status`. Takes precedence over `data` in a configuration file.
 ENV YIN_DATA=/var/lib/yin
+# A published port cannot reach the loopback address.
+ENV YIN_ALL_ADDRESSES=true
 USER 10001:10001
 WORKDIR /var/lib/yin
 VOLUME ["/var/lib/yin"]
-# HTTP for clients, QUIC between nodes.
-EXPOSE 8080/tcp 7001/udp
+# HTTP for clients; with YIN_DOMAIN and no proxy, HTTPS and its redirects instead. QUIC between nodes.
+EXPOSE 8080/tcp 443/tcp 80/tcp 7001/udp
 STOPSIGNAL SIGTERM
 # Fails if the node does not answer. Some orchestrators restart such a container, so a missing majority must not
 # count: the node still serves reads. A new node has an hour to copy the data. Balancers should ask /readyz.
 HEALTHCHECK --interval=5s --timeout=5s --start-period=1h --retries=6 \
     CMD ["sh", "-c", "yin status >/dev/null; [ $? -ne 1 ]"]
 ENTRYPOINT ["tini", "--", "yin"]
-CMD ["serve", "--config", "/etc/yin/yin.toml"]
+CMD ["up"]

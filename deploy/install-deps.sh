@@ -3,15 +3,15 @@
 #
 #   deploy/install-deps.sh          to build and run
 #   deploy/install-deps.sh --maven  also Maven, which downloads RocksDB (deploy/rocksdb.sh)
-#   deploy/install-deps.sh --demo   also for `make demo`; likewise --check, --tests, --long and --ci
+#   deploy/install-deps.sh --demo   also for `make demo`; likewise --install, --check, --tests, --long and --ci
 #
 # Fails if a required package cannot be installed. For an optional one, it prints what is skipped without it. This
 # does not install Rust: get it from https://rustup.rs. rust-toolchain.toml has the version.
 set -euo pipefail
 
 tier=${1:---build}
-if [[ ! $tier =~ ^--(build|maven|demo|check|tests|long|ci)$ ]]; then
-    echo "usage: deploy/install-deps.sh [--maven | --demo | --check | --tests | --long | --ci]" >&2
+if [[ ! $tier =~ ^--(build|maven|demo|install|check|tests|long|ci)$ ]]; then
+    echo "usage: deploy/install-deps.sh [--maven | --demo | --install | --check | --tests | --long | --ci]" >&2
     exit 2
 fi
 log() { echo "install-deps: $*" >&2; }
@@ -53,11 +53,12 @@ need ca-certificates curl:curl g++:c++ make:make
 [ -n "${LIBCLANG_PATH:-}" ] || compgen -G '/usr/lib/llvm-*/lib/libclang.so' >/dev/null || need libclang-dev
 case $tier in
     --maven) need maven:mvn ;;
+    --install) need patchelf:patchelf ;&
     --demo) want "uploads are not transcoded, so HEVC videos do not play in every browser" ffmpeg:ffmpeg ;;
     --check) need nodejs:node npm:npm ;;
     --ci) need python3-venv shellcheck:shellcheck systemd:systemd-analyze ;;
     --long)
-        need openssl python3-venv iproute2 mariadb-server redis-server tini maven:mvn default-jdk-headless:javac
+        need openssl patchelf python3-venv iproute2 mariadb-server redis-server tini maven:mvn default-jdk-headless:javac
         need aardvark-dns buildah debian-archive-keyring debootstrap iptables mmdebstrap netavark nftables podman runc
         need gstreamer1.0-{tools,libav,plugins-good,plugins-bad} vlc-bin vlc-plugin-base
         want "the playback test with mpv is skipped" mpv:mpv

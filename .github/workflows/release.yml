@@ -1,6 +1,8 @@
 # For a tag such as v1.2.3: publishes binaries with checksums as a GitHub release, and a container image.
+# When it is started by hand, it only builds them, and attaches the archives to its run.
 name: release
 on:
+  workflow_dispatch:
   push:
     tags: ["v[0-9]+.[0-9]+.[0-9]+*"]
 permissions:
@@ -22,6 +24,7 @@ jobs:
     steps:
       - uses: actions/checkout@34e114876b0b11c390a56381ad16ebd13914f8d5 # v4.3.1
       - name: Check that the tag matches the version
+        if: github.event_name == 'push'
         run: |
           version=$(sed -n 's/^version = "\(.*\)"$/\1/p' Cargo.toml)
           if [ "$GITHUB_REF_NAME" != "v$version" ]; then
@@ -33,19 +36,17 @@ jobs:
         run: docker build --file deploy/Dockerfile --build-arg "YIN_COMMIT=$GITHUB_SHA" --tag yin .
       - name: Package the binary
         run: |
-          name=yin-$GITHUB_REF_NAME-linux-$ARCH
-          mkdir -p "$name/deploy"
-          docker cp "$(docker create yin):/usr/local/bin/yin" "$name/yin"
-          cp LICENSE README.md CHANGELOG.md "$name"
-          cp deploy/{server.sh,smoke-test.sh,yin.service,yin.sysusers,yin.toml} "$name/deploy"
-          cp --recursive --parents deploy/import-videos.mjs api/web/{import,locales/en.json,vendor/d3-dsv.*} "$name"
-          tar --create --gzip --owner=0 --group=0 --file "$name.tar.gz" "$name"
+          container=$(docker create yin)
+          docker cp "$container:/usr/local/bin/yin" "$RUNNER_TEMP"
+          docker cp "$container:/usr/share/doc/yin/THIRD-PARTY-NOTICES" "$RUNNER_TEMP"
+          deploy/archive.sh "$RUNNER_TEMP/yin" "$RUNNER_TEMP/THIRD-PARTY-NOTICES" "$ARCH"
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with:
           name: yin-${{ matrix.arch }}
           path: yin-*.tar.gz
           if-no-files-found: error
       - name: Push the image
+        if: github.event_name == 'push'
         env:
           GH_TOKEN: ${{ github.token }}
         run: |
@@ -55,6 +56,7 @@ jobs:
           docker push "$image"
   publish:
     needs: build
+    if: github.event_name == 'push'
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     permissions:
@@ -67,15 +69,27 @@ jobs:
         with:
           pattern: yin-*
           merge-multiple: true
+      # A pre-release, or a fix for an older version, must not become what `latest` installs.
+      - name: Decide whether this is the latest release
+        run: |
+          published=$(gh release list --repo "$GITHUB_REPOSITORY" --exclude-drafts --exclude-pre-releases \
+            --json tagName --jq '.[].tagName')
+          highest=$(printf '%s\n' "$published" "$GITHUB_REF_NAME" | sort --version-sort | tail -n 1)
+          is_latest=false
+          if [[ $GITHUB_REF_NAME != *-* && $GITHUB_REF_NAME == "$highest" ]]; then is_latest=true; fi
+          echo "IS_LATEST=$is_latest" >>"$GITHUB_ENV"
       - name: Publish the multi-platform image
         run: |
-          image=ghcr.io/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}
+          repository=ghcr.io/${GITHUB_REPOSITORY,,}
+          image=$repository:${GITHUB_REF_NAME#v}
+          tags=(--tag "$image")
+          if [ "$IS_LATEST" = true ]; then tags+=(--tag "$repository:latest"); fi
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
-          docker buildx imagetools create --tag "$image" "$image-amd64" "$image-arm64"
+          docker buildx imagetools create "${tags[@]}" "$image-amd64" "$image-arm64"
       - name: Publish the release
         run: |
           sha256sum yin-*.tar.gz >SHA256SUMS
-          flags=()
-          if [[ $GITHUB_REF_NAME == *-* ]]; then flags=(--prerelease); fi
+          flags=("--latest=$IS_LATEST")
+          if [[ $GITHUB_REF_NAME == *-* ]]; then flags+=(--prerelease); fi
           gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --verify-tag "${flags[@]}" \
             --notes "See CHANGELOG.md for the changes and upgrade notes." yin-*.tar.gz SHA256SUMS

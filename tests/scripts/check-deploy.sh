@@ -95,6 +95,9 @@ verify() {
 }
 must_reject "systemd-analyze verify" verify "$broken/bad/yin.service"
 verify "$broken/unit/yin.service"
+mkdir "$broken/up"
+sed 's|/usr/local/bin/yin|/bin/true|' deploy/yin-up.service >"$broken/up/yin.service"
+verify "$broken/up/yin.service"
 # Exposure from 0 (none) to 100; it is 14 today.
 grep -vE '^(CapabilityBoundingSet|SystemCallFilter|Restrict|Private|Protect)' \
     "$broken/unit/yin.service" >"$broken/bad/yin.service"
