@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Runs deploy/compose.sh on Podman: the first start, an upgrade, and lost volumes. Needs root and micromamba.
+# Runs the image on Podman: as a single container, and with deploy/compose.sh through the first start, an upgrade, and
+# lost volumes. Needs root, Go and micromamba.
 #
-#   tests/scripts/compose-test.sh YIN    a release binary, in which RocksDB is linked statically
+#   tests/scripts/compose-test.sh YIN
 #
 # The image is the Dockerfile's last stage with this binary, on a base from debootstrap, so no registry is needed.
 # The monitoring services are left out. Containers, bridges and ports stay in a network namespace.
@@ -32,18 +33,32 @@ build_image() {
         rm -rf "$home/base"
     fi
     cp "$1" "$home/context/yin"
-    cp --parents deploy/yin.toml "$home/context"
+    deploy/notices.sh >"$home/context/THIRD-PARTY-NOTICES"
+    # Only a release has RocksDB linked in.
+    library=$(ldd "$1" | sed -n 's|^[[:space:]]*\(/.*/librocksdb[^ ]*\).*|\1|p')
+    [ -z "$library" ] || cp "$library" "$home/context/librocksdb.so"
     {
-        printf 'FROM scratch AS build\nCOPY yin /usr/local/bin/yin\n'
+        printf 'FROM scratch AS build\nCOPY yin /usr/local/bin/yin\nCOPY THIRD-PARTY-NOTICES /usr/share/doc/yin/\n'
         sed -n '/^FROM debian/,$p' deploy/Dockerfile
+        [ -z "$library" ] || echo "COPY librocksdb.so $library"
     } >"$home/context/Dockerfile"
     podman build --quiet --layers --format docker --network host --tag yin-under-test "$home/context"
     podman image prune --force >/dev/null
 }
 
+# The command of docs/guides/install.md, in the foreground. Its second run replaces the container.
+run_one_container() {
+    podman volume rm --force yin >/dev/null
+    "$YIN_ROOT/tests/scripts/hosted-site.sh" "$("$YIN_ROOT/tests/scripts/pebble.sh")" \
+        podman run --rm --volume yin:/var/lib/yin \
+        --publish 443:443 --publish 80:80 --sysctl net.ipv4.ip_unprivileged_port_start=0 \
+        --env YIN_DOMAIN=videos.example.org --env 'YIN_ACME_*' --volume /run/pebble:/run/pebble:ro yin-under-test
+}
+
 if [ -z "${IS_ISOLATED:-}" ]; then
     yin=$(realpath "$1")
     (cd "$YIN_ROOT" && build_image "$yin")
+    run_one_container
     IS_ISOLATED=1 exec unshare --net "$0"
 fi
 
@@ -98,6 +113,15 @@ lose() {
     compose down
     for volume; do podman volume rm "yin_$volume" >/dev/null; done
 }
+
+podman run --detach --name single --publish 127.0.0.1:8090:8080 --env YIN_S3_BUCKET= yin-under-test >/dev/null
+curl --silent --fail --retry 60 --retry-delay 1 --retry-all-errors --output /dev/null http://127.0.0.1:8090/readyz ||
+    fail "a published port does not reach a container without settings"
+podman rm --force --volumes --time 0 single >/dev/null
+mkdir --mode=755 of-root
+! errors=$(podman run --rm --volume "$work/of-root:/var/lib/yin" yin-under-test 2>&1) || fail "a volume of root was used"
+grep -q 'chown -R 10001:10001' <<<"$errors" || fail "no advice for a volume of root: $errors"
+echo "  a single container"
 
 start || fail "the first start"
 post 8080 /v1/users || fail "registration"
