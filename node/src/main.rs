@@ -109,11 +109,11 @@ fn restart() -> std::io::Error {
 /// Returns the exit code, and prints the error, if any. A server without a terminal logs it instead.
 fn exit_code(result: Result<ExitCode>, is_server: bool) -> ExitCode {
     result.unwrap_or_else(|error| {
-        let error = permissions::with_user_id(error);
+        let error = permissions::with_user_id(format!("{error:#}"));
         if is_server && !std::io::stderr().is_terminal() {
-            tracing::error!(target: "fatal", "{error:#}");
+            tracing::error!(target: "fatal", "{error}");
         } else {
-            eprintln!("error: {error:#}");
+            eprintln!("error: {error}");
         }
         ExitCode::FAILURE
     })

@@ -344,7 +344,7 @@ impl Backups {
             progress.is_running = false;
             match made {
                 Ok(name) => progress.name = Some(name.to_string()),
-                Err(cause) => progress.error = Some(cause),
+                Err(cause) => progress.error = Some(yin_data::permissions::with_user_id(cause)),
             }
         });
         is_complete

@@ -17,19 +17,19 @@ pub fn restrict_new_files() {
     umask(Mode::from_raw_mode(OTHERS));
 }
 
-/// Adds this process's user id to an error that was caused by a lack of permission. In a container, the operator often
-/// does not know that id.
+/// Adds this process's user id to the `text` of an error that a lack of permission caused. The operator of a container
+/// or a service often does not know that id. A text that has one, from a running node, is not changed.
 #[must_use]
-pub fn with_user_id(error: anyhow::Error) -> anyhow::Error {
-    // RocksDB, and errors that came from another task, have only the text.
-    let text = format!("{error:#}");
-    if !text.contains("Permission denied") {
-        return error;
+pub fn with_user_id(text: String) -> String {
+    const NOTE: &str = "The process has the user id";
+    let causes = ["Permission denied", "Operation not permitted"];
+    if text.contains(NOTE) || !causes.iter().any(|it| text.contains(it)) {
+        return text;
     }
     let user = geteuid().as_raw();
     let group = getegid().as_raw();
     let text = text.trim_end_matches('.');
-    anyhow::anyhow!("{text}. This process has the user id {user} and the group id {group}")
+    format!("{text}. {NOTE} {user} and the group id {group}")
 }
 
 /// Adds the remedy to an error from creating or locking the data directory `data`.
@@ -129,17 +129,12 @@ mod tests {
     }
 
     #[test]
-    fn only_a_lack_of_permission_names_the_user() {
-        let explained = |errno: rustix::io::Errno| {
-            let error = anyhow::Error::from(std::io::Error::from(errno));
-            format!("{:#}", with_user_id(error.context("opening data/lock")))
-        };
+    fn only_a_lack_of_permission_names_the_user_and_only_once() {
+        let explained = |errno: rustix::io::Errno| with_user_id(errno.to_string());
         let denied = explained(rustix::io::Errno::ACCESS);
         let user = format!("user id {} ", geteuid().as_raw());
-        assert!(
-            denied.contains(&user) && denied.contains("data/lock"),
-            "{denied}"
-        );
+        assert!(denied.contains(&user), "{denied}");
+        assert_eq!(with_user_id(denied.clone()), denied);
         assert!(!explained(rustix::io::Errno::NOENT).contains("user id"));
     }
 

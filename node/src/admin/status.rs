@@ -371,7 +371,10 @@ pub(crate) fn warnings_of_node(
     warnings.extend(admin.oidc.iter().flat_map(|it| it.warnings()));
     warnings.extend(memory::warnings(state, admin));
     warnings.extend(views.as_ref().and_then(views::warning_of_node));
-    warnings
+    let explained = warnings
+        .into_iter()
+        .map(yin_data::permissions::with_user_id);
+    explained.collect()
 }
 
 async fn warnings_of_keys(admin: &AdminContext) -> Vec<String> {

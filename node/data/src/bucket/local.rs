@@ -346,7 +346,8 @@ impl Job for MoveVideos {
                 return Ok(Progress::Done);
             }
             let result = self.step().await;
-            self.local.progress.lock().error = result.as_ref().err().map(|it| format!("{it:#}"));
+            let error = result.as_ref().err().map(|it| format!("{it:#}"));
+            self.local.progress.lock().error = error.map(crate::permissions::with_user_id);
             result
         })
     }
