@@ -35,7 +35,7 @@ pub struct StorageConfig {
     pub disk_reserve_bytes: Option<u64>,
     /// See [`StorageConfig::spool_reserve`].
     pub(crate) spool_reserve_bytes: Option<u64>,
-    /// The size of the volume, which limits the default reserves: see [`crate::disk_space::volume_bytes`].
+    /// The size of the volume, which limits the default reserves and the log: see [`crate::disk_space::volume_bytes`].
     #[serde(skip)]
     pub volume_bytes: u64,
     /// Size of one preallocated log segment.
@@ -110,6 +110,20 @@ impl StorageConfig {
         let configured = self.spool_reserve_bytes.unwrap_or(default);
         configured.max(self.disk_reserve())
     }
+
+    /// Returns how many bytes of entries the log may gain before a snapshot lets the node delete them: a sixteenth of the
+    /// volume, from 32 MiB up to `bytes_max`.
+    #[must_use]
+    pub fn snapshot_bytes(&self, bytes_max: u64) -> u64 {
+        (self.volume_bytes / 16).max(32 << 20).min(bytes_max)
+    }
+
+    /// Returns the size of a new log segment: at most a sixty-fourth of the volume, in multiples of 8 MiB.
+    pub(crate) fn segment_bytes(&self) -> u64 {
+        const STEP_BYTES: u64 = 8 << 20;
+        let steps = (self.volume_bytes / 64 / STEP_BYTES).max(1);
+        self.log_segment_bytes.min(steps * STEP_BYTES)
+    }
 }
 
 impl Default for S3Config {
@@ -178,5 +192,22 @@ mod tests {
         assert_eq!(reserves_mib(1_024, None), [128, 256]);
         assert_eq!(reserves_mib(40_000, None), [512, 1_024]);
         assert_eq!(reserves_mib(1_024, Some(600)), [600, 600]);
+    }
+
+    #[test]
+    fn the_log_fits_a_small_volume() {
+        let sizes_mib = |volume_mib: u64| {
+            let storage = StorageConfig {
+                volume_bytes: volume_mib << 20,
+                ..StorageConfig::default()
+            };
+            [
+                storage.snapshot_bytes(256 << 20) >> 20,
+                storage.segment_bytes() >> 20,
+            ]
+        };
+        assert_eq!(sizes_mib(100), [32, 8]);
+        assert_eq!(sizes_mib(1_024), [64, 16]);
+        assert_eq!(sizes_mib(40_000), [256, 64]);
     }
 }

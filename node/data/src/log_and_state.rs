@@ -98,7 +98,7 @@ pub fn open(
 ) -> Result<OpenResult> {
     let owner = identity.owner()?;
     let log_options = storage::log::segment::Options {
-        segment_bytes: config.log_segment_bytes,
+        segment_bytes: config.segment_bytes(),
         ..Default::default()
     };
     let state_options = storage::state::options::Options {

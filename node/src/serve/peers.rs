@@ -99,12 +99,14 @@ pub(crate) fn set_first_access(endpoint: &Endpoint, stores: &LogAndState) -> Res
 }
 
 pub(crate) fn replica_options(config: &Config, identity: &StoredIdentity) -> ReplicaOptions {
+    let limits = Limits::for_round_trip(config.cluster.profile.round_trip_ms());
     ReplicaOptions {
         timing: config.timing(),
         limits: Limits {
             snapshot_entries: config.raft.snapshot_entries,
             keep_entries: config.raft.keep_entries,
-            ..Limits::for_round_trip(config.cluster.profile.round_trip_ms())
+            snapshot_bytes: config.storage.snapshot_bytes(limits.snapshot_bytes),
+            ..limits
         },
         ..ReplicaOptions::new(NodeId(identity.node))
     }
