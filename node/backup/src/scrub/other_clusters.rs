@@ -16,6 +16,8 @@ use super::Scrub;
 
 /// The number of other clusters whose folders are examined.
 const CLUSTERS_MAX: usize = 32;
+/// How often a search that fails is attempted.
+const ATTEMPTS_MAX: u32 = 3;
 /// The length of a cluster's id, in hexadecimal digits.
 const ID_DIGITS: usize = 32;
 
@@ -24,6 +26,7 @@ pub(super) struct FindOtherClusters {
     bucket: MonitoredBucket,
     /// The bucket is searched at most once after each start.
     is_searched: bool,
+    attempts: u32,
 }
 
 impl Job for FindOtherClusters {
@@ -46,9 +49,16 @@ impl Job for FindOtherClusters {
                 *warning.lock() = None;
                 self.is_searched = true;
             } else if is_current && !self.is_searched {
-                let found = self.search(client).await;
-                *warning.lock() = found;
-                self.is_searched = true;
+                let found = self.find(client).await;
+                self.attempts += 1;
+                self.is_searched = found.is_ok() || self.attempts == ATTEMPTS_MAX;
+                match found {
+                    Ok(other) => *warning.lock() = other.map(|it| self.warn(&it)),
+                    // A policy may allow listing only this cluster's folder.
+                    Err(error) => {
+                        tracing::info!(%error, "cannot check whether the bucket has videos of another site")
+                    }
+                }
             }
             Ok(Progress::Done)
         })
@@ -61,16 +71,12 @@ impl FindOtherClusters {
             scrub,
             bucket,
             is_searched: false,
+            attempts: 0,
         })
     }
 
-    /// Logs and returns the warning, if there is a reason for it.
-    async fn search(&self, client: &S3Bucket) -> Option<String> {
-        // A policy may allow listing only this cluster's folder.
-        let log = |error: &anyhow::Error| {
-            tracing::info!(%error, "cannot check whether the bucket has videos of another site");
-        };
-        let other = self.find(client).await.inspect_err(log).ok()??;
+    /// Logs and returns the warning about the cluster with the id `other`.
+    fn warn(&self, other: &str) -> String {
         let warning = format!(
             "this site has no videos, but {} has those of another site (cluster {other}). If that site's data \
              directory was lost, stop this node, and start it with that directory, or run `yin restore` into an empty \
@@ -79,7 +85,7 @@ impl FindOtherClusters {
             self.bucket.location()
         );
         tracing::warn!("{warning}");
-        Some(warning)
+        warning
     }
 
     /// Returns the id of another cluster with videos.
