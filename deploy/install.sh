@@ -54,6 +54,8 @@ build() {
     fi
     jobs=$((mib / JOB_MIB < $(nproc) ? mib / JOB_MIB : $(nproc)))
     cd "$deploy/.."
+    # jemalloc's makefile would get make's DESTDIR, and install its library there.
+    unset MAKEFLAGS MFLAGS MAKEOVERRIDES DESTDIR PREFIX
     deploy/install-deps.sh --install
     deploy/rocksdb.sh
     source deploy/env.sh
@@ -91,6 +93,12 @@ is_writable() {
 prefix=${prefix%/}
 [ -z "$destdir" ] || destdir=$(realpath --canonicalize-missing "$destdir")
 
+as_root=()
+if ! is_writable "$destdir$prefix/bin" || ! is_writable "$destdir$prefix/lib"; then
+    as_root=(sudo)
+    sudo true || fail "cannot write to $destdir$prefix: repeat this with the right to use sudo, or set PREFIX"
+fi
+
 if [ $# -gt 0 ]; then
     [ -x "$1" ] || fail "$1 is not a program. Usage: $0 [YIN]"
     binary=$(realpath "$1")
@@ -102,11 +110,6 @@ else
 fi
 "$deploy/smoke-test.sh" "$binary"
 
-as_root=()
-if ! is_writable "$destdir$prefix/bin" || ! is_writable "$destdir$prefix/lib"; then
-    as_root=(sudo)
-    sudo true || fail "cannot write to $destdir$prefix: repeat this with the right to use sudo, or set PREFIX"
-fi
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 

@@ -56,5 +56,8 @@ done <<<"$crates"
 printf '\n=== LZ4 (BSD-2-Clause)\n'
 print_text liblz4/lib/LICENSE "$(grep '/lz4-sys-[0-9]' <<<"$folders")/liblz4/lib/LICENSE"
 
+printf '\n=== OpenCC (Apache-2.0)\n'
+grep '^#' storage/index/src/search/variants.txt
+
 printf '\n=== the web app\n'
 for file in api/web/vendor/*.LICENSE; do print_text "${file##*/}" "$file"; done

@@ -53,6 +53,9 @@ install_ffmpeg() {
 
 if [ $# -eq 1 ]; then
     [ -e "$data/identity.json" ] || fail "there is no node on this machine yet: add --found or --join HOST:PORT"
+    # This script's unit would replace the one for `yin up`, and could not start.
+    [ -e /etc/yin/credentials ] ||
+        fail "this node was not installed with this script: upgrade it with \`make install\` or deploy/install.sh"
     install_ffmpeg
     # The old binary runs, so it is moved, not written. It may also be the one to install.
     install -m 0755 "$binary" /usr/local/bin/yin.new

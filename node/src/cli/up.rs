@@ -22,7 +22,7 @@ pub(crate) struct UpArgs {
     #[arg(long, env = "YIN_BEHIND_PROXY", value_name = "NETWORK")]
     #[arg(value_delimiter = ',', num_args = 0..=1, default_missing_value = "127.0.0.1,::1")]
     behind_proxy: Vec<String>,
-    /// Serves plain HTTP on port 8080 of all addresses instead of loopback, unless another address is set. The container
+    /// Serves plain HTTP on port 8080 of all addresses instead of the default, 127.0.0.1:8080. The container
     /// image sets this, so that a published port reaches the site.
     #[arg(long, env = "YIN_ALL_ADDRESSES", num_args = 0..=1, default_missing_value = "true")]
     all_addresses: Option<bool>,
