@@ -24,6 +24,7 @@ pub mod config;
 pub mod credentials;
 mod disk;
 mod failure;
+mod folders;
 pub mod local;
 pub mod memory;
 mod partial;

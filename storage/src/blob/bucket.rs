@@ -40,7 +40,7 @@ const IDLE_CONNECTION: Duration = Duration::from_secs(20);
 const GET: &str = "get";
 pub(super) const PUT: &str = "put";
 const DELETE: &str = "delete";
-const LIST: &str = "list";
+pub(super) const LIST: &str = "list";
 
 /// A bucket of an S3-compatible store. Clones share connections and the breaker.
 #[derive(Clone)]
@@ -394,18 +394,6 @@ impl Blobs for S3Bucket {
 }
 
 impl S3Bucket {
-    /// Returns the names of the folders at the top of the bucket, without a slash.
-    ///
-    /// # Errors
-    /// [`Error`] when the bucket rejects the listing, or does not complete it within the response timeout.
-    pub async fn top_folders(&self) -> Result<Vec<String>, Error> {
-        let listing = self.store().list_with_delimiter(None);
-        let listed = self.send(LIST, "", 0, listing).await?;
-        Ok(Vec::from_iter(
-            listed.common_prefixes.into_iter().map(String::from),
-        ))
-    }
-
     pub(super) async fn put_payload(
         &self,
         key: &str,
