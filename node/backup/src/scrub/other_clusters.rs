@@ -56,7 +56,7 @@ impl Job for FindOtherClusters {
                     Ok(other) => *warning.lock() = other.map(|it| self.warn(&it)),
                     // A policy may allow listing only this cluster's folder.
                     Err(error) => {
-                        tracing::info!(%error, "cannot check whether the bucket has videos of another site")
+                        tracing::info!(%error, "cannot check whether the bucket has videos of another site");
                     }
                 }
             }
