@@ -107,9 +107,9 @@ function plainMarkdown(text) {
 /** Appends the `tags` that neither `description` nor `title` has as hashtags. They outlast a description that is cut. */
 function withHashtags(description, tags, title) {
   const words = (text) => text.match(/[\p{L}\p{N}\p{M}_]+/gu) ?? [];
-  const present = `${title} ${description}`.toLowerCase().match(/#[\p{L}\p{N}\p{M}_]+/gu) ?? [];
+  const present = new Set(`${title} ${description}`.toLowerCase().match(/#[\p{L}\p{N}\p{M}_]+/gu));
   const hashtags = new Set(tags.map((tag) => `#${words(tag).join("")}`));
-  const line = [...hashtags].filter((it) => it !== "#" && !present.includes(it.toLowerCase())).join(" ");
+  const line = [...hashtags].filter((it) => it !== "#" && !present.has(it.toLowerCase())).join(" ");
   const fits = description.length + line.length + 2 <= DESCRIPTION_MAX;
   return (fits ? `${description}\n\n${line}` : `${line}\n\n${description}`).trim();
 }
