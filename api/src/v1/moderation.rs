@@ -153,6 +153,10 @@ struct Stats {
     videos: u64,
     /// Of videos, renditions and covers.
     stored_bytes: u64,
+    /// The part of `stored_bytes` that `media.release_originals_after` can free: uploads that have renditions.
+    releasable_bytes: u64,
+    /// Whether the operator has turned that setting on.
+    releases_originals: bool,
     /// The number of targets with open reports.
     open_reports: u64,
     held_videos: u64,
@@ -355,6 +359,8 @@ pub(super) async fn get_stats(call: V1Call) -> HandlerResult {
             users: site_counts.users,
             videos: site_counts.videos,
             stored_bytes: site_counts.stored_bytes,
+            releasable_bytes: site_counts.releasable_bytes,
+            releases_originals: model::video::original::retention_ms(&view)?.is_some(),
             open_reports: length(Queue::Reports)?,
             held_videos: length(Queue::Review)?,
             open_appeals: length(Queue::Appeals)?,

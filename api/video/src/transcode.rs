@@ -2,6 +2,7 @@
 //! [`jobs`] decides what runs when, and [`backlog`] measures what waits.
 pub mod backlog;
 mod cleaning;
+mod download;
 mod error;
 pub mod jobs;
 
@@ -14,35 +15,26 @@ use api_common::http::error::ApiError;
 use api_common::options::{Current, UploadOptions};
 use api_common::runtime;
 use api_common::runtime::{BlockingExecutor, LowPriorityThreads};
-use futures_util::TryStreamExt;
 use futures_util::future::BoxFuture;
 pub use media::pausable;
 use media::worker::CoverWorker;
 use media::{Codec, Container, Input, InvalidVideo, Target, Transcoder};
-use model::engine::key;
-use model::engine::read::Read as _;
 use model::engine::record::Video;
 use model::moderation::copies::FrameHash;
 use model::video::BlobRef;
 use model::video::details::Captions;
 use model::video::ladder::Transcoded;
 use model::video::media::{Fragments, Media, Need, Properties, Rendition, Status};
-use raft::interface::Consistency;
 use raft::replica::Replica;
-use storage::blob::ByteRange;
-use tempfile::TempPath;
 
 pub use self::error::ProcessError;
 use crate::captions::{self, speech};
 use crate::delivery::faults::FileFaults;
 use crate::delivery::fetch::Fetcher;
-use crate::delivery::generation::Generation;
-use crate::delivery::slice::{MediaFile, Owner};
 use crate::upload::Uploads;
+use crate::upload::blob_key::{self, BlobKind};
 use crate::upload::picture::read_cover;
 use crate::upload::video::{self, properties};
-
-const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Which work a node's storage allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,6 +50,9 @@ pub enum Capacity {
 /// future cancels its work.
 pub trait Processor: Send + Sync + 'static {
     fn capacity(&self) -> Capacity;
+
+    /// Returns whether the site's bucket is usable, even if the disk is full.
+    fn has_bucket(&self) -> bool;
 
     fn encodes_av1(&self) -> bool;
 
@@ -92,6 +87,12 @@ pub trait Processor: Send + Sync + 'static {
         video: &'a Video,
         language: &'a str,
     ) -> BoxFuture<'a, Result<Captions, ProcessError>>;
+
+    /// Reads a blob from storage, bypassing all caches. Fails unless it has the recorded checksum.
+    fn verify<'a>(&'a self, blob: &'a BlobRef) -> BoxFuture<'a, Result<(), ProcessError>>;
+
+    /// Returns whether a sweep would delete the blob once nothing references it.
+    fn can_delete(&self, blob: &BlobRef) -> bool;
 
     /// Returns a small copy of the cover.
     fn thumbnail<'a>(&'a self, video: &'a Video) -> BoxFuture<'a, Result<BlobRef, ProcessError>>;
@@ -139,62 +140,6 @@ impl MediaProcessor {
         transcoder.ok_or_else(|| ProcessError::Transient("this node has no ffmpeg".to_owned()))
     }
 
-    /// Copies a blob to the spool if the media cache has all of it, as it does after an upload.
-    async fn copy_cached(&self, blob: &BlobRef) -> Result<Option<TempPath>, ApiError> {
-        let key = blob.key.clone();
-        let blob = blob.clone();
-        let reading = self.replica.read(Consistency::Local, READ_TIMEOUT);
-        let view = reading.await?.view;
-        let video = view.read(&key::UsedBlob { key })?;
-        let generation = Generation::of(&view)?;
-        drop(view);
-        let owner = video.map(Owner::Video);
-        let file = MediaFile {
-            owner,
-            blob,
-            generation,
-        };
-        let mut copy = self.uploads.spool.create()?;
-        for index in 0..file.slices() {
-            let Some(slice) = self.fetcher.read_cached(&file, index).await else {
-                return Ok(None);
-            };
-            copy.write(&slice).await?;
-        }
-        let copy = copy.finish().await?;
-        Ok((copy.sha256 == file.blob.sha256).then_some(copy.path))
-    }
-
-    /// Copies a blob to the spool, and verifies its checksum.
-    async fn download(&self, blob: &BlobRef) -> Result<TempPath, ProcessError> {
-        if let Some(path) = self.copy_cached(blob).await? {
-            return Ok(path);
-        }
-        let mut file = self.uploads.spool.create()?;
-        let mut chunks = self
-            .uploads
-            .parts
-            .blobs
-            .read(&blob.key, ByteRange::Whole)
-            .await
-            .inspect_err(|_| self.faults.suspect(&blob.key))?
-            .stream;
-        while file.bytes() <= blob.bytes
-            && let Some(chunk) = chunks.try_next().await?
-        {
-            file.write(&chunk).await?;
-        }
-        let file = file.finish().await?;
-        if file.sha256 != blob.sha256 {
-            self.faults.suspect(&blob.key);
-            return Err(ProcessError::Transient(format!(
-                "blob {} is corrupt: checksum mismatch",
-                blob.key
-            )));
-        }
-        Ok(file.path)
-    }
-
     fn bucket_wait(&self) -> Duration {
         Duration::from_millis((self.options)().bucket_wait_ms)
     }
@@ -240,7 +185,7 @@ impl MediaProcessor {
             height_max: (self.options)().rendition_height_max,
             codec,
             span_ms: media.trim.start_ms..media.trim.end_ms.unwrap_or(u64::MAX),
-            is_alternative: need == Need::Smaller,
+            is_alternative: matches!(need, Need::Smaller | Need::Released { .. }),
             is_background: media.status != Status::Processing,
         }
     }
@@ -286,6 +231,10 @@ impl Processor for MediaProcessor {
             true if space.is_short => Capacity::Short,
             true => Capacity::Ample,
         }
+    }
+
+    fn has_bucket(&self) -> bool {
+        (self.is_ready)()
     }
 
     fn encodes_av1(&self) -> bool {
@@ -421,7 +370,7 @@ impl Processor for MediaProcessor {
         Box::pin(async move {
             let transcoder = self.transcoder()?;
             let media = media_of(video)?;
-            let input = self.download(&video.video).await?;
+            let input = self.download(video.source()).await?;
             let output = self.uploads.spool.scratch()?;
             let target = self.target(media, media.original.need, Codec::Av1);
             let made = transcoder
@@ -453,6 +402,16 @@ impl Processor for MediaProcessor {
             let cues = speech::cues(&speech, &language, media.original.duration_ms);
             Ok((self.mask)(Captions { language, cues })?)
         })
+    }
+
+    fn verify<'a>(&'a self, blob: &'a BlobRef) -> BoxFuture<'a, Result<(), ProcessError>> {
+        Box::pin(self.verify_stored(blob))
+    }
+
+    fn can_delete(&self, blob: &BlobRef) -> bool {
+        let parts = &self.uploads.parts;
+        let folder = blob_key::folder(&parts.cluster, BlobKind::Video);
+        parts.blobs.on_disk().is_some() || blob.key.starts_with(&folder)
     }
 
     fn thumbnail<'a>(&'a self, video: &'a Video) -> BoxFuture<'a, Result<BlobRef, ProcessError>> {

@@ -83,8 +83,20 @@ function Overview({ me }) {
         </ul>
       `
       }
+      ${value && counts?.releasable_bytes > 0 && html`<${Originals} counts=${counts} />`}
     </div>
   `;
+}
+
+/** Only the operator can release the originals, because that cannot be undone. */
+function Originals({ counts: { releasable_bytes, releases_originals } }) {
+  const size = sizeOf(releasable_bytes);
+  const command = html`<code>yin config set media.release_originals_after 7d --data DIR</code>`;
+  return note(releases_originals ? t("originalsPending", { size }) : html`${t("originalsKept", { size })} ${command}`);
+}
+
+function note(content) {
+  return html`<div class="note"><${Icon} name="info" /><div>${content}</div></div>`;
 }
 
 function Health({ health: { warnings, transcoding_problem, last_backup_at }, counts, hasCopies }) {
@@ -95,7 +107,6 @@ function Health({ health: { warnings, transcoding_problem, last_backup_at }, cou
     ]
       .filter(Boolean)
       .join(" ");
-  const note = (content) => html`<div class="note"><${Icon} name="info" /><div>${content}</div></div>`;
   return html`
     ${warnings.length === 0 && html`<p class="healthy"><${Icon} name="check" />${t("noWarnings")}</p>`}
     ${warnings.map((it) => html`<${Warning} key=${it.text} title=${titleOf(it)} warning=${it.text} />`)}

@@ -77,7 +77,7 @@ fn oldest_and_latest_published(view: &SharedView) -> Result<BTreeSet<String>> {
         .map(|(key, _)| key)
         .collect();
     for entry in view.list::<key::Feed>((), None).take(SAMPLED) {
-        keys.extend(video::blobs(view, entry?.1)?.map(|(video, _)| video.key));
+        keys.extend(video::record(view, entry?.1)?.map(|it| it.source().key.clone()));
     }
     Ok(keys)
 }

@@ -62,6 +62,13 @@ pub(crate) fn consequence(stored_name: &str, new: Option<&str>) -> Option<&'stat
         ("quota.stored_bytes", Some(_)) => {
             "no video is deleted, but users above the quota cannot upload until they delete some"
         }
+        ("media.release_originals_after", None | Some("never")) => {
+            "uploaded files are kept from now on. Those that were already released do not return"
+        }
+        ("media.release_originals_after", Some(_)) => {
+            "uploaded files that have renditions will be deleted, also those of existing videos. This cannot be \
+             undone: viewers and exports then get at most the largest rendition"
+        }
         ("erasure.deadline_s", Some(seconds))
             if seconds.parse().is_ok_and(|it: u64| it <= 86_400) =>
         {

@@ -217,6 +217,7 @@ fn stored_video(view: &impl View, video: VideoId) -> Result<StoredVideo, NotShow
         bytes: blob.bytes,
         content_type: blob.content_type,
     };
+    let source = record.source().clone();
     Ok(StoredVideo {
         id: video.0,
         author: record.author.0,
@@ -225,7 +226,7 @@ fn stored_video(view: &impl View, video: VideoId) -> Result<StoredVideo, NotShow
         published_ms: record.published.0,
         favorite_count: counts.favorite_count,
         comment_count: counts.comment_count,
-        video: blob(record.video),
+        video: blob(source),
         cover: blob(record.cover),
     })
 }

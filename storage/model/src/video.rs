@@ -9,6 +9,7 @@ pub mod import;
 pub mod job;
 pub mod ladder;
 pub mod media;
+pub mod original;
 pub mod replaced;
 pub mod schedule;
 pub mod statistics;
@@ -376,7 +377,9 @@ impl Publish {
             Need::Playable if job::has_transcoder(&tx.db, tx.request_time)? => {
                 (Status::Processing, Some(Task::Transcode))
             }
-            Need::Withheld | Need::Undecided => (Status::Processing, Some(Task::Transcode)),
+            Need::Withheld | Need::Undecided | Need::Released { .. } => {
+                (Status::Processing, Some(Task::Transcode))
+            }
             Need::Playable | Need::Smaller | Need::Exposed | Need::Agreed => {
                 (Status::Ready, Some(Task::Backfill))
             }

@@ -63,6 +63,10 @@ impl Processor for FakeProcessor {
         Capacity::Ample
     }
 
+    fn has_bucket(&self) -> bool {
+        true
+    }
+
     fn encodes_av1(&self) -> bool {
         true
     }
@@ -131,6 +135,17 @@ impl Processor for FakeProcessor {
 
     fn encode_av1<'a>(&'a self, _: &'a Video) -> BoxFuture<'a, Result<Rendition, ProcessError>> {
         Box::pin(async move { self.rendition("av01", 2).await })
+    }
+
+    fn verify<'a>(&'a self, blob: &'a BlobRef) -> BoxFuture<'a, Result<(), ProcessError>> {
+        Box::pin(async move {
+            self.blobs.size(&blob.key).await?;
+            Ok(())
+        })
+    }
+
+    fn can_delete(&self, blob: &BlobRef) -> bool {
+        blob.key.starts_with(CLUSTER)
     }
 
     fn thumbnail<'a>(&'a self, _: &'a Video) -> BoxFuture<'a, Result<BlobRef, ProcessError>> {

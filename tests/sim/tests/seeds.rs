@@ -87,6 +87,7 @@ fn fixed_seeds_pass() {
     ]));
     println!("{stdout}");
     assert!(total(&stdout, "rotations") > 0, "no keys were rotated");
+    assert!(total(&stdout, "releases") > 0, "no original was released");
     // Registrations read a setting, so nodes that applied one by different settings would differ.
     assert!(
         total(&stdout, "settings") > count,

@@ -336,10 +336,11 @@ impl Query<'_> {
         let known = oracle.videos().iter().find(|it| it.id == item.id);
         same("titles", &Some(&item.title), &known.map(|it| &it.title))?;
         self.details(item.id)?;
-        let files = known.map(|it| (&it.file, it.covers.last(), &it.media));
+        let files = known.map(|it| (it.original(), it.covers.last(), &it.media));
+        let original = Some(&item.video.key).filter(|it| !it.is_empty());
         same(
             "media",
-            &Some((&item.video.key, Some(&item.cover.key), &item.media)),
+            &Some((original, Some(&item.cover.key), &item.media)),
             &files,
         )?;
         let blobs = (item.video.clone(), item.cover.clone());

@@ -88,6 +88,7 @@ mod video {
     pub(crate) mod captions;
     pub(crate) mod hls;
     pub(crate) mod media_cache;
+    pub(crate) mod originals;
     pub(crate) mod playback;
     pub(crate) mod publish;
     pub(crate) mod renditions;

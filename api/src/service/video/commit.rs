@@ -103,5 +103,6 @@ async fn is_repeat(call: &Call, written: &Written, stored: &StoredVideo) -> Resu
     };
     let reader = call.read_after(written).await?;
     let named = video::blobs(&reader.view, video)?;
-    Ok(named.is_some_and(|(video, _)| video.key != stored.video.key))
+    // A released original has no key, and may have been this file.
+    Ok(named.is_some_and(|(video, _)| !video.key.is_empty() && video.key != stored.video.key))
 }

@@ -216,7 +216,8 @@ pub(super) fn video(
         "comment_count": counts.comment_count,
     });
     let playable = visibility::video(view, Some(user), video, Context::Media)?;
-    let files = playable.map(|it| vec![file("video", it.video), file("cover", it.cover)]);
+    let files =
+        playable.map(|it| vec![file("video", it.source().clone()), file("cover", it.cover)]);
     Ok(Some((details, files.unwrap_or_default())))
 }
 

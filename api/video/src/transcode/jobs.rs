@@ -1,5 +1,6 @@
 //! The jobs that process videos: workers for the replicated queue ([`model::video::job`]), its upkeep, and the cleaning
 //! of imported videos.
+mod release;
 mod schedule;
 mod upgrade;
 
@@ -70,6 +71,7 @@ impl MediaJobs {
                 .run(move || announcer.clone().announce(workers > 0)),
             spec(Spec::leader("settle-media-jobs")).run(move || settler.clone().settle()),
             upgrade::job(self.clone()),
+            release::job(self.clone()),
             Box::new(CleanVideos {
                 spec: spec(Spec::leader("clean-videos")),
                 shared: self.clone(),

@@ -98,6 +98,16 @@ pub const AV1_VIEWS: SettingSpec = SettingSpec {
         "A video with this many views gets an AV1 rendition, which reduces its traffic but costs CPU time and storage. 0 disables AV1.",
     )
 };
+pub(crate) const RELEASE_DELAYS: &[&str] =
+    &["0d", "1d", "3d", "7d", "14d", "30d", "90d", "365d", "never"];
+pub const RELEASE_ORIGINALS: SettingSpec = SettingSpec {
+    name: "media.release_originals_after",
+    // Not a number, because 0 turns other settings off, and a mistake here would delete files.
+    kind: SettingKind::Word(RELEASE_DELAYS),
+    unit: "",
+    default: Some("never"),
+    purpose: "How many days after its renditions were verified in storage an uploaded file is deleted. This cannot be undone.",
+};
 pub const NAME: SettingSpec = SettingSpec {
     default: Some("yin"),
     ..text("site.name", 100, "The name of the site.")
@@ -138,7 +148,7 @@ pub const PRIVACY: SettingSpec = text(
     "The privacy policy of the site, as plain text of several lines.",
 );
 
-pub static SETTINGS: [SettingSpec; 25] = [
+pub static SETTINGS: [SettingSpec; 26] = [
     REGISTRATION,
     STAFF_SECOND_FACTOR,
     PROVIDER_ONLY,
@@ -154,6 +164,7 @@ pub static SETTINGS: [SettingSpec; 25] = [
     CONVERSATIONS,
     NEW_ACCOUNT_ACTIONS,
     AV1_VIEWS,
+    RELEASE_ORIGINALS,
     NAME,
     DESCRIPTION,
     COLOR,

@@ -326,6 +326,7 @@ commands! {
     171 SetSearchable in federation::member: EssentialIf(|it| !it.is_on) [since V0_13],
 
     170 GiveConsent in video::consent: Ordinary [since V0_13],
+    173 ConfirmRenditions in video::original: Essential [since V0_13],
 
     forms:
     82 SendVideo of SendMessage,

@@ -29,7 +29,7 @@ use crate::account::rename::NameHistory;
 use crate::account::ticket::Ticket;
 use crate::account::token::TokenHash;
 use crate::cluster::acme::AcmeState;
-use crate::cluster::backup::BackupStatus;
+use crate::cluster::backup::{BackupStatus, ReportTime};
 use crate::cluster::bucket::Bucket;
 use crate::cluster::secrets::{NodeKey, Rotation};
 use crate::cluster::timeline::Timeline;
@@ -408,6 +408,8 @@ keys! {
     0xfe55 ExamineBelow {} => VideoId [Global, Impersonal, Bookkeeping];
     /// A video below `ExamineBelow` in which no hidden parts were found, until a transcoder has examined it.
     0xfe56 Examined { video: VideoId } => () [Video, Temporary, Bookkeeping];
+    /// When a video's renditions were first verified in storage, until its original is released.
+    0xfe57 RenditionsVerified { video: VideoId } => ReportTime [Video, Temporary, Bookkeeping];
 
     /// The origin and the signing key of federation.
     0xfe70 FederationSite {} => site::Site [Global, Secret, Rule];

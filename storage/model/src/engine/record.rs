@@ -18,7 +18,7 @@ use crate::account::profile::AvatarId;
 use crate::account::quota::DailyUse;
 use crate::account::registration::Invitation;
 use crate::account::registration::UsedInvitation;
-use crate::cluster::backup::BackupStatus;
+use crate::cluster::backup::{BackupStatus, ReportTime};
 use crate::cluster::bucket::Bucket;
 use crate::cluster::timeline::Timeline;
 use crate::cluster::traffic::Traffic;
@@ -124,7 +124,7 @@ macro_rules! records {
 records! {
     (), u64, UserId, VideoId, Timestamp, Reply, Identity, Node,
     Account, Bucket, Conversation, Expiring, JoinToken, KeyedReply, Renewal, Setting,
-    BackupStatus, Timeline, Traffic, UserCounts,
+    BackupStatus, ReportTime, Timeline, Traffic, UserCounts,
     AvatarId, BlobRef, Recovery, SessionOrigin, Unread, Holds, Job, Transcoders,
     Barrier, LoginMethods, crate::account::regain::Regained,
 
@@ -334,6 +334,7 @@ pub enum Expiring {
 pub struct Video {
     pub author: UserId,
     pub title: String,
+    /// The original. Its key is empty once it is released; see [`Self::source`].
     pub video: BlobRef,
     pub cover: BlobRef,
     pub published: Timestamp,

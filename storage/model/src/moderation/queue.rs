@@ -16,7 +16,7 @@ use crate::page::Page;
 use crate::privacy::visibility::{self, Context, UserState, VideoState};
 use crate::social::comment;
 use crate::time::Timestamp;
-use crate::video::{self, VideoItem};
+use crate::video::{self, VideoItem, original};
 
 /// A [`QueueItem`] contains this many of the earliest reports.
 pub const REPORTS_SHOWN_MAX: usize = 20;
@@ -74,6 +74,8 @@ pub struct SiteCounts {
     pub videos: u64,
     /// Of videos, renditions and covers.
     pub stored_bytes: u64,
+    /// Of the originals that are [releasable](original::is_releasable).
+    pub releasable_bytes: u64,
 }
 
 impl Queue {
@@ -267,7 +269,10 @@ pub fn site_counts(view: &impl View) -> Result<SiteCounts, Fault> {
             u64::from(!key.user.is_remote() && record.standing.state != UserState::Deleted);
     }
     for entry in view.list::<key::VideoById>((), None) {
-        let (_, video) = entry?;
+        let (key, video) = entry?;
+        if original::is_releasable(view, key.video, &video)? {
+            site_counts.releasable_bytes += video.video.bytes;
+        }
         if video.access.state != VideoState::Deleted {
             site_counts.videos += 1;
             site_counts.stored_bytes += video.blobs().map(|blob| blob.bytes).sum::<u64>();

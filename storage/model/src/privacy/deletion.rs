@@ -76,6 +76,7 @@ pub(crate) fn delete_video(
         job::cancel(tx, task.of(author, video))?;
     }
     video::consent::unmark(tx, video)?;
+    video::original::forget(tx, video)?;
     purge::enqueue(tx, PurgeId::of_video(author, video))?;
     Ok(true)
 }

@@ -213,12 +213,21 @@ fn withhold<V: View>(tx: &mut Transaction<'_, V>, latest: &V, video: VideoId) ->
         && let Some((old, new)) = both_videos(tx, latest, video)?
         && video::consent::awaits_examination(&tx.db, tx.totals.level, video, &old)?
         && let Some(media) = new.media.filter(Media::is_withheld)
+        && media.original.need
+            != (Need::Released {
+                was_withheld: false,
+            })
     {
+        // If the cleaned file was released, no consent may publish the one that still has its metadata.
+        let need = match media.is_released() && old.needs_cleaning() {
+            true => Need::Withheld,
+            false => Need::Undecided,
+        };
         let cleaning = RecordCleaning {
             video,
-            cleaned: Some(new.video).filter(|it| *it != old.video),
+            cleaned: Some(new.video).filter(|it| *it != old.video && !media.is_released()),
             properties: Properties {
-                need: Need::Undecided,
+                need,
                 ..media.original
             },
         };

@@ -13,7 +13,7 @@ use crate::federation::policy;
 use crate::moderation;
 use crate::social::push;
 
-/// The settings that restrict access, with their values from the most permissive to the strictest.
+/// The settings that restrict access or the deletion of files, with their values from the most permissive to the strictest.
 const RESTRICTIONS: &[(SettingSpec, &[&str])] = &[
     (
         site::REGISTRATION,
@@ -23,6 +23,7 @@ const RESTRICTIONS: &[(SettingSpec, &[&str])] = &[
     (site::REQUIRED_CLAIM, &[""]),
     (site::STAFF_SECOND_FACTOR, &["false", "true"]),
     (site::REACH, &["true", "false"]),
+    (site::RELEASE_ORIGINALS, site::RELEASE_DELAYS),
     (setting::CHAT_FRIENDS_ONLY, &["false", "true"]),
     (moderation::REVIEW, &["off", "new_accounts", "all"]),
     (policy::MODE, &["open", "allowlist", "off"]),

@@ -74,6 +74,7 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         absent(audit, &key::RetiredBlob { key })?;
     }
     examined(audit)?;
+    verified(audit)?;
     captions(audit)
 }
 
@@ -87,6 +88,17 @@ fn examined<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
             claim,
             Video::may_be_exposed,
         )?;
+    }
+    Ok(())
+}
+
+fn verified<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    for entry in audit.view.list((), None) {
+        let (key @ key::RenditionsVerified { video }, _) = entry?;
+        let claim = "a video with renditions and its original";
+        audit.expect_that(&key, &key::VideoById { video }, claim, |it| {
+            it.has_redundant_original() && it.access.state != VideoState::Deleted
+        })?;
     }
     Ok(())
 }

@@ -90,6 +90,10 @@ fn one_video<'v, V: View>(
         let video = Newest(video);
         audit.expect(key, &key::PublishedBy { author, video }, ())?;
     }
+    if !is_deleted {
+        let what = || format!("video {video} has a file");
+        audit.compare(what, &!record.source().key.is_empty(), &true);
+    }
     for blob in record.blobs() {
         let blob = blob.key.clone();
         audit.expect(key, &key::UsedBlob { key: blob }, video)?;

@@ -49,6 +49,8 @@ pub enum Need {
     Undecided,
     /// It has hidden parts, and its author has agreed that it is served until it has a rendition.
     Agreed,
+    /// It is [no longer stored](super::original), and its key is empty. No command contains this.
+    Released { was_withheld: bool },
 }
 
 /// The part of an upload that its author publishes, in milliseconds from its start.
@@ -105,16 +107,19 @@ pub struct Media {
 }
 
 impl Need {
-    /// Returns whether nobody may fetch the uploaded file. Only its author's export has it.
+    /// Returns whether nobody may fetch the uploaded file. Only its author's export has it, until it is released.
     #[must_use]
     pub fn is_withheld(self) -> bool {
-        matches!(self, Self::Withheld | Self::Undecided)
+        matches!(
+            self,
+            Self::Withheld | Self::Undecided | Self::Released { .. }
+        )
     }
 
     /// Returns the feature level from which a command may contain it.
     pub(crate) fn level(self) -> u32 {
         match self {
-            Self::Undecided | Self::Agreed => level::V0_13,
+            Self::Undecided | Self::Agreed | Self::Released { .. } => level::V0_13,
             Self::Nothing | Self::Smaller | Self::Playable | Self::Exposed | Self::Withheld => {
                 level::UNSET
             }
@@ -212,7 +217,7 @@ pub fn is_former(view: &impl View, video: VideoId, tag: u64) -> Result<bool, Fau
 }
 
 impl record::Video {
-    /// Returns the uploaded file, followed by its renditions.
+    /// Returns the uploaded file, even if it was released, followed by its renditions.
     pub fn sources(&self) -> impl Iterator<Item = &BlobRef> {
         let renditions = self.media.iter().flat_map(|media| &media.renditions);
         std::iter::once(&self.video).chain(renditions.map(|it| &it.file))
@@ -259,19 +264,24 @@ pub(crate) fn replace(
     detach(tx, video, std::mem::replace(current, new))
 }
 
-/// Releases a blob of `video`. Its URL then redirects.
+/// Like [`disown`], and tells the CDN.
 pub(crate) fn detach(
     tx: &mut Transaction<'_, impl View>,
     video: VideoId,
     old: BlobRef,
 ) -> Result<(), Error> {
+    disown(tx, video, old);
+    outbox::push(tx, Hook::Cdn, outbox::Subject::VideoHidden(video))?;
+    Ok(())
+}
+
+/// Makes a blob of `video` a replaced one. Its URL then redirects.
+pub(super) fn disown(tx: &mut Transaction<'_, impl View>, video: VideoId, old: BlobRef) {
     let key = old.key.clone();
     let tag = tag(&old);
     tx.db.delete(&key::UsedBlob { key });
     tx.db.put(&key::FormerFile { video, tag }, &());
     replaced::add(tx, old.key);
-    outbox::push(tx, Hook::Cdn, outbox::Subject::VideoHidden(video))?;
-    Ok(())
 }
 
 impl RecordCleaning {

@@ -88,6 +88,7 @@ fn world() -> World {
     crate::privacy::add_data(&mut world, users[1], videos[1]);
     crate::deletion::add_data(&mut world, videos[4]);
     crate::ladder::add_failure(&mut world, "carol");
+    crate::original::add_data(&mut world, "carol");
     crate::dates::add_data(&mut world);
     crate::moderation::populate(&mut world, users[0], videos[1]);
     crate::moderation::take_down(&mut world, videos[4]);
@@ -281,6 +282,7 @@ const ALONE: &[&str] = &[
     "NameForm",
     "NamesIndexed",
     "OwnBackup",
+    "RenditionsVerified",
     "Renewed",
     "ReplacedBlob",
     "Request",

@@ -299,6 +299,11 @@ fn media_records(out: &mut String) {
         "Holds",
         &replaced::Holds([(("/b".to_owned(), Some(node)), time)].into()),
     );
+    let verified = model::cluster::backup::ReportTime {
+        stamp: time,
+        request_time: Timestamp(1),
+    };
+    line(out, "ReportTime", &verified);
 }
 
 fn user_records(out: &mut String) {

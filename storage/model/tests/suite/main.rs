@@ -30,6 +30,7 @@ mod messages;
 mod moderation;
 mod names;
 mod notifications;
+mod original;
 mod overlay;
 mod privacy;
 mod provider;

@@ -65,7 +65,7 @@ pub(crate) fn records(out: &mut String) {
     line(out, "Appeal", &first::<key::AppealOf>(&world));
 }
 
-fn report(subject: Subject) -> Operation {
+pub(crate) fn report(subject: Subject) -> Operation {
     FileReport {
         subject,
         link: Some(7),
@@ -76,7 +76,7 @@ fn report(subject: Subject) -> Operation {
     .into()
 }
 
-fn decide(subject: Subject, measure: Measure) -> Operation {
+pub(crate) fn decide(subject: Subject, measure: Measure) -> Operation {
     Decide {
         subject: Some(subject),
         appeal: None,

@@ -228,6 +228,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.push(GiveConsent { video: VideoId(2) }.into());
     operations.push(model::federation::member::SetSearchable { is_on: true }.into());
     operations.push(crate::messages::keeping_unread(UserId(4), Some(VideoId(2))));
+    operations.push(model::video::original::ConfirmRenditions { video: VideoId(2) }.into());
     operations
 }
 

@@ -7,6 +7,8 @@ use bytes::Bytes;
 use harness::rng::Rng;
 use http::Method;
 use model::account::token::TokenHash;
+use model::cluster::setting::ChangeSettings;
+use model::cluster::site::RELEASE_ORIGINALS;
 use model::cluster::{Bootstrap, Identity, NodeInfo};
 use model::engine::command::{Operation, Reply as Replied, RequestId};
 use model::id::NodeId;
@@ -64,6 +66,8 @@ impl ClientContext {
         }
         self.form().await?;
         self.await_level().await?;
+        let release = ChangeSettings::one(RELEASE_ORIGINALS.name, "0d", 0);
+        self.propose(proposal(&mut rng, release.into())).await?;
         let mut users = Vec::new();
         for number in 0..self.run_config.clients {
             users.push(self.register(&format!("user{number}")).await?);

@@ -13,6 +13,10 @@ pub(super) fn check(node: u64, view: &SharedView, stored: &[String]) -> Result<(
         let (_, value) = pair.map_err(|fault| fault.to_string())?;
         let video =
             model::engine::record::Video::decode(&value).map_err(|fault| fault.to_string())?;
+        let is_released = video.media.as_ref().is_some_and(|it| it.is_released());
+        if is_released && video.source().key.is_empty() {
+            return Err(format!("a video on node {node} has lost its only file"));
+        }
         for blob in video.blobs().map(|blob| &blob.key) {
             if !stored.contains(blob) {
                 return Err(format!(

@@ -1,5 +1,5 @@
 //! A video gets each rendition from one attempt only, however often its job is claimed.
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use model::engine::key::{self, Key};
 use model::engine::overlay::Changes;
@@ -10,11 +10,17 @@ use model::video::media::Rendition;
 pub(super) struct Jobs {
     /// By the key of a video. Each attempt stores its files under new keys.
     finished: BTreeMap<Vec<u8>, Vec<Rendition>>,
+    /// The keys of the videos whose originals were released.
+    released: BTreeSet<Vec<u8>>,
 }
 
 impl Jobs {
     pub(super) fn finished(&self) -> u64 {
         self.finished.len() as u64
+    }
+
+    pub(super) fn released(&self) -> u64 {
+        self.released.len() as u64
     }
 
     pub(super) fn on_commit(&mut self, changes: &Changes) -> Result<(), String> {
@@ -28,6 +34,9 @@ impl Jobs {
             let media = Video::decode(value)
                 .map_err(|fault| fault.to_string())?
                 .media;
+            if media.as_ref().is_some_and(|it| it.is_released()) {
+                self.released.insert(key.clone());
+            }
             let Some(new) = media
                 .filter(|it| it.is_current)
                 .map(|it| it.renditions)

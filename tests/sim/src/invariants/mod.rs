@@ -50,6 +50,8 @@ pub struct Coverage {
     pub settings: u64,
     /// Acknowledged requests for a key rotation.
     pub rotations: u64,
+    /// Originals that were released.
+    pub releases: u64,
     /// Videos that got their renditions.
     pub transcodes: u64,
     /// The highest view count that was read.
@@ -242,6 +244,7 @@ impl Monitor {
         let evaluated = inner.jobs.on_commit(round.changes);
         inner.evaluate("a job completes at most once", evaluated);
         inner.coverage.transcodes = inner.jobs.finished();
+        inner.coverage.releases = inner.jobs.released();
         let evaluated = inner.same_state.at(node, to.index, hash);
         inner.evaluate("equal index, equal state", evaluated);
     }

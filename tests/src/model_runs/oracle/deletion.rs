@@ -81,7 +81,7 @@ impl Oracle {
                     it.access.audience = Audience::Public;
                     let renditions = it.media.iter().flat_map(|media| &media.renditions);
                     files.extend(renditions.map(|it| it.file.key.clone()));
-                    files.extend(it.covers.last().into_iter().chain([&it.file]).cloned());
+                    files.extend(it.covers.last().into_iter().chain(it.original()).cloned());
                 }
             }
             Part::Account => {

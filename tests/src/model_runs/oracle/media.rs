@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use model::engine::command::{Operation, Reply};
 use model::error::Rejection;
 use model::id::{NodeId, UserId, VideoId};
-use model::privacy::visibility::VideoState;
+use model::moderation::Subject;
+use model::privacy::visibility::{UserState, VideoState};
 use model::time::Timestamp;
 use model::video::job::{ClaimJob, GIVEN_UP, JobId, JobResult, Task};
 use model::video::ladder::QueueJobs;
 use model::video::media::{Media, Need, Properties, RecordCleaning, Status};
 
-use super::{Expected, MINUTE_MS, Oracle, Video};
+use super::{DAY_MS, Expected, MINUTE_MS, Oracle, User, Video};
 
 #[derive(Debug, Default)]
 pub(super) struct Processing {
@@ -29,6 +30,8 @@ pub(super) struct Processing {
     /// When each blob was replaced. These blobs also stay in `Oracle::used`.
     pub(super) replaced: BTreeMap<String, u64>,
     pub(super) holds: BTreeMap<String, u64>,
+    /// When the renditions of each video were first verified.
+    verified: BTreeMap<VideoId, u64>,
 }
 
 impl Video {
@@ -36,6 +39,17 @@ impl Video {
     pub(in super::super) fn has_file_with(&self, need: Need) -> bool {
         let media = self.media.as_ref();
         media.is_some_and(|it| it.original.need == need && it.renditions.is_empty())
+    }
+
+    /// Returns the key of its upload, unless that was released.
+    pub(in super::super) fn original(&self) -> Option<&String> {
+        let is_released = |it: &Media| matches!(it.original.need, Need::Released { .. });
+        Some(&self.file).filter(|_| !self.media.as_ref().is_some_and(is_released))
+    }
+
+    pub(in super::super) fn has_redundant_original(&self) -> bool {
+        let is_converted = |it: &Media| it.is_current && !it.renditions.is_empty();
+        self.original().is_some() && self.media.as_ref().is_some_and(is_converted)
     }
 }
 
@@ -63,6 +77,7 @@ impl Oracle {
             Operation::GiveConsent(it) => {
                 actor.and_then(|actor| self.consent(actor, it.video, time))
             }
+            Operation::ConfirmRenditions(it) => self.confirm_renditions(it.video, now, time),
             Operation::AnnounceTranscoder(it) => {
                 let until = if it.is_available {
                     time + 3 * MINUTE_MS
@@ -256,6 +271,37 @@ impl Oracle {
         Ok(())
     }
 
+    fn confirm_renditions(&mut self, id: VideoId, now: u64, time: u64) -> Result<(), Rejection> {
+        let retention_ms = match self.site_setting("media.release_originals_after") {
+            Some("0d") => 0,
+            Some("1d") => DAY_MS,
+            _ => return Err(Rejection::JobTaken),
+        };
+        let video = self.video(id).map_err(|_| Rejection::JobTaken)?;
+        let author = video.author;
+        let file = video.file.clone();
+        let is_redundant = video.access.state == VideoState::Live && video.has_redundant_original();
+        let is_active = |it: &User| it.id == author && it.standing.state == UserState::Active;
+        let downscale = Task::Downscale.of(author, id);
+        if !is_redundant
+            || !self.users.iter().any(is_active)
+            || self.processing.jobs.contains_key(&downscale)
+            || self.is_reported(Subject::Video(id))
+            || self.is_reported(Subject::User(author))
+        {
+            return Err(Rejection::JobTaken);
+        }
+        let verified = *self.processing.verified.entry(id).or_insert(time);
+        if time - verified >= retention_ms {
+            let upload = &mut self.media(id)?.original;
+            let was_withheld = upload.need == Need::Withheld;
+            upload.need = Need::Released { was_withheld };
+            self.processing.replaced.insert(file, now);
+            self.processing.changed.push(id);
+        }
+        Ok(())
+    }
+
     /// Covers are small and views are few in histories, so only a backfill or a transcript can be missing.
     fn queue_jobs(&mut self, it: &QueueJobs) -> Expected {
         let video = self.video(it.video)?;
@@ -380,7 +426,9 @@ impl Oracle {
                 self.processing
                     .replaced
                     .extend(old.into_iter().map(|it| (it.file.key, now)));
-                self.enqueue(Task::Downscale, job.video)?;
+                if it.needs_smaller {
+                    self.enqueue(Task::Downscale, job.video)?;
+                }
             }
             JobResult::Transcript(it) if job.task == Task::Transcribe => {
                 self.video(job.video)?.details.add_transcript(it);

@@ -173,7 +173,7 @@ impl Oracle {
         Ok(reply)
     }
 
-    fn site_setting(&self, name: &str) -> Option<&str> {
+    pub(super) fn site_setting(&self, name: &str) -> Option<&str> {
         self.settings
             .get(name)
             .filter(|_| !self.is_import)

@@ -16,10 +16,11 @@ use model::video::job::{
 };
 use model::video::ladder::{QueueJobs, Transcoded};
 use model::video::media::{ChooseCover, Need, Properties, RecordCleaning};
+use model::video::original::ConfirmRenditions;
 use model::video::replaced::HoldBlobs;
 use model::video::{EditVideo, Publish};
 
-use super::{MINUTE_MS, Oracle, Steps, video};
+use super::{MINUTE_MS, Oracle, Steps, change_setting, video};
 
 impl Steps {
     /// Imports a user and a new video of that user. Only imported videos need cleaning.
@@ -75,6 +76,9 @@ impl Steps {
         }
         if rng.in_thousand(150) {
             return consent_operation(rng, oracle, video, properties);
+        }
+        if rng.in_thousand(100) {
+            return release_operation(rng, oracle, video);
         }
         if rng.in_thousand(200) {
             let need = [need, Need::Exposed, Need::Withheld, Need::Undecided][rng.index(4)];
@@ -193,6 +197,19 @@ fn consent_operation(
     .into()
 }
 
+/// Prefers the videos with renditions to `other`.
+fn release_operation(rng: &mut Rng, oracle: &Oracle, other: VideoId) -> Operation {
+    if rng.in_thousand(300) {
+        let value = ["0d", "0d", "1d", "never"][rng.index(4)];
+        return change_setting(rng, oracle, "media.release_originals_after", value);
+    }
+    let videos = oracle.videos().iter();
+    let videos = videos.filter(|it| it.has_redundant_original());
+    let videos = Vec::from_iter(videos.map(|it| it.id));
+    let video = rng.choose(&videos).copied().unwrap_or(other);
+    ConfirmRenditions { video }.into()
+}
+
 fn details_operation(rng: &mut Rng, video: VideoId, node: NodeId) -> Operation {
     let mut text = |texts: [&str; 3]| texts.get(rng.index(4)).map(|it| (*it).to_owned());
     let changes = Changes {
@@ -242,7 +259,7 @@ fn result(rng: &mut Rng, file: BlobRef, properties: Properties) -> JobResult {
             properties,
             largest: Some(rendition(file).into()),
             cover: None,
-            needs_smaller: true,
+            needs_smaller: rng.in_thousand(500),
         })),
     }
 }

@@ -50,7 +50,7 @@ fn unfinished(backlog: &Value) -> u64 {
 }
 
 /// Applies the timeout to each job, because the time for all of them depends on the machine's load.
-async fn until_all_jobs_finish(node: &Node) {
+pub(crate) async fn until_all_jobs_finish(node: &Node) {
     let mut last = until_backlog(node, "a backlog", |_| true).await;
     // A video has at most one job in each queue.
     for _ in 0..=JOBS * queue_lengths(&last).len() {
@@ -64,7 +64,7 @@ async fn until_all_jobs_finish(node: &Node) {
 }
 
 /// Returns the videos that `/v1` lists for an anonymous viewer.
-async fn feed(node: &Node) -> Vec<Value> {
+pub(crate) async fn feed(node: &Node) -> Vec<Value> {
     let request = node.client().raw(Method::GET, "/v1/feeds/latest?limit=100");
     let response = request
         .header("X-Yin-Consistency", "linearizable")

@@ -10,6 +10,7 @@ use model::video::job::{
     AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
 };
 use model::video::media::{ChooseCover, Need, Properties, RecordCleaning};
+use model::video::original::ConfirmRenditions;
 use model::video::replaced::HoldBlobs;
 
 use super::line::Args;
@@ -50,6 +51,7 @@ pub(super) fn operation(
         }
         .into(),
         "give_consent" => GiveConsent { video }.into(),
+        "confirm_renditions" => ConfirmRenditions { video }.into(),
         "announce_transcoder" => AnnounceTranscoder {
             node,
             is_available: args.word(0) == "yes",
