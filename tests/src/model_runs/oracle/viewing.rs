@@ -30,6 +30,9 @@ impl Oracle {
             Operation::CountViews(it) => match it.batches {
                 (after, until) if after == counted && (after..=last).contains(&until) => {
                     self.batches.1 = until;
+                    for (video, _) in &it.views {
+                        self.queue_transcript(*video);
+                    }
                 }
                 _ => return Some(Err(Rejection::JobTaken)),
             },
