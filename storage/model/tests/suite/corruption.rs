@@ -82,13 +82,13 @@ fn world() -> World {
     world.run("alice", crate::upload::operations()[0].clone());
     add_account_data(&mut world, videos[5]);
     add_media_data(&mut world, users[2], videos[5]);
+    crate::original::add_data(&mut world, "carol");
     crate::details::add_data(&mut world, "alice", videos[0]);
     crate::viewing::add_data(&mut world);
     add_interactions(&mut world, videos[0], users[2]);
     crate::privacy::add_data(&mut world, users[1], videos[1]);
     crate::deletion::add_data(&mut world, videos[4]);
     crate::ladder::add_failure(&mut world, "carol");
-    crate::original::add_data(&mut world, "carol");
     crate::dates::add_data(&mut world);
     crate::moderation::populate(&mut world, users[0], videos[1]);
     crate::moderation::take_down(&mut world, videos[4]);
@@ -358,7 +358,7 @@ fn a_sound_state_has_no_differences_and_every_kind_of_key() {
     let report = world.recount();
     let expected = Report {
         users: 8,
-        videos: 10,
+        videos: 11,
         comments: 22,
         follows: 7,
         favorites: 18,

@@ -299,7 +299,7 @@ fn media_records(out: &mut String) {
         "Holds",
         &replaced::Holds([(("/b".to_owned(), Some(node)), time)].into()),
     );
-    let verified = model::cluster::backup::ReportTime {
+    let verified = backup::ReportTime {
         stamp: time,
         request_time: Timestamp(1),
     };

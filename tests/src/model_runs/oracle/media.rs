@@ -483,6 +483,10 @@ impl Oracle {
         self.processing.jobs.keys().copied().collect()
     }
 
+    pub(in super::super) fn latest_lease(&self, job: JobId) -> Option<u64> {
+        Some(self.processing.jobs.get(&job)?.last()?.0)
+    }
+
     pub(in super::super) fn replaced(&self) -> Vec<String> {
         self.processing.replaced.keys().cloned().collect()
     }

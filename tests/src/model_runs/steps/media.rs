@@ -77,8 +77,8 @@ impl Steps {
         if rng.in_thousand(150) {
             return consent_operation(rng, oracle, video, properties);
         }
-        if rng.in_thousand(100) {
-            return release_operation(rng, oracle, video);
+        if rng.in_thousand(150) {
+            return release_operation(rng, oracle, video, file, properties);
         }
         if rng.in_thousand(200) {
             let need = [need, Need::Exposed, Need::Withheld, Need::Undecided][rng.index(4)];
@@ -197,16 +197,37 @@ fn consent_operation(
     .into()
 }
 
-/// Prefers the videos with renditions to `other`.
-fn release_operation(rng: &mut Rng, oracle: &Oracle, other: VideoId) -> Operation {
-    if rng.in_thousand(300) {
-        let value = ["0d", "0d", "1d", "never"][rng.index(4)];
-        return change_setting(rng, oracle, "media.release_originals_after", value);
+/// Mostly takes the next step towards the release of an original, because all of them rarely happen by chance.
+fn release_operation(
+    rng: &mut Rng,
+    oracle: &Oracle,
+    other: VideoId,
+    file: BlobRef,
+    properties: Properties,
+) -> Operation {
+    const SETTING: &str = "media.release_originals_after";
+    let mut videos = oracle.videos().iter();
+    let video = videos.rfind(|it| it.has_redundant_original());
+    let mut jobs = oracle.jobs().into_iter();
+    let job = jobs.find(|it| matches!(it.task, Task::Transcode | Task::Backfill));
+    if let (None, Some(job)) = (video, job) {
+        let Some(lease) = oracle.latest_lease(job) else {
+            return ClaimJob {
+                job,
+                node: NodeId(0),
+                lease: 0,
+                lease_ms: MINUTE_MS,
+            }
+            .into();
+        };
+        let result = transcoded(rng, file, properties);
+        return FinishJob { job, lease, result }.into();
     }
-    let videos = oracle.videos().iter();
-    let videos = videos.filter(|it| it.has_redundant_original());
-    let videos = Vec::from_iter(videos.map(|it| it.id));
-    let video = rng.choose(&videos).copied().unwrap_or(other);
+    if oracle.revision(SETTING) == 0 || rng.in_thousand(200) {
+        let value = ["0d", "0d", "0d", "1d", "never"][rng.index(5)];
+        return change_setting(rng, oracle, SETTING, value);
+    }
+    let video = video.map_or(other, |it| it.id);
     ConfirmRenditions { video }.into()
 }
 
@@ -255,13 +276,22 @@ fn result(rng: &mut Rng, file: BlobRef, properties: Properties) -> JobResult {
         1 | 2 => JobResult::Cover(file),
         3 => JobResult::Renditions(vec![rendition(file)]),
         4 => JobResult::Added(vec![rendition(file).into()]),
-        _ => JobResult::Transcoded(Box::new(Transcoded {
-            properties,
-            largest: Some(rendition(file).into()),
-            cover: None,
-            needs_smaller: rng.in_thousand(500),
-        })),
+        _ => transcoded(rng, file, properties),
     }
+}
+
+fn transcoded(rng: &mut Rng, file: BlobRef, properties: Properties) -> JobResult {
+    let largest = Rendition {
+        file,
+        width: 16,
+        height: 9,
+    };
+    JobResult::Transcoded(Box::new(Transcoded {
+        properties,
+        largest: Some(largest.into()),
+        cover: None,
+        needs_smaller: rng.in_thousand(500),
+    }))
 }
 
 fn update_acme(revision: u64) -> Operation {

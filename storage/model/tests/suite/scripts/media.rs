@@ -92,6 +92,7 @@ fn result(args: &Args, task: Task) -> JobResult {
     match (args.option("file"), args.option("cover")) {
         (Some(key), _) => JobResult::Renditions(vec![rendition(key)]),
         (_, Some(key)) => JobResult::Cover(blob(key, "image/jpeg")),
+        _ if args.option("ladder").is_some() => crate::ladder::transcoded(),
         _ if task == Task::Fingerprint => {
             JobResult::Fingerprint(Fingerprint::new(vec![[1; 32]; 2]))
         }
