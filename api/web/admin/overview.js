@@ -92,7 +92,7 @@ function Overview({ me }) {
 function Originals({ counts: { releasable_bytes, releases_originals } }) {
   const size = sizeOf(releasable_bytes);
   const command = html`<code>yin config set media.release_originals_after 7d --data DIR</code>`;
-  return note(releases_originals ? t("originalsPending", { size }) : html`${t("originalsKept", { size })} ${command}`);
+  return note(releases_originals ? t("originalsPending", { size }) : html`${t("originalsKept", { size })}<br />${command}`);
 }
 
 function note(content) {
