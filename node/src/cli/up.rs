@@ -63,6 +63,7 @@ pub(crate) fn prepare(
         let port = config.http.listen.address.port();
         config.http.listen = SocketAddr::new(socket::ANY, port).into();
     }
+    let behind_proxy = Vec::from_iter(behind_proxy.iter().map(|it| it.trim().to_owned()));
     let is_remote = !behind_proxy.is_empty()
         && !behind_proxy
             .iter()
@@ -70,7 +71,7 @@ pub(crate) fn prepare(
     config.api.trusted_proxies.extend(behind_proxy);
     config
         .check()
-        .context("--behind-proxy takes an IP address, a network such as 10.0.0.0/8, or no value")?;
+        .context("--behind-proxy takes an IP address, a network such as 10.0.0.0/8, or no value; YIN_BEHIND_PROXY needs one, such as 127.0.0.1")?;
     ensure!(
         !is_remote || !config.http.listen.address.ip().is_loopback(),
         "that proxy cannot reach the loopback address: add --http-listen, for example :8080"

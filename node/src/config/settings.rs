@@ -242,12 +242,8 @@ impl Config {
     }
 
     /// Parses the TOML `text`, except for the named sections.
-    pub(super) fn parse(text: &str, ignored_sections: &[&str]) -> Result<Self, toml::de::Error> {
-        Self::from_toml(text, ignored_sections).map_err(|mut error| {
-            // With the text, the message shows the line.
-            error.set_input(Some(text));
-            error
-        })
+    pub(super) fn parse(text: &str, ignored_sections: &[&str]) -> Result<Self> {
+        Self::from_toml(text, ignored_sections).map_err(|it| super::source::locate(it, text))
     }
 
     fn from_toml(text: &str, ignored_sections: &[&str]) -> Result<Self, toml::de::Error> {
@@ -460,6 +456,17 @@ mod tests {
         let config = Config::parse(text, &[])?;
         config.check()?;
         Ok(config)
+    }
+
+    #[test]
+    fn a_syntax_error_shows_its_line_unless_that_has_a_secret() {
+        let error = parse("[s3]\nsecret_key = hunter2").unwrap_err().to_string();
+        assert!(
+            error.starts_with("line 2: ") && !error.contains("hunter2"),
+            "{error}"
+        );
+        let error = parse("[s3]\nbucket = videos").unwrap_err().to_string();
+        assert!(error.contains("bucket = videos"), "{error}");
     }
 
     #[test]

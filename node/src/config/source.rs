@@ -50,6 +50,20 @@ impl ConfigSource {
     }
 }
 
+/// Adds the line of `text` in which `error` occurred. The error is logged, so a line that may have a secret is only numbered.
+pub(super) fn locate(mut error: toml::de::Error, text: &str) -> anyhow::Error {
+    let offset = error.span().map_or(0, |it| it.start);
+    let before = text.get(..offset).unwrap_or_default();
+    let index = before.matches('\n').count();
+    let line = text.lines().nth(index).unwrap_or_default().to_lowercase();
+    let words = ["secret", "password", "token", "_key", "passphrase", "@"];
+    if words.iter().any(|it| line.contains(it)) {
+        return anyhow::anyhow!("line {}: {}", index + 1, error.message());
+    }
+    error.set_input(Some(text));
+    error.into()
+}
+
 /// Removes the empty variables of yin and of AWS from this process's environment. Compose and hosting platforms pass
 /// an unset variable as an empty one.
 ///
