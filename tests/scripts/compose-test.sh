@@ -69,6 +69,7 @@ ip link set lo up
 export PATH=$work/bin:$PATH DOCKER_HOST=unix://$work/podman.sock DOCKER_BUILDKIT=0 DOCKER_CONFIG=$work
 printf '#!/bin/sh\nshift\nexec %s "$@"\n' "$home/compose/bin/docker-compose" >bin/docker
 chmod +x bin/docker
+echo '{}' >config.json
 cp "$YIN_ROOT/deploy/compose.sh" deploy
 sed -e '/^  prometheus:$/,/^volumes:/{/^volumes:/!d}' -e "s/nofile: 65536/nofile: $files\n    nproc: 4096/" \
     "$YIN_ROOT/deploy/compose.yaml" >deploy/compose.yaml
