@@ -20,7 +20,8 @@ patient=("${curl[@]}" --retry 90 --retry-delay 1 --retry-all-errors --no-show-er
 
 finish() {
     local status=$?
-    jobs -p | xargs -r kill
+    # With the builtin, because a minimal Debian has no program `kill`.
+    for job in $(jobs -p); do kill "$job"; done
     wait
     [ "$status" -eq 0 ] || tail -n 20 "$work"/*.log >&2
 }
