@@ -91,8 +91,9 @@ function Overview({ me }) {
 /** Only the operator can release the originals, because that cannot be undone. */
 function Originals({ counts: { releasable_bytes, releases_originals } }) {
   const size = sizeOf(releasable_bytes);
-  const command = html`<code>yin config set media.release_originals_after 7d --data DIR</code>`;
-  return note(releases_originals ? t("originalsPending", { size }) : html`${t("originalsKept", { size })}<br />${command}`);
+  if (releases_originals) return note(t("originalsPending", { size }));
+  const command = "yin config set media.release_originals_after 7d --data DIR";
+  return note(html`${t("originalsKept", { size })}<br /><code>${command}</code>`);
 }
 
 function note(content) {
