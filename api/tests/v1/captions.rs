@@ -87,7 +87,8 @@ async fn captions_are_validated_served_and_searched_on_every_node() {
 
     let embed = reqwest::get(cluster.first().url(&video.replace("videos", "embed"))).await;
     let embed = embed.unwrap().text().await.unwrap();
-    assert!(embed.contains(" crossorigin><track"), "{embed}");
+    assert!(embed.contains(" crossorigin><source"), "{embed}");
+    assert!(embed.contains("><track kind=\"captions\""), "{embed}");
 
     anna.caption(&video, "en-GB", "Corrected").await.is(204);
     let corrected = &elsewhere.get(&video).await["captions"][0];
