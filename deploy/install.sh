@@ -116,7 +116,7 @@ trap 'rm -rf "$work"' EXIT
 cp "$binary" "$work/yin"
 library=$(rocksdb_of_binary)
 if [ -n "$library" ]; then
-    command -v patchelf >/dev/null || fail "this binary needs its library beside it: install patchelf, and repeat this"
+    command -v patchelf >/dev/null || fail "this binary loads RocksDB as a shared library: install patchelf, and run this command again"
     # The name follows the contents, because a running node and its workers still load the previous library.
     installed=lib/yin/librocksdb-$(sha256sum "$library" | cut -c 1-12).so
     put 0644 "$library" "$installed"

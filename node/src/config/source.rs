@@ -50,7 +50,8 @@ impl ConfigSource {
     }
 }
 
-/// Adds the line of `text` in which `error` occurred. The error is logged, so a line that may have a secret is only numbered.
+/// Adds the line of `text` in which `error` occurred. The error is logged, so if that line may contain a secret, only
+/// its number is given.
 pub(super) fn locate(mut error: toml::de::Error, text: &str) -> anyhow::Error {
     let offset = error.span().map_or(0, |it| it.start);
     let before = text.get(..offset).unwrap_or_default();

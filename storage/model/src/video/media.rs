@@ -264,7 +264,7 @@ pub(crate) fn replace(
     detach(tx, video, std::mem::replace(current, new))
 }
 
-/// Like [`disown`], and tells the CDN.
+/// Marks a blob of `video` as replaced, and queues a purge of the video from the CDN.
 pub(crate) fn detach(
     tx: &mut Transaction<'_, impl View>,
     video: VideoId,
@@ -275,7 +275,7 @@ pub(crate) fn detach(
     Ok(())
 }
 
-/// Makes a blob of `video` a replaced one. Its URL then redirects.
+/// Marks a blob of `video` as replaced. Its URL then redirects.
 pub(super) fn disown(tx: &mut Transaction<'_, impl View>, video: VideoId, old: BlobRef) {
     let key = old.key.clone();
     let tag = tag(&old);

@@ -3,6 +3,7 @@
 //! The leader reads a video's renditions from storage twice, at least [`retention_ms`] apart, and proposes
 //! [`ConfirmRenditions`] each time. The second one makes the original a [replaced](super::replaced) blob, so it is
 //! deleted when no backup needs it. The record keeps its checksum for bars, and its size for the author's quota.
+//! With a retention of zero, the first command suffices, unless a backup has yet to copy the original.
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::backup::{self, ReportTime};
@@ -146,7 +147,8 @@ impl ConfirmRenditions {
         }
 
         forget(tx, video)?;
-        // Without an event or a purge of the CDN: the content is unchanged, and a whole library would flood the webhooks.
+        // No event is emitted and the CDN is not purged: the content is unchanged, and releasing the originals of
+        // all existing videos would fill the webhook queues.
         media::disown(tx, video, record.video.clone());
         record.video.key.clear();
         if let Some(media) = &mut record.media {

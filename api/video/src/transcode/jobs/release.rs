@@ -105,7 +105,7 @@ impl Job for ReleaseOriginals {
             let Some(record) = due else {
                 return Ok(Progress::More);
             };
-            // After this failure, the scan continues with the next video.
+            // The cursor has advanced, so a video that fails verification does not block the others.
             let verified = Self::verify(&self.shared, &record).await;
             self.has_failed |= verified.is_err();
             verified.with_context(|| format!("verifying the renditions of video {video}"))?;
