@@ -142,7 +142,8 @@ impl Sweeper {
 
                 swept.seen += 1;
                 // An unknown blob may belong to a copy of this cluster that cannot write its mark either.
-                if !is_marked && !local::is_known(&self.read(Consistency::Local).await?.view, &key)?
+                if !is_marked
+                    && !bucket::is_known(&self.read(Consistency::Local).await?.view, &key)?
                 {
                     continue;
                 }

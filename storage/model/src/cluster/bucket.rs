@@ -59,6 +59,13 @@ pub fn is_used(view: &impl View, key: &str) -> Result<bool, Fault> {
         || view.has(&key::UsedAvatar { key: key.into() })?)
 }
 
+/// Returns whether the state references the blob `key`, or once did.
+pub fn is_known(view: &impl View, key: &str) -> Result<bool, Fault> {
+    Ok(is_used(view, key)?
+        || replaced::since(view, key)?.is_some()
+        || view.has(&key::RetiredBlob { key: key.into() })?)
+}
+
 /// Returns the video or avatar that references the blob `key`.
 pub fn owner(view: &impl View, key: &str) -> Result<Option<BlobOwner>, Fault> {
     let video = view
@@ -103,10 +110,7 @@ pub fn blob(view: &impl View, key: &str, owner: BlobOwner) -> Result<BlobRef, Fa
 
 /// Rejects a blob that was retired or replaced, or that already has an owner.
 pub(crate) fn check_unreferenced(view: &impl View, key: &str) -> Result<(), Error> {
-    if view.has(&key::RetiredBlob { key: key.into() })?
-        || is_used(view, key)?
-        || replaced::since(view, key)?.is_some()
-    {
+    if is_known(view, key)? {
         return Err(Rejection::BlobRetired.into());
     }
     Ok(())

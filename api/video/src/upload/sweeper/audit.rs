@@ -46,7 +46,7 @@ impl Sweeper {
             while let Some((key, age_s)) = keys.try_next().await? {
                 if bucket::is_used(&view, &key)? {
                     found += 1;
-                } else if (self.blobs.on_disk().is_none() || super::local::is_known(&view, &key)?)
+                } else if (self.blobs.on_disk().is_none() || bucket::is_known(&view, &key)?)
                     && !self.is_needed(&view, &key, Duration::from_secs(age_s))?
                 {
                     orphaned += 1;

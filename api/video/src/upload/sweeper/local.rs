@@ -11,7 +11,6 @@ use model::cluster::{bucket, timeline};
 use model::engine::key;
 use model::engine::read::Read as _;
 use model::error::Fault;
-use model::video::replaced;
 use raft::interface::Consistency;
 use storage::blob::Blobs as _;
 use storage::blob::local::{LocalBlobs, StoredBlob};
@@ -35,7 +34,9 @@ impl Sweeper {
         let view = self.read(Consistency::Linearizable).await?.view;
         let folders = self.folders();
         for (key, age_s) in disk.unconfirmed().await? {
-            if is_known(&view, &key)? || !folders.iter().any(|folder| key.starts_with(folder)) {
+            if bucket::is_known(&view, &key)?
+                || !folders.iter().any(|folder| key.starts_with(folder))
+            {
                 disk.confirm(&key).await?;
             } else if age_s >= age_min.as_secs() && self.retire(&key, Duration::MAX).await? {
                 disk.delete(&key).await?;
@@ -93,7 +94,7 @@ impl Sweeper {
                 || temporary.iter().any(|folder| file.key.starts_with(folder));
             // A rejected upload may have removed its file since the listing.
             if !is_expected
-                && !is_known(&view, &file.key)?
+                && !bucket::is_known(&view, &file.key)?
                 && !matches!(
                     disk.size(&file.key).await,
                     Err(storage::blob::Error::NotFound { .. })
@@ -114,7 +115,7 @@ impl Sweeper {
             tokio::task::consume_budget().await;
             swept.seen += 1;
             if former.iter().any(|folder| key.starts_with(folder))
-                || (is_known(&view, &key)? && self.retire(&key, Duration::MAX).await?)
+                || (bucket::is_known(&view, &key)? && self.retire(&key, Duration::MAX).await?)
             {
                 disk.delete(&key).await?;
                 swept.deleted += 1;
@@ -141,11 +142,4 @@ impl Sweeper {
             })
             .collect())
     }
-}
-
-/// Returns whether the state references the blob `key`, or once did.
-pub(super) fn is_known(view: &SharedView, key: &str) -> Result<bool, Fault> {
-    Ok(bucket::is_used(view, key)?
-        || replaced::since(view, key)?.is_some()
-        || view.has(&key::RetiredBlob { key: key.into() })?)
 }
