@@ -1,13 +1,18 @@
 //! A write with an `Idempotency-Key` is applied once, whichever node receives the retry.
 use api_common::options::{WordAction, WordOptions};
+use futures_util::{StreamExt as _, stream};
+use harness::wait;
 use model::engine::command::Operation;
 use model::engine::level;
+use model::id::VideoId;
+use model::privacy::deletion::ForceDelete;
 use reqwest::multipart::{Form, Part};
 use reqwest::{Method, RequestBuilder};
 
+use super::sweep;
 use crate::support::client::{Client, TestResponse, User};
 use crate::support::clip::{H264, WEBM};
-use crate::support::node::{Cluster, options};
+use crate::support::node::{Cluster, TIMEOUT, options};
 
 /// Starts nodes at the latest feature level.
 async fn cluster(count: u64) -> Cluster {
@@ -101,6 +106,39 @@ async fn a_repeated_upload_is_one_video_and_leaves_no_files() {
     let path = format!("/douyin/publish/list/?user_id={}", anna.id);
     let list = client.get(&path).await.ok();
     assert_eq!(list["video_list"].as_array().unwrap().len(), 1);
+}
+
+#[tokio::test]
+async fn a_slow_repeat_of_an_upload_that_is_purged_meanwhile_leaves_no_files() {
+    let cluster = cluster(1).await;
+    let client = cluster.client();
+    let anna = client.register("anna").await;
+    let (resume, resumed) = tokio::sync::oneshot::channel();
+    let (start, rest) = H264.split_at(H264.len() / 2);
+    let rest = stream::once(async move { resumed.await.map(|()| rest) });
+    let file = reqwest::Body::wrap_stream(stream::iter([Ok(start)]).chain(rest));
+    let form = Form::new()
+        .text("token", anna.token.clone())
+        .text("title", "one")
+        .part("data", Part::stream(file).file_name("clip.mp4"));
+    let request = client.request(Method::POST, "/douyin/publish/action/");
+    let repeat = keyed(&client, "a", request.multipart(form));
+
+    let first = async {
+        let has_begun = || async { (cluster.first().spooled() > 0).then_some(()) };
+        wait::until("the slow upload", TIMEOUT, has_begun).await;
+        upload(&client, &anna, "a", "one", H264).await.ok();
+        let path = format!("/douyin/publish/list/?user_id={}", anna.id);
+        let list = client.get(&path).await.ok();
+        let video = VideoId(list["video_list"][0]["id"].as_u64().unwrap());
+        sweep::delete(&cluster, ForceDelete::Video(video)).await;
+        let files = cluster.blobs.keys();
+        resume.send(()).unwrap();
+        files
+    };
+    let (repeated, files) = tokio::join!(repeat, first);
+    repeated.ok();
+    assert_eq!(cluster.blobs.keys(), files);
 }
 
 #[tokio::test]

@@ -4,6 +4,7 @@ use std::time::Duration;
 use api_common::http::error::{ApiError, Code};
 use api_common::http::trace::WriteStatus;
 use api_video::upload::video::StoredVideo;
+use model::cluster::bucket;
 use model::engine::command::{Operation, Reply};
 use model::video;
 use model::video::import::{self, Source};
@@ -98,11 +99,10 @@ pub(super) async fn write(
 /// Returns whether the reply names an earlier video with the same idempotency key, import key or upload. If so,
 /// no video will ever refer to the blobs that this request stored.
 async fn is_repeat(call: &Call, written: &Written, stored: &StoredVideo) -> Result<bool, ApiError> {
-    let Reply::Published { video, .. } = written.reply else {
+    if !matches!(written.reply, Reply::Published { .. }) {
         return Ok(false);
-    };
+    }
     let reader = call.read_after(written).await?;
-    let named = video::blobs(&reader.view, video)?;
-    // A released original has no key, and may have been this file.
-    Ok(named.is_some_and(|(video, _)| !video.key.is_empty() && video.key != stored.video.key))
+    // The video's record cannot tell, because its file may already be replaced, released or purged.
+    Ok(!bucket::is_known(&reader.view, &stored.video.key)?)
 }
