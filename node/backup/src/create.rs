@@ -14,6 +14,7 @@ use model::cluster::backup::{BackupEvent, CompletedBackup};
 use model::engine::level;
 use model::privacy::erasure::{Place, Schedule};
 use model::time::{self, Timestamp};
+use storage::blob::local::LocalBlobs;
 use storage::blob::{self, ByteRange};
 use tokio::sync::watch;
 use yin_data::backup_location::BackupLocation;
@@ -106,6 +107,8 @@ pub async fn make(
     }
     let owned = ownership::acquire(source, &order.to).await?;
     let id = announce(source, &owned, order, progress).await?;
+    // On a local disk, a backup with videos places no hold.
+    let _running = source.blobs.on_disk().map(LocalBlobs::begin_backup);
     let work = WorkDirectory::create(source.directory.path())?;
     let copy = work.0.join("state");
     let (mut manifest, blobs) = checkpoint(source, &owned, &copy, order.with_blobs).await?;

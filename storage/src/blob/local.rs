@@ -24,6 +24,14 @@ pub struct LocalBlobs {
     bucket: Arc<OnceLock<Arc<dyn Blobs>>>,
     /// Each writer to the disk holds a read lock.
     writers: Arc<RwLock<()>>,
+    /// Each running backup holds a reference.
+    backups: Arc<()>,
+}
+
+/// Marks a backup as running until it is dropped.
+#[must_use]
+pub struct BackupGuard {
+    _reference: Arc<()>,
 }
 
 impl LocalBlobs {
@@ -51,7 +59,20 @@ impl LocalBlobs {
             disk,
             bucket: Arc::default(),
             writers: Arc::default(),
+            backups: Arc::default(),
         })
+    }
+
+    /// Announces a backup that will copy blobs. Call this before reading the state that lists them.
+    pub fn begin_backup(&self) -> BackupGuard {
+        BackupGuard {
+            _reference: Arc::clone(&self.backups),
+        }
+    }
+
+    /// Returns whether a backup may still have to copy blobs that were replaced since it began.
+    pub fn is_backup_running(&self) -> bool {
+        Arc::strong_count(&self.backups) > 1
     }
 
     /// Writes new blobs to `bucket` from now on. Only the first call has an effect.

@@ -83,8 +83,9 @@ fn has_waited(
         return Ok(false);
     }
     // Backups with videos copy only the files that are in use, and a restore to an earlier time needs the original.
+    // The first backup may be one of them.
     let latest = backup::status(view)?.latest;
-    let lacks_copy = latest.is_some_and(|it| it.has_blobs && it.written <= verified.stamp);
+    let lacks_copy = latest.is_none_or(|it| it.has_blobs && it.written <= verified.stamp);
     Ok(!(lacks_copy && setting::is_set(view, "backup.to")?))
 }
 

@@ -236,17 +236,21 @@ fn backups_that_copy_videos_get_the_original_first() {
         }];
         world.run("", ReportBackup { events }.into());
     };
-    let (mut world, _, video) = converted();
-    let change = world.setting("backup.to", "/backups");
-    world.run("", change);
-    back_up(&mut world);
-    release_after(&mut world, "0d");
-    confirm(&mut world, video);
-    confirm(&mut world, video);
-    assert_eq!(record(&world, video).source().key, ORIGINAL);
-    back_up(&mut world);
-    confirm(&mut world, video);
-    assert_eq!(record(&world, video).source().key, "largest");
+    for has_earlier_backup in [true, false] {
+        let (mut world, _, video) = converted();
+        let change = world.setting("backup.to", "/backups");
+        world.run("", change);
+        if has_earlier_backup {
+            back_up(&mut world);
+        }
+        release_after(&mut world, "0d");
+        confirm(&mut world, video);
+        confirm(&mut world, video);
+        assert_eq!(record(&world, video).source().key, ORIGINAL);
+        back_up(&mut world);
+        confirm(&mut world, video);
+        assert_eq!(record(&world, video).source().key, "largest");
+    }
 }
 
 #[test]

@@ -24,7 +24,8 @@ const UNPUBLISHED_MAX: Duration = Duration::from_secs(3_600);
 
 impl Sweeper {
     /// Confirms new files, and deletes those of interrupted uploads. If space `is_short`, also deletes released files
-    /// without their grace period. It does not list the videos, so it can run every few seconds.
+    /// without their grace period, unless a backup is running. It does not list the videos, so it can run every few
+    /// seconds.
     pub async fn reclaim(&self, disk: &LocalBlobs, is_short: bool) -> Result<(), Error> {
         let age_min = if is_short {
             self.age_min.min(UNPUBLISHED_MAX)
@@ -49,6 +50,10 @@ impl Sweeper {
         let mut pieces = self.ended_pieces();
         while let Some(key) = pieces.try_next().await? {
             disk.delete(&key).await?;
+        }
+        // A backup that begins after this check references none of the files that `view` lists.
+        if disk.is_backup_running() {
+            return Ok(());
         }
         let without_grace = Self {
             age_min: Duration::ZERO,
