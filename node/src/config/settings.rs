@@ -243,7 +243,7 @@ impl Config {
 
     /// Parses the TOML `text`, except for the named sections.
     pub(super) fn parse(text: &str, ignored_sections: &[&str]) -> Result<Self> {
-        Self::from_toml(text, ignored_sections).map_err(|it| super::source::locate(it, text))
+        Self::from_toml(text, ignored_sections).map_err(|it| super::source::locate(&it, text))
     }
 
     fn from_toml(text: &str, ignored_sections: &[&str]) -> Result<Self, toml::de::Error> {
@@ -459,14 +459,16 @@ mod tests {
     }
 
     #[test]
-    fn a_syntax_error_shows_its_line_unless_that_has_a_secret() {
-        let error = parse("[s3]\nsecret_key = hunter2").unwrap_err().to_string();
-        assert!(
-            error.starts_with("line 2: ") && !error.contains("hunter2"),
-            "{error}"
-        );
-        let error = parse("[s3]\nbucket = videos").unwrap_err().to_string();
-        assert!(error.contains("bucket = videos"), "{error}");
+    fn a_syntax_error_gives_its_position_but_no_secret() {
+        for (text, position) in [
+            ("[s3]\nsecret_key = hunter2", "line 2, column 14: "),
+            ("[s3]\nsecret_key = 'x'\nhunter2", "line 3, column 8: "),
+            ("[mail]\npass = 'hunter2'", "line 2, column 1: "),
+        ] {
+            let error = format!("{:#}", parse(text).unwrap_err());
+            assert!(error.starts_with(position), "{error}");
+            assert!(!error.contains("hunter2"), "{error}");
+        }
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Where the configuration's TOML comes from: a file, or an environment variable on a host without files.
 use std::path::PathBuf;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, anyhow};
 use clap::Args;
 
 use crate::config::settings::Config;
@@ -50,19 +50,16 @@ impl ConfigSource {
     }
 }
 
-/// Adds the line of `text` in which `error` occurred. The error is logged, so if that line may contain a secret, only
-/// its number is given.
-pub(super) fn locate(mut error: toml::de::Error, text: &str) -> anyhow::Error {
-    let offset = error.span().map_or(0, |it| it.start);
-    let before = text.get(..offset).unwrap_or_default();
-    let index = before.matches('\n').count();
-    let line = text.lines().nth(index).unwrap_or_default().to_lowercase();
-    let words = ["secret", "password", "token", "_key", "passphrase", "@"];
-    if words.iter().any(|it| line.contains(it)) {
-        return anyhow::anyhow!("line {}: {}", index + 1, error.message());
-    }
-    error.set_input(Some(text));
-    error.into()
+/// Adds the position in `text` at which `error` occurred. The line is not quoted, because errors are logged, and any
+/// line may contain a secret.
+pub(super) fn locate(error: &toml::de::Error, text: &str) -> anyhow::Error {
+    let message = error.message();
+    let Some(before) = error.span().and_then(|it| text.get(..it.start)) else {
+        return anyhow!("{message}");
+    };
+    let line = before.matches('\n').count() + 1;
+    let column = before.chars().rev().take_while(|it| *it != '\n').count() + 1;
+    anyhow!("line {line}, column {column}: {message}")
 }
 
 /// Removes the empty variables of yin and of AWS from this process's environment. Compose and hosting platforms pass
