@@ -30,7 +30,7 @@ pub(crate) fn warning_of_cluster(views: &ViewStatus) -> Option<String> {
     Some(format!(
         "views are stored for only {} instead of {}, so histories are shorter and \"For you\" repeats videos \
          sooner: raise the limit of {} with `yin config set feed.views_max`",
-        span(views.stored_ms?),
+        span(views.stored_ms.filter(|_| views.is_at_limit)?),
         span(views.retention_ms),
         views.stored_max
     ))
@@ -57,6 +57,7 @@ mod tests {
             stored_max: 10,
             retention_ms: 144 * HOUR_MS,
             stored_ms: None,
+            is_at_limit: true,
             indexed_ms: None,
             is_building: false,
         };
@@ -68,6 +69,10 @@ mod tests {
         let warning = warning_of_cluster(&views).unwrap();
         assert!(warning.contains("feed.views_max"), "{warning}");
         assert_eq!(warning_of_node(&views), None);
+
+        views.is_at_limit = false;
+        assert!(describe(&views).ends_with("1 d 16 h of 6 d 0 h"));
+        assert_eq!(warning_of_cluster(&views), None);
 
         views.indexed_ms = Some(4 * HOUR_MS);
         assert!(describe(&views).ends_with("4 h 0 min of 6 d 0 h"));

@@ -304,8 +304,10 @@ pub struct ViewStatus {
     /// The limit of `stored`.
     pub stored_max: u64,
     pub retention_ms: u64,
-    /// How far back the stored views reach, if `stored_max` makes that less than the retention.
+    /// How far back the stored views reach, if that is less than the retention.
     pub stored_ms: Option<u64>,
+    /// Whether `stored_max` is reached. Otherwise a short reach grows, because the limit or the retention was raised.
+    pub is_at_limit: bool,
     /// How far back this node's index reaches, if its memory does not hold all stored views.
     pub indexed_ms: Option<u64>,
     /// Whether this node's index is unavailable, as after a start.
@@ -330,14 +332,13 @@ pub async fn status(app: &App) -> anyhow::Result<ViewStatus> {
         let age_ms = now.0.saturating_sub(expired.0);
         (expired.0 > 0 && age_ms < retention_ms).then_some(age_ms)
     };
-    // Otherwise the reach is short because the limit or the retention was raised recently.
-    let is_at_limit = progress.stored + BATCH_MAX as u64 > stored_max;
     let unindexed_stored = unindexed.filter(|it| *it > progress.expired);
     Ok(ViewStatus {
         stored: progress.stored,
         stored_max,
         retention_ms,
-        stored_ms: reach_ms(progress.expired).filter(|_| is_at_limit),
+        stored_ms: reach_ms(progress.expired),
+        is_at_limit: progress.stored + BATCH_MAX as u64 > stored_max,
         indexed_ms: unindexed_stored.and_then(reach_ms),
         is_building: unindexed.is_none(),
     })
