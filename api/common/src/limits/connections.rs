@@ -256,7 +256,9 @@ impl OpenConnections {
         }
         let established = self.connections.len() - self.count_silent();
         self.peak = self.peak.max(established);
-        let allowed = memory.connections(established, self.peak);
+        let connections = self.connections.values();
+        let downloading = connections.filter(|it| it.usage.is_downloading()).count();
+        let allowed = memory.connections(established, self.peak, downloading);
         self.measured = Some((Instant::now(), allowed));
         allowed
     }
@@ -588,6 +590,25 @@ mod tests {
         assert_eq!(end(&mut flood), 0);
         flood.extend(taken(&slots, "10.0.0.1", 1));
         assert!(end(&mut flood) > 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_send_buffers_of_downloads_count_as_memory() {
+        let mut slots = with_overflow();
+        slots.limit.possible = 10_000;
+        // This reserves 100 connections, and always has memory for 100 more.
+        slots.limit.memory = MemoryLimit {
+            bytes: 76_800_000,
+            measure: || Ok(62_400_000),
+        };
+        let viewers = crowd(&slots, 100);
+        viewers.iter().for_each(|it| it.usage.on_request());
+        tokio::time::advance(REUSE_FOR).await;
+        assert!(!slots.try_take(None).unwrap().usage.is_overflow());
+
+        let _downloads = Vec::from_iter(viewers.iter().map(|it| it.usage.enter(true)));
+        tokio::time::advance(REUSE_FOR).await;
+        assert!(slots.try_take(None).unwrap().usage.is_overflow());
     }
 
     #[test]

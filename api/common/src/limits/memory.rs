@@ -7,6 +7,9 @@ use std::sync::Once;
 
 /// The estimate for a new connection with TLS, HTTP/2 and an event stream.
 const CONNECTION_BYTES: usize = 48_000;
+/// The estimate for the kernel's buffer of a connection that sends a video. The measurement does not include it. With
+/// HTTP/1.1 and a client that does not read, Linux holds about 95 kB.
+const SEND_BUFFER_BYTES: usize = 96_000;
 /// The limits are in these parts of the budget. One part is reserved.
 const PARTS: usize = 16;
 /// Up to this many parts in use, the number of connections may grow.
@@ -35,10 +38,10 @@ impl MemoryLimit {
     }
 
     /// Returns how many connections the memory allows in all. `established` of them have already allocated theirs, and
-    /// `peak` is the highest such number so far.
+    /// `peak` is the highest such number so far. `downloading` of them are sending a video.
     #[must_use]
-    pub fn connections(&self, established: usize, peak: usize) -> usize {
-        let used = self.used();
+    pub fn connections(&self, established: usize, peak: usize, downloading: usize) -> usize {
+        let used = self.used().saturating_add(downloading * SEND_BUFFER_BYTES);
         let within = |parts: usize| {
             let free = (self.bytes / PARTS * parts).saturating_sub(used);
             established + free / CONNECTION_BYTES
@@ -82,17 +85,17 @@ mod tests {
 
     #[test]
     fn connections_get_their_reserve_and_the_free_memory() {
-        assert_eq!(using::<4>().connections(0, 0), 1_000);
-        assert_eq!(using::<13>().connections(900, 900), 1_000);
-        assert_eq!(using::<14>().connections(1_000, 1_000), 1_000);
-        assert_eq!(using::<20>().connections(3, 1_000), 100);
+        assert_eq!(using::<4>().connections(0, 0, 0), 1_000);
+        assert_eq!(using::<13>().connections(900, 900, 0), 1_000);
+        assert_eq!(using::<14>().connections(1_000, 1_000, 0), 1_000);
+        assert_eq!(using::<20>().connections(3, 1_000, 0), 100);
     }
 
     #[test]
     fn ended_connections_are_replaced_although_their_memory_was_not_returned() {
-        assert_eq!(using::<14>().connections(500, 1_000), 600);
-        assert_eq!(using::<14>().connections(950, 1_000), 1_000);
-        assert_eq!(using::<15>().connections(500, 1_000), 500);
+        assert_eq!(using::<14>().connections(500, 1_000, 0), 600);
+        assert_eq!(using::<14>().connections(950, 1_000, 0), 1_000);
+        assert_eq!(using::<15>().connections(500, 1_000, 0), 500);
     }
 
     #[test]
@@ -101,7 +104,7 @@ mod tests {
             bytes: PARTS * PART,
             measure: || Err(io::ErrorKind::NotFound.into()),
         };
-        assert_eq!(limit.connections(100, 100), 100);
+        assert_eq!(limit.connections(100, 100, 0), 100);
         assert!(!limit.allows_stream(100));
     }
 

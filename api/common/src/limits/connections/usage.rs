@@ -75,6 +75,10 @@ impl Usage {
         self.requests.load(Ordering::Relaxed) > 0
     }
 
+    pub(super) fn is_downloading(&self) -> bool {
+        self.videos.load(Ordering::Relaxed) > 0
+    }
+
     /// The head of a request has arrived.
     pub fn on_request(&self) {
         self.was_requested.store(true, Ordering::Relaxed);
