@@ -128,7 +128,8 @@
     scheduler = (await Promise.all(loading)).find((module) => module.schedule);
     // The app is there already, and has players of its own.
     if (modules.length === 0) return;
-    scheduler.options.quality = kept("quality");
+    // Only the app can continue at another node.
+    scheduler.configure({ quality: kept("quality"), onError: startApp });
     const element = Object.assign(document.createElement("video"), { muted: true, playsInline: true, loop: true });
     const stream = scheduler.streamOf(first);
     const source = stream ? null : scheduler.nativeSource(first, element);

@@ -441,7 +441,7 @@ for (const player of players) {
   });
 }
 
-Object.assign(scheduler.options, { quality: quality.value, resolve: reachable, onError });
+scheduler.configure({ quality: quality.value, resolve: reachable, onError });
 quality.subscribe((value) => {
   scheduler.options.quality = value;
   // What is loaded may have a smaller size.

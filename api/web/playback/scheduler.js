@@ -126,6 +126,13 @@ export function schedule(list) {
   tick();
 }
 
+/** Changes `options`, and forgets the failures so far: until the app is there, requests cannot go to another node. */
+export function configure(changes) {
+  Object.assign(options, changes);
+  errors = 0;
+  retryAt = 0;
+}
+
 /** Repeats failed and pending requests at once. */
 export function retry() {
   errors = 0;
@@ -262,9 +269,10 @@ async function receive(stream, url, signal) {
   const response =
     (await early) || (await fetch(url, { headers: { Range: `bytes=${first}-${end - 1}` }, cache: "no-store", signal }));
   if (!early) link.responded(now() - request.dataAt);
+  if (response.status === 404) return stream.removeSource(source);
   // The URL of a replaced file redirects to another one, and some proxies ignore ranges.
   const size = Number(response.headers.get("Content-Range")?.split("/")[1] ?? source.bytes);
-  if ([403, 404, 410, 416].includes(response.status) || size !== source.bytes) stream.failure = "gone";
+  if ([403, 410, 416].includes(response.status) || size !== source.bytes) stream.failure = "gone";
   else if (response.status === 200) stream.failure = "unsupported";
   else if (response.status !== 206) throw new Error(`status ${response.status}`);
   if (stream.failure) return;

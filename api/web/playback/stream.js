@@ -197,6 +197,17 @@ export class Stream {
     });
   }
 
+  /** Continues without `source`, whose file is missing. If it is the last one, the stream is gone. */
+  removeSource(source) {
+    const others = this.#sources.filter((it) => it !== source);
+    if (!others.some(isUsable)) {
+      this.failure = "gone";
+      return;
+    }
+    this.#sources = others;
+    if (this.#open?.content.source === source) this.abandon();
+  }
+
   /** Notices evicted data, and skips a small hole. Call this regularly: most browsers evict without an event. */
   check() {
     if (!this.#buffer || this.failure) return;

@@ -24,12 +24,13 @@ function useDevice({ userAgent, hasMouse }, decode) {
 }
 
 /** Starts a feed of four videos that have AV1, on a laptop with a fast link. */
-function start({ seconds = 30, quality = null, av1Height = 720 } = {}) {
+function start({ seconds = 30, quality = null, av1Height = 720, missing = [] } = {}) {
   useDevice(LAPTOP, () => SOFTWARE);
   app.pauseAll();
   app.quality.value = quality;
   dispatchEvent(new Event("online"));
-  const { video, requests } = serveVideo(seconds, { rate: 2_500_000 }, av1Height);
+  const link = { rate: 2_500_000, missing };
+  const { video, requests } = serveVideo(seconds, link, av1Height);
   const videos = [0, 1, 2, 3].map((place) => ({ ...video, id: `${video.id}-${place}` }));
   app.watch(videos, 0);
   return { videos, requests };
@@ -196,4 +197,25 @@ test("a browser that cannot change the codec within a stream continues with a st
   await elapse(5_000);
   assert.match(element.src, /^blob:/);
   assert.deepEqual(await shown(5), [720]);
+});
+
+test("a video continues with its other sources if a file is missing, also within a group of frames", async () => {
+  start({ missing: ["av1"] });
+  assert.deepEqual(await shown(10), [240, 720]);
+  assert.ok(await isUsedInNewPage(), "other videos keep AV1");
+
+  for (const afterMs of [4_000, 4_500, 5_000, 5_500]) {
+    const missing = [];
+    start({ missing });
+    await elapse(afterMs);
+    missing.push("av1");
+    await elapse(5_000);
+    assert.deepEqual(await shown(5), [720]);
+    missing.push("720");
+    await elapse(5_000);
+    assert.deepEqual(await shown(5), [240]);
+    missing.push("240");
+    await elapse(5_000);
+    assert.equal(player.state.value, app.GONE);
+  }
 });

@@ -147,7 +147,7 @@ export class Video extends EventTarget {
 
 /**
  * Serves a video over a `link`, whose `rate` in bytes per second may change. Returns it with its `requests`. With an
- * `av1Height`, it also has AV1.
+ * `av1Height`, it also has AV1. The files that `link.missing` names get 404, and all get 503 if it `isFull`.
  */
 export function serveVideo(seconds, link, av1Height = null) {
   const count = seconds / FRAGMENT_S;
@@ -170,6 +170,8 @@ export function serveVideo(seconds, link, av1Height = null) {
   });
   const requests = serve(({ path, headers, signal }) => {
     if (!headers.Range) return reply(200, {});
+    if (link.isFull) return delay(20, reply(503));
+    if (link.missing?.includes(path)) return delay(20, reply(404));
     let [at, last] = headers.Range.match(/\d+/g).map(Number);
     const read = async () => {
       const value = files[path].subarray(at, Math.min(at + 16_000, last + 1));

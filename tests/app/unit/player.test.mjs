@@ -268,3 +268,16 @@ test("without a stream, HLS plays unless it fails or the viewer has chosen a qua
   start(8, FAST);
   assert.deepEqual(source(), ["http://a/240", null]);
 });
+
+test("failures from before the app began do not delay the request to the next node", async () => {
+  const { onError } = app.options;
+  app.options.onError = () => {};
+  const { link, requests } = start(8, FAST);
+  link.isFull = true;
+  await elapse(3_500);
+  app.configure({ onError });
+  link.isFull = false;
+  requests.length = 0;
+  await elapse(200);
+  assert.notDeepEqual(requests, []);
+});
