@@ -83,7 +83,7 @@ async fn slow_verified_originals_are_released_although_the_leader_is_killed() {
     let node = &cluster.nodes[witness];
     until_backlog(node, "a transcoder", |it| it["transcoders"][0].is_u64()).await;
     let anna = node.client().register("anna").await;
-    for file in [HEVC, HEVC, RECORDING] {
+    for file in [HEVC, RECORDING, HEVC] {
         publish(node, &anna, file.to_vec()).await;
     }
     until_all_jobs_finish(node).await;
@@ -93,10 +93,16 @@ async fn slow_verified_originals_are_released_although_the_leader_is_killed() {
     let backup = run(&["backup", "--to", location, "--data", path(&node.data)]).await;
     backup.expect("a backup");
 
-    let rendition = download(&before[0]["play_url"]).await;
+    // The job pauses after it has failed at the second video, so the leader dies between two releases.
+    let rendition = download(&before[1]["play_url"]).await;
     let corrupted = corrupt(&cluster, &rendition);
     let setting = ["config", "set", "media.release_originals_after", "0d"];
     admin(node, &setting).await.expect("a change");
+    wait::until("the first release", 3 * TIMEOUT, || async {
+        let videos = feed(node).await;
+        videos.iter().find(|it| original_url(it).is_none()).cloned()
+    })
+    .await;
     cluster.kill(leader);
     let node = &cluster.nodes[witness];
     wait::until("the corrupt rendition", 3 * TIMEOUT, || async {
