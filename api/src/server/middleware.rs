@@ -14,6 +14,7 @@ use api_common::http::body::GuardedBody;
 use api_common::http::error::{ApiError, Code};
 use api_common::http::route::{Route, RouteClass, Tag, method_label};
 use api_common::http::trace::{RequestTrace, TracedSteps, WriteStatus};
+use api_common::limits::connections::RequestKind;
 use api_common::limits::rate_limit::{Allowance, LimitKey};
 use api_common::limits::rejections::NODE_FULL;
 use api_common::traces::FinishedRequest;
@@ -81,7 +82,14 @@ where
         let peer = request.extensions().get::<ConnectionInfo>();
         let is = |tag| info.route.is_some_and(|route| route.is(tag));
         let in_flight = (!is(Tag::Events)).then(|| app.parts.load.enter());
-        let in_use = peer.map(|peer| peer.usage.enter(is(Tag::Media) || is(Tag::Events)));
+        let kind = if is(Tag::Media) {
+            RequestKind::Download
+        } else if is(Tag::Events) {
+            RequestKind::EventStream
+        } else {
+            RequestKind::Other
+        };
+        let in_use = peer.map(|peer| peer.usage.enter(kind));
         let early = cors::preflight(&info.method).or_else(|| info.redirect(&app, &request));
         let early = early.or_else(|| info.reject_viewer(request.uri().path()));
         let early = early.or_else(|| info.reject_upload(&app));

@@ -11,7 +11,9 @@ use api_common::http::address::{ConnectionInfo, Networks};
 use api_common::http::body::{GuardedBody, TrackedBody};
 use api_common::http::log_throttle::is_new_cause;
 use api_common::http::sendfile::{FileSlot, PlainSocket};
-use api_common::limits::connections::{ConnectionLimit, ConnectionSlot, ConnectionSlots, Usage};
+use api_common::limits::connections::{
+    ConnectionLimit, ConnectionSlot, ConnectionSlots, RequestKind, Usage,
+};
 use api_common::limits::memory::MemoryLimit;
 use api_common::limits::rejections::Rejections;
 use api_common::options::{InvalidSetting, Options};
@@ -228,7 +230,7 @@ pub fn track_requests(router: Router) -> Router {
 
 async fn track_request(request: Request<Body>, next: Next) -> Response {
     let peer = request.extensions().get::<ConnectionInfo>();
-    let in_use = peer.map(|peer| peer.usage.enter(false));
+    let in_use = peer.map(|peer| peer.usage.enter(RequestKind::Other));
     let response = next.run(request).await;
     response.map(|body| Body::new(GuardedBody::new(body, in_use)))
 }

@@ -22,7 +22,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-pub use self::usage::{InUse, Usage};
+pub use self::usage::{InUse, RequestKind, Usage};
 use crate::http::address::{Networks, subnet};
 use crate::limits::memory::MemoryLimit;
 use crate::limits::rate_limit::LimitKey;
@@ -358,6 +358,7 @@ impl OpenConnections {
 
 #[cfg(test)]
 mod tests {
+    use super::RequestKind::{Download, EventStream, Other};
     use super::*;
 
     fn address(text: &str) -> IpAddr {
@@ -414,7 +415,7 @@ mod tests {
         let few = slots.try_take(Some(address("10.0.0.1"))).unwrap();
         let many = taken(&slots, "10.0.0.2", 3);
         let proxied: Vec<_> = (0..4).map(|_| slots.try_take(None).unwrap()).collect();
-        let in_use = [many[0].usage.enter(false), many[2].usage.enter(true)];
+        let in_use = [many[0].usage.enter(Other), many[2].usage.enter(Download)];
         for _ in 0..5 {
             // Until the place is free, no other one is closed.
             assert!(slots.try_take(Some(address("10.0.0.3"))).is_none());
@@ -460,7 +461,7 @@ mod tests {
         let slots = slots(128);
         let clients = (1..=128).map(|last| format!("10.0.0.{last}"));
         let busy: Vec<_> = clients.flat_map(|it| taken(&slots, &it, 1)).collect();
-        let in_use: Vec<_> = busy.iter().map(|slot| slot.usage.enter(false)).collect();
+        let in_use: Vec<_> = busy.iter().map(|slot| slot.usage.enter(Other)).collect();
         assert!(slots.try_take(Some(address("10.0.1.1"))).is_none());
         assert_eq!(busy.iter().filter(|slot| is_cut(slot)).count(), 1);
         drop(in_use);
@@ -470,7 +471,7 @@ mod tests {
     fn one_search_makes_space_for_many_new_connections_of_a_flood() {
         let slots = slots(1_280);
         let mut flood = taken(&slots, "10.0.0.1", 640);
-        let in_use: Vec<_> = flood.iter().map(|slot| slot.usage.enter(false)).collect();
+        let in_use: Vec<_> = flood.iter().map(|slot| slot.usage.enter(Other)).collect();
         flood.extend(taken(&slots, "10.0.0.1", 1));
         assert_eq!(end(&mut flood), 20);
         flood.extend(taken(&slots, "10.0.0.1", 19));
@@ -518,7 +519,7 @@ mod tests {
         assert_eq!(end(&mut viewers), 0);
         assert_eq!(slots.shared.open().by_client.len(), 64);
 
-        let _streams = Vec::from_iter(viewers[1..].iter().map(|it| it.usage.enter(true)));
+        let _streams = Vec::from_iter(viewers[1..].iter().map(|it| it.usage.enter(EventStream)));
         tokio::time::advance(RECENT).await;
         assert!(slots.try_take(None).is_none());
         assert!(is_cut(&viewers[0]));
@@ -531,7 +532,7 @@ mod tests {
         let slots = with_overflow();
         let mut proxied = Vec::from_iter((0..64).map(|_| slots.try_take(None).unwrap()));
         proxied.iter().for_each(|it| it.usage.on_request());
-        let _in_use = Vec::from_iter(proxied.iter().map(|it| it.usage.enter(true)));
+        let _in_use = Vec::from_iter(proxied.iter().map(|it| it.usage.enter(Download)));
         proxied[..63].iter().for_each(|it| it.usage.note_stream());
         assert!(slots.try_take(None).unwrap().usage.is_overflow());
         tokio::time::advance(DOWNLOAD_RECENT).await;
@@ -593,7 +594,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_send_buffers_of_downloads_count_as_memory() {
+    async fn the_send_buffers_of_downloads_count_as_memory_but_those_of_event_streams_do_not() {
         let mut slots = with_overflow();
         slots.limit.possible = 10_000;
         // This reserves 100 connections, and always has memory for 100 more.
@@ -603,10 +604,11 @@ mod tests {
         };
         let viewers = crowd(&slots, 100);
         viewers.iter().for_each(|it| it.usage.on_request());
+        let _streams = Vec::from_iter(viewers.iter().map(|it| it.usage.enter(EventStream)));
         tokio::time::advance(REUSE_FOR).await;
         assert!(!slots.try_take(None).unwrap().usage.is_overflow());
 
-        let _downloads = Vec::from_iter(viewers.iter().map(|it| it.usage.enter(true)));
+        let _downloads = Vec::from_iter(viewers.iter().map(|it| it.usage.enter(Download)));
         tokio::time::advance(REUSE_FOR).await;
         assert!(slots.try_take(None).unwrap().usage.is_overflow());
     }
@@ -619,9 +621,9 @@ mod tests {
         assert!(can_be_cut(), "nothing was asked");
         slot.usage.on_request();
         assert!(!can_be_cut(), "its response may be on its way");
-        let playing = slot.usage.enter(true);
+        let playing = slot.usage.enter(Download);
         assert!(can_be_cut());
-        let upload = slot.usage.enter(false);
+        let upload = slot.usage.enter(Other);
         assert!(!can_be_cut());
         drop(upload);
         assert!(can_be_cut());

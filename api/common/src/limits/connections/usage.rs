@@ -24,19 +24,29 @@ pub struct Usage {
     pub(super) is_overflow: bool,
     /// Requests whose response is incomplete.
     requests: AtomicU32,
-    /// Those of them that the client can resume elsewhere: videos and event streams.
-    videos: AtomicU32,
+    /// Those of them that the client can resume elsewhere: downloads and event streams.
+    resumable: AtomicU32,
+    downloads: AtomicU32,
     /// Bytes received and sent, plus the work noted on its behalf.
     progress: AtomicU64,
     /// Cancelled when the connection must close.
     pub(super) cut: CancellationToken,
 }
 
+/// What a request means for its connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RequestKind {
+    /// A media file, which can fill the kernel's send buffer.
+    Download,
+    EventStream,
+    Other,
+}
+
 /// A request in flight on a connection.
 #[derive(Debug)]
 pub struct InUse {
     usage: Arc<Usage>,
-    is_video: bool,
+    kind: RequestKind,
 }
 
 impl Usage {
@@ -48,7 +58,8 @@ impl Usage {
             has_stream: AtomicBool::new(false),
             is_overflow: false,
             requests: AtomicU32::new(0),
-            videos: AtomicU32::new(0),
+            resumable: AtomicU32::new(0),
+            downloads: AtomicU32::new(0),
             progress: AtomicU64::new(0),
             cut: CancellationToken::new(),
         };
@@ -66,7 +77,7 @@ impl Usage {
     /// longest unused one comes first.
     pub(super) fn need(&self) -> (bool, bool, u64) {
         let requests = self.requests.load(Ordering::Relaxed);
-        let has_others = requests > self.videos.load(Ordering::Relaxed);
+        let has_others = requests > self.resumable.load(Ordering::Relaxed);
         let last_ms = self.last_ms.load(Ordering::Relaxed);
         (requests > 0, has_others, last_ms)
     }
@@ -76,7 +87,7 @@ impl Usage {
     }
 
     pub(super) fn is_downloading(&self) -> bool {
-        self.videos.load(Ordering::Relaxed) > 0
+        self.downloads.load(Ordering::Relaxed) > 0
     }
 
     /// The head of a request has arrived.
@@ -120,8 +131,9 @@ impl Usage {
     /// Returns whether it may be closed at shutdown. Yes with only videos in flight: players fetch the rest elsewhere. With
     /// nothing in flight, its last response may still be in transit.
     pub fn can_be_cut(&self) -> bool {
-        let videos = self.videos.load(Ordering::Relaxed);
-        self.requests.load(Ordering::Relaxed) == videos && (videos > 0 || !self.was_requested())
+        let resumable = self.resumable.load(Ordering::Relaxed);
+        self.requests.load(Ordering::Relaxed) == resumable
+            && (resumable > 0 || !self.was_requested())
     }
 
     /// Closes the connection immediately.
@@ -157,21 +169,30 @@ impl Usage {
         }
     }
 
-    /// A request begins, for a video or anything else.
-    pub fn enter(self: &Arc<Self>, is_video: bool) -> InUse {
+    /// A request begins.
+    pub fn enter(self: &Arc<Self>, kind: RequestKind) -> InUse {
         self.requests.fetch_add(1, Ordering::Relaxed);
-        self.videos.fetch_add(is_video.into(), Ordering::Relaxed);
+        if kind != RequestKind::Other {
+            self.resumable.fetch_add(1, Ordering::Relaxed);
+        }
+        if kind == RequestKind::Download {
+            self.downloads.fetch_add(1, Ordering::Relaxed);
+        }
         InUse {
             usage: Arc::clone(self),
-            is_video,
+            kind,
         }
     }
 }
 
 impl Drop for InUse {
     fn drop(&mut self) {
-        let videos = &self.usage.videos;
-        videos.fetch_sub(self.is_video.into(), Ordering::Relaxed);
+        if self.kind == RequestKind::Download {
+            self.usage.downloads.fetch_sub(1, Ordering::Relaxed);
+        }
+        if self.kind != RequestKind::Other {
+            self.usage.resumable.fetch_sub(1, Ordering::Relaxed);
+        }
         self.usage.requests.fetch_sub(1, Ordering::Relaxed);
         self.usage.note();
     }
