@@ -218,7 +218,8 @@ function improve(stream) {
   }
   const isDue = now() - stream.idleSince > Math.min(PROBE.intervalS * 2 ** stream.probes, PROBE.intervalMaxS);
   if (!isDue || stream.gap.ahead < Infinity || !chooseReplacement(stream, { ...conditions(), rate: Infinity })) return;
-  const { source } = stream.loaded[0];
+  const source = stream.sources.findLast((it) => it.groups);
+  if (!source) return;
   stream.probes += 1;
   link.expire();
   send(stream, { source, fragments: [], offset: 0, end: Math.min(PROBE.bytes, source.bytes), isOptional: true });
