@@ -4,7 +4,7 @@
 // - *Ahead*: fragments after the position at which the viewer left.
 // - *Replaced*: fragments that were loaded in two sizes, in the size that was not shown.
 // - *Unreached*: the beginnings of the videos after the last one.
-// - *App*: its files. Some are loaded twice here, probably because the certificate is invalid.
+// - *App*: its files.
 // - *Other*: the API, indexes, aborted requests, plain files, protocol headers and retransmissions.
 export const PURPOSES = ["H.264", "AV1", "Ahead", "Replaced", "Unreached", "App", "Other"];
 

@@ -48,7 +48,8 @@ if (!args.keep) rmSync(dir, { recursive: true, force: true });
 const builds = [["before", args.before], ["now", args.yin]].filter(([, yin]) => yin);
 const sites = await Promise.all(builds.map(prepare));
 if (isChosen("transfer")) await measureTransfers(sites);
-const browser = await openBrowser(args.browser, "--ignore-certificate-errors");
+// With `--ignore-certificate-errors`, Chromium would not cache the app's files, and so load them twice.
+const browser = await openBrowser(args.browser, `--ignore-certificate-errors-spki-list=${sites.map((it) => it.pin)}`);
 const links = LINKS.filter(([name]) => isChosen(name));
 if (links.length > 0) await measureVisits();
 if (isChosen("first")) await measureFirstVisits();

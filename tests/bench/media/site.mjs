@@ -1,6 +1,7 @@
 // One node with a bucket, for the benchmarks in this folder. It serves HTTPS, and plain HTTP on the same port.
 import { execFileSync, spawn } from "node:child_process";
-import { existsSync, mkdirSync, openSync, writeFileSync } from "node:fs";
+import { X509Certificate, createHash } from "node:crypto";
+import { existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { call, logIn, register, until } from "../../app/sample.mjs";
@@ -38,7 +39,9 @@ export async function startSite(yin, dir, address = "127.0.0.1") {
   await until(() => call(url, null, "GET", "site").catch(() => null), (site) => site?.features.includes("transcoding"));
   const isIdle = () => JSON.parse(admin("jobs --backlog --output json")).queues.every((it) => it.waiting + it.running === 0);
   const [author, viewer] = await Promise.all(["author", "viewer"].map((name) => (isNew ? register : logIn)(url, name)));
-  return { port, pid, isNew, admin, idle: () => poll(isIdle, 1_000), author, viewer };
+  const { publicKey } = new X509Certificate(readFileSync(`${dir}/certificate`));
+  const pin = createHash("sha256").update(publicKey.export({ type: "spki", format: "der" })).digest("base64");
+  return { port, pid, pin, isNew, admin, idle: () => poll(isIdle, 1_000), author, viewer };
 }
 
 /** Returns the first true result of `get`, within an hour. */
