@@ -1,4 +1,6 @@
 // Restores the scroll positions of every page after Back, Forward and a reload. Browsers do that only for the document.
+// This enters the first visit. boot.js imports all modules at once, so it would not otherwise be certain to run first.
+import "../lib/route.js";
 import { currentVisit, onVisitEnd, storePositions } from "../lib/visits.js";
 
 /** The list of conversations. It stays in place while one after another is opened beside it. */
