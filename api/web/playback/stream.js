@@ -156,7 +156,9 @@ export class Stream {
     const isAligned =
       spans.length === this.#groups.length &&
       spans.every(({ start }, number) => Math.abs(start - this.#groups[number].start) < 0.05);
-    if (!isAligned) this.#sources = this.#sources.filter((it) => it !== source);
+    if (isAligned) return;
+    if (this.#sources.length > 1) this.#sources = this.#sources.filter((it) => it !== source);
+    else this.failure = "gone";
   }
 
   /** Takes consecutive `fragments` of a group. If they begin it, they replace its content. */

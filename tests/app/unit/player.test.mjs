@@ -281,3 +281,24 @@ test("failures from before the app began do not delay the request to the next no
   await elapse(200);
   assert.notDeepEqual(requests, []);
 });
+
+test("a stream is gone if its file is missing and the only other one has different groups", async () => {
+  const { Stream } = await load("playback/stream");
+  const { signal } = new AbortController();
+  const headOf = async (seconds) => {
+    const [source] = serveVideo(seconds, { rate: FAST }).video.sources;
+    const response = fetch(source.url, { headers: { Range: `bytes=0-${source.index_range.split("-")[1]}` }, signal });
+    const chunk = response.then(({ body }) => body.getReader().read());
+    await elapse(100);
+    return { source, bytes: (await chunk).value };
+  };
+  app.pauseAll();
+  const missing = await headOf(8);
+  const other = await headOf(12);
+  const stream = new Stream([missing.source, other.source]);
+  stream.addHead(missing.source, missing.bytes);
+  stream.removeSource(missing.source);
+  assert.equal(stream.failure, null);
+  stream.addHead(other.source, other.bytes);
+  assert.equal(stream.failure, "gone");
+});
