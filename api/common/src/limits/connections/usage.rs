@@ -16,8 +16,8 @@ const PROGRESS_BYTES_MIN: u64 = 4 << 10;
 #[derive(Debug)]
 pub struct Usage {
     begun: Instant,
-    /// When its last request began or ended, in milliseconds since the server began.
-    last_ms: AtomicU64,
+    /// When its last request began or ended, in nanoseconds since the server began.
+    last_ns: AtomicU64,
     was_requested: AtomicBool,
     /// Whether it has carried an event stream.
     has_stream: AtomicBool,
@@ -53,7 +53,7 @@ impl Usage {
     pub fn new(begun: Instant) -> Self {
         let usage = Self {
             begun,
-            last_ms: AtomicU64::new(0),
+            last_ns: AtomicU64::new(0),
             was_requested: AtomicBool::new(false),
             has_stream: AtomicBool::new(false),
             is_overflow: false,
@@ -68,8 +68,8 @@ impl Usage {
     }
 
     fn note(&self) {
-        let now = u64::try_from(self.begun.elapsed().as_millis()).unwrap_or(u64::MAX);
-        self.last_ms.store(now, Ordering::Relaxed);
+        let now = u64::try_from(self.begun.elapsed().as_nanos()).unwrap_or(u64::MAX);
+        self.last_ns.store(now, Ordering::Relaxed);
     }
 
     /// A key to sort by: connections that their clients need least come first. Those are the ones without a
@@ -78,8 +78,8 @@ impl Usage {
     pub(super) fn need(&self) -> (bool, bool, u64) {
         let requests = self.requests.load(Ordering::Relaxed);
         let has_others = requests > self.resumable.load(Ordering::Relaxed);
-        let last_ms = self.last_ms.load(Ordering::Relaxed);
-        (requests > 0, has_others, last_ms)
+        let last_ns = self.last_ns.load(Ordering::Relaxed);
+        (requests > 0, has_others, last_ns)
     }
 
     pub(super) fn is_used(&self) -> bool {
@@ -124,7 +124,7 @@ impl Usage {
     }
 
     fn since_last(&self) -> Duration {
-        let last = Duration::from_millis(self.last_ms.load(Ordering::Relaxed));
+        let last = Duration::from_nanos(self.last_ns.load(Ordering::Relaxed));
         self.begun.elapsed().saturating_sub(last)
     }
 
@@ -195,5 +195,18 @@ impl Drop for InUse {
         }
         self.usage.requests.fetch_sub(1, Ordering::Relaxed);
         self.usage.note();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn idle_time_begins_with_the_last_request_even_between_two_milliseconds() {
+        let usage = Usage::new(Instant::now());
+        tokio::time::advance(Duration::from_micros(1_900)).await;
+        usage.on_request();
+        assert_eq!(usage.idle(), Duration::ZERO);
     }
 }
