@@ -11,7 +11,7 @@ set -euo pipefail
 deploy=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 prefix=${PREFIX:-/usr/local}
 destdir=${DESTDIR:-}
-# The compiler's largest process needs about 2.2 GiB. A machine that is sold with 3 GB has a little more than this.
+# The compiler's largest process needs about 2.1 GiB. A machine that is sold with 3 GB has a little more than this.
 BUILD_MIB_MIN=2700
 # What each concurrent compiler may need.
 JOB_MIB=1700
@@ -61,7 +61,7 @@ build() {
     source deploy/env.sh
     YIN_COMMIT=${YIN_COMMIT:-$(git --git-dir=.git rev-parse HEAD 2>/dev/null || true)}
     export YIN_COMMIT
-    log_step "building yin; the first build takes about 30 minutes on two cores"
+    log_step "building yin; the first build takes 10 to 25 minutes on two cores"
     # See HUGE_PAGES in the Makefile. Huge pages cost memory.
     if ((mib > 2 * BUILD_MIB_MIN)); then local -x MALLOC_CONF=thp:always,metadata_thp:always; fi
     cargo build --locked --profile local --jobs "${CARGO_BUILD_JOBS:-$jobs}" --features jemalloc -p node --bin yin
