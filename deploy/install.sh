@@ -61,7 +61,7 @@ build() {
     source deploy/env.sh
     YIN_COMMIT=${YIN_COMMIT:-$(git --git-dir=.git rev-parse HEAD 2>/dev/null || true)}
     export YIN_COMMIT
-    log_step "building yin; the first build takes about 11 minutes on two fast cores"
+    log_step "building yin; the first build takes about 11 minutes on two fast cores with 4 GB of memory"
     # See HUGE_PAGES in the Makefile. Huge pages cost memory.
     if ((mib > 2 * BUILD_MIB_MIN)); then local -x MALLOC_CONF=thp:always,metadata_thp:always; fi
     cargo build --locked --profile local --jobs "${CARGO_BUILD_JOBS:-$jobs}" --features jemalloc -p node --bin yin
