@@ -15,10 +15,12 @@ mod event;
 mod export;
 mod federation;
 mod feed;
+mod group;
 mod invite;
 mod known_values;
 mod login_method;
 mod me;
+mod message;
 mod moderation;
 mod notification;
 mod oidc;
@@ -219,12 +221,22 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Write,  Admin,     RECENT,   || handler!(admin::delete_icon)),
     endpoint(Login,  Admin,     RECENT,   || handler!(admin::create_reset_link)),
     endpoint(Read,   Required,  READ,     || handler!(conversation::list_conversations)),
-    endpoint(Read,   Required,  READ,     || handler!(conversation::list_messages)),
-    endpoint(Write,  Required,  WRITE,    || handler!(conversation::send_message)),
+    endpoint(Read,   Required,  READ,     || handler!(message::list_messages)),
+    endpoint(Write,  Required,  WRITE,    || handler!(message::send_message)),
     endpoint(Write,  Required,  WRITE,    || handler!(conversation::mark_read)),
-    endpoint(Write,  Required,  WRITE,    || handler!(conversation::delete_message)),
+    endpoint(Write,  Required,  WRITE,    || handler!(message::delete_message)),
     endpoint(Write,  Required,  WRITE,    || handler!(conversation::accept_message_request)),
     endpoint(Write,  Required,  WRITE,    || handler!(conversation::decline_message_request)),
+    endpoint(Write,  Required,  WRITE,    || handler!(conversation::clear_conversation)),
+    endpoint(Write,  Required,  WRITE,    || handler!(conversation::mute_conversation)),
+    endpoint(Write,  Required,  WRITE,    || handler!(conversation::unmute_conversation)),
+    endpoint(Write,  Required,  WRITE,    || handler!(message::set_reaction)),
+    endpoint(Write,  Required,  WRITE,    || handler!(message::remove_reaction)),
+    endpoint(Write,  Required,  WRITE,    || handler!(group::create_group)),
+    endpoint(Read,   Required,  READ,     || handler!(group::get_group)),
+    endpoint(Write,  Required,  WRITE,    || handler!(group::update_group)),
+    endpoint(Write,  Required,  WRITE,    || handler!(group::add_group_member)),
+    endpoint(Write,  Required,  WRITE,    || handler!(group::remove_group_member)),
     endpoint(Read,   Required,  READ,     || routes!(event::stream_events)).tag(Tag::Events),
     endpoint(Read,   Required,  READ,     || handler!(notification::list_notifications)),
     endpoint(Write,  Required,  WRITE,    || handler!(notification::read_notifications)),

@@ -1,11 +1,11 @@
-//! `/douyin/message/…`: chat between two users.
+//! `/douyin/message/…`: chat between two users. A group counts as an unknown user.
 use std::time::Duration;
 
 use api_common::http::error::{ApiError, Code, HandlerResult};
 use api_common::http::response::json;
 use api_common::runtime;
 use model::id::{MessageId, UserId};
-use model::social::message::{self, ChatMessage, Part};
+use model::social::chat::{self, ChatMessage, Part};
 use tokio::time::Instant;
 
 use crate::douyin::call::{DouyinCall, NoFields, respond};
@@ -15,6 +15,7 @@ use crate::douyin::number::Moment;
 use crate::douyin::seconds::{MESSAGES_PER_SECOND, WholeSeconds};
 use crate::service;
 use crate::service::call::session::{Caller, Reader};
+use crate::service::message::Extras;
 
 /// Read on the async thread: most polls find nothing new.
 const INLINE_MAX: usize = 50;
@@ -27,7 +28,10 @@ pub(crate) async fn action(call: DouyinCall) -> HandlerResult {
         return Err(ApiError::new(Code::ActionUnknown, "action_type must be 1"));
     }
     let text = call.params.input("content")?;
-    service::message::send(&call, caller, to, text, None, false).await?;
+    if to.is_group() {
+        return Err(Code::UserNotFound.into());
+    }
+    service::message::send(&call, caller, to, text, Extras::default()).await?;
     respond(&NoFields {})
 }
 
@@ -116,10 +120,10 @@ impl ChatQuery {
             ..
         } = self;
         let few = limit.min(INLINE_MAX);
-        let mut found = message::between(&reader.view, user, peer, part, few)?;
+        let mut found = chat::between(&reader.view, user, peer, part, few)?;
         if limit > few && found.as_ref().is_some_and(|messages| messages.len() == few) {
             found = runtime::run(&call.app.parts.blocking, move || {
-                message::between(&reader.view, user, peer, part, limit)
+                chat::between(&reader.view, user, peer, part, limit)
             })
             .await??;
         }

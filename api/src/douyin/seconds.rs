@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use model::engine::view::View;
 use model::error::Fault;
-use model::social::message::ChatMessage;
+use model::social::chat::ChatMessage;
 use model::time::{self, Timestamp};
 use parking_lot::Mutex;
 use raft::clock::Clock;
@@ -94,18 +94,15 @@ impl WholeSeconds {
 #[cfg(test)]
 mod tests {
     use model::engine::memory::Memory;
+    use model::engine::record::Message;
     use model::id::{MessageId, UserId};
 
     use super::*;
 
     fn whole(times: &[u64], limit: usize, now: u64) -> (Vec<u64>, Option<u64>) {
-        let message = |time: &u64| ChatMessage {
-            video: None,
-            id: MessageId(*time),
-            from: UserId(1),
-            to: UserId(2),
-            text: String::new(),
-            created: Timestamp(*time),
+        let message = |time: &u64| {
+            let stored = Message::new(MessageId(*time), UserId(1), String::new(), Timestamp(*time));
+            ChatMessage::new(UserId(2), stored)
         };
         let messages = times.iter().map(message).collect();
         let found = WholeSeconds::of(messages, limit, Timestamp(now));

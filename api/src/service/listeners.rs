@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use futures_util::FutureExt as _;
-use model::engine::event::Event;
+use model::engine::event::{ConversationChange, Event};
 use model::id::{MessageId, UserId};
 use parking_lot::Mutex;
 use raft::replica::Replica;
@@ -15,6 +15,8 @@ use tokio::sync::Notify;
 
 /// Maximum length of [`Changes::readers`], [`Changes::deleted`] and [`Changes::moved`].
 const READERS_MAX: usize = 16;
+/// Maximum length of [`Changes::reacted`] and [`Changes::edited`]. It allows one change by each member of a group.
+const UPDATES_MAX: usize = 2 * model::social::group::MEMBERS_MAX;
 
 /// All listeners on this node. Clones share them.
 #[derive(Clone, Default)]
@@ -47,6 +49,10 @@ pub(crate) struct Changes {
     pub(crate) deleted: Vec<(UserId, MessageId)>,
     /// The peers of some of the conversations that have moved to another folder.
     pub(crate) moved: Vec<UserId>,
+    /// Some of the reactions that have changed: the peer, the message, and the user who has reacted.
+    pub(crate) reacted: Vec<(UserId, MessageId, UserId)>,
+    /// The peers of some of the conversations that were muted or cleared, or whose group has changed.
+    pub(crate) edited: Vec<UserId>,
     /// The replica has stopped, and no further changes will be reported.
     pub(crate) has_ended: bool,
 }
@@ -128,19 +134,23 @@ impl Registry {
                 wake(to, Some(from), &|it| it.messages = true);
                 wake(from, Some(to), &|it| it.messages = true);
             }
-            Event::MessageDeleted { message, from, to } => {
-                for (user, peer) in [(from, to), (to, from)] {
-                    wake(user, None, &|it| {
-                        it.messages = true;
-                        it.deleted.truncate(READERS_MAX - 1);
-                        it.deleted.push((peer, message));
-                    });
+            Event::MessageDeleted { message, from, to } if !to.is_group() => {
+                let change = ConversationChange::Deleted { message };
+                wake(from, None, &|it| it.add(to, change));
+                wake(to, None, &|it| it.add(from, change));
+            }
+            Event::ConversationChanged {
+                ref users,
+                peer,
+                change,
+            } => {
+                for &user in users {
+                    wake(user, None, &|it| it.add(peer, change));
                 }
             }
             Event::FolderChanged { user, peer } => wake(user, None, &|it| {
                 it.messages = true;
-                it.moved.truncate(READERS_MAX - 1);
-                it.moved.push(peer);
+                push_bounded(&mut it.moved, peer, READERS_MAX);
             }),
             Event::MessagesRead { user, peer } => {
                 wake(user, None, &|it| it.messages = true);
@@ -167,6 +177,23 @@ impl Mailbox {
 }
 
 impl Changes {
+    fn add(&mut self, peer: UserId, change: ConversationChange) {
+        match change {
+            ConversationChange::Posted { .. } => self.messages = true,
+            ConversationChange::Deleted { message } => {
+                self.messages = true;
+                push_bounded(&mut self.deleted, (peer, message), READERS_MAX);
+            }
+            ConversationChange::Reacted { message, user } => {
+                push_bounded(&mut self.reacted, (peer, message, user), UPDATES_MAX);
+            }
+            ConversationChange::Edited => {
+                self.messages = true;
+                push_bounded(&mut self.edited, peer, UPDATES_MAX);
+            }
+        }
+    }
+
     fn add_reader(&mut self, reader: UserId) {
         self.readers.retain(|it| *it != reader);
         self.readers.push(reader);
@@ -196,5 +223,13 @@ impl Drop for Listener {
                 by_user.remove(&self.user);
             }
         }
+    }
+}
+
+/// Appends `item` unless `list` has it. In a full list, it replaces the last one.
+fn push_bounded<T: PartialEq>(list: &mut Vec<T>, item: T, limit: usize) {
+    if !list.contains(&item) {
+        list.truncate(limit - 1);
+        list.push(item);
     }
 }

@@ -2,7 +2,7 @@
 use api_common::http::error::ApiError;
 use model::engine::idempotency::fingerprint;
 use model::engine::level;
-use model::id::UserId;
+use model::id::{MessageId, UserId};
 use model::privacy::visibility::VideoRef;
 use model::social::message::SendMessage;
 use raft::interface::Written;
@@ -14,16 +14,28 @@ use crate::service::video::with_link;
 
 const TEXT_CHARACTERS_MAX: usize = 500;
 
-/// Validates and sends a message. One with a video needs no text. Unless `keeps_unread`, it marks the conversation as
-/// read.
+/// The optional parts of a new message.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Extras {
+    pub(crate) video: Option<VideoRef>,
+    pub(crate) reply_to: Option<MessageId>,
+    /// Sending does not mark the conversation as read.
+    pub(crate) keeps_unread: bool,
+}
+
+/// Validates and sends a message to a user or a group. One with a video needs no text.
 pub(crate) async fn send(
     call: &Call,
     caller: Caller,
     to: UserId,
     text: Input<'_>,
-    video: Option<VideoRef>,
-    keeps_unread: bool,
+    extras: Extras,
 ) -> Result<Written, ApiError> {
+    let Extras {
+        video,
+        reply_to,
+        keeps_unread,
+    } = extras;
     let lines = match video {
         Some(_) if text.value.trim().is_empty() => String::new(),
         _ => text::lines(text.field, text.value, TEXT_CHARACTERS_MAX)?,
@@ -38,6 +50,7 @@ pub(crate) async fn send(
                 text,
                 video,
                 keeps_unread,
+                reply_to,
             },
         )
     };

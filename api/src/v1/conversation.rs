@@ -1,109 +1,59 @@
-//! Conversations between two users, and their messages.
-use api_common::http::error::{ApiError, Code, HandlerResult};
-use api_video::delivery::url;
-use model::engine::command::Reply;
-use model::id::{MessageId, UserId, VideoId};
+//! The list of conversations with users and groups, and what a user does with a whole conversation.
+use api_common::http::error::{ApiError, HandlerResult};
+use model::id::{MessageId, UserId};
 use model::page::Page;
-use model::privacy::visibility::VideoRef;
-use model::social::conversation::{self, MarkRead, ResolveMessageRequest};
-use model::social::message::{self, ChatMessage, DeleteMessage, Part};
-use model::video;
+use model::social::conversation::{
+    self, ConversationItem, Folder, InboxItem, MarkRead, ResolveMessageRequest,
+};
+use model::social::group::GroupItem;
+use model::social::participation::{ClearConversation, MuteConversation};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::service;
 use crate::service::call::Call;
 use crate::service::call::session::Reader;
-use crate::service::text::Input;
-use crate::v1::call::{V1Call, created, ok};
+use crate::v1::call::{V1Call, ok};
+use crate::v1::message::Message;
 use crate::v1::paging::{Paging, page};
-use crate::v1::scalar::{Id, Time, parse_id, parse_optional};
+use crate::v1::scalar::{Id, choose, parse_id, parse_optional};
 use crate::v1::user::{User, follows_viewer};
-use crate::v1::video::Video;
 
-/// Set in the sort key of a cursor that moves towards newer messages. Ids are below 2^53.
-const FORWARD: u64 = 1 << 63;
-
-/// A chat message.
-#[derive(Serialize, ToSchema)]
-pub(super) struct Message {
-    /// Ids increase within a conversation.
-    #[schema(value_type = String)]
-    id: Id,
-    #[schema(value_type = String)]
-    sender_id: Id,
-    /// Empty if the message only shares a video, or was deleted.
-    text: String,
-    /// Present if its sender has deleted it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    deleted: Option<bool>,
-    /// The id of a shared video.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>, nullable = false)]
-    video_id: Option<Id>,
-    /// That video, unless it was deleted or you may not see it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    video: Option<Video>,
-    #[schema(value_type = String, format = DateTime)]
-    created_at: Time,
-}
-
-/// Your conversation with another user.
+/// Your conversation with another user or with a group.
 #[derive(Serialize, ToSchema)]
 pub(super) struct Conversation {
-    user: User,
-    last_message: Message,
-    /// The number of the other user's messages that you have not marked as read.
+    /// Present unless this is a group.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    user: Option<User>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    group: Option<GroupSummary>,
+    /// Absent only for a group whose recent messages are all hidden from you.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    last_message: Option<Message>,
+    /// The number of other users' messages that you have not marked as read. At most 99 for a group.
     unread_count: u64,
-    /// Known values: `{Folder}`. Only the messages of accepted conversations are pushed.
+    /// Known values: `{Folder}`. Only the messages of accepted conversations are pushed. Groups are always accepted.
     folder: &'static str,
-    /// The other user has read the messages up to this id. Absent if none are read.
+    /// Whether you have muted it.
+    muted: bool,
+    /// The other user has read the messages up to this id. Absent if none are read, and for a group.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>, nullable = false)]
     peer_read_up_to: Option<Id>,
 }
 
-/// One page of a conversation.
+/// A group in the list of conversations. `GET /v1/groups/{id}` has its members.
 #[derive(Serialize, ToSchema)]
-struct MessagePage {
-    items: Vec<Message>,
-    /// As in a conversation.
-    folder: &'static str,
-    /// The `cursor` of the next page. Absent at the end of the list.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
-    next_cursor: Option<String>,
-    /// The other user has read the messages up to this id. Absent if none are read.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>, nullable = false)]
-    peer_read_up_to: Option<Id>,
-    /// You have read the messages up to this id. Absent if none are read.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>, nullable = false)]
-    read_up_to: Option<Id>,
+struct GroupSummary {
+    #[schema(value_type = String)]
+    id: Id,
+    name: String,
+    member_count: u64,
 }
 
 page!(ConversationPage of Conversation);
-
-/// A message to send.
-#[derive(Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct NewMessage {
-    /// Required without `video_id`.
-    #[schema(nullable = false, min_length = 1, max_length = 500)]
-    text: Option<String>,
-    /// A video to share.
-    #[schema(nullable = false)]
-    video_id: Option<String>,
-    /// For an unlisted video: the `key` in its `share_url`. The recipient gets it too.
-    #[schema(nullable = false)]
-    key: Option<String>,
-    /// If true, sending does not mark the conversation as read. Omit it unless the site has the feature `keep_unread`.
-    #[schema(nullable = false)]
-    keep_unread: Option<bool>,
-}
 
 /// How far you have read a conversation.
 #[derive(Deserialize, ToSchema)]
@@ -114,20 +64,40 @@ struct ReadMark {
     message_id: Option<String>,
 }
 
-impl Message {
-    pub(super) fn of(call: &Call, reader: &Reader, message: ChatMessage) -> Result<Self, ApiError> {
-        let shared = message
-            .video
-            .map(|it| video::item(&reader.view, reader.viewer(), it));
-        let shared = shared.transpose()?.flatten();
+impl Conversation {
+    fn with_user(
+        call: &Call,
+        reader: &Reader,
+        viewer: UserId,
+        item: ConversationItem,
+        follows_you: Option<bool>,
+    ) -> Result<Self, ApiError> {
+        let read = conversation::read_by(&reader.view, viewer, item.peer.id)?;
         Ok(Self {
-            id: Id(message.id.0),
-            sender_id: Id(message.from.0),
-            deleted: message.is_deleted().then_some(true),
-            text: message.text,
-            video_id: message.video.map(|it| Id(it.id.0)),
-            video: shared.map(|it| Video::of(call, reader, it)).transpose()?,
-            created_at: Time(message.created),
+            user: Some(User::new(call, item.peer, follows_you)),
+            group: None,
+            last_message: Some(Message::of(call, reader, item.last)?),
+            unread_count: item.unread_count,
+            folder: item.folder.name(),
+            muted: item.is_muted,
+            peer_read_up_to: read.map(|it| Id(it.0)),
+        })
+    }
+
+    fn with_group(call: &Call, reader: &Reader, item: GroupItem) -> Result<Self, ApiError> {
+        let last = item.last.map(|it| Message::of(call, reader, it));
+        Ok(Self {
+            user: None,
+            group: Some(GroupSummary {
+                id: Id(item.id.0),
+                name: item.name,
+                member_count: item.member_count as u64,
+            }),
+            last_message: last.transpose()?,
+            unread_count: item.unread_count,
+            folder: Folder::Accepted.name(),
+            muted: item.is_muted,
+            peer_read_up_to: None,
         })
     }
 }
@@ -136,7 +106,8 @@ impl Message {
 #[utoipa::path(
     get, path = "/v1/conversations", tag = "conversations",
     params(Paging, ("folder" = Option<String>, Query, nullable = false,
-        description = "List only those in this folder: `{Folder}`.")),
+        description = "List only those in this folder: `{Folder}`."),
+        ("groups" = Option<bool>, Query, nullable = false, description = "Also list your groups. Default: false.")),
     responses((status = 200, description = "Most recent message first", body = ConversationPage))
 )]
 pub(super) async fn list_conversations(call: V1Call) -> HandlerResult {
@@ -145,98 +116,27 @@ pub(super) async fn list_conversations(call: V1Call) -> HandlerResult {
     let reader = paging.catch_up(reader).await?;
     let before = paging.after.map(MessageId);
     let folder = parse_optional("folder", call.query("folder")?)?;
-    let Page { items, next } =
-        conversation::of_user(&reader.view, caller.user, folder, before, paging.limit)?;
+    let has_groups = call.query("groups")?.unwrap_or("false");
+    let has_groups = choose("groups", has_groups, [("false", false), ("true", true)])?;
+    let view = &reader.view;
+    let Page { items, next } = if has_groups {
+        conversation::inbox(view, caller.user, folder, before, paging.limit)?
+    } else {
+        let Page { items, next } =
+            conversation::of_user(view, caller.user, folder, before, paging.limit)?;
+        let items = items.into_iter().map(InboxItem::User).collect();
+        Page { items, next }
+    };
     let next_cursor = paging.cursor(&reader, next);
-    let marks = follows_viewer(&reader, &items, |item| item.peer.id)?;
-    let items = items.into_iter().zip(marks).map(|(item, mark)| {
-        let read = conversation::read_by(&reader.view, caller.user, item.peer.id)?;
-        Ok(Conversation {
-            user: User::new(&call, item.peer, mark),
-            last_message: Message::of(&call, &reader, item.last)?,
-            unread_count: item.unread_count,
-            folder: item.folder.name(),
-            peer_read_up_to: read.map(|it| Id(it.0)),
-        })
+    let marks = follows_viewer(&reader, &items, InboxItem::peer)?;
+    let items = items.into_iter().zip(marks).map(|(item, mark)| match item {
+        InboxItem::User(it) => Conversation::with_user(&call, &reader, caller.user, it, mark),
+        InboxItem::Group(it) => Conversation::with_group(&call, &reader, it),
     });
     Ok(ok(&ConversationPage {
         items: items.collect::<Result<_, ApiError>>()?,
         next_cursor,
     }))
-}
-
-/// List your messages with a user
-#[utoipa::path(
-    get, path = "/v1/conversations/{user_id}/messages", tag = "conversations",
-    params(Paging, ("after" = Option<String>, Query, nullable = false,
-        description = "List only the messages after this id, oldest first; `0` lists all. Ignored with a cursor.")),
-    responses((status = 200, description = "Newest first, or oldest first with `after`", body = MessagePage))
-)]
-pub(super) async fn list_messages(call: V1Call) -> HandlerResult {
-    let (reader, caller) = call.read_as_caller().await?;
-    let peer = call.id("user_id", UserId)?;
-    let paging = Paging::of(&call)?;
-    let after = call
-        .query("after")?
-        .map(|id| parse_id("after", id))
-        .transpose()?;
-    let reader = paging.catch_up(reader).await?;
-    let (part, direction) = match paging.after.or(after.map(|id| id | FORWARD)) {
-        None => (Part::Latest, 0),
-        Some(id) if id & FORWARD == 0 => (Part::Before(MessageId(id)), 0),
-        Some(key) => (Part::Since(MessageId(key & !FORWARD)), FORWARD),
-    };
-    let mut items = message::between(&reader.view, caller.user, peer, part, paging.fetch())?
-        .ok_or(Code::UserNotFound)?;
-    if direction != FORWARD {
-        items.reverse();
-    }
-    let last = paging.trim(&mut items).map(|last| last.id.0 | direction);
-    let items = items.into_iter().map(|it| Message::of(&call, &reader, it));
-    Ok(ok(&MessagePage {
-        next_cursor: paging.cursor(&reader, last),
-        folder: conversation::folder(&reader.view, caller.user, peer)?.name(),
-        items: items.collect::<Result<_, _>>()?,
-        peer_read_up_to: conversation::read_by(&reader.view, caller.user, peer)?.map(|it| Id(it.0)),
-        read_up_to: conversation::read_mark(&reader.view, caller.user, peer)?.map(|it| Id(it.0)),
-    }))
-}
-
-/// Send a message
-#[utoipa::path(
-    post, path = "/v1/conversations/{user_id}/messages", tag = "conversations", request_body = NewMessage,
-    responses((status = 201, description = "The new message", body = Message))
-)]
-pub(super) async fn send_message(call: V1Call) -> HandlerResult {
-    let caller = call.authenticate_writer().await?;
-    let peer = call.id("user_id", UserId)?;
-    let new: NewMessage = call.json()?;
-    let link = new.key.as_deref().and_then(url::link);
-    let id = new.video_id.map(|id| parse_id("video_id", &id));
-    let video = id.transpose()?.map(VideoId).map(|id| VideoRef { id, link });
-    let text = new.text.or(video.map(|_| String::new()));
-    let text = text.ok_or_else(|| ApiError::missing("text"))?;
-    let text = Input::new("text", &text);
-    let keeps_unread = new.keep_unread.unwrap_or_default();
-    let written = service::message::send(&call, caller, peer, text, video, keeps_unread).await?;
-    let Reply::Sent { message: id, .. } = written.reply else {
-        return Err(call.unexpected(&written.reply));
-    };
-    // The stored text may be masked, or come from an earlier request with the same idempotency key.
-    let reader = call.read_on(caller, &written).await?;
-    let stored = message::between(
-        &reader.view,
-        caller.user,
-        peer,
-        Part::Before(MessageId(id.0 + 1)),
-        1,
-    )?;
-    let message = stored
-        .into_iter()
-        .flatten()
-        .next()
-        .ok_or(Code::UserNotFound)?;
-    Ok(created(&Message::of(&call, &reader, message)?))
 }
 
 /// Mark a conversation as read
@@ -257,19 +157,50 @@ pub(super) async fn mark_read(call: V1Call) -> HandlerResult {
         .await
 }
 
-/// Delete a message that you have sent
+/// Clear a conversation
 ///
-/// Both users then see it as `deleted`. Moderators still get its text if the recipient reports it within a tenth of
-/// the erasure deadline, which is three days by default.
+/// You no longer see its messages so far, and they count as read. The others keep them. The conversation is listed again
+/// with its next message.
 #[utoipa::path(
-    delete, path = "/v1/conversations/{user_id}/messages/{id}", tag = "conversations",
-    responses((status = 204, description = "The message is deleted"))
+    delete, path = "/v1/conversations/{user_id}", tag = "conversations",
+    params(("up_to" = Option<String>, Query, nullable = false,
+        description = "The id of the last message to clear. Name the latest one that you have shown, so that one that \
+            arrives meanwhile is not lost. Default: all messages.")),
+    responses((status = 204, description = "The messages are cleared"))
 )]
-pub(super) async fn delete_message(call: V1Call) -> HandlerResult {
+pub(super) async fn clear_conversation(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_for_withdrawal().await?;
-    let to = call.id("user_id", UserId)?;
-    let message = call.id("id", MessageId)?;
-    call.write_and_respond(caller, DeleteMessage { to, message })
+    let peer = call.id("user_id", UserId)?;
+    let up_to = call.query("up_to")?.map(|id| parse_id("up_to", id));
+    let up_to = up_to.transpose()?.map(MessageId);
+    call.write_and_respond(caller, ClearConversation { peer, up_to })
+        .await
+}
+
+/// Mute a conversation
+///
+/// Its messages still arrive, but are neither pushed nor counted in your total of unread messages. Nobody is told.
+#[utoipa::path(
+    put, path = "/v1/conversations/{user_id}/mute", tag = "conversations",
+    responses((status = 204, description = "The conversation is muted"))
+)]
+pub(super) async fn mute_conversation(call: V1Call) -> HandlerResult {
+    set_mute(&call, true).await
+}
+
+/// Unmute a conversation
+#[utoipa::path(
+    delete, path = "/v1/conversations/{user_id}/mute", tag = "conversations",
+    responses((status = 204, description = "The conversation is not muted"))
+)]
+pub(super) async fn unmute_conversation(call: V1Call) -> HandlerResult {
+    set_mute(&call, false).await
+}
+
+async fn set_mute(call: &V1Call, is_on: bool) -> HandlerResult {
+    let caller = call.authenticate_writer().await?;
+    let peer = call.id("user_id", UserId)?;
+    call.write_and_respond(caller, MuteConversation { peer, is_on })
         .await
 }
 

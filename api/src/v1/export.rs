@@ -3,6 +3,7 @@
 //! The state has only a hash of the URL's random secret. That hash also covers the password hash, so a URL stops working
 //! when the password changes. The secret is the query parameter `signature`, which access logs omit.
 mod archive;
+mod chat;
 mod contents;
 #[cfg(test)]
 mod coverage;
@@ -177,9 +178,8 @@ impl Download {
         for &(path, list) in LISTS {
             self.add_list(&mut archive, path, list).await?;
         }
-        for peer in self.read(contents::peers).await? {
-            let list =
-                move |view: &SharedView, user, from| contents::messages(view, user, peer, from);
+        for peer in self.read(chat::peers).await? {
+            let list = move |view: &SharedView, user, from| chat::messages(view, user, peer, from);
             self.add_list(&mut archive, &format!("messages/{peer}.json"), list)
                 .await?;
         }

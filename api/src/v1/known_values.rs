@@ -15,6 +15,7 @@ use model::moderation::report::{CaseStatus, Category};
 use model::names::Named;
 use model::privacy::visibility::{Audience, Labels, MessagesFrom, Role};
 use model::social::conversation::Folder;
+use model::social::message::{Emoji, MessageKind};
 use model::social::notification;
 
 use crate::service::operator::{NodeRole, SettingGroup};
@@ -51,6 +52,7 @@ fn lists() -> Vec<(&'static str, List)> {
         ("CaseStatus", all::<CaseStatus>()),
         ("Category", all::<Category>()),
         ("DiskState", all::<moderation::DiskState>()),
+        ("Emoji", all::<Emoji>()),
         ("EventKind", all::<event::EventKind>()),
         (
             "Feature",
@@ -65,6 +67,7 @@ fn lists() -> Vec<(&'static str, List)> {
             "Measure",
             those::<Measure>(|it| it != Measure::TakeDownPost),
         ),
+        ("MessageKind", all::<MessageKind>()),
         ("MessagesFrom", all::<MessagesFrom>()),
         ("NewMeasure", those(|it| new_measures.contains(&it))),
         ("NodeRole", all::<NodeRole>()),

@@ -7,6 +7,7 @@ use model::id::UserId;
 use model::moderation::action::Measure;
 use model::privacy::visibility::Role;
 use model::social::conversation::{self, Folder};
+use model::social::group;
 use model::social::notification::{
     self, Kind, NotificationItem, ReadNotifications, SetNotifications,
 };
@@ -72,17 +73,23 @@ page!(NotificationPage of Notification);
 #[derive(Clone, Copy, Default, PartialEq, Serialize, ToSchema)]
 pub(super) struct Unread {
     pub(super) notifications: u64,
-    /// Counts at most 200 accepted conversations and as many requests.
+    /// Counts your groups, at most 200 accepted conversations, and as many requests. It omits muted conversations.
     pub(super) messages: u64,
     /// Those of `messages` that are in requests.
     request_messages: u64,
+    /// Those of `messages` that are in groups. Absent if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    group_messages: Option<u64>,
 }
 
 impl Unread {
     pub(super) fn count_messages(&mut self, view: &impl View, user: UserId) -> Result<(), Fault> {
         self.request_messages = conversation::unread_total(view, user, Folder::Requests)?;
-        self.messages =
-            conversation::unread_total(view, user, Folder::Accepted)? + self.request_messages;
+        let in_groups = group::unread_total(view, user)?;
+        let accepted = conversation::unread_total(view, user, Folder::Accepted)?;
+        self.group_messages = (in_groups > 0).then_some(in_groups);
+        self.messages = accepted + self.request_messages + in_groups;
         Ok(())
     }
 }

@@ -60,7 +60,7 @@ pub(super) struct Report {
 page!(ReportPage of Report);
 
 /// A report. Give `video_id`, with `comment_id` for a comment; or `user_id`, with `message_id` for a message that
-/// you received from this user.
+/// you received from this user, and with `group_id` if it is in a group.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct NewReport {
@@ -72,6 +72,9 @@ struct NewReport {
     user_id: Option<String>,
     #[schema(nullable = false)]
     message_id: Option<String>,
+    /// Moderators get the group's name and this one message.
+    #[schema(nullable = false)]
+    group_id: Option<String>,
     /// The `key` in the link of an unlisted video.
     #[schema(nullable = false)]
     key: Option<String>,
@@ -152,7 +155,17 @@ pub(super) async fn create_report(call: V1Call) -> HandlerResult {
         "" => String::new(),
         text => text::lines("text", text, text::REPORT_CHARACTERS_MAX)?,
     };
+    let group = new.group_id.map(|id| parse_id("group_id", &id).map(UserId));
+    if group.is_some() && new.message_id.is_none() {
+        let reason = "group_id needs user_id and message_id: report one of the group's messages";
+        return Err(ApiError::invalid(
+            Code::ParameterMissing,
+            "message_id",
+            reason,
+        ));
+    }
     let file = FileReport {
+        group: group.transpose()?,
         category: parse_name("category", &new.category)?,
         subject: subject([new.video_id, new.comment_id, new.user_id, new.message_id])?,
         link: new.key.as_deref().and_then(url::link),

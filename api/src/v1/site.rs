@@ -29,6 +29,7 @@ pub(super) const FEATURES: &[(&str, u32)] = &[
     ("everyday", level::UNSET),
     ("federation_search", level::V0_13),
     ("friends", level::V0_12),
+    ("groups", level::V0_13),
     ("import", level::UNSET),
     ("keep_unread", level::V0_13),
     ("language", level::UNSET),
@@ -110,7 +111,8 @@ struct Site {
     /// The minimum number of characters in a new password.
     min_password_length: u64,
     /// The available features. Known values: `{Feature}`, `{Capability}`. The feature `everyday` covers bookmarks,
-    /// reposts, muted words, statistics, message requests, and changes to comments and messages.
+    /// reposts, muted words, statistics, message requests, and changes to comments and messages. The feature `groups`
+    /// also covers replies and reactions in chat, and muting and clearing a conversation.
     /// During a rolling upgrade, new features are missing, and using them fails with `upgrade_in_progress`.
     features: Vec<&'static str>,
 }

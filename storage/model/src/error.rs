@@ -189,6 +189,16 @@ pub enum Rejection {
         "this user could not answer you: change your privacy setting `messages_from`, or follow them if it is `following`"
     )]
     OwnMessagesRestricted,
+
+    // Groups.
+    #[error("no such group")]
+    GroupNotFound,
+    #[error("only the group's owner may do this")]
+    NotTheOwner,
+    #[error("this group has the maximum number of members: remove one first")]
+    GroupFull,
+    #[error("this user is in the maximum number of groups, and must leave one first")]
+    TooManyGroups,
 }
 
 /// This replica could not read its state or understand a record. The fault lies in this machine,

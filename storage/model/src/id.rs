@@ -25,7 +25,7 @@ macro_rules! ids {
 }
 
 ids! {
-    /// A user. Slot: the hash of the folded name.
+    /// A user, or a [group](crate::social::group). Slot: the hash of the folded name, or that of the group's creator.
     UserId;
     /// A video. Slot: its author's.
     VideoId;
@@ -40,6 +40,14 @@ ids! {
 impl UserId {
     /// The lowest id of a [remote account](crate::federation::remote). They have the upper half of all ids.
     pub const FIRST_REMOTE: Self = Self(1 << 52);
+    /// The lowest id of a [group](crate::social::group). Their range ends at [`Self::FIRST_REMOTE`].
+    pub const FIRST_GROUP: Self = Self(1 << 51);
+
+    /// Returns whether the id is in the range of groups. No user has such an id.
+    #[must_use]
+    pub const fn is_group(self) -> bool {
+        self.0 >= Self::FIRST_GROUP.0 && self.0 < Self::FIRST_REMOTE.0
+    }
 
     /// Returns whether the id is in the range of accounts on other servers.
     #[must_use]

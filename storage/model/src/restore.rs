@@ -4,6 +4,7 @@
 //! what a difference means. Commands take no part in this, and nothing is stored for it. Deletions, takedowns and
 //! suspensions are in the [journal](crate::privacy::journal), which is applied first. Neither is a log command: both
 //! run before the first node of the new cluster starts.
+mod chat;
 mod content;
 mod credentials;
 mod federation;
@@ -75,6 +76,8 @@ fn rules<V: View>() -> Vec<Rule<V>> {
         Follows => content::follow, "ended follows";
         Requested => content::follow_request, "ended follow requests";
         BarrierOf => content::barrier, "blocks and mutes";
+        ParticipationOf => chat::participation, "cleared and muted conversations, and ended memberships of groups";
+        GroupById => chat::group, "names and owners of groups";
         VideoById => content::video, "audiences, titles and covers";
         DetailsOf => content::details, "descriptions and captions";
         CommentOn => content::comment, "edited comments";

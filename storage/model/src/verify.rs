@@ -9,6 +9,7 @@ mod cursor;
 mod dates;
 mod deletion;
 mod federation;
+mod groups;
 mod imports;
 mod media;
 mod moderation;
@@ -83,6 +84,7 @@ pub fn recount(view: &impl View) -> Result<Report, Fault> {
     dates::recount(&mut audit)?;
     users::recount(&mut audit)?;
     conversations::recount(&mut audit)?;
+    groups::recount(&mut audit)?;
     threads::recount(&mut audit)?;
     viewing::recount(&mut audit)?;
     sessions::recount(&mut audit)?;

@@ -121,6 +121,10 @@ codes! {
     3023 CannotBlockSelf       200 400 "you cannot block or mute yourself";
     3024 HiddenContent         200 400 "the file still contains trimmed or transparent parts, which this site cannot remove: export the video again with re-encoding, and upload that file";
     3025 OwnMessagesRestricted 200 403 "this user could not answer you: change your privacy setting `messages_from`, or follow them if it is `following`";
+    3030 GroupNotFound         200 404 "no such group";
+    3031 NotTheOwner           200 403 "only the group's owner may do this";
+    3032 GroupFull             200 409 "a group has at most 32 members: remove one first";
+    3033 TooManyGroups         200 409 "a user is in at most 100 groups, and must leave one first";
     3040 MessageNotFound       200 404 "no such message";
     3041 ReportNotFound        200 404 "no such report";
     3042 ActionNotFound        200 404 "no such action";
@@ -322,6 +326,10 @@ impl From<Rejection> for ApiError {
             Rejection::CommentsOff => Code::CommentsOff,
             Rejection::MessagesRestricted => Code::MessagesRestricted,
             Rejection::OwnMessagesRestricted => Code::OwnMessagesRestricted,
+            Rejection::GroupNotFound => Code::GroupNotFound,
+            Rejection::NotTheOwner => Code::NotTheOwner,
+            Rejection::GroupFull => Code::GroupFull,
+            Rejection::TooManyGroups => Code::TooManyGroups,
             Rejection::CannotBlockSelf => Code::CannotBlockSelf,
             Rejection::LevelTooLow { .. } => Code::UpgradeInProgress,
             Rejection::RoleRequired => Code::RoleRequired,

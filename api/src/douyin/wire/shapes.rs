@@ -1,4 +1,5 @@
 //! The same shapes, declared for serde. A test checks that the handwritten JSON has the same bytes.
+use model::engine::record::Message;
 use model::id::{CommentId, MessageId, UserId, VideoId};
 use model::time::Timestamp;
 use model::video::BlobRef;
@@ -223,14 +224,8 @@ proptest! {
         };
         prop_assert_eq!(written(&comment), serde_json::to_vec(&shape).unwrap());
 
-        let message = ChatMessage {
-            video: None,
-            id: MessageId(numbers.0),
-            to: UserId(numbers.1),
-            from: UserId(numbers.2),
-            text: text.clone(),
-            created,
-        };
+        let stored = Message::new(MessageId(numbers.0), UserId(numbers.2), text.clone(), created);
+        let message = ChatMessage::new(UserId(numbers.1), stored);
         let shape = MessageShape {
             id: message.id,
             to_user_id: message.to,

@@ -15,6 +15,7 @@ use model::cluster;
 use model::id::UserId;
 use model::moderation::action::Measure;
 use model::privacy::visibility::Role;
+use model::social::group;
 use model::social::notification;
 use model::social::push::{self, PushEntry, SETTLED_MAX, SettlePushes, Subject};
 use raft::interface::Consistency;
@@ -65,6 +66,8 @@ pub(super) struct Payload {
     pub(super) kind: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     actor_name: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    group_name: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     actor_count: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -150,47 +153,72 @@ impl Push {
         sender.forget_idle();
         let mut progress = Progress::Done;
         for queued in push::queued(view, self.next).take(BATCH_MAX) {
-            let (number, entry @ PushEntry { user, .. }) = queued?;
-            if number >= self.due {
+            let (number, entry) = queued?;
+            if number >= self.due || self.tasks.len() >= TASKS_MAX {
                 return Ok(Progress::Done);
             }
             self.next = number + 1;
             progress = Progress::More;
-            let Some(payload) = payload(view, entry)? else {
-                continue;
-            };
-            let covered = self.covered.entry((user, payload.tag.clone())).or_default();
-            if number < *covered {
-                continue;
-            }
-            *covered = end;
-            for subscription in push::subscriptions(view, user)? {
-                let task = sender.send(user, subscription, &payload);
-                self.numbers.insert(self.tasks.spawn(task).id(), number);
+            for user in push::recipients(view, entry)? {
+                let tag = tag(entry);
+                let covered = self.covered.get(&(user, tag.clone()));
+                if covered.is_some_and(|it| number < *it) {
+                    continue;
+                }
+                let Some(payload) = payload(view, user, entry)? else {
+                    continue;
+                };
+                self.covered.insert((user, tag), end);
+                for subscription in push::subscriptions(view, user)? {
+                    let task = sender.send(user, subscription, &payload);
+                    self.numbers.insert(self.tasks.spawn(task).id(), number);
+                }
             }
         }
         Ok(progress)
     }
 }
 
-/// Returns what to push for an entry; `None` if it has been read or is no longer visible.
-fn payload(view: &SharedView, PushEntry { user, subject }: PushEntry) -> Result<Option<Payload>> {
+/// Returns the user or the group in whose conversation the recipients of `entry` find a message of `sender`.
+fn peer(entry: PushEntry, sender: UserId) -> UserId {
+    if entry.user.is_group() {
+        entry.user
+    } else {
+        sender
+    }
+}
+
+fn tag(entry: PushEntry) -> String {
+    match entry.subject {
+        Subject::Message { from, .. } => format!("conversation-{}", peer(entry, from)),
+        Subject::Notification { id } => format!("notification-{id}"),
+    }
+}
+
+/// Returns what to push to `user` for an entry; `None` if it has been read or is no longer visible.
+fn payload(view: &SharedView, user: UserId, entry: PushEntry) -> Result<Option<Payload>> {
     let cut = |text: &str| -> String { text.chars().take(CHARACTERS_MAX).collect() };
     let name = |it: &Profile| match it.display_name.as_str() {
         "" => cut(&it.name),
         name => cut(name),
     };
-    Ok(match subject {
+    Ok(match entry.subject {
         Subject::Message { from, id } => {
-            push::unread_message(view, user, from, id)?.map(|(sender, message)| Payload {
+            let peer = peer(entry, from);
+            let Some((sender, message)) = push::unread_message(view, user, peer, id)? else {
+                return Ok(None);
+            };
+            let group = peer.is_group().then(|| group::named(view, peer));
+            Some(Payload {
                 kind: "message",
                 actor_name: Some(name(&sender)),
+                group_name: group.transpose()?.map(|it| it.name),
                 actor_count: None,
                 action_kind: None,
                 role: None,
                 text: cut(&message.text),
-                url: format!("/#/messages/{from}"),
-                tag: format!("conversation-{from}"),
+                url: format!("/#/messages/{peer}"),
+                tag: tag(entry),
             })
         }
         Subject::Notification { id } => {
@@ -207,12 +235,13 @@ fn payload(view: &SharedView, PushEntry { user, subject }: PushEntry) -> Result<
                 Payload {
                     kind: it.alert.map_or(it.kind.name(), Alert::name),
                     actor_name: it.actor.as_ref().map(name),
+                    group_name: None,
                     actor_count: Some(it.actor_count),
                     action_kind: it.measure.map(Measure::name),
                     role: it.measure.and_then(Measure::role).map(Role::name),
                     text: cut(&comment.or(title).unwrap_or_default()),
                     url,
-                    tag: format!("notification-{id}"),
+                    tag: tag(entry),
                 }
             })
         }

@@ -170,6 +170,8 @@ impl Call {
                 return user().map_or(Ok(()), count_login);
             }
             Operation::Publish(_) => bytes.saturating_sub(PUBLISH_BYTES_INCLUDED),
+            // It stores as much as adding each member would.
+            Operation::CreateGroup(it) => bytes + it.members.len() as u64 * UNIT_BYTES,
             _ => bytes,
         };
         if charged >= UNIT_BYTES

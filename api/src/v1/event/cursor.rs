@@ -9,6 +9,7 @@ use model::cluster::timeline::{self, TimelineId};
 use model::engine::view::View;
 use model::error::Fault;
 use model::id::{MessageId, UserId};
+use model::social::chat::ChatReader;
 use model::social::conversation;
 use model::social::notification::{self, Kind};
 use serde::Serialize;
@@ -18,7 +19,7 @@ use crate::service::call::Call;
 use crate::service::call::session::Reader;
 use crate::service::listeners::Changes;
 use crate::v1::call::write_json;
-use crate::v1::conversation::Message;
+use crate::v1::message::Message;
 use crate::v1::notification::{Notification, Unread};
 use crate::v1::scalar::Id;
 use crate::v1::video::Video;
@@ -30,13 +31,15 @@ const MARKS_REPEATED: usize = 8;
 
 model::named! {
     pub(in crate::v1) enum EventKind {
-        Message = "message": "from or to you",
+        Message = "message": "from or to you, or in one of your groups",
         Notification = "notification": "new, or a group that has grown",
         Unread = "unread": "at the start, and when a count changes",
         Read = "read": "a user has read your messages",
         Video = "video": "its processing has ended",
         MessageDeleted = "message_deleted": "only while you are connected, and not for each of many at once",
         Folder = "folder": "a conversation has moved; sent like `message_deleted`",
+        MessageChanged = "message_changed": "its reactions have changed; sent like `message_deleted`",
+        ConversationChanged = "conversation_changed": "it was muted or cleared, its group has changed, or you are no longer a member; sent like `message_deleted`",
         Reset = "reset": "events were lost: load your lists again",
         Ping = "ping": "at the start, and after 3 s of silence",
     }
@@ -54,14 +57,18 @@ pub(in crate::v1) struct Event {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     folder: Option<&'static str>,
-    /// For `message_deleted`.
+    /// For `message_deleted` and `message_changed`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>, nullable = false)]
     message_id: Option<Id>,
-    /// For `message`, `message_deleted`, `folder` and `read`: the other user of the conversation.
+    /// For the events of a conversation with another user: that user.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>, nullable = false)]
     user_id: Option<Id>,
+    /// For the events of a group, in place of `user_id`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>, nullable = false)]
+    group_id: Option<Id>,
     /// For `read`: the id of the last message that the user has read.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>, nullable = false)]
@@ -98,8 +105,19 @@ pub(super) struct Cursor {
     lacks_readers: bool,
     deleted: Vec<(UserId, MessageId)>,
     moved: Vec<UserId>,
+    reacted: Vec<(UserId, MessageId, UserId)>,
+    edited: Vec<UserId>,
     /// The events that the next batch begins with.
     batch: Vec<u8>,
+}
+
+impl Event {
+    fn set_peer(&mut self, peer: UserId) {
+        match peer.is_group() {
+            true => self.group_id = Some(Id(peer.0)),
+            false => self.user_id = Some(Id(peer.0)),
+        }
+    }
 }
 
 impl EventId {
@@ -153,6 +171,8 @@ impl Cursor {
             lacks_readers: known.is_some(),
             deleted: Vec::new(),
             moved: Vec::new(),
+            reacted: Vec::new(),
+            edited: Vec::new(),
             batch: Vec::new(),
         };
         let is_lost = after.is_some() && known.is_none();
@@ -175,6 +195,8 @@ impl Cursor {
         self.readers.extend(changes.readers);
         self.deleted.extend(changes.deleted);
         self.moved.extend(changes.moved);
+        self.reacted.extend(changes.reacted);
+        self.edited.extend(changes.edited);
     }
 
     /// Makes the next batch check the unread counts that could have decreased.
@@ -209,24 +231,8 @@ impl Cursor {
             unread.notifications = notification::unread_count(view, user)?;
         }
         self.read_marks(view)?;
-        for (peer, message) in std::mem::take(&mut self.deleted) {
-            // A hidden user causes no events.
-            if conversation::is_listed(view, user, peer)? {
-                self.push(EventKind::MessageDeleted, |it| {
-                    it.user_id = Some(Id(peer.0));
-                    it.message_id = Some(Id(message.0));
-                });
-            }
-        }
-        for peer in std::mem::take(&mut self.moved) {
-            if conversation::is_listed(view, user, peer)? {
-                let folder = conversation::folder(view, user, peer)?.name();
-                self.push(EventKind::Folder, |it| {
-                    it.user_id = Some(Id(peer.0));
-                    it.folder = Some(folder);
-                });
-            }
-        }
+        self.changed_messages(call, reader)?;
+        self.changed_conversations(view)?;
         if self.unread.replace(unread) != Some(unread) {
             self.push(EventKind::Unread, |it| it.unread = Some(unread));
         }
@@ -248,20 +254,65 @@ impl Cursor {
         self.awaits_messages = messages.len() == BATCH_MAX;
         for message in messages {
             self.id.message = message.id;
-            let from = message.from;
-            let to = message.to;
-            let peer = if to == user { from } else { to };
+            let peer = message.peer(user);
             let folder = Some(conversation::folder(view, user, peer)?.name());
             let message = Some(Message::of(call, reader, message)?);
             self.push(EventKind::Message, |it| {
                 it.message = message;
-                it.user_id = Some(Id(peer.0));
+                it.set_peer(peer);
                 it.folder = folder;
             });
         }
         if !self.awaits_messages {
             // Hidden messages are skipped for good.
             self.id.message = conversation::head(view)?;
+        }
+        Ok(())
+    }
+
+    /// Announces deletions and reactions. Hidden users and hidden messages cause no events.
+    fn changed_messages(&mut self, call: &Call, reader: &Reader) -> Result<(), ApiError> {
+        let view = &reader.view;
+        let mut chats = ChatReader::new(view, self.user);
+        for (peer, id) in std::mem::take(&mut self.deleted) {
+            let chat = chats.load(peer)?;
+            if conversation::is_listed(view, self.user, peer)? && chats.find(&chat, id)?.is_some() {
+                self.push(EventKind::MessageDeleted, |it| {
+                    it.set_peer(peer);
+                    it.message_id = Some(Id(id.0));
+                });
+            }
+        }
+        for (peer, id, actor) in std::mem::take(&mut self.reacted) {
+            let chat = chats.load(peer)?;
+            if conversation::is_listed(view, self.user, peer)?
+                && let Some((number, stored)) = chats.find(&chat, id)?
+                && chats.sees(&chat, number, actor)?
+            {
+                let message = Message::of(call, reader, chats.resolve(&chat, number, stored)?)?;
+                self.push(EventKind::MessageChanged, |it| {
+                    it.set_peer(peer);
+                    it.message_id = Some(Id(id.0));
+                    it.message = Some(message);
+                });
+            }
+        }
+        Ok(())
+    }
+
+    fn changed_conversations(&mut self, view: &impl View) -> Result<(), Fault> {
+        for peer in std::mem::take(&mut self.moved) {
+            if conversation::is_listed(view, self.user, peer)? {
+                let folder = conversation::folder(view, self.user, peer)?.name();
+                self.push(EventKind::Folder, |it| {
+                    it.set_peer(peer);
+                    it.folder = Some(folder);
+                });
+            }
+        }
+        // Only the user's own commands and the user's groups cause these, and a removed member must get one.
+        for peer in std::mem::take(&mut self.edited) {
+            self.push(EventKind::ConversationChanged, |it| it.set_peer(peer));
         }
         Ok(())
     }

@@ -90,6 +90,7 @@ pub(super) const LISTS: &[(&str, List)] = &[
     ("mutes.json", |view, user, from| {
         users::<key::BarrierOf>(view, user, from, |key, it| it.mutes.then_some(key.other))
     }),
+    ("conversations.json", super::chat::conversations),
     ("reports.json", reports),
     ("decisions.json", decisions),
     ("notifications.json", notifications),
@@ -244,41 +245,6 @@ pub(super) fn captions(
         .collect()
 }
 
-/// Returns all users with whom `user` has a conversation. They come from one view, because each new message
-/// reorders the inbox.
-pub(super) fn peers(view: &SharedView, user: UserId) -> Result<Vec<UserId>, Fault> {
-    let inbox = view.list::<key::Inbox>(user, None);
-    inbox.map(|entry| entry.map(|(_, peer)| peer)).collect()
-}
-
-/// Returns a page of a conversation, oldest first. The messages of a hidden peer are omitted.
-pub(super) fn messages(
-    view: &SharedView,
-    user: UserId,
-    peer: UserId,
-    from: Vec<u8>,
-) -> Result<Page<Value>, Fault> {
-    let peer_name = visibility::user(view, Some(user), peer)?.map(|it| it.name);
-    let unread = view.read(&key::UnreadFrom { user, peer })?;
-    let folder = model::social::conversation::folder(view, user, peer)?.name();
-    let pair = (user.min(peer), user.max(peer));
-    page::<key::MessageIn, _>(view, pair, from, |key, message| {
-        let is_sent = message.from == user;
-        Ok((is_sent || peer_name.is_some()).then(|| {
-            json!({
-                "id": Id(message.id.0),
-                if is_sent { "to" } else { "from" }: {"id": Id(peer.0), "name": peer_name},
-                "text": message.text,
-                "video_id": message.video.map(|it| Id(it.id.0)),
-                "created_at": Time(message.created),
-                "folder": folder,
-                "deleted": message.is_deleted(),
-                "unread": !is_sent && !message.is_deleted() && unread.is_some_and(|it| key.number >= it.first),
-            })
-        }))
-    })
-}
-
 fn saved<K: Key<Value = VideoRef>>(
     view: &SharedView,
     user: UserId,
@@ -420,11 +386,11 @@ fn users<K: Key>(
 }
 
 /// Visits up to [`PAGE_KEYS`] keys that begin with `parts`, and collects the items that `item` returns.
-fn page<K: Key, T>(
+pub(super) fn page<K: Key, T>(
     view: &SharedView,
     parts: impl KeyPart,
     from: Vec<u8>,
-    item: impl Fn(K, K::Value) -> Result<Option<T>, Fault>,
+    mut item: impl FnMut(K, K::Value) -> Result<Option<T>, Fault>,
 ) -> Result<Page<T>, Fault> {
     let mut entries = view.list_from::<K>(parts, from);
     let mut items = Vec::new();

@@ -99,6 +99,22 @@ impl Profile {
     pub fn is_listed(&self, viewer: Option<UserId>) -> bool {
         self.viewpoint(viewer).lists_user(&self.standing)
     }
+
+    /// Keeps only the name if `viewer` may not see this user, for lists that must be complete.
+    pub(crate) fn reduce_to_name_if_hidden(&mut self, viewer: UserId) {
+        if self.viewpoint(Some(viewer)).sees_user(&self.standing) {
+            return;
+        }
+        self.display_name = String::new();
+        self.bio = String::new();
+        self.avatar = None;
+        self.standing = Standing::default();
+        self.follow_count = 0;
+        self.follower_count = 0;
+        self.work_count = 0;
+        self.total_favorited = 0;
+        self.favorite_count = 0;
+    }
 }
 
 /// What a login needs to know.

@@ -328,6 +328,15 @@ commands! {
     170 GiveConsent in video::consent: Ordinary [since V0_13],
     173 ConfirmRenditions in video::original: Essential [since V0_13],
 
+    // Groups, reactions, and muted and cleared conversations.
+    177 MuteConversation in social::participation: Essential [since V0_13],
+    178 ClearConversation in social::participation: Essential [since V0_13],
+    179 React in social::message: EssentialIf(|it| it.emoji.is_none()) [since V0_13],
+    180 CreateGroup in social::group: Ordinary [since V0_13],
+    181 RenameGroup in social::group: Ordinary [since V0_13],
+    182 AddMember in social::group: Ordinary [since V0_13],
+    183 RemoveMember in social::group: Essential [since V0_13],
+
     forms:
     82 SendVideo of SendMessage,
     89 PublishUpload of Publish,
@@ -346,6 +355,8 @@ commands! {
     163 ReceiveSuspended of Receive [since V0_12],
     167 ExtendUpload of AppendUpload [since V0_12],
     172 SendKeepingUnread of SendMessage [since V0_13],
+    184 SendReply of SendMessage [since V0_13],
+    185 ReportInGroup of FileReport [since V0_13],
 }
 
 impl Operation {
@@ -431,7 +442,7 @@ pub enum Reply {
         /// The top-level comment of the thread.
         reply_to: CommentId,
     },
-    /// The id of a report, an action or a key rotation.
+    /// The id of a report, an action, a group or a key rotation.
     Recorded {
         id: u64,
     },

@@ -12,9 +12,9 @@ use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::Fault;
 use crate::federation::receive::Receive;
-use crate::id::VideoId;
-use crate::moderation::Decide;
+use crate::id::{MessageId, UserId, VideoId};
 use crate::moderation::action::Measure;
+use crate::moderation::{Decide, FileReport};
 use crate::social::message::SendMessage;
 use crate::time::Timestamp;
 use crate::video::details::{Captions, Changes};
@@ -75,6 +75,46 @@ impl Form for SendKeepingUnread {
         SendMessage {
             video,
             keeps_unread: true,
+            ..base
+        }
+    }
+}
+
+#[derive(Deserialize)]
+pub(super) struct SendReply(SendMessage, Option<VideoId>, bool, MessageId);
+
+impl Form for SendReply {
+    type Command = SendMessage;
+
+    fn encode(it: &SendMessage) -> Option<impl Serialize> {
+        Some((it, it.video, it.keeps_unread, it.reply_to?))
+    }
+
+    fn decode(self) -> SendMessage {
+        let Self(base, video, keeps_unread, reply_to) = self;
+        SendMessage {
+            video,
+            keeps_unread,
+            reply_to: Some(reply_to),
+            ..base
+        }
+    }
+}
+
+#[derive(Deserialize)]
+pub(super) struct ReportInGroup(FileReport, UserId);
+
+impl Form for ReportInGroup {
+    type Command = FileReport;
+
+    fn encode(it: &FileReport) -> Option<impl Serialize> {
+        Some((it, it.group?))
+    }
+
+    fn decode(self) -> FileReport {
+        let Self(base, group) = self;
+        FileReport {
+            group: Some(group),
             ..base
         }
     }

@@ -70,6 +70,7 @@ pub enum Event {
         video: VideoId,
         comment: CommentId,
     },
+    /// Only between two users. A group's members get [`Self::ConversationChanged`].
     MessagePosted {
         message: MessageId,
         from: UserId,
@@ -84,6 +85,12 @@ pub enum Event {
     FolderChanged {
         user: UserId,
         peer: UserId,
+    },
+    /// The conversation of each of `users` with `peer`, a user or a group, has changed.
+    ConversationChanged {
+        users: Vec<UserId>,
+        peer: UserId,
+        change: ConversationChange,
     },
     Reposted {
         user: UserId,
@@ -157,4 +164,17 @@ pub enum Event {
     NotificationsChanged {
         user: UserId,
     },
+}
+
+/// What has happened in an [`Event::ConversationChanged`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ConversationChange {
+    /// A group has a new message.
+    Posted { message: MessageId, from: UserId },
+    /// A message in a group was deleted.
+    Deleted { message: MessageId },
+    /// `user` has added, replaced or removed a reaction.
+    Reacted { message: MessageId, user: UserId },
+    /// It was muted, unmuted or cleared, or the group's name or members have changed.
+    Edited,
 }

@@ -61,7 +61,9 @@ use crate::privacy::journal::JournalEntry;
 use crate::privacy::purge::{Part, Pending};
 use crate::privacy::visibility::VideoRef;
 use crate::social::conversation::Folder;
+use crate::social::group::Group;
 use crate::social::notification::{Notification, Summary};
+use crate::social::participation::Participation;
 use crate::social::push::{PushBounds, PushEntry, Subscriptions};
 use crate::social::saved::Saved;
 use crate::time::Timestamp;
@@ -187,10 +189,16 @@ keys! {
     0x50 ConversationOf { low: UserId, high: UserId } => Conversation [Custom, Derived, Undone];
     /// The messages of a conversation, counted from 1 without gaps.
     0x51 MessageIn { low: UserId, high: UserId, number: u64 } => Message [Custom, File("messages/"), Indirect];
-    /// A user's conversations by their last message, latest first.
+    /// A user's conversations with other users by their last message, latest first.
     0x52 Inbox { user: UserId, last: Newest<MessageId> } => UserId [Custom, File("messages/"), Undone, List];
     /// The messages from `peer` that `user` has not read; absent: none.
     0x53 UnreadFrom { user: UserId, peer: UserId } => Unread [User, File("messages/"), Undone, List];
+    /// Which messages `user` may read in the conversation with a user or a group; absent: all, and in a group none.
+    0x54 ParticipationOf { user: UserId, peer: UserId } => Participation [User, File("conversations.json"), Rule];
+    /// A group's name and members. Its conversation has the group's id as both `low` and `high`.
+    0x55 GroupById { group: UserId } => Group [Custom, File("conversations.json"), Rule];
+    /// The groups of which a user is a member; absent: none.
+    0x56 GroupsOf { user: UserId } => Vec<UserId> [User, Derived, Indirect];
 
     /// Feeds that clients got from a node in an hour, by place; swept after 30 days.
     0x60 FeedTraffic { hour: u64, node: NodeId, part: u64 } => Traffic [Global, Impersonal, Bookkeeping];

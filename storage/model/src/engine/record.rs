@@ -46,6 +46,7 @@ use crate::privacy::erasure::ErasureProgress;
 use crate::privacy::journal::JournalEntry;
 use crate::privacy::visibility::{Access, Standing, VideoRef};
 use crate::social::conversation::Folder;
+use crate::social::message::{MessageKind, Reaction};
 use crate::social::push::{PushBounds, PushEntry, Subscriptions};
 use crate::social::saved::Saved;
 use crate::time::Timestamp;
@@ -150,6 +151,9 @@ records! {
     // Bookmarks, reposts, pinned comments and message requests.
     Saved, VideoRef, CommentId, Folder,
 
+    // Groups, and muted and cleared conversations.
+    crate::social::group::Group, crate::social::participation::Participation, Vec<UserId>,
+
     // Web Push.
     PushBounds, PushEntry, Subscriptions,
 
@@ -214,7 +218,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 extended_record!(Invitation: creator);
 extended_record!(Token: scopes);
 extended_record!(DailyUse: new_account_actions; imports);
-extended_record!(Message: video);
+extended_record!(Message: video; kind, reply_to, reactions);
 extended_record!(Comment: reply_to, reply_count; like_count, edited);
 extended_record!(SettingChange: author, reason);
 extended_record!(VideoCounts: view_count; guest_play_count);
@@ -434,12 +438,48 @@ pub struct Message {
     pub created: Timestamp,
     /// A shared video. This field came with version 2.
     pub video: Option<VideoRef>,
+    /// This field and the following ones came with version 3.
+    pub kind: MessageKind,
+    /// The number of the message that this one quotes, in the same conversation.
+    pub reply_to: Option<u64>,
+    /// At most one for each user, oldest first.
+    pub reactions: Vec<Reaction>,
 }
 
 impl Message {
+    /// Returns a message that has only a text.
+    #[must_use]
+    pub fn new(id: MessageId, from: UserId, text: String, created: Timestamp) -> Self {
+        Self {
+            id,
+            from,
+            text,
+            created,
+            video: None,
+            kind: MessageKind::Ordinary,
+            reply_to: None,
+            reactions: Vec::new(),
+        }
+    }
+
     #[must_use]
     pub fn is_deleted(&self) -> bool {
-        self.text.is_empty() && self.video.is_none()
+        self.kind == MessageKind::Ordinary && !self.has_content()
+    }
+
+    /// Returns whether it has a text or a video. Only such a message can be unread, be quoted or have reactions.
+    #[must_use]
+    pub fn has_content(&self) -> bool {
+        !self.text.is_empty() || self.video.is_some()
+    }
+
+    /// Returns what remains of the message after its deletion.
+    #[must_use]
+    pub fn stub(&self) -> Self {
+        Self {
+            kind: self.kind,
+            ..Self::new(self.id, self.from, String::new(), self.created)
+        }
     }
 }
 

@@ -11,9 +11,8 @@ use crate::engine::record::{self, Totals, UserCounts, VideoCounts};
 use crate::engine::slot;
 use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
-use crate::federation::remote::Exclusions;
 use crate::id::{CommentId, UserId, VideoId};
-use crate::privacy::visibility::{self, Context, Standing, UserState, VideoRef, Viewpoint};
+use crate::privacy::visibility::{self, Context, UserState, VideoRef};
 use crate::time::{Timestamp, next_request_time};
 
 /// The result of a rule.
@@ -124,25 +123,6 @@ impl<'a, V: View> Transaction<'a, V> {
         let link = self.link;
         let found = visibility::video(&self.db, Some(actor), VideoRef { id, link }, context)?;
         Ok(found.ok_or(Rejection::VideoNotFound)?)
-    }
-
-    /// Returns the standing of a user whom `actor` may follow or message, and how the two are related.
-    pub(crate) fn reachable_user(
-        &self,
-        actor: UserId,
-        user: UserId,
-    ) -> Result<(Standing, Viewpoint), Error> {
-        let record = self.db.read(&key::UserById { user })?;
-        let record = record.ok_or(Rejection::UserNotFound)?;
-        let standing = Exclusions::default().standing(&self.db, user, &record)?;
-        let from = Viewpoint::read(&self.db, Some(actor), user)?;
-        if !from.sees_user(&standing) {
-            return Err(Rejection::UserNotFound.into());
-        }
-        if from.barrier.blocks {
-            return Err(Rejection::Blocked.into());
-        }
-        Ok((standing, from))
     }
 
     /// Makes the next rules see `user` as the sender, and `time` as the leader's clock.

@@ -355,6 +355,7 @@ fn report(
     }
     tx.db.put(&key::FlagBy { user, hash }, &());
     let report = FileReport {
+        group: None,
         subject,
         link: None,
         category: Category::Other,

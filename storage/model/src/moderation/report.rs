@@ -13,8 +13,8 @@ use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::{MessageId, UserId};
 use crate::privacy::visibility::{self, Context, UserState, VideoRef};
-use crate::social::comment;
-use crate::social::message::{self, UserPair};
+use crate::social::message::{self, ConversationId};
+use crate::social::{comment, group, participation};
 use crate::time::Timestamp;
 use crate::video::details;
 
@@ -78,6 +78,9 @@ pub struct FileReport {
     pub category: Category,
     pub text: String,
     pub is_guest: bool,
+    /// The group in which a reported message was sent.
+    #[serde(skip)]
+    pub group: Option<UserId>,
 }
 
 /// A report as its reporter sees it.
@@ -261,7 +264,7 @@ impl FileReport {
                 Ok((it.author, it.text))
             }
             Subject::Message(sender, id) => {
-                let text = reporter.map(|to| received(view, sender, to, id));
+                let text = reporter.map(|to| received(view, sender, to, self.group, id));
                 let text = text.transpose()?.flatten();
                 Ok((sender, text.ok_or(Rejection::MessageNotFound)?))
             }
@@ -269,28 +272,42 @@ impl FileReport {
     }
 }
 
-/// Returns the text of a message, with the path of a shared video. Blocks and a recent deletion are ignored, so
-/// that a sender cannot prevent a report.
+/// Returns the text of a message in the range that `to` may read, with the path of a shared video, after a line with the
+/// name of its group. Blocks, a removal from the group and a recent deletion are ignored, so that a sender cannot
+/// prevent a report.
 fn received(
     view: &impl View,
     from: UserId,
     to: UserId,
+    group: Option<UserId>,
     id: MessageId,
 ) -> Result<Option<String>, Fault> {
-    let Some((_, found)) = message::find(view, UserPair::of(from, to), id)? else {
+    let peer = group.unwrap_or(from);
+    if from == to || peer.is_group() != group.is_some() {
+        return Ok(None);
+    }
+    let Some((stored, found)) = message::find(view, ConversationId::of(to, peer), id)? else {
         return Ok(None);
     };
+    if found.from != from
+        || !participation::of(view, to, peer)?.includes(stored.number)
+        || visibility::standing(view, from)?.state == UserState::Deleted
+    {
+        return Ok(None);
+    }
     let copy = view.read(&key::DeletedMessage {
         user: from,
         message: id,
     })?;
     let found = copy.unwrap_or(found);
-    let is_stored =
-        found.from == from && visibility::standing(view, from)?.state != UserState::Deleted;
-    Ok(is_stored.then(|| match found.video {
+    let text = match found.video {
         Some(VideoRef { id, link }) => {
             format!("{} /v/{id}?key={:x}", found.text, link.unwrap_or(0))
         }
         None => found.text,
+    };
+    Ok(Some(match group {
+        Some(id) => format!("[{}]\n{text}", group::named(view, id)?.name),
+        None => text,
     }))
 }

@@ -88,19 +88,9 @@ pub fn list(
         let mut profiles = user::named_profiles(view, Some(user), &others)?;
         profiles.retain(|it| it.standing.state != UserState::Deleted);
         // Anybody can be blocked by id, so this list must not reveal more than a name.
-        for it in &mut profiles {
-            if !it.viewpoint(Some(user)).sees_user(&it.standing) {
-                it.display_name = Default::default();
-                it.bio = Default::default();
-                it.avatar = None;
-                it.standing = Default::default();
-                it.follow_count = 0;
-                it.follower_count = 0;
-                it.work_count = 0;
-                it.total_favorited = 0;
-                it.favorite_count = 0;
-            }
-        }
+        profiles
+            .iter_mut()
+            .for_each(|it| it.reduce_to_name_if_hidden(user));
         Ok(profiles)
     })
 }

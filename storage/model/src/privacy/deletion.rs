@@ -106,7 +106,7 @@ pub(crate) fn delete_account(
     Ok(Some(sessions))
 }
 
-/// Removes a member's credentials and bars the name. Returns the sessions, which have ended.
+/// Removes a member's credentials and memberships of groups, and bars the name. Returns the sessions, which have ended.
 fn end_membership(
     tx: &mut Transaction<'_, impl View>,
     user: UserId,
@@ -132,6 +132,7 @@ fn end_membership(
     tx.db.put(&barred_name(&record.name), &());
     account::rename::remove_history(tx, user)?;
     account::regain::forget_user(tx, user)?;
+    crate::social::group::leave_all(tx, user)?;
     crate::federation::member::erase(tx, user)?;
     Ok(sessions)
 }

@@ -44,6 +44,8 @@ pub enum Part {
     /// Takes down the videos of a spam account, removes its comments, likes and follows, and closes its cases that are
     /// not urgent. It ends early if the suspension is lifted.
     Spam,
+    /// Removes the name and the message texts of a group that has no members. Its owner is the group.
+    Group,
 }
 
 /// Identifies a purge. `owner` and `video` are zero where they do not apply.
@@ -86,13 +88,14 @@ pub struct Purge {
 }
 
 impl Part {
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 7] = [
         Self::Video,
         Self::Account,
         Self::Comments,
         Self::References,
         Self::Retired,
         Self::Spam,
+        Self::Group,
     ];
 
     /// Returns the name that operators see.
@@ -105,6 +108,7 @@ impl Part {
             Self::References => "references",
             Self::Retired => "retired",
             Self::Spam => "spam",
+            Self::Group => "group",
         }
     }
 }
@@ -190,6 +194,8 @@ fn awaits_moderator(view: &impl View, id: PurgeId, pending: &Pending) -> Result<
                     && job::has_transcoder(view, time::request_time(view)?)?)
         }
         Part::Account => case::is_any_open(view, id.owner)?,
+        // An owner could otherwise remove the members and leave, before they can report a message.
+        Part::Group => true,
         _ => false,
     };
     Ok(is_reported && waited_ms < erasure::deadline_ms(view)? / 10)

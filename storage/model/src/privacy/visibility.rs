@@ -10,7 +10,7 @@ use crate::engine::key;
 use crate::engine::read::Read;
 use crate::engine::record;
 use crate::engine::view::View;
-use crate::error::Fault;
+use crate::error::{Error, Fault, Rejection};
 use crate::federation::remote::Exclusions;
 use crate::id::{UserId, VideoId};
 use crate::moderation::queue::Queue;
@@ -382,6 +382,25 @@ pub(crate) fn user_and_viewpoint(
     let mut from = Viewpoint::read(view, viewer, user)?;
     from.reviews = !from.sees_user(&record.standing) && is_moderator(view, viewer)?;
     Ok(from.sees_user(&record.standing).then_some((record, from)))
+}
+
+/// Returns the standing of a user whom `actor` may follow or message, and how the two are related.
+pub(crate) fn reachable_user(
+    view: &impl View,
+    actor: UserId,
+    user: UserId,
+) -> Result<(Standing, Viewpoint), Error> {
+    let record = view.read(&key::UserById { user })?;
+    let record = record.ok_or(Rejection::UserNotFound)?;
+    let standing = Exclusions::default().standing(view, user, &record)?;
+    let from = Viewpoint::read(view, Some(actor), user)?;
+    if !from.sees_user(&standing) {
+        return Err(Rejection::UserNotFound.into());
+    }
+    if from.barrier.blocks {
+        return Err(Rejection::Blocked.into());
+    }
+    Ok((standing, from))
 }
 
 /// Returns the record of a video if `viewer` may see it in `context`.

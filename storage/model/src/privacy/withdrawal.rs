@@ -14,7 +14,8 @@ use crate::error::Fault;
 use crate::id::UserId;
 use crate::privacy::SetPrivacy;
 use crate::privacy::visibility::{self, MessagesFrom};
-use crate::social::message::UserPair;
+use crate::social::group;
+use crate::social::message::ConversationId;
 use crate::time::Timestamp;
 use crate::video::schedule::PublishAt;
 use crate::video::viewing::TuneFeed;
@@ -77,10 +78,12 @@ fn only_removes(view: &impl View, user: UserId, operation: &Operation) -> Result
         | O::DeleteVideo(_)
         | O::DeleteComment(_)
         | O::DeleteMessage(_)
+        | O::ClearConversation(_)
         | O::EndUpload(_)
         | O::Unlike(_)
         | O::TuneFeed(TuneFeed::ClearHistory | TuneFeed::Personalize(false)) => true,
         O::LikeComment(it) => !it.is_on,
+        O::React(it) => it.emoji.is_none(),
         O::PinComment(it) => !it.is_on,
         O::SetSaved(it) => !it.is_on,
         O::SetAvatar(it) => {
@@ -92,7 +95,7 @@ fn only_removes(view: &impl View, user: UserId, operation: &Operation) -> Result
         O::EditProfile(it) => is_blank(it.display_name.as_deref()) && is_blank(it.bio.as_deref()),
 
         // Visibility.
-        O::Unfollow(_) | O::RemoveFollower(_) | O::UnsubscribePush(_) => true,
+        O::Unfollow(_) | O::RemoveFollower(_) | O::RemoveMember(_) | O::UnsubscribePush(_) => true,
         // Not for strangers: one account could store a block of every user.
         O::SetBlock(it) => it.is_on && are_in_contact(view, user, it.user)?,
         O::ResolveMessageRequest(it) => !it.is_accepted,
@@ -109,7 +112,7 @@ fn is_blank(text: Option<&str>) -> bool {
     text.is_none_or(str::is_empty)
 }
 
-/// Returns whether there is a follow, a follow request or a conversation between the two users.
+/// Returns whether there is a follow, a follow request, a conversation or a common group between the two users.
 fn are_in_contact(view: &impl View, one: UserId, other: UserId) -> Result<bool, Fault> {
     for (follower, followee) in [(one, other), (other, one)] {
         if view.has(&key::Follows { follower, followee })?
@@ -118,7 +121,11 @@ fn are_in_contact(view: &impl View, one: UserId, other: UserId) -> Result<bool, 
             return Ok(true);
         }
     }
-    view.has(&UserPair::of(one, other).head())
+    let groups = group::ids_of(view, one)?;
+    let shares_group = group::ids_of(view, other)?
+        .iter()
+        .any(|it| groups.contains(it));
+    Ok(shares_group || view.has(&ConversationId::of(one, other).head())?)
 }
 
 fn only_restricts(view: &impl View, user: UserId, change: &SetPrivacy) -> Result<bool, Fault> {

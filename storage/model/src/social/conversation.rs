@@ -8,7 +8,7 @@ use crate::engine::command::Reply;
 use crate::engine::event::Event;
 use crate::engine::key::{self, Newest};
 use crate::engine::read::Read;
-use crate::engine::record::Unread;
+use crate::engine::record::{self, Unread};
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::{Fault, Rejection};
@@ -16,7 +16,10 @@ use crate::id::{MessageId, SLOT_BITS, UserId};
 use crate::page::Page;
 use crate::page::filter::{Filter, Rule, Subject};
 use crate::privacy::visibility::{self, Viewpoint};
-use crate::social::message::{self, ChatMessage, Part, UserPair};
+use crate::social::chat::{self, ChatMessage, ChatReader, Part};
+use crate::social::group::{self, GroupItem};
+use crate::social::message::ConversationId;
+use crate::social::participation;
 
 /// Maximum number of messages that one [`MarkRead`] reads.
 pub const MARK_SCAN_MAX: u64 = 1_000;
@@ -25,9 +28,9 @@ pub const CONVERSATIONS_MAX: usize = 200;
 /// Maximum number of messages from which [`messages_since`] selects the first.
 pub const BACKLOG_MAX: usize = 500;
 
-/// The actor marks the messages from `peer` as read. The mark never moves backwards.
+/// The actor marks the messages from `peer`, a user or a group, as read. The mark never moves backwards.
 ///
-/// If more than [`MARK_SCAN_MAX`] messages follow `up_to`, the mark advances by at most that many.
+/// If more than [`MARK_SCAN_MAX`] messages between two users follow `up_to`, the mark advances by at most that many.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MarkRead {
     pub peer: UserId,
@@ -62,6 +65,34 @@ pub struct ConversationItem {
     /// The number of messages from `peer` that are not marked as read.
     pub unread_count: u64,
     pub folder: Folder,
+    pub is_muted: bool,
+}
+
+/// An entry of a user's inbox.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum InboxItem {
+    User(ConversationItem),
+    Group(GroupItem),
+}
+
+impl InboxItem {
+    /// Returns the id of the other user or of the group.
+    #[must_use]
+    pub fn peer(&self) -> UserId {
+        match self {
+            Self::User(it) => it.peer.id,
+            Self::Group(it) => it.id,
+        }
+    }
+
+    /// Returns the message by which the inbox is sorted.
+    #[must_use]
+    pub fn position(&self) -> MessageId {
+        match self {
+            Self::User(it) => it.last.id,
+            Self::Group(it) => it.position,
+        }
+    }
 }
 
 /// Returns where `user` finds the conversation with `peer`.
@@ -71,8 +102,8 @@ pub fn folder(view: &impl View, user: UserId, peer: UserId) -> Result<Folder, Fa
         .unwrap_or_default())
 }
 
-/// Returns up to `limit` conversations of `user` whose last message is older than `before`, most
-/// recent first: those in `folder`, or all. It omits those with hidden users.
+/// Returns up to `limit` conversations of `user` with other users whose last message is older than `before`, most
+/// recent first: those in `folder`, or all. It omits those with hidden users, and those that were cleared.
 pub fn of_user(
     view: &impl View,
     user: UserId,
@@ -95,7 +126,30 @@ pub fn of_user(
     })
 }
 
-/// Returns the number of unread messages in the conversations that [`of_user`] lists. It counts at most
+/// Like [`of_user`], together with the user's groups. These are always accepted.
+pub fn inbox(
+    view: &impl View,
+    user: UserId,
+    folder: Option<Folder>,
+    before: Option<MessageId>,
+    limit: usize,
+) -> Result<Page<InboxItem>, Fault> {
+    let Page { items, mut next } = of_user(view, user, folder, before, limit)?;
+    let mut items = Vec::from_iter(items.into_iter().map(InboxItem::User));
+    if folder.is_none_or(|it| it == Folder::Accepted) {
+        let positions = next.map_or(0, |it| it + 1)..before.map_or(u64::MAX, |it| it.0);
+        let groups = group::of_user(view, user, &positions)?;
+        items.extend(groups.into_iter().map(InboxItem::Group));
+    }
+    items.sort_by_key(|it| std::cmp::Reverse(it.position()));
+    if items.len() > limit {
+        items.truncate(limit);
+        next = items.last().map(|it| it.position().0);
+    }
+    Ok(Page { items, next })
+}
+
+/// Returns the number of unread messages in the conversations that [`of_user`] lists, unless they are muted. It counts at most
 /// [`CONVERSATIONS_MAX`] of them.
 pub fn unread_total(view: &impl View, user: UserId, wanted: Folder) -> Result<u64, Fault> {
     let listed = Filter::new(Some(user), Rule::Senders(Some(wanted)), 0).scan::<key::UnreadFrom>(
@@ -108,7 +162,10 @@ pub fn unread_total(view: &impl View, user: UserId, wanted: Folder) -> Result<u6
     let counts = Page::collect(entries, CONVERSATIONS_MAX, |batch| {
         let mut counts = Vec::new();
         for (peer, count) in batch {
-            if folder(view, user, peer)? == wanted && is_listed(view, user, peer)? {
+            if folder(view, user, peer)? == wanted
+                && !participation::of(view, user, peer)?.is_muted
+                && is_listed(view, user, peer)?
+            {
                 counts.push(count);
             }
         }
@@ -117,11 +174,12 @@ pub fn unread_total(view: &impl View, user: UserId, wanted: Folder) -> Result<u6
     Ok(counts.iter().sum())
 }
 
-/// Returns the id up to which `peer` has read the conversation with `user`. `None` if `peer` has read nothing, or
-/// is hidden.
+/// Returns the id up to which `peer` has read the conversation with `user`. `None` if `peer` has read nothing, is
+/// hidden, or is a group.
 pub fn read_by(view: &impl View, user: UserId, peer: UserId) -> Result<Option<MessageId>, Fault> {
-    if !Viewpoint::read(view, Some(user), peer)?
-        .lists_user(&visibility::shown_standing(view, peer)?)
+    if peer.is_group()
+        || !Viewpoint::read(view, Some(user), peer)?
+            .lists_user(&visibility::shown_standing(view, peer)?)
     {
         return Ok(None);
     }
@@ -131,7 +189,12 @@ pub fn read_by(view: &impl View, user: UserId, peer: UserId) -> Result<Option<Me
 /// Returns the id up to which `user` has read the conversation with `peer`; `None` if `user` has read nothing.
 /// It can be the id of one of the user's own messages.
 pub fn read_mark(view: &impl View, user: UserId, peer: UserId) -> Result<Option<MessageId>, Fault> {
-    let pair = UserPair::of(user, peer);
+    let pair = ConversationId::of(user, peer);
+    if peer.is_group() {
+        let own = participation::of(view, user, peer)?;
+        let read = own.includes(own.read).then(|| pair.read(view, own.read));
+        return Ok(read.transpose()?.map(|it| it.id));
+    }
     let Some(head) = view.read(&pair.head())? else {
         return Ok(None);
     };
@@ -147,26 +210,38 @@ pub fn head(view: &impl View) -> Result<MessageId, Fault> {
     Ok(MessageId(((count + 1) << SLOT_BITS) - 1))
 }
 
-/// Returns the first `limit` messages from and to `user` with ids above `after`, in the order in which they were
-/// sent. `None` if more than [`CONVERSATIONS_MAX`] conversations have such messages, or if their first `limit`
-/// messages add up to more than [`BACKLOG_MAX`].
+/// Returns the first `limit` messages that `user` sees with ids above `after`, in the order in which they were
+/// sent. `None` if more than [`CONVERSATIONS_MAX`] conversations with users have such messages, if the first `limit`
+/// messages of each conversation add up to more than [`BACKLOG_MAX`], or if a group has too many hidden ones.
 pub fn messages_since(
     view: &impl View,
     user: UserId,
     after: MessageId,
     limit: usize,
 ) -> Result<Option<Vec<ChatMessage>>, Fault> {
-    let mut messages = Vec::new();
+    let mut reader = ChatReader::new(view, user);
+    let mut chats = reader.groups()?;
+    chats.retain(|it| it.head.is_some_and(|head| head.last > after));
     for (index, entry) in view.list::<key::Inbox>(user, None).enumerate() {
         let (key, peer) = entry?;
         if key.last.0 <= after {
             break;
-        } else if index == CONVERSATIONS_MAX || messages.len() > BACKLOG_MAX {
+        } else if index == CONVERSATIONS_MAX {
             return Ok(None);
         } else if is_listed(view, user, peer)? {
-            let part = Part::Since(after);
-            messages.extend(message::between(view, user, peer, part, limit)?.unwrap_or_default());
+            chats.extend(reader.with_visible(&[peer])?);
         }
+    }
+    let mut messages = Vec::new();
+    for chat in &chats {
+        if messages.len() > BACKLOG_MAX {
+            return Ok(None);
+        }
+        let page = reader.messages(chat, Part::Since(after), limit)?;
+        if page.len() < limit && page.next.is_some() {
+            return Ok(None);
+        }
+        messages.extend(page);
     }
     messages.sort_by_key(|it| it.id);
     messages.truncate(limit);
@@ -175,6 +250,9 @@ pub fn messages_since(
 
 /// Returns whether `user` sees the conversation with `peer` in lists and events.
 pub fn is_listed(view: &impl View, user: UserId, peer: UserId) -> Result<bool, Fault> {
+    if peer.is_group() {
+        return Ok(participation::of(view, user, peer)?.is_member());
+    }
     let from = Viewpoint::read(view, Some(user), peer)?.as_recipient();
     Ok(from.lists_user(&visibility::standing(view, peer)?))
 }
@@ -191,19 +269,23 @@ fn with_peers(
             .lists_user(&it.standing)
     });
     let peers: Vec<_> = profiles.iter().map(|peer| peer.id).collect();
-    let last = message::last_of(view, user, &peers)?;
+    let mut reader = ChatReader::new(view, user);
+    let chats = reader.with_visible(&peers)?;
+    let last = reader.last_of(&chats)?;
     let unread = view.read_many(peers.iter().map(|&peer| key::UnreadFrom { user, peer }))?;
-    let rows = profiles.into_iter().zip(last).zip(unread);
-    rows.map(|((peer, last), unread)| {
-        let missing = || Fault(format!("users {user} and {} have no message", peer.id));
-        Ok(ConversationItem {
-            last: UserPair::of(user, peer.id).chat_message(last.ok_or_else(missing)?),
-            unread_count: unread.map_or(0, |unread| unread.count),
-            folder: folder(view, user, peer.id)?,
-            peer,
-        })
-    })
-    .collect()
+    let mut items = Vec::new();
+    for (((peer, chat), last), unread) in profiles.into_iter().zip(chats).zip(last).zip(unread) {
+        if let Some(last) = last {
+            items.push(ConversationItem {
+                last,
+                unread_count: unread.map_or(0, |unread| unread.count),
+                folder: folder(view, user, peer.id)?,
+                is_muted: chat.participation.is_muted,
+                peer,
+            });
+        }
+    }
+    Ok(items)
 }
 
 /// Counts message `number`, which `peer` has just sent, as unread for `user`.
@@ -266,6 +348,48 @@ pub(crate) fn mark_all_read(
     Ok(())
 }
 
+/// Marks the messages from the user `peer` before the number `first` as read, and also those that have more than
+/// [`MARK_SCAN_MAX`] messages after them.
+pub(crate) fn mark_read_before(
+    tx: &mut Transaction<'_, impl View>,
+    user: UserId,
+    peer: UserId,
+    head: record::Conversation,
+    first: u64,
+) -> Result<(), Fault> {
+    let unread = tx.db.read(&key::UnreadFrom { user, peer })?;
+    if unread.is_some_and(|it| it.first < first) {
+        let end = head.messages + 1;
+        let first = first.max(end.saturating_sub(MARK_SCAN_MAX));
+        let count = count_from(&tx.db, user, peer, first..end)?;
+        store_unread(tx, user, peer, Unread { first, count });
+    }
+    Ok(())
+}
+
+/// Returns how many of the messages with these numbers are from `peer`, and are not deleted.
+fn count_from(
+    view: &impl View,
+    user: UserId,
+    peer: UserId,
+    numbers: std::ops::Range<u64>,
+) -> Result<u64, Fault> {
+    let pair = ConversationId::of(user, peer);
+    let messages = view.read_many(numbers.map(|it| pair.message(it)))?;
+    let is_counted = |it: &&record::Message| it.from == peer && !it.is_deleted();
+    Ok(messages.iter().flatten().filter(is_counted).count() as u64)
+}
+
+fn store_unread(tx: &mut Transaction<'_, impl View>, user: UserId, peer: UserId, unread: Unread) {
+    let key = key::UnreadFrom { user, peer };
+    if unread.count == 0 {
+        tx.db.delete(&key);
+    } else {
+        tx.db.put(&key, &unread);
+    }
+    tx.emit(Event::MessagesRead { user, peer });
+}
+
 /// Moves the conversation of `user` with `peer` to the folder `new`.
 pub(crate) fn move_to(
     tx: &mut Transaction<'_, impl View>,
@@ -287,8 +411,8 @@ impl ResolveMessageRequest {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let user = tx.actor()?;
         let peer = self.peer;
-        if !message::is_readable(&tx.db, user, peer)?
-            || !tx.db.has(&UserPair::of(user, peer).head())?
+        if !chat::sees_peer(&tx.db, user, peer)?
+            || !tx.db.has(&ConversationId::of(user, peer).head())?
         {
             return Err(Rejection::UserNotFound.into());
         }
@@ -310,43 +434,26 @@ impl MarkRead {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let user = tx.actor()?;
         let peer = self.peer;
-        if !message::is_readable(&tx.db, user, peer)? {
-            return Err(Rejection::UserNotFound.into());
-        }
-        let key = key::UnreadFrom { user, peer };
-        let pair = UserPair::of(user, peer);
-        let (Some(unread), Some(head)) = (tx.db.read(&key)?, tx.db.read(&pair.head())?) else {
-            return Ok(Reply::Done);
-        };
-        let end = head.messages + 1;
-        let mut first = match self.up_to {
-            Some(last) => message::first_with(&tx.db, pair, head, |id, _| id > last)?,
-            None => end,
-        };
-        if first <= unread.first {
+        let chat = ChatReader::new(&tx.db, user).open(peer)?;
+        let chat = chat.ok_or(Rejection::UserNotFound)?;
+        let mut first = chat.number_after(&tx.db, self.up_to)?;
+        if peer.is_group() {
+            participation::mark_read(tx, user, peer, first - 1)?;
             return Ok(Reply::Done);
         }
-        let from_peer = |numbers: std::ops::Range<u64>| {
-            let messages = tx.db.read_many(numbers.map(|it| pair.message(it)))?;
-            let sent = messages
-                .iter()
-                .flatten()
-                .filter(|it| it.from == peer && !it.is_deleted());
-            Ok::<_, Fault>(sent.count() as u64)
+        let unread = tx.db.read(&key::UnreadFrom { user, peer })?;
+        let Some(unread) = unread.filter(|it| it.first < first) else {
+            return Ok(Reply::Done);
         };
+        let end = chat.end();
         let count = if end - first <= MARK_SCAN_MAX {
-            from_peer(first..end)?
+            count_from(&tx.db, user, peer, first..end)?
         } else {
             first = first.min(unread.first + MARK_SCAN_MAX);
-            unread.count.saturating_sub(from_peer(unread.first..first)?)
+            let read = count_from(&tx.db, user, peer, unread.first..first)?;
+            unread.count.saturating_sub(read)
         };
-
-        if count == 0 {
-            tx.db.delete(&key);
-        } else {
-            tx.db.put(&key, &Unread { first, count });
-        }
-        tx.emit(Event::MessagesRead { user, peer });
+        store_unread(tx, user, peer, Unread { first, count });
         Ok(Reply::Done)
     }
 }

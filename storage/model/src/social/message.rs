@@ -1,14 +1,16 @@
-//! Chat between two users.
+//! Chat messages: how they are stored and sent. [`crate::social::chat`] reads them for a user.
 pub(crate) mod deletion;
+mod reaction;
 
 use serde::{Deserialize, Serialize};
 
 pub use self::deletion::DeleteMessage;
+pub use self::reaction::{Emoji, React, Reaction};
 use crate::account::quota::{self, Daily};
 use crate::cluster;
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
-use crate::engine::key::{self, Key, Newest};
+use crate::engine::key::{self, Newest};
 use crate::engine::read::Read;
 use crate::engine::record;
 use crate::engine::slot;
@@ -16,14 +18,16 @@ use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::{MessageId, UserId, VideoId};
-use crate::privacy::visibility::{self, Context, MessagesFrom, VideoRef, Viewpoint};
+use crate::privacy::visibility::{self, Context, MessagesFrom, VideoRef};
+use crate::social::chat::ChatReader;
 use crate::social::conversation::{self, Folder};
-use crate::social::relation;
+use crate::social::{group, participation, relation};
 use crate::time::Timestamp;
 
 /// The actor sends a message. The text is already checked.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SendMessage {
+    /// A user, or a group of which the actor is a member.
     pub to: UserId,
     pub text: String,
     /// A video that the actor may see; the text may then be empty. The recipient sees it only if the visibility rule
@@ -33,108 +37,34 @@ pub struct SendMessage {
     /// Leaves the actor's read mark unchanged. Otherwise, from level 14, sending marks the conversation as read.
     #[serde(skip)]
     pub keeps_unread: bool,
+    /// A message of this conversation that the actor sees. It may have been deleted.
+    #[serde(skip)]
+    pub reply_to: Option<MessageId>,
 }
 
-/// One message of a conversation.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ChatMessage {
-    pub id: MessageId,
-    pub from: UserId,
-    pub to: UserId,
-    pub text: String,
-    pub created: Timestamp,
-    pub video: Option<VideoRef>,
-}
-
-impl ChatMessage {
-    #[must_use]
-    pub fn is_deleted(&self) -> bool {
-        self.text.is_empty() && self.video.is_none()
+crate::named! {
+    /// Whether a user has written a message, or it records a change of a group. The order of variants is a stored format:
+    /// append only.
+    #[derive(Default, Serialize, Deserialize)]
+    pub enum MessageKind {
+        #[default]
+        Ordinary = "ordinary": "the default",
+        Created = "created": "its sender has created the group",
+        Renamed = "renamed": "its sender has renamed the group",
+        Joined = "joined": "its sender was added",
+        Left = "left": "its sender has left",
+        Removed = "removed": "its sender was removed",
     }
 }
 
-/// Which part of a conversation is wanted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Part {
-    /// The latest messages of both users.
-    Latest,
-    /// The latest messages of both users that have a smaller id. Ids increase within a conversation.
-    Before(MessageId),
-    /// The earliest messages of both users that have a greater id.
-    Since(MessageId),
-    /// Created strictly after `time`, oldest first.
-    After { time: Timestamp, includes_own: bool },
-}
-
-/// Up to this many messages are read by single keys, since starting a scan costs more. Most polls
-/// find fewer.
-const FEW: u64 = 8;
-
-/// Returns messages between `me` and `peer` in ascending time, at most `limit`; `None` if the
-/// peer is missing or hidden.
-pub fn between(
-    view: &impl View,
-    me: UserId,
-    peer: UserId,
-    part: Part,
-    limit: usize,
-) -> Result<Option<Vec<ChatMessage>>, Fault> {
-    if !is_readable(view, me, peer)? {
-        return Ok(None);
-    }
-    let pair = UserPair::of(me, peer);
-    let Some(head) = view.read(&pair.head())? else {
-        return Ok(Some(Vec::new()));
-    };
-    let ending_at = |last: u64| {
-        let skipped = last.saturating_sub(u64::try_from(limit).unwrap_or(u64::MAX));
-        (skipped + 1, last, true)
-    };
-    let (first, last, includes_own) = match part {
-        Part::Latest => ending_at(head.messages),
-        Part::Before(id) => ending_at(first_with(view, pair, head, |it, _| it >= id)? - 1),
-        Part::Since(id) => {
-            let first = first_with(view, pair, head, |it, _| it > id)?;
-            (first, head.messages, true)
-        }
-        Part::After { time, includes_own } => {
-            let first = first_with(view, pair, head, |_, created| created > time)?;
-            (first, head.messages, includes_own)
-        }
-    };
-    if first > last {
-        return Ok(Some(Vec::new()));
-    }
-    let is_wanted = |message: &ChatMessage| includes_own || message.from != me;
-    if last - first < FEW {
-        let numbers = first..=last;
-        let stored = view.read_many(numbers.clone().map(|number| pair.message(number)))?;
-        let few = numbers.zip(stored).map(|(number, message)| {
-            let message = message.ok_or_else(|| pair.missing(number))?;
-            Ok(pair.chat_message(message))
-        });
-        let few = few.collect::<Result<Vec<_>, _>>()?.into_iter();
-        return Ok(Some(few.filter(is_wanted).take(limit).collect()));
-    }
-    let from = pair.message(first).encode();
-    let stored = view.list_from::<key::MessageIn>((pair.low, pair.high), from);
-    let wanted = stored
-        .take(usize::try_from(last - first + 1).unwrap_or(usize::MAX))
-        .map(|entry| entry.map(|(_, message)| pair.chat_message(message)))
-        .filter(|entry| entry.as_ref().map_or(true, is_wanted))
-        .take(limit);
-    wanted.collect::<Result<Vec<_>, _>>().map(Some)
-}
-
-/// Returns whether `me` may open the conversation with `peer`.
-pub(crate) fn is_readable(view: &impl View, me: UserId, peer: UserId) -> Result<bool, Fault> {
-    if visibility::user(view, Some(me), peer)?.is_some() {
-        return Ok(true);
-    }
-    Ok(view.has(&UserPair::of(me, peer).head())?
-        && Viewpoint::read(view, Some(me), peer)?
-            .as_recipient()
-            .sees_user(&visibility::standing(view, peer)?))
+/// What a new message contains.
+#[derive(Default)]
+pub(crate) struct Content {
+    pub(crate) kind: MessageKind,
+    pub(crate) text: String,
+    pub(crate) video: Option<VideoRef>,
+    /// The number of the quoted message.
+    pub(crate) reply_to: Option<u64>,
 }
 
 /// Returns the heads of the conversations between `user` and `peers`, in the same order.
@@ -143,41 +73,37 @@ pub(crate) fn heads_of(
     user: UserId,
     peers: &[UserId],
 ) -> Result<Vec<Option<record::Conversation>>, Fault> {
-    view.read_many(peers.iter().map(|&peer| UserPair::of(user, peer).head()))
-}
-
-/// Returns the last messages between `user` and `peers`, in the same order.
-pub(crate) fn last_of(
-    view: &impl View,
-    user: UserId,
-    peers: &[UserId],
-) -> Result<Vec<Option<record::Message>>, Fault> {
-    let pairs: Vec<_> = peers.iter().map(|&peer| UserPair::of(user, peer)).collect();
-    let heads = heads_of(view, user, peers)?;
-    // No message has the number 0: it finds nothing.
-    let numbers = heads
-        .iter()
-        .map(|head| head.map_or(0, |head| head.messages));
     view.read_many(
-        pairs
+        peers
             .iter()
-            .zip(numbers)
-            .map(|(pair, number)| pair.message(number)),
+            .map(|&peer| ConversationId::of(user, peer).head()),
     )
 }
 
-/// Two users, the smaller id first.
+/// The first parts of a conversation's keys: two users, the smaller id first, or a group's id twice.
 #[derive(Clone, Copy)]
-pub(crate) struct UserPair {
-    low: UserId,
-    high: UserId,
+pub struct ConversationId {
+    pub low: UserId,
+    pub high: UserId,
 }
 
-impl UserPair {
-    pub(crate) fn of(one: UserId, other: UserId) -> Self {
+impl ConversationId {
+    /// Returns the conversation of `user` with `peer`, which is a user or a group.
+    #[must_use]
+    pub fn of(user: UserId, peer: UserId) -> Self {
+        if peer.is_group() {
+            return Self::of_group(peer);
+        }
         Self {
-            low: one.min(other),
-            high: one.max(other),
+            low: user.min(peer),
+            high: user.max(peer),
+        }
+    }
+
+    pub(crate) fn of_group(group: UserId) -> Self {
+        Self {
+            low: group,
+            high: group,
         }
     }
 
@@ -196,34 +122,17 @@ impl UserPair {
         }
     }
 
-    fn missing(self, number: u64) -> Fault {
+    /// Returns a message that must exist.
+    pub(crate) fn read(self, view: &impl View, number: u64) -> Result<record::Message, Fault> {
+        let message = view.read(&self.message(number))?;
+        message.ok_or_else(|| self.missing(number))
+    }
+
+    pub(crate) fn missing(self, number: u64) -> Fault {
         Fault(format!(
             "message {number} of {} and {} is missing",
             self.low, self.high
         ))
-    }
-
-    pub(crate) fn chat_message(self, message: record::Message) -> ChatMessage {
-        let record::Message {
-            id,
-            from,
-            text,
-            created,
-            video,
-        } = message;
-        let to = if from == self.low {
-            self.high
-        } else {
-            self.low
-        };
-        ChatMessage {
-            id,
-            from,
-            to,
-            text,
-            created,
-            video,
-        }
     }
 }
 
@@ -234,13 +143,12 @@ impl UserPair {
 /// and then halves the last step. A poll that finds nothing new reads only the head.
 pub(crate) fn first_with(
     view: &impl View,
-    pair: UserPair,
+    pair: ConversationId,
     head: record::Conversation,
     is_late: impl Fn(MessageId, Timestamp) -> bool,
 ) -> Result<u64, Fault> {
     let is_after = |number: u64| -> Result<bool, Fault> {
-        let message = view.read(&pair.message(number))?;
-        let message = message.ok_or_else(|| pair.missing(number))?;
+        let message = pair.read(view, number)?;
         Ok(is_late(message.id, message.created))
     };
     if !is_late(head.last, head.last_created) {
@@ -270,10 +178,10 @@ pub(crate) fn first_with(
     Ok(after)
 }
 
-/// Returns the message `id` between two users, with its key.
+/// Returns the message `id` of a conversation, with its key.
 pub(crate) fn find(
     view: &impl View,
-    pair: UserPair,
+    pair: ConversationId,
     id: MessageId,
 ) -> Result<Option<(key::MessageIn, record::Message)>, Fault> {
     let Some(head) = view.read(&pair.head())? else {
@@ -295,97 +203,154 @@ impl SendMessage {
             text,
             video: None,
             keeps_unread: false,
+            reply_to: None,
         }
     }
 
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let Some(id) = self.video else {
-            return self.send(tx, None);
-        };
-        let record = tx.visible_video(tx.active_actor()?, id, Context::Interaction)?;
-        let link = Some(record.access.link).filter(|link| *link != 0);
-        self.send(tx, Some(VideoRef { id, link }))
-    }
-
-    /// Returns the sender, if the recipient accepts this message and the sender would accept a reply.
-    fn sender(&self, tx: &Transaction<'_, impl View>) -> Result<UserId, Error> {
-        let from = tx.active_actor()?;
         let to = self.to;
-        if from == to {
-            return Err(Rejection::CannotMessageSelf.into());
-        }
-        let setting = tx.reachable_user(from, to)?.0.privacy.messages_from;
-        if !accepts(&tx.db, to, setting, from)? {
-            return Err(Rejection::MessagesRestricted.into());
-        }
-        if cluster::chat_friends_only(&tx.db)? && !relation::are_friends(&tx.db, from, to)? {
-            return Err(Rejection::FriendsOnly.into());
-        }
-        if tx.has_v0_13() && !tx.is_import() {
-            let setting = visibility::standing(&tx.db, from)?.privacy.messages_from;
-            if !accepts(&tx.db, from, setting, to)? {
-                return Err(Rejection::OwnMessagesRestricted.into());
-            }
-        }
-        Ok(from)
-    }
-
-    fn send(self, tx: &mut Transaction<'_, impl View>, video: Option<VideoRef>) -> RuleResult {
-        let from = self.sender(tx)?;
-        let Self { to, text, .. } = self;
-        let pair = UserPair::of(from, to);
-        let head = tx.db.read(&pair.head())?;
-        admit(tx, from, to, head.is_none())?;
-        if tx.has_v0_13() && !tx.is_import() && !self.keeps_unread {
-            conversation::mark_all_read(tx, from, to)?;
-        }
-        let watermark = head.map_or(0, |head| head.last_created.0.saturating_add(1));
-        let created = Timestamp(tx.stamp.0.max(watermark));
-        let number = head.map_or(0, |head| head.messages) + 1;
-        let slot = slot::of_pair(from, to);
-        let id = MessageId(tx.next_id(|totals| &mut totals.messages, slot)?);
-        for (user, peer) in [(from, to), (to, from)] {
-            if let Some(head) = head {
-                tx.db.delete(&key::Inbox {
-                    user,
-                    last: Newest(head.last),
-                });
-            }
-            tx.db.put(
-                &key::Inbox {
-                    user,
-                    last: Newest(id),
-                },
-                &peer,
-            );
-        }
-        tx.db.put(
-            &pair.message(number),
-            &record::Message {
-                id,
-                from,
-                text,
-                created,
-                video,
-            },
-        );
-        let head = record::Conversation {
-            messages: number,
-            last: id,
-            last_created: created,
+        let video = self.video.map(|id| shared(tx, id)).transpose()?;
+        let from = sender(tx, to)?;
+        let reply_to = self.reply_to.map(|id| quoted(&tx.db, from, to, id));
+        let content = Content {
+            kind: MessageKind::Ordinary,
+            text: self.text,
+            video,
+            reply_to: reply_to.transpose()?,
         };
-        tx.db.put(&pair.head(), &head);
-        conversation::count_unread(tx, to, from, number)?;
-        tx.emit(Event::MessagePosted {
-            message: id,
-            from,
-            to,
-        });
+        let marks_read = tx.has_v0_13() && !tx.is_import() && !self.keeps_unread;
+        let head = match to.is_group() {
+            true => send_to_group(tx, from, to, content, marks_read)?,
+            false => send_to_user(tx, from, to, content, marks_read)?,
+        };
         Ok(Reply::Sent {
-            message: id,
-            created,
+            message: head.last,
+            created: head.last_created,
         })
     }
+}
+
+/// Stores a message after `head`, the conversation's current head, and returns the new head.
+pub(crate) fn append(
+    tx: &mut Transaction<'_, impl View>,
+    pair: ConversationId,
+    head: Option<record::Conversation>,
+    from: UserId,
+    content: Content,
+) -> Result<record::Conversation, Fault> {
+    let watermark = head.map_or(0, |head| head.last_created.0.saturating_add(1));
+    let created = Timestamp(tx.stamp.0.max(watermark));
+    let number = head.map_or(0, |head| head.messages) + 1;
+    let slot = slot::of_pair(pair.low, pair.high);
+    let id = MessageId(tx.next_id(|totals| &mut totals.messages, slot)?);
+    let message = record::Message {
+        video: content.video,
+        kind: content.kind,
+        reply_to: content.reply_to,
+        ..record::Message::new(id, from, content.text, created)
+    };
+    tx.db.put(&pair.message(number), &message);
+    let head = record::Conversation {
+        messages: number,
+        last: id,
+        last_created: created,
+    };
+    tx.db.put(&pair.head(), &head);
+    Ok(head)
+}
+
+/// Returns the actor, if the actor may send to `to`. A user must accept the message, and the actor must accept a reply.
+fn sender(tx: &Transaction<'_, impl View>, to: UserId) -> Result<UserId, Error> {
+    let from = tx.active_actor()?;
+    if to.is_group() {
+        let is_member = participation::of(&tx.db, from, to)?.is_member();
+        return Ok(is_member.then_some(from).ok_or(Rejection::UserNotFound)?);
+    }
+    if from == to {
+        return Err(Rejection::CannotMessageSelf.into());
+    }
+    check_recipient(&tx.db, from, to)?;
+    if cluster::chat_friends_only(&tx.db)? && !relation::are_friends(&tx.db, from, to)? {
+        return Err(Rejection::FriendsOnly.into());
+    }
+    if tx.has_v0_13() && !tx.is_import() {
+        let setting = visibility::standing(&tx.db, from)?.privacy.messages_from;
+        if !accepts(&tx.db, from, setting, to)? {
+            return Err(Rejection::OwnMessagesRestricted.into());
+        }
+    }
+    Ok(from)
+}
+
+/// Checks that the user `to` accepts messages from `from`.
+pub(crate) fn check_recipient(view: &impl View, from: UserId, to: UserId) -> Result<(), Error> {
+    let setting = visibility::reachable_user(view, from, to)?
+        .0
+        .privacy
+        .messages_from;
+    if !accepts(view, to, setting, from)? {
+        return Err(Rejection::MessagesRestricted.into());
+    }
+    Ok(())
+}
+
+/// Returns the reference to a video that the actor shares.
+fn shared(tx: &Transaction<'_, impl View>, id: VideoId) -> Result<VideoRef, Error> {
+    let record = tx.visible_video(tx.active_actor()?, id, Context::Interaction)?;
+    let link = Some(record.access.link).filter(|link| *link != 0);
+    Ok(VideoRef { id, link })
+}
+
+/// Returns the number of the message `id`, if `from` may reply to it.
+fn quoted(view: &impl View, from: UserId, to: UserId, id: MessageId) -> Result<u64, Error> {
+    let mut reader = ChatReader::new(view, from);
+    let chat = reader.load(to)?;
+    let found = reader.find(&chat, id)?;
+    let found = found.filter(|(_, it)| it.kind == MessageKind::Ordinary);
+    Ok(found.ok_or(Rejection::MessageNotFound)?.0)
+}
+
+fn send_to_group(
+    tx: &mut Transaction<'_, impl View>,
+    from: UserId,
+    to: UserId,
+    content: Content,
+    marks_read: bool,
+) -> Result<record::Conversation, Fault> {
+    let mut record = group::named(&tx.db, to)?;
+    let head = group::post(tx, to, &mut record, from, content)?;
+    if marks_read {
+        participation::mark_read(tx, from, to, head.messages)?;
+    }
+    Ok(head)
+}
+
+fn send_to_user(
+    tx: &mut Transaction<'_, impl View>,
+    from: UserId,
+    to: UserId,
+    content: Content,
+    marks_read: bool,
+) -> Result<record::Conversation, Error> {
+    let pair = ConversationId::of(from, to);
+    let previous = tx.db.read(&pair.head())?;
+    admit(tx, from, to, previous.is_none())?;
+    if marks_read {
+        conversation::mark_all_read(tx, from, to)?;
+    }
+    let head = append(tx, pair, previous, from, content)?;
+    for (user, peer) in [(from, to), (to, from)] {
+        if let Some(previous) = previous {
+            let last = Newest(previous.last);
+            tx.db.delete(&key::Inbox { user, last });
+        }
+        let last = Newest(head.last);
+        tx.db.put(&key::Inbox { user, last }, &peer);
+    }
+    conversation::count_unread(tx, to, from, head.messages)?;
+    let message = head.last;
+    tx.emit(Event::MessagePosted { message, from, to });
+    Ok(head)
 }
 
 /// Returns whether `user`, who has this `setting`, accepts messages from `sender`.

@@ -7,14 +7,16 @@ use serde::{Deserialize, Serialize};
 use crate::account::token::{self, TokenHash};
 use crate::account::user::{self, Profile};
 use crate::engine::command::Reply;
-use crate::engine::event::Event;
+use crate::engine::event::{ConversationChange, Event};
 use crate::engine::key::{self, Key as _};
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::{MessageId, UserId};
-use crate::social::message::{self, ChatMessage, Part, UserPair};
+use crate::social::chat::{self, ChatMessage, Part};
+use crate::social::message::ConversationId;
+use crate::social::{conversation, group, participation};
 
 /// Maximum number of subscriptions per user. A further one replaces the oldest.
 pub const SUBSCRIPTIONS_MAX: usize = 10;
@@ -49,6 +51,7 @@ pub struct PushBounds {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PushEntry {
+    /// The recipient: a user, or a group for all of its members.
     pub user: UserId,
     pub subject: Subject,
 }
@@ -106,49 +109,62 @@ pub fn queued(
     listed.map(|entry| entry.map(|(key, entry)| (key.number, entry)))
 }
 
-/// Returns the sender and the latest undeleted message from `id` on, if the message `id` is still unread. `None` also
-/// if `user` has replied, has muted the sender, or no longer sees the conversation.
+/// Returns the users whom an entry may concern: its user, or the members of its group who have subscriptions.
+pub fn recipients(view: &impl View, entry: PushEntry) -> Result<Vec<UserId>, Fault> {
+    if !entry.user.is_group() {
+        return Ok(vec![entry.user]);
+    }
+    let members = group::named(view, entry.user)?.members;
+    let stored = view.read_many(members.iter().map(|&user| key::PushOf { user }))?;
+    let both = members.into_iter().zip(stored);
+    Ok(both.filter_map(|(user, it)| it.map(|_| user)).collect())
+}
+
+/// Returns the latest undeleted message from `id` on and its sender, if the message `id` from `peer`, a user or a group,
+/// is still unread. `None` also if `user` has replied, has muted the conversation or the sender, or no longer sees the
+/// conversation.
 pub fn unread_message(
     view: &impl View,
     user: UserId,
     peer: UserId,
     id: MessageId,
 ) -> Result<Option<(Profile, ChatMessage)>, Fault> {
-    let Some(unread) = view.read(&key::UnreadFrom { user, peer })? else {
-        return Ok(None);
-    };
-    let first = view.read(&UserPair::of(user, peer).message(unread.first))?;
-    if first.is_none_or(|first| first.id > id) {
+    if participation::of(view, user, peer)?.is_muted || !is_unread(view, user, peer, id)? {
         return Ok(None);
     }
-    let sender = user::profile(view, Some(user), peer)?;
-    let sender = sender.filter(|it| it.is_listed(Some(user)) && !it.barrier.mutes);
-    let recent = message::between(view, user, peer, Part::Latest, SEARCHED_MAX)?;
-    let latest = (recent.into_iter().flatten().rev())
-        .take_while(|it| it.from == peer && it.id >= id)
-        .find(|it| !it.is_deleted());
-    Ok(sender.zip(latest))
+    let mut reader = chat::ChatReader::new(view, user);
+    let Some(chat) = reader.open(peer)? else {
+        return Ok(None);
+    };
+    let recent = reader.messages(&chat, Part::Latest, SEARCHED_MAX)?;
+    let unanswered = recent.into_iter().rev();
+    let unanswered = unanswered.take_while(|it| it.from != user && it.id >= id);
+    for message in unanswered.filter(ChatMessage::has_content) {
+        let sender = user::profile(view, Some(user), message.from)?;
+        if let Some(sender) = sender.filter(|it| it.is_listed(Some(user)) && !it.barrier.mutes) {
+            return Ok(Some((sender, message)));
+        }
+    }
+    Ok(None)
+}
+
+fn is_unread(view: &impl View, user: UserId, peer: UserId, id: MessageId) -> Result<bool, Fault> {
+    if peer.is_group() {
+        return Ok(conversation::read_mark(view, user, peer)?.is_none_or(|read| read < id));
+    }
+    let Some(unread) = view.read(&key::UnreadFrom { user, peer })? else {
+        return Ok(false);
+    };
+    let first = view.read(&ConversationId::of(user, peer).message(unread.first))?;
+    Ok(first.is_some_and(|first| first.id <= id))
 }
 
 /// Queues what the running command gave subscribed users to read.
 pub(crate) fn follow_events(tx: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
     for index in 0..tx.events.len() {
-        let (user, subject) = match tx.events[index] {
-            Event::MessagePosted { message, from, to }
-                if !tx.db.has(&key::FolderOf {
-                    user: to,
-                    peer: from,
-                })? =>
-            {
-                (to, Subject::Message { from, id: message })
-            }
-            // An unread group that grows is not pushed again.
-            Event::Notified { user, id, is_new } if is_new => (user, Subject::Notification { id }),
-            _ => continue,
-        };
-        if !tx.db.has(&key::PushOf { user })? {
+        let Some(entry) = entry_for(&tx.db, &tx.events[index])? else {
             continue;
-        }
+        };
         let PushBounds { mut first, next } = bounds(&tx.db)?;
         if next - first >= QUEUED_MAX {
             tx.db.delete(&key::QueuedPush { number: first });
@@ -156,10 +172,46 @@ pub(crate) fn follow_events(tx: &mut Transaction<'_, impl View>) -> Result<(), F
         }
         let key = key::QueuedPush { number: next };
         let next = next + 1;
-        tx.db.put(&key, &PushEntry { user, subject });
+        tx.db.put(&key, &entry);
         tx.db.put(&key::PushQueue {}, &PushBounds { first, next });
     }
     Ok(())
+}
+
+/// Returns the entry for an event, if one of its recipients has a subscription.
+fn entry_for(view: &impl View, event: &Event) -> Result<Option<PushEntry>, Fault> {
+    let (user, subject) = match *event {
+        Event::MessagePosted { message, from, to }
+            if !view.has(&key::FolderOf {
+                user: to,
+                peer: from,
+            })? =>
+        {
+            (to, Subject::Message { from, id: message })
+        }
+        Event::ConversationChanged {
+            ref users,
+            peer,
+            change: ConversationChange::Posted { message, from },
+        } => {
+            let others = users.iter().filter(|it| **it != from);
+            for &user in others {
+                if view.has(&key::PushOf { user })? {
+                    let subject = Subject::Message { from, id: message };
+                    return Ok(Some(PushEntry {
+                        user: peer,
+                        subject,
+                    }));
+                }
+            }
+            return Ok(None);
+        }
+        // An unread group of notifications that grows is not pushed again.
+        Event::Notified { user, id, is_new } if is_new => (user, Subject::Notification { id }),
+        _ => return Ok(None),
+    };
+    let is_subscribed = view.has(&key::PushOf { user })?;
+    Ok(is_subscribed.then_some(PushEntry { user, subject }))
 }
 
 /// Removes the subscriptions of `user` that `is_removed` selects.

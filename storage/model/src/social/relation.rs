@@ -128,7 +128,7 @@ impl Follow {
         if follower == followee {
             return Err(Rejection::CannotFollowSelf.into());
         }
-        let (standing, from) = tx.reachable_user(follower, followee)?;
+        let (standing, from) = visibility::reachable_user(&tx.db, follower, followee)?;
         if from.follows {
             return Ok(Reply::Done);
         }
@@ -166,7 +166,7 @@ impl AcceptFollower {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let follower = self.user;
         let followee = tx.active_actor()?;
-        tx.reachable_user(followee, follower)?;
+        visibility::reachable_user(&tx.db, followee, follower)?;
         if tx.db.has(&key::Requested { follower, followee })? {
             add_follow(tx, follower, followee)?;
         } else if !tx.db.has(&key::Follows { follower, followee })? {

@@ -1,5 +1,7 @@
 //! Checks conversations: no gaps between messages, increasing times, matching heads, inboxes and
 //! unread counts.
+use std::collections::BTreeSet;
+
 use super::Audit;
 use super::cursor::Cursor;
 use crate::engine::key::{self, Key as _, Newest};
@@ -8,8 +10,8 @@ use crate::engine::record::{Conversation, Message};
 use crate::engine::slot;
 use crate::engine::view::View;
 use crate::error::Fault;
-use crate::id::UserId;
-use crate::social::message::UserPair;
+use crate::social::message::{ConversationId, MessageKind};
+use crate::social::participation;
 
 pub(super) fn recount<'v, V: View>(audit: &mut Audit<'v, V>) -> Result<(), Fault> {
     let view = audit.view;
@@ -17,21 +19,21 @@ pub(super) fn recount<'v, V: View>(audit: &mut Audit<'v, V>) -> Result<(), Fault
     for entry in view.list((), None) {
         let (key, head): (key::ConversationOf, Conversation) = entry?;
         let key::ConversationOf { low, high } = key;
-        for (user, peer) in [(low, high), (high, low)] {
-            audit.expect(
-                &key,
-                &key::Inbox {
-                    user,
-                    last: Newest(head.last),
-                },
-                peer,
-            )?;
+        if low.is_group() {
+            let group = key::GroupById { group: low };
+            audit.expect_that(&key, &group, "a group", move |_| low == high)?;
+        } else {
+            for (user, peer) in [(low, high), (high, low)] {
+                let last = Newest(head.last);
+                audit.expect(&key, &key::Inbox { user, last }, peer)?;
+            }
         }
         let mut last: Option<(u64, Message)> = None;
         messages.of(&(low, high), audit, |audit, key, message| {
             audit.report.messages += 1;
             audit.seen.messages += 1;
             check_order(audit, &key, last.as_ref(), &message);
+            check_content(audit, &key, &message)?;
             last = Some((key.number, message));
             Ok(())
         })?;
@@ -47,7 +49,7 @@ pub(super) fn recount<'v, V: View>(audit: &mut Audit<'v, V>) -> Result<(), Fault
         let (key @ key::FolderOf { user, peer }, _) = entry?;
         audit.expect_that(
             &key,
-            &UserPair::of(user, peer).head(),
+            &ConversationId::of(user, peer).head(),
             "a conversation",
             |_| true,
         )?;
@@ -93,7 +95,10 @@ fn deleted_messages<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
 fn unread_counts<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list((), None) {
         let (key::UnreadFrom { user, peer }, unread) = entry?;
-        let first = UserPair::of(user, peer).message(unread.first);
+        let is_in_range = participation::of(audit.view, user, peer)?.includes(unread.first);
+        let what = || format!("user {user} may read the unread messages from {peer}");
+        audit.compare(what, &(is_in_range && !peer.is_group()), &true);
+        let first = ConversationId::of(user, peer).message(unread.first);
         let mut count = 0;
         for entry in audit
             .view
@@ -121,17 +126,39 @@ fn check_order<V: View>(
     };
     let expected = before.map_or(0, |(number, _)| *number) + 1;
     audit.compare(what("number"), &key.number, &expected);
-    let is_between: fn(&key::MessageIn, UserId) -> bool =
-        |key, user| user == key.low || user == key.high;
-    audit.compare(
-        what("is from a participant"),
-        &is_between(key, message.from),
-        &true,
-    );
     // There is no index by id, but the id's slot must match.
     let slot = slot::of_pair(key.low, key.high);
     audit.compare(what("id slot"), &slot::of_id(message.id.0), &slot);
     let is_later =
         before.is_none_or(|(_, before)| before.created < message.created && before.id < message.id);
     audit.compare(what("is later than the previous one"), &is_later, &true);
+}
+
+/// Checks a message's sender, its quote and its reactions.
+fn check_content<V: View>(
+    audit: &mut Audit<'_, V>,
+    key: &key::MessageIn,
+    message: &Message,
+) -> Result<(), Fault> {
+    let key::MessageIn { low, high, number } = *key;
+    let what = |name: &'static str| move || format!("message {number} of {low} and {high} {name}");
+    let reacting = BTreeSet::from_iter(message.reactions.iter().map(|it| it.user));
+    let is_unique = reacting.len() == message.reactions.len();
+    audit.compare(what("has one reaction for each user"), &is_unique, &true);
+    let is_earlier = message.reply_to.is_none_or(|it| (1..number).contains(&it));
+    audit.compare(what("quotes an earlier message"), &is_earlier, &true);
+    let is_valid = match message.kind {
+        MessageKind::Ordinary => message.has_content() || *message == message.stub(),
+        _ => low.is_group() && *message == message.stub(),
+    };
+    audit.compare(what("has only the parts of its kind"), &is_valid, &true);
+    for user in reacting.into_iter().chain([message.from]) {
+        if low.is_group() {
+            super::groups::check_participant(audit, key, user, message.has_content())?;
+        } else {
+            let is_between = user == low || user == high;
+            audit.compare(what("is from a participant"), &is_between, &true);
+        }
+    }
+    Ok(())
 }

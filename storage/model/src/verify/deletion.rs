@@ -24,6 +24,11 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
             audit.expect_that(&key, &key::VideoById { video }, claim, move |it| {
                 it.author == owner && it.access.state == VideoState::Deleted
             })?;
+        } else if part == Part::Group {
+            let group = key::GroupById { group: owner };
+            audit.expect_that(&key, &group, "a group without members", move |it| {
+                video.0 == 0 && it.members.is_empty()
+            })?;
         } else {
             let claim = "the user whose data this purge removes";
             audit.expect_that(&key, &key::UserById { user: owner }, claim, move |it| {

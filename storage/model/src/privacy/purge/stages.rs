@@ -71,6 +71,7 @@ stages! {
         Actor = 26,
         EndedIds = 27,
         Recheck = 28,
+        Participations = 29,
     }
     Comments: CommentsStage {
         Comments = 0,
@@ -91,6 +92,10 @@ stages! {
         CommentLikes = 5,
         Reposts = 6,
         Comments = 7,
+    }
+    Group: GroupStage {
+        Messages = 0,
+        Name = 1,
     }
 }
 

@@ -1,5 +1,9 @@
 //! One step of a purge: what each of its [stages](super::stages) does.
-use super::stages::{AccountStage, CommentsStage, ReferencesStage, SpamStage, Stage, VideoStage};
+mod chat;
+
+use super::stages::{
+    AccountStage, CommentsStage, GroupStage, ReferencesStage, SpamStage, Stage, VideoStage,
+};
 use super::{Part, Pending, Position, PurgeId, first_held, hold, list};
 use crate::account::profile;
 use crate::engine::key::{self, Key, KeyPart};
@@ -16,8 +20,7 @@ use crate::privacy::deletion;
 use crate::privacy::visibility;
 use crate::privacy::visibility::{Access, UserState, VideoState};
 use crate::social::comment::change;
-use crate::social::conversation::{self, Folder};
-use crate::social::message::{self, UserPair};
+use crate::social::message;
 use crate::social::notification::{self, Notification};
 use crate::social::saved::{self, Collection};
 use crate::social::{comment, favorite, relation};
@@ -101,6 +104,8 @@ impl<V: View> Step<'_, '_, V> {
                 return Ok(None);
             }
             Stage::Spam(stage) => self.spam_stage(owner, stage),
+            Stage::Group(GroupStage::Messages) => self.group_messages(owner),
+            Stage::Group(GroupStage::Name) => self.group_name(owner),
         };
         has_ended.map(Some)
     }
@@ -229,6 +234,7 @@ impl<V: View> Step<'_, '_, V> {
             S::Actor => self.delete_all::<key::RemoteOf>(user),
             S::EndedIds => self.delete_all::<key::EndedBy>(user),
             S::Recheck => self.delete_all::<key::RecheckOf>(user),
+            S::Participations => self.participations(user),
         }
     }
 
@@ -374,37 +380,6 @@ impl<V: View> Step<'_, '_, V> {
         Ok(())
     }
 
-    /// Blanks the texts that `user` sent. The rows stay, because a conversation's numbers have no gaps.
-    fn messages(&mut self, user: UserId) -> Ended {
-        while self.budget > 0 {
-            let Position { from, messages, .. } = self.pending.position.clone();
-            let next = self.tx.db.list_from::<key::Inbox>(user, from).next();
-            let Some((inbox, peer)) = next.transpose()? else {
-                return Ok(true);
-            };
-            let pair = UserPair::of(user, peer);
-            let total = self.referenced(&pair.head())?.messages;
-            for (user, peer) in [(user, peer), (peer, user)] {
-                self.tx.db.delete(&key::UnreadFrom { user, peer });
-                conversation::move_to(self.tx, user, peer, Folder::Accepted)?;
-            }
-            for number in (messages + 1..=total).take(self.budget) {
-                let mut message = self.referenced(&pair.message(number))?;
-                if message.from == user {
-                    message.text.clear();
-                    message.video = None;
-                    self.tx.db.put(&pair.message(number), &message);
-                }
-                self.budget -= 1;
-                self.pending.position.messages = number;
-            }
-            if self.pending.position.messages >= total {
-                self.continue_after(&inbox);
-            }
-        }
-        Ok(false)
-    }
-
     fn store(self) {
         self.tx.db.put(&self.id.key(), &self.pending);
         for (id, mut pending) in self.shared {
@@ -431,7 +406,9 @@ impl<V: View> Step<'_, '_, V> {
                 &PurgeId::of_user(Part::References, owner).key(),
                 &self.pending,
             ),
-            Part::Comments | Part::References | Part::Retired | Part::Spam => return Ok(()),
+            Part::Comments | Part::References | Part::Retired | Part::Spam | Part::Group => {
+                return Ok(());
+            }
         }
         // The owner's counters reach zero with the last of these purges.
         let counts = key::UserCount { user: owner };

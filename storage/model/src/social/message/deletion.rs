@@ -1,12 +1,12 @@
 //! Deletion of single messages.
 //!
-//! A hidden copy stays for a tenth of the erasure deadline, and during a legal hold. Only a report of the recipient reads
+//! A hidden copy stays for a tenth of the erasure deadline, and during a legal hold. Only a report of a recipient reads
 //! it, so that a sender cannot prevent one.
 use serde::{Deserialize, Serialize};
 
-use super::{UserPair, find};
+use super::{ConversationId, MessageKind, find};
 use crate::engine::command::Reply;
-use crate::engine::event::Event;
+use crate::engine::event::{ConversationChange, Event};
 use crate::engine::key;
 use crate::engine::read::Read;
 use crate::engine::record::Message;
@@ -15,12 +15,12 @@ use crate::engine::view::View;
 use crate::error::{Fault, Rejection};
 use crate::id::{MessageId, UserId};
 use crate::privacy::erasure;
-use crate::social::conversation;
+use crate::social::{conversation, group};
 
 /// One sweep visits at most this many copies.
 const SWEPT_MAX: usize = 1_000;
 
-/// The actor deletes a message that the actor has sent, for both users. Its id and time stay.
+/// The actor deletes a message that the actor has sent, for everybody. Its id and time stay.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeleteMessage {
     pub to: UserId,
@@ -29,11 +29,16 @@ pub struct DeleteMessage {
 
 impl DeleteMessage {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        // This works even if the recipient is hidden now.
+        // This works even if the recipient is hidden now, or the actor has left the group.
         let former = delete(tx, tx.actor()?, self.to, self.message)?;
         let former = former.ok_or(Rejection::MessageNotFound)?;
         if !former.is_deleted() {
-            keep(tx, former);
+            let copy = Message {
+                text: former.text.clone(),
+                video: former.video,
+                ..former.stub()
+            };
+            keep(tx, copy);
         }
         Ok(Reply::Done)
     }
@@ -46,21 +51,25 @@ pub(crate) fn delete(
     to: UserId,
     message: MessageId,
 ) -> Result<Option<Message>, Fault> {
-    let found = find(&tx.db, UserPair::of(from, to), message)?;
-    let Some((key, former)) = found.filter(|it| it.1.from == from) else {
+    let found = find(&tx.db, ConversationId::of(from, to), message)?;
+    let is_own = |(_, it): &(_, Message)| it.from == from && it.kind == MessageKind::Ordinary;
+    let Some((key, former)) = found.filter(is_own) else {
         return Ok(None);
     };
     if !former.is_deleted() {
-        let (text, video) = Default::default();
-        tx.db.put(
-            &key,
-            &Message {
-                text,
-                video,
-                ..former
-            },
-        );
-        conversation::uncount_unread(tx, to, from, key.number)?;
+        tx.db.put(&key, &former.stub());
+        if to.is_group() {
+            let users = group::uncount(tx, to, key.number)?.members;
+            let change = ConversationChange::Deleted { message };
+            let peer = to;
+            tx.emit(Event::ConversationChanged {
+                users,
+                peer,
+                change,
+            });
+        } else {
+            conversation::uncount_unread(tx, to, from, key.number)?;
+        }
         tx.emit(Event::MessageDeleted { message, from, to });
     }
     Ok(Some(former))

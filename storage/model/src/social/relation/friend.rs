@@ -11,7 +11,8 @@ use crate::id::{MessageId, UserId};
 use crate::page::Page;
 use crate::page::filter::{Filter, Rule, Subject};
 use crate::privacy::visibility::Viewpoint;
-use crate::social::message::{self, ChatMessage, UserPair};
+use crate::social::chat::{ChatMessage, ChatReader};
+use crate::social::message;
 
 /// How many conversations are checked for friends in one read.
 const INBOX_STEP: usize = 64;
@@ -23,7 +24,7 @@ const FRIENDS_SORTED_MAX: usize = 512;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FriendItem {
     pub profile: Profile,
-    /// The latest message with this friend. Always `None` in another user's list.
+    /// The latest message with this friend, unless it was cleared. Always `None` in another user's list.
     pub message: Option<ChatMessage>,
     /// Whether the viewer sent that message.
     pub is_sent: bool,
@@ -120,7 +121,10 @@ fn all_friends_after(
 
     let profiles = user::named_profiles(view, Some(viewer), &friends)?;
     let last = if viewer == user {
-        message::last_of(view, user, &friends)?
+        // The caller omits hidden friends.
+        let mut reader = ChatReader::new(view, user);
+        let chats = reader.with_visible(&friends)?;
+        reader.last_of(&chats)?
     } else {
         vec![None; friends.len()]
     };
@@ -129,7 +133,7 @@ fn all_friends_after(
         .zip(last)
         .map(|(profile, last)| FriendItem {
             is_sent: last.as_ref().is_some_and(|it| it.from == viewer),
-            message: last.map(|it| UserPair::of(user, profile.id).chat_message(it)),
+            message: last,
             profile,
         });
     Ok(items.collect())

@@ -1,0 +1,80 @@
+//! The rules for conversations and groups. Each user keeps the narrower of the two ranges of messages.
+use super::{has_user, revise};
+use crate::engine::key;
+use crate::engine::read::Read;
+use crate::engine::transaction::Transaction;
+use crate::engine::view::View;
+use crate::error::Error;
+use crate::social::chat::ChatReader;
+use crate::social::group;
+use crate::social::participation::{self, Participation};
+
+pub(super) fn participation<V: View>(
+    tx: &mut Transaction<'_, V>,
+    latest: &V,
+    key: key::ParticipationOf,
+) -> Result<(), Error> {
+    let key::ParticipationOf { user, peer } = key;
+    let exists = match peer.is_group() {
+        true => tx.db.has(&key)?,
+        false => tx.db.has(&key::UserById { user: peer })?,
+    };
+    let Some(new) = latest.read(&key)?.filter(|_| exists) else {
+        return Ok(());
+    };
+    if !has_user(tx, latest, user)? {
+        return Ok(());
+    }
+    let Participation {
+        first,
+        last,
+        is_muted,
+        joined,
+        read: _,
+    } = new;
+    let chat = ChatReader::new(&tx.db, user).load(peer)?;
+    let old = chat.participation;
+    // A later beginning would hide the messages that are sent after the restore.
+    let first = first.min(chat.end()).min(old.range().end);
+    participation::clear(tx, user, &chat, first)?;
+
+    let mut own = participation::of(&tx.db, user, peer)?;
+    own.is_muted |= is_muted;
+    if old.is_member() && joined != old.joined {
+        // The user has joined again, which is not a clearing: the group stays in the inbox.
+        own.joined = own.first;
+    }
+    participation::store(tx, user, peer, own);
+    if old.is_member() && last.is_some() {
+        group::remove(tx, peer, user)?;
+    }
+    Ok(())
+}
+
+/// Takes a changed name, and the latest order of the members, which decides who the owner is.
+pub(super) fn group<V: View>(
+    tx: &mut Transaction<'_, V>,
+    latest: &V,
+    key: key::GroupById,
+) -> Result<(), Error> {
+    if let (Some(mut record), Some(new)) = (tx.db.read(&key)?, latest.read(&key)?)
+        && !record.name.is_empty()
+    {
+        // A purge blanks the name, and the operator may be undoing the deletions that caused it.
+        if !new.name.is_empty() {
+            revise(&mut record.name, new.name);
+        }
+        // Those whose deletion is undone are not among the latest members, and keep their places.
+        let old = record.members.clone();
+        let mut in_order = new.members.iter().filter(|it| old.contains(it));
+        for place in record
+            .members
+            .iter_mut()
+            .filter(|it| new.members.contains(it))
+        {
+            *place = *in_order.next().expect("both lists have these members");
+        }
+        tx.db.put(&key, &record);
+    }
+    Ok(())
+}

@@ -1,0 +1,266 @@
+//! Groups: conversations of up to [`MEMBERS_MAX`] users.
+//!
+//! A group is a peer. Its id is a [`UserId`] without a user record, and its messages are stored once, in the keys of a
+//! conversation. A message writes nothing for each member: the inbox and the unread counts are computed when they are
+//! read, from the user's groups. Blocks, suspensions and deletions therefore rewrite no counts.
+mod membership;
+
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+
+pub use self::membership::{AddMember, CreateGroup, RemoveMember, RenameGroup, check_new_member};
+pub(crate) use self::membership::{leave_all, remove};
+use crate::account::user::{self, Profile};
+use crate::engine::event::{ConversationChange, Event};
+use crate::engine::key;
+use crate::engine::read::Read;
+use crate::engine::record;
+use crate::engine::transaction::Transaction;
+use crate::engine::view::View;
+use crate::error::Fault;
+use crate::id::{MessageId, UserId};
+use crate::privacy::visibility::{self, UserState};
+use crate::social::chat::{Chat, ChatMessage, ChatReader};
+use crate::social::message::{self, Content, ConversationId, MessageKind};
+
+/// Maximum number of members of a group, including its owner.
+pub const MEMBERS_MAX: usize = 32;
+/// Maximum number of groups of one user. Each inbox and each total of unread messages reads all of them.
+pub const GROUPS_MAX: usize = 100;
+/// Maximum length of [`Group::recent`]. Earlier messages are neither counted as unread nor shown in the inbox.
+pub const RECENT_MAX: usize = 128;
+/// The highest unread count of a group.
+pub const UNREAD_MAX: u64 = 99;
+
+/// A group. The record stays after the last member has left, and a purge then blanks its name.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Group {
+    pub name: String,
+    /// In the order in which they joined.
+    pub members: Vec<UserId>,
+    /// The latest messages, oldest first. With these, the inbox need not read the messages themselves.
+    pub recent: Vec<RecentMessage>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecentMessage {
+    pub from: UserId,
+    /// See [`record::Message::has_content`].
+    pub has_content: bool,
+}
+
+/// A group as one of its members sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GroupDetails {
+    pub name: String,
+    /// The earliest member whose account is active.
+    pub owner: Option<UserId>,
+    /// All members in the order in which they joined, since each of them reads the messages. Those who are hidden from
+    /// the viewer have only their names.
+    pub members: Vec<Profile>,
+}
+
+/// A group in the inbox of one of its members.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GroupItem {
+    pub id: UserId,
+    pub name: String,
+    pub member_count: usize,
+    /// The latest of the recent messages that the member sees.
+    pub last: Option<ChatMessage>,
+    /// The id of `last`, or else that of the first message in the member's range. So hidden messages move nothing.
+    pub position: MessageId,
+    /// At most [`UNREAD_MAX`].
+    pub unread_count: u64,
+    pub is_muted: bool,
+}
+
+/// Returns the group `id`, if `viewer` is a member.
+pub fn get(view: &impl View, viewer: UserId, id: UserId) -> Result<Option<GroupDetails>, Fault> {
+    let Some(record) = of_member(view, viewer, id)? else {
+        return Ok(None);
+    };
+    let mut members = user::named_profiles(view, Some(viewer), &record.members)?;
+    for member in &mut members {
+        member.reduce_to_name_if_hidden(viewer);
+    }
+    Ok(Some(GroupDetails {
+        owner: record.owner(view)?,
+        name: record.name,
+        members,
+    }))
+}
+
+/// Returns the record of the group `id`, if `user` is a member.
+pub fn of_member(view: &impl View, user: UserId, id: UserId) -> Result<Option<Group>, Fault> {
+    let record = view.read(&key::GroupById { group: id })?;
+    Ok(record.filter(|it| it.members.contains(&user)))
+}
+
+/// Returns the record of a group that another record names: a missing one is a fault.
+pub fn named(view: &impl View, group: UserId) -> Result<Group, Fault> {
+    let record = view.read(&key::GroupById { group })?;
+    record.ok_or_else(|| Fault(format!("group {group} is referenced but not stored")))
+}
+
+/// Returns the number of unread messages in the groups of `user` that are not muted.
+pub fn unread_total(view: &impl View, user: UserId) -> Result<u64, Fault> {
+    let mut reader = ChatReader::new(view, user);
+    let mut total = 0;
+    for chat in reader.groups()? {
+        if !chat.participation.is_muted && first_unread(&chat) < chat.end() {
+            total += named(view, chat.peer)?.unread_count(&mut reader, user, &chat)?;
+        }
+    }
+    Ok(total)
+}
+
+/// Returns the groups of which `user` is a member, in the order in which the user joined them.
+pub(crate) fn ids_of(view: &impl View, user: UserId) -> Result<Vec<UserId>, Fault> {
+    Ok(view.read(&key::GroupsOf { user })?.unwrap_or_default())
+}
+
+/// Returns the groups in the inbox of `user` whose [`GroupItem::position`] is among `positions`, in no particular order.
+/// A group that was cleared is omitted until it has another message that the user sees.
+pub(crate) fn of_user(
+    view: &impl View,
+    user: UserId,
+    positions: &Range<u64>,
+) -> Result<Vec<GroupItem>, Fault> {
+    let mut reader = ChatReader::new(view, user);
+    let mut items = Vec::new();
+    for chat in reader.groups()? {
+        if chat.head.is_none_or(|head| head.last.0 < positions.start) {
+            continue;
+        }
+        let record = named(view, chat.peer)?;
+        let own = chat.participation;
+        let last = record.last_seen(&mut reader, &chat)?;
+        let is_all_recent = own.first + record.recent.len() as u64 >= chat.end();
+        if last.is_none() && own.first > own.joined && is_all_recent {
+            continue;
+        }
+        // After a restore, the range may begin with the next message.
+        let number = last.unwrap_or(own.first.min(chat.end() - 1));
+        let message = chat.id.read(view, number)?;
+        if !positions.contains(&message.id.0) {
+            continue;
+        }
+        items.push(GroupItem {
+            id: chat.peer,
+            position: message.id,
+            last: match last {
+                Some(_) => Some(reader.resolve(&chat, number, message)?),
+                None => None,
+            },
+            unread_count: record.unread_count(&mut reader, user, &chat)?,
+            is_muted: own.is_muted,
+            member_count: record.members.len(),
+            name: record.name,
+        });
+    }
+    Ok(items)
+}
+
+/// Appends a message, stores `record`, and tells the members. Returns the conversation's new head.
+pub(crate) fn post(
+    tx: &mut Transaction<'_, impl View>,
+    group: UserId,
+    record: &mut Group,
+    from: UserId,
+    content: Content,
+) -> Result<record::Conversation, Fault> {
+    let has_content = content.kind == MessageKind::Ordinary;
+    let conversation = ConversationId::of_group(group);
+    let previous = tx.db.read(&conversation.head())?;
+    let head = message::append(tx, conversation, previous, from, content)?;
+    if record.recent.len() == RECENT_MAX {
+        record.recent.remove(0);
+    }
+    record.recent.push(RecentMessage { from, has_content });
+    tx.db.put(&key::GroupById { group }, record);
+    let message = head.last;
+    tx.emit(Event::ConversationChanged {
+        users: record.members.clone(),
+        peer: group,
+        change: match has_content {
+            true => ConversationChange::Posted { message, from },
+            false => ConversationChange::Edited,
+        },
+    });
+    Ok(head)
+}
+
+/// Records that the message `number` has lost its content. Returns the group's record.
+pub(crate) fn uncount(
+    tx: &mut Transaction<'_, impl View>,
+    group: UserId,
+    number: u64,
+) -> Result<Group, Fault> {
+    let mut record = named(&tx.db, group)?;
+    let head = tx.db.read(&ConversationId::of_group(group).head())?;
+    let numbers = (1..=head.map_or(0, |it| it.messages)).rev();
+    let mut recent = record.recent.iter_mut().rev().zip(numbers);
+    if let Some((message, _)) = recent.find(|(_, it)| *it == number) {
+        message.has_content = false;
+        tx.db.put(&key::GroupById { group }, &record);
+    }
+    Ok(record)
+}
+
+fn first_unread(chat: &Chat) -> u64 {
+    chat.participation.first.max(chat.participation.read + 1)
+}
+
+impl Group {
+    /// Returns the earliest member whose account is active. So neither a departure nor a suspension leaves a group
+    /// without an owner.
+    fn owner(&self, view: &impl View) -> Result<Option<UserId>, Fault> {
+        for &member in &self.members {
+            if visibility::standing(view, member)?.state == UserState::Active {
+                return Ok(Some(member));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the recent messages from the number `first` on with their numbers, latest first.
+    fn recent_from(
+        &self,
+        chat: &Chat,
+        first: u64,
+    ) -> impl Iterator<Item = (u64, &RecentMessage)> + Clone {
+        (first..chat.end()).rev().zip(self.recent.iter().rev())
+    }
+
+    /// Returns the number of the latest recent message that the reader's user sees.
+    fn last_seen(
+        &self,
+        reader: &mut ChatReader<'_, impl View>,
+        chat: &Chat,
+    ) -> Result<Option<u64>, Fault> {
+        for (number, message) in self.recent_from(chat, chat.participation.first) {
+            if reader.sees(chat, number, message.from)? {
+                return Ok(Some(number));
+            }
+        }
+        Ok(None)
+    }
+
+    fn unread_count(
+        &self,
+        reader: &mut ChatReader<'_, impl View>,
+        user: UserId,
+        chat: &Chat,
+    ) -> Result<u64, Fault> {
+        let unread = self.recent_from(chat, first_unread(chat));
+        let unread = unread.filter(|(_, it)| it.has_content && it.from != user);
+        reader.prefetch(unread.clone().map(|(_, it)| it.from))?;
+        let mut count = 0;
+        for (number, message) in unread {
+            count += u64::from(reader.sees(chat, number, message.from)?);
+        }
+        Ok(count.min(UNREAD_MAX))
+    }
+}

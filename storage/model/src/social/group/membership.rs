@@ -1,0 +1,230 @@
+//! The commands that create groups, and change their names and members. Each change writes a message without text.
+//!
+//! Only the owner adds members, and only friends who accept the owner's messages. So groups need no requests.
+use serde::{Deserialize, Serialize};
+
+use super::{GROUPS_MAX, Group, MEMBERS_MAX, ids_of, named, of_member, post};
+use crate::account::quota::{self, Daily};
+use crate::engine::command::Reply;
+use crate::engine::event::{ConversationChange, Event};
+use crate::engine::key;
+use crate::engine::read::Read;
+use crate::engine::slot;
+use crate::engine::transaction::{RuleResult, Transaction};
+use crate::engine::view::View;
+use crate::error::{Error, Fault, Rejection};
+use crate::id::{SLOT_BITS, UserId};
+use crate::privacy::purge::{self, Part, PurgeId};
+use crate::privacy::visibility;
+use crate::social::message::{self, Content, ConversationId, MessageKind};
+use crate::social::participation::{self, Participation};
+use crate::social::relation;
+
+/// The actor creates a group, which counts as a new conversation. The name is already checked.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CreateGroup {
+    pub name: String,
+    /// The other members. The actor and repeated ids are ignored.
+    pub members: Vec<UserId>,
+}
+
+/// The owner renames a group. The name is already checked.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RenameGroup {
+    pub group: UserId,
+    pub name: String,
+}
+
+/// The owner adds a user, who sees no earlier messages, not even those of an earlier membership.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AddMember {
+    pub group: UserId,
+    pub user: UserId,
+}
+
+/// The owner removes a member, or the actor leaves.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RemoveMember {
+    pub group: UserId,
+    pub user: UserId,
+}
+
+impl CreateGroup {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let owner = tx.active_actor()?;
+        check_room(&tx.db, owner)?;
+        let number = (UserId::FIRST_GROUP.0 >> SLOT_BITS) + tx.next_sequence();
+        let group = UserId(slot::id(number, slot::of_id(owner.0))?);
+        let mut record = Group {
+            name: self.name,
+            ..Group::default()
+        };
+        add(tx, group, &mut record, owner)?;
+        for user in self.members {
+            if !record.members.contains(&user) {
+                check_new_member(&tx.db, owner, user)?;
+                add(tx, group, &mut record, user)?;
+            }
+        }
+        quota::spend(tx, owner, Daily::Conversations)?;
+        announce(tx, group, &mut record, owner, MessageKind::Created)?;
+        Ok(Reply::Recorded { id: group.0 })
+    }
+}
+
+impl RenameGroup {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let (owner, mut record) = owned(tx, self.group)?;
+        if record.name != self.name {
+            record.name = self.name;
+            announce(tx, self.group, &mut record, owner, MessageKind::Renamed)?;
+        }
+        Ok(Reply::Done)
+    }
+}
+
+impl AddMember {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let Self { group, user } = self;
+        let (owner, mut record) = owned(tx, group)?;
+        if !record.members.contains(&user) {
+            check_new_member(&tx.db, owner, user)?;
+            add(tx, group, &mut record, user)?;
+            announce(tx, group, &mut record, user, MessageKind::Joined)?;
+        }
+        Ok(Reply::Done)
+    }
+}
+
+impl RemoveMember {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let Self { group, user } = self;
+        let (record, kind) = if user == tx.actor()? {
+            let record = of_member(&tx.db, user, group)?;
+            (record.ok_or(Rejection::GroupNotFound)?, MessageKind::Left)
+        } else {
+            (owned(tx, group)?.1, MessageKind::Removed)
+        };
+        if record.members.contains(&user) {
+            let mut record = remove(tx, group, user)?;
+            announce(tx, group, &mut record, user, kind)?;
+        }
+        Ok(Reply::Done)
+    }
+}
+
+/// Removes a deleted account from its groups, of which there are at most [`GROUPS_MAX`].
+pub(crate) fn leave_all(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
+    for group in ids_of(&tx.db, user)? {
+        let users = remove(tx, group, user)?.members;
+        tx.emit(Event::ConversationChanged {
+            users,
+            peer: group,
+            change: ConversationChange::Edited,
+        });
+    }
+    Ok(())
+}
+
+/// Ends the range of the member `user` at the group's last message, and queues the purge of a group that is then empty.
+/// Returns the group's new record.
+pub(crate) fn remove(
+    tx: &mut Transaction<'_, impl View>,
+    group: UserId,
+    user: UserId,
+) -> Result<Group, Fault> {
+    let mut record = named(&tx.db, group)?;
+    record.members.retain(|it| *it != user);
+    tx.db.put(&key::GroupById { group }, &record);
+    let mut groups = ids_of(&tx.db, user)?;
+    groups.retain(|it| *it != group);
+    if groups.is_empty() {
+        tx.db.delete(&key::GroupsOf { user });
+    } else {
+        tx.db.put(&key::GroupsOf { user }, &groups);
+    }
+    let ended = Participation {
+        last: Some(message_count(&tx.db, group)?),
+        ..participation::of(&tx.db, user, group)?
+    };
+    participation::store(tx, user, group, ended);
+    if record.members.is_empty() {
+        purge::enqueue(tx, PurgeId::of_user(Part::Group, group))?;
+    }
+    Ok(record)
+}
+
+/// Makes `user` a member from the next message on. The caller stores `record`.
+fn add(
+    tx: &mut Transaction<'_, impl View>,
+    group: UserId,
+    record: &mut Group,
+    user: UserId,
+) -> Result<(), Error> {
+    if record.members.len() >= MEMBERS_MAX {
+        return Err(Rejection::GroupFull.into());
+    }
+    let mut groups = ids_of(&tx.db, user)?;
+    record.members.push(user);
+    groups.push(group);
+    tx.db.put(&key::GroupsOf { user }, &groups);
+    let first = message_count(&tx.db, group)? + 1;
+    let own = Participation {
+        first,
+        joined: first,
+        // Otherwise the owner could unmute a member by removing and adding them.
+        is_muted: participation::of(&tx.db, user, group)?.is_muted,
+        ..Participation::default()
+    };
+    tx.db.put(&key::ParticipationOf { user, peer: group }, &own);
+    Ok(())
+}
+
+/// Returns the actor and the group's record, if the actor owns it.
+fn owned(tx: &Transaction<'_, impl View>, group: UserId) -> Result<(UserId, Group), Error> {
+    let user = tx.active_actor()?;
+    let record = of_member(&tx.db, user, group)?.ok_or(Rejection::GroupNotFound)?;
+    if record.owner(&tx.db)? != Some(user) {
+        return Err(Rejection::NotTheOwner.into());
+    }
+    Ok((user, record))
+}
+
+/// Checks that `owner` may add `user` to a group.
+///
+/// # Errors
+/// The rejection that the command would get because of this user.
+pub fn check_new_member(view: &impl View, owner: UserId, user: UserId) -> Result<(), Error> {
+    visibility::reachable_user(view, owner, user)?;
+    if !relation::are_friends(view, owner, user)? {
+        return Err(Rejection::FriendsOnly.into());
+    }
+    message::check_recipient(view, owner, user)?;
+    check_room(view, user)
+}
+
+fn check_room(view: &impl View, user: UserId) -> Result<(), Error> {
+    if ids_of(view, user)?.len() >= GROUPS_MAX {
+        return Err(Rejection::TooManyGroups.into());
+    }
+    Ok(())
+}
+
+fn announce(
+    tx: &mut Transaction<'_, impl View>,
+    group: UserId,
+    record: &mut Group,
+    from: UserId,
+    kind: MessageKind,
+) -> Result<(), Fault> {
+    let content = Content {
+        kind,
+        ..Content::default()
+    };
+    post(tx, group, record, from, content).map(drop)
+}
+
+fn message_count(view: &impl View, group: UserId) -> Result<u64, Fault> {
+    let head = view.read(&ConversationId::of_group(group).head())?;
+    Ok(head.map_or(0, |it| it.messages))
+}

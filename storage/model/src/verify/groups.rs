@@ -1,0 +1,142 @@
+//! Checks groups, the lists of each user's groups, and the ranges of messages that users may read.
+use std::collections::BTreeSet;
+
+use super::Audit;
+use crate::engine::key;
+use crate::engine::read::Read;
+use crate::engine::view::View;
+use crate::error::Fault;
+use crate::id::{SLOT_BITS, UserId};
+use crate::privacy::purge::{Part, PurgeId};
+use crate::privacy::visibility::UserState;
+use crate::social::group::{GROUPS_MAX, Group, MEMBERS_MAX, RECENT_MAX, RecentMessage};
+use crate::social::message::ConversationId;
+use crate::social::participation::Participation;
+
+pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    for entry in audit.view.list((), None) {
+        let (key, record) = entry?;
+        group(audit, &key, &record)?;
+    }
+    for entry in audit.view.list((), None) {
+        let (key @ key::GroupsOf { user }, groups) = entry?;
+        let is_valid = is_set(&groups, GROUPS_MAX) && !groups.is_empty();
+        audit.compare(
+            || format!("user {user} has a valid list of groups"),
+            &is_valid,
+            &true,
+        );
+        for group in groups {
+            let claim = "a group with this member";
+            audit.expect_that(&key, &key::GroupById { group }, claim, move |it| {
+                it.members.contains(&user)
+            })?;
+        }
+    }
+    for entry in audit.view.list((), None) {
+        let (key, own) = entry?;
+        participation(audit, &key, own)?;
+    }
+    Ok(())
+}
+
+/// Checks that `user`, who has sent a message in a group or has reacted to it, has been a member. After the purge of
+/// an account, only its messages without content remain.
+pub(super) fn check_participant<V: View>(
+    audit: &mut Audit<'_, V>,
+    message: &key::MessageIn,
+    user: UserId,
+    has_content: bool,
+) -> Result<(), Fault> {
+    if !has_content {
+        return audit.expect_that(message, &key::UserById { user }, "a user", |_| true);
+    }
+    let key::MessageIn { low, number, .. } = *message;
+    let own = key::ParticipationOf { user, peer: low };
+    let claim = "a membership that did not end before this message";
+    audit.expect_that(message, &own, claim, move |it| number < it.range().end)
+}
+
+fn group<V: View>(
+    audit: &mut Audit<'_, V>,
+    key: &key::GroupById,
+    record: &Group,
+) -> Result<(), Fault> {
+    let group = key.group;
+    let what = |name: &'static str| move || format!("group {group} {name}");
+    let is_valid = group.is_group() && is_set(&record.members, MEMBERS_MAX);
+    audit.compare(what("has a valid id and members"), &is_valid, &true);
+    let sequence = group.0.saturating_sub(UserId::FIRST_GROUP.0) >> SLOT_BITS;
+    audit.seen.sequence = audit.seen.sequence.max(sequence);
+    for &user in &record.members {
+        let own = key::ParticipationOf { user, peer: group };
+        audit.expect_that(key, &own, "a membership", |it| it.is_member())?;
+        let claim = "a list with this group";
+        audit.expect_that(key, &key::GroupsOf { user }, claim, move |it| {
+            it.contains(&group)
+        })?;
+        let claim = "a user who is not deleted";
+        audit.expect_that(key, &key::UserById { user }, claim, |it| {
+            it.standing.state != UserState::Deleted
+        })?;
+    }
+
+    let conversation = ConversationId::of_group(group);
+    audit.expect_that(key, &conversation.head(), "its conversation", |_| true)?;
+    let count = audit
+        .view
+        .read(&conversation.head())?
+        .map_or(0, |it| it.messages);
+    let numbers = count.saturating_sub(RECENT_MAX as u64) + 1..=count;
+    let stored = audit
+        .view
+        .read_many(numbers.map(|it| conversation.message(it)))?;
+    let recent = stored.iter().flatten().map(|it| RecentMessage {
+        from: it.from,
+        has_content: it.has_content(),
+    });
+    audit.compare(what("recent messages"), &record.recent, &recent.collect());
+
+    let purge = PurgeId::of_user(Part::Group, group).key();
+    if record.members.is_empty() && !audit.view.has(&purge)? {
+        let mut is_purged = record.name.is_empty();
+        for entry in audit.view.list::<key::MessageIn>((group, group), None) {
+            is_purged &= !entry?.1.has_content();
+        }
+        audit.compare(what("is purged"), &is_purged, &true);
+    }
+    Ok(())
+}
+
+fn participation<V: View>(
+    audit: &mut Audit<'_, V>,
+    key: &key::ParticipationOf,
+    own: Participation,
+) -> Result<(), Fault> {
+    let key::ParticipationOf { user, peer } = *key;
+    audit.expect_that(key, &key::UserById { user }, "a user", |_| true)?;
+    let head = audit.view.read(&ConversationId::of(user, peer).head())?;
+    let count = head.map_or(0, |it| it.messages);
+    let is_stored = |number| number <= count;
+    let is_of_its_kind = if peer.is_group() {
+        let claim = "a group that has this user as a member exactly while the range is open";
+        audit.expect_that(key, &key::GroupById { group: peer }, claim, move |it| {
+            it.members.contains(&user) == own.is_member()
+        })?;
+        (1..=own.first).contains(&own.joined)
+            && is_stored(own.read)
+            && own.last.is_none_or(is_stored)
+    } else {
+        audit.expect_that(key, &key::UserById { user: peer }, "a user", |_| true)?;
+        (own.joined, own.read, own.last) == (0, 0, None) && own != Participation::default()
+    };
+    let is_valid = is_of_its_kind && own.first <= count + 1;
+    let what = || format!("user {user} has a valid range of the messages of {peer}");
+    audit.compare(what, &is_valid, &true);
+    Ok(())
+}
+
+/// Returns whether `ids` has at most `limit` elements, and none of them twice.
+fn is_set(ids: &[UserId], limit: usize) -> bool {
+    ids.len() <= limit && BTreeSet::from_iter(ids).len() == ids.len()
+}
