@@ -43,8 +43,22 @@ class PushService(http.server.BaseHTTPRequestHandler):
         pass
 
 
+def create_group(url, origin, owner, keys):
+    """Returns the id of a group with two further members. Their endpoints are /group and, for a muted one, /muted."""
+    members = {path: register(url, path[1:]) for path in ["/group", "/muted"]}
+    for path, user in members.items():
+        v1(url, user, "PUT", f"/users/{owner['user_id']}/follow")
+        v1(url, owner, "PUT", f"/users/{user['user_id']}/follow")
+        v1(url, user, "POST", "/me/push-subscriptions", {"endpoint": origin + path, "keys": keys})
+    ids = [str(user["user_id"]) for user in members.values()]
+    group = v1(url, owner, "POST", "/groups", {"name": "Hikers", "member_ids": ids})["id"]
+    v1(url, members["/muted"], "PUT", f"/conversations/{group}/mute")
+    return group
+
+
 def story(cluster, origin, device_key):
-    """Returns the routes of the conversation and of the comment that were pushed to /ok, besides a follow."""
+    """Returns the routes of the conversation and of the comment that were pushed to /ok, besides a follow, and
+    that of the group that was pushed to /group."""
     url = cluster.urls[0]
     ann, reader, away = (register(url, name) for name in ["ann", "reader", "away"])
     # Standard base64 with padding is accepted, too.
@@ -55,12 +69,15 @@ def story(cluster, origin, device_key):
             subscription = {"endpoint": origin + path, "expirationTime": None, "keys": keys}
             v1(url, user, "POST", "/me/push-subscriptions", subscription)
     v1(url, away, "DELETE", f"/me/push-subscriptions?endpoint={origin}/removed")
+    group = create_group(url, origin, ann, keys)
 
     def leader(nodes):
         return until("a leader", lambda: [node for node in nodes if cluster.status(node)["role"] == "leader"])[0]
 
     old = leader(range(3))
     began = time.monotonic()
+    for text in ["when?", "at noon"]:
+        v1(url, ann, "POST", f"/conversations/{group}/messages", {"text": text})
     for user, text in [(reader, "hello"), (away, "first"), (away, "你好 " + "😀" * 300)]:
         v1(url, ann, "POST", f"/conversations/{user['user_id']}/messages", {"text": text})
     v1(url, ann, "PUT", f"/users/{reader['user_id']}/follow")
@@ -70,7 +87,7 @@ def story(cluster, origin, device_key):
     new = leader({0, 1, 2} - {old})
     until("a retry", lambda: len(received["/busy"]) == 2)
     counts = {path: len(requests) for path, requests in received.items() if path != "/slow"}
-    assert counts == {"/ok": 1, "/gone": 1, "/moved": 1, "/busy": 2}, counts
+    assert counts == {"/ok": 1, "/group": 1, "/gone": 1, "/moved": 1, "/busy": 2}, counts
     assert received["/ok"][0].time - began >= 10, "pushed too early"
     assert all(received["/ok"][0].time < it.time for it in received["/slow"][1:]), "/slow delayed /ok"
 
@@ -83,7 +100,7 @@ def story(cluster, origin, device_key):
     until("an empty queue", lambda: "no such record" in cluster.admin("show key", new, "QueuedPush"))
     assert json.loads(cluster.admin("verify", new, "--output", "json"))["difference_count"] == 0
     print(f"push: the next leader pushed after {received['/ok'][0].time - began:.1f} s; requests by path: {counts}")
-    return f"/#/messages/{ann['user_id']}", f"/#/video/{video['id']}?comment={comment['id']}"
+    return f"/#/messages/{ann['user_id']}", f"/#/video/{video['id']}?comment={comment['id']}", f"/#/messages/{group}"
 
 
 def with_libraries(cluster, origin, site_key):
@@ -94,22 +111,23 @@ def with_libraries(cluster, origin, site_key):
 
     device = ec.generate_private_key(ec.SECP256R1())
     point = device.public_key().public_bytes(Encoding.X962, PublicFormat.UncompressedPoint)
-    conversation, comment = story(cluster, origin, base64.urlsafe_b64encode(point).decode())
+    conversation, comment, group = story(cluster, origin, base64.urlsafe_b64encode(point).decode())
     signer = ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), base64.urlsafe_b64decode(site_key + "="))
     payloads = []
-    for _, headers, body in received["/ok"]:
+    for _, headers, body in received["/group"] + received["/ok"]:
         assert (headers["Content-Encoding"], headers["TTL"], len(headers["Topic"])) == ("aes128gcm", "86400", 32), headers
         token, key = headers["Authorization"].removeprefix("vapid t=").split(", k=")
         claims = jwt.decode(token, signer, ["ES256"], audience=origin)
         assert key == site_key and claims["sub"].startswith("https://") and claims["exp"] < time.time() + 86_400, claims
         payloads.append(json.loads(http_ece.decrypt(body, private_key=device, auth_secret=AUTH, version="aes128gcm")))
-    assert len({it.pop("tag") for it in payloads}) == 3
+    assert len({it.pop("tag") for it in payloads}) == 4
     assert sorted(payloads, key=lambda it: it["kind"], reverse=True) == [
+        {"kind": "message", "actor_name": "ann", "group_name": "Hikers", "text": "at noon", "url": group},
         {"kind": "message", "actor_name": "ann", "text": "你好 " + "😀" * 197, "url": conversation},
         {"kind": "mention", "actor_name": "ann", "actor_count": 1, "text": "@away", "url": comment},
         {"kind": "follow", "actor_name": "ann", "actor_count": 1, "url": "/#/inbox"},
     ], payloads
-    print("push: http_ece decrypted a message and two notifications, and PyJWT verified their tokens")
+    print("push: http_ece decrypted two messages and two notifications, and PyJWT verified their tokens")
 
 
 def main():

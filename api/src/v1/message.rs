@@ -324,13 +324,14 @@ pub(super) async fn delete_message(call: V1Call) -> HandlerResult {
 )]
 pub(super) async fn set_reaction(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
+    let removal = removal(&call)?;
     let NewReaction { emoji } = call.json()?;
-    let emoji = match emoji.as_str() {
+    let emoji = Some(match emoji.as_str() {
         // Some keyboards omit the variation selector.
         "\u{2764}" => Emoji::Heart,
         name => parse_name("emoji", name)?,
-    };
-    call.write_and_respond(caller, reaction(&call, Some(emoji))?)
+    });
+    call.write_and_respond(caller, React { emoji, ..removal })
         .await
 }
 
@@ -341,13 +342,14 @@ pub(super) async fn set_reaction(call: V1Call) -> HandlerResult {
 )]
 pub(super) async fn remove_reaction(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_for_withdrawal().await?;
-    call.write_and_respond(caller, reaction(&call, None)?).await
+    call.write_and_respond(caller, removal(&call)?).await
 }
 
-fn reaction(call: &V1Call, emoji: Option<Emoji>) -> Result<React, ApiError> {
+/// Returns the command that removes the reaction to the message in the path.
+fn removal(call: &V1Call) -> Result<React, ApiError> {
     Ok(React {
         peer: call.id("user_id", UserId)?,
         message: call.id("id", MessageId)?,
-        emoji,
+        emoji: None,
     })
 }

@@ -138,6 +138,7 @@ async fn send_invalid_parameters(api: &Api, operation: &Operation) {
             // The path's parameters are decoded together, so an error names the first.
             let named = match name {
                 "comment_id" | "language" if value == "%ff" => "id",
+                "user_id" if value == "%ff" && route.contains("/members/") => "id",
                 "id" if value == "%ff" && route.contains("/messages/") => "user_id",
                 _ => name,
             };

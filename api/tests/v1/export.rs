@@ -29,6 +29,16 @@ impl Api {
             .concat()
     }
 
+    /// Returns some JSON files of an export.
+    pub(super) async fn exported<const N: usize>(
+        &self,
+        password: &str,
+        paths: [&str; N],
+    ) -> [Value; N] {
+        let export = Export::of(self, &self.export_url(password).await).await;
+        paths.map(|path| export.json(path))
+    }
+
     /// Starts a download from this client's node, without a token.
     async fn download_export(&self, url: &str) -> reqwest::Result<Response> {
         let route = format!("GET {}", url.split_once("/v1").unwrap().1);

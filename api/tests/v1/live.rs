@@ -8,21 +8,21 @@ use super::{Api, id, start};
 use crate::support::node::{Node, TIMEOUT};
 
 /// A client of `GET /v1/events`.
-struct Events {
+pub(super) struct Events {
     response: reqwest::Response,
     buffer: Vec<u8>,
-    last_id: String,
+    pub(super) last_id: String,
 }
 
 impl Api {
-    fn at(&self, node: &Node) -> Self {
+    pub(super) fn at(&self, node: &Node) -> Self {
         let client = node.client();
         let user = self.user.clone();
         Self { client, user }
     }
 
     /// Opens a stream, and checks its first event.
-    async fn events(&self, last_id: &str, first: &str) -> Events {
+    pub(super) async fn events(&self, last_id: &str, first: &str) -> Events {
         let request = self.request("GET /events").header("last-event-id", last_id);
         let request = request.header("accept-encoding", "gzip");
         let response = request.send().await.unwrap();
@@ -69,7 +69,7 @@ impl Api {
 
 impl Events {
     /// Returns the next event. At the end of the stream, returns whether it was aborted.
-    async fn any(&mut self) -> Result<Value, bool> {
+    pub(super) async fn any(&mut self) -> Result<Value, bool> {
         loop {
             if let Some(end) = self.buffer.windows(2).position(|it| it == b"\n\n") {
                 let text = String::from_utf8(self.buffer.drain(..end + 2).collect()).unwrap();
@@ -88,7 +88,7 @@ impl Events {
     }
 
     /// Skips to the next event of a kind, or to the end of the stream.
-    async fn until(&mut self, kind: &str) -> Result<Value, bool> {
+    pub(super) async fn until(&mut self, kind: &str) -> Result<Value, bool> {
         let deadline = Instant::now() + 2 * TIMEOUT;
         loop {
             let event = timeout_at(deadline, self.any()).await.expect(kind)?;

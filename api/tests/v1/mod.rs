@@ -2,6 +2,7 @@
 mod accounts;
 mod admin;
 mod captions;
+mod chat;
 mod comments;
 mod consent;
 mod conventions;
@@ -14,6 +15,7 @@ mod disorder;
 mod export;
 mod federation;
 mod fediverse;
+mod groups;
 mod inbox;
 mod live;
 mod login;

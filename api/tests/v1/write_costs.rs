@@ -250,7 +250,8 @@ impl Member {
             (_, Some(characters)) => json!(text(characters)),
             ("user_id", _) => json!(self.peer),
             ("action_id", _) if is_required => self.decision.clone(),
-            ("user_ids", _) => json!([self.peer]),
+            ("emoji", _) => json!("👍"),
+            ("user_ids" | "member_ids", _) => json!([self.peer]),
             ("token", _) => json!(self.api.user.as_ref().unwrap().token),
             ("views", _) => json!([{"video_id": self.video, "watched_ms": 60_000}]),
             ("muted_words", _) => (0..100).map(|it| format!("{it}{}", text(48))).collect(),
@@ -412,6 +413,16 @@ async fn slow_no_write_route_logs_more_than_it_is_charged_for() {
         println!("{rate:?}: at most {by_bytes} bytes a minute, instead of {by_requests}");
         assert!(by_bytes * 20 <= by_requests);
     }
+}
+
+#[tokio::test]
+async fn a_new_group_counts_once_for_each_member() {
+    let (cluster, guest) = start(20).await;
+    let anna = Member::new(&cluster, &guest, "anna").await;
+    let ids: Value = (1..=31).map(|it| it.to_string()).collect();
+    let new = json!({"name": "n", "member_ids": ids});
+    anna.api.send("POST /groups", new).await.is(404);
+    assert!(anna.wait_s().await > 1);
 }
 
 #[tokio::test]
