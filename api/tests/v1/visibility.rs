@@ -222,6 +222,7 @@ pub(super) fn path(
         "/media/",
         "/static/",
         "/v1/exports/",
+        "/v1/groups/",
         "/v1/oidc/",
         "/v1/reports/",
     ];
