@@ -7,7 +7,7 @@ use anyhow::{Context, bail, ensure};
 use harness::client::admin_request;
 use harness::retry;
 use reqwest::multipart::{Form, Part};
-use reqwest::{Client, Method, RequestBuilder, StatusCode};
+use reqwest::{Client, Method, RequestBuilder};
 use serde_json::Value;
 
 use crate::layout::{Layout, NODES};
@@ -96,7 +96,7 @@ impl Api {
     ) -> anyhow::Result<Value> {
         let url = self.url(node, path, parameters)?;
         let request = || self.client.request(Method::GET, url.clone());
-        self.execute(path, request).await?.done()
+        douyin(path, request).await?.done()
     }
 
     /// Posts to the next node. The parameters are in the query, as existing apps send them.
@@ -106,8 +106,7 @@ impl Api {
         parameters: &[(&str, &str)],
     ) -> anyhow::Result<ApiResponse> {
         let url = self.url(self.next_node(), path, parameters)?;
-        self.execute(path, || self.client.request(Method::POST, url.clone()))
-            .await
+        douyin(path, || self.client.request(Method::POST, url.clone())).await
     }
 
     pub(crate) async fn publish(
@@ -126,7 +125,12 @@ impl Api {
             let request = self.client.post(url.clone()).bearer_auth(token);
             request.multipart(form.part("file", file))
         };
-        self.execute(path, request).await.map(drop)
+        json(path, request).await.map(drop)
+    }
+
+    /// Like [`Api::send`], to get JSON.
+    pub(crate) async fn read(&self, path: &str, token: &str) -> anyhow::Result<Value> {
+        self.send(Method::GET, path, Some(token), &[]).await
     }
 
     /// Like [`Api::send`], to post JSON.
@@ -135,19 +139,19 @@ impl Api {
         path: &str,
         token: Option<&str>,
         body: &Value,
-    ) -> anyhow::Result<()> {
+    ) -> anyhow::Result<Value> {
         self.send(Method::POST, path, token, body.to_string().as_bytes())
             .await
     }
 
-    /// Sends `body` to a `/v1` route of the next node, as a guest if there is no token.
+    /// Sends `body` to a `/v1` route of the next node, as a guest if there is no token. Returns the response's body.
     pub(crate) async fn send(
         &self,
         method: Method,
         path: &str,
         token: Option<&str>,
         body: &[u8],
-    ) -> anyhow::Result<()> {
+    ) -> anyhow::Result<Value> {
         let url = self.url(self.next_node(), path, &[])?;
         let request = || {
             let request = self.client.request(method.clone(), url.clone());
@@ -160,7 +164,7 @@ impl Api {
                 None => request,
             }
         };
-        self.execute(path, request).await.map(drop)
+        json(path, request).await
     }
 
     /// Returns whether the absolute `url` (of a clip or cover) can be fetched.
@@ -190,32 +194,29 @@ impl Api {
         reqwest::Url::parse_with_params(&base, parameters)
             .with_context(|| format!("building {base}"))
     }
+}
 
-    /// Sends a request with retries, and checks the status code in the body.
-    async fn execute(
-        &self,
-        path: &str,
-        request: impl Fn() -> RequestBuilder,
-    ) -> anyhow::Result<ApiResponse> {
-        let response = retry::send(STEP_TIMEOUT, request).await;
-        let response = response.with_context(|| format!("requesting {path}"))?;
-        let status = response.status();
-        if matches!(
-            status,
-            StatusCode::CREATED | StatusCode::ACCEPTED | StatusCode::NO_CONTENT
-        ) {
-            return Ok(ApiResponse::Done(Value::Null));
-        }
-        let body = response
-            .text()
-            .await
-            .with_context(|| format!("reading the response to {path}"))?;
-        ensure!(status == StatusCode::OK, "{path} returned {status}: {body}");
-        let body: Value =
-            serde_json::from_str(&body).with_context(|| format!("{path} returned: {body}"))?;
-        Ok(match body["status_code"].as_i64() {
-            Some(0) => ApiResponse::Done(body),
-            _ => ApiResponse::Rejected(body["status_msg"].as_str().unwrap_or_default().to_owned()),
-        })
+/// Like [`json`], and checks the status code in the body.
+async fn douyin(path: &str, request: impl Fn() -> RequestBuilder) -> anyhow::Result<ApiResponse> {
+    let body = json(path, request).await?;
+    Ok(match body["status_code"].as_i64() {
+        Some(0) => ApiResponse::Done(body),
+        _ => ApiResponse::Rejected(body["status_msg"].as_str().unwrap_or_default().to_owned()),
+    })
+}
+
+/// Sends a request with retries. Returns the body of a successful response, or null if it has none.
+async fn json(path: &str, request: impl Fn() -> RequestBuilder) -> anyhow::Result<Value> {
+    let response = retry::send(STEP_TIMEOUT, request).await;
+    let response = response.with_context(|| format!("requesting {path}"))?;
+    let status = response.status();
+    let body = response
+        .text()
+        .await
+        .with_context(|| format!("reading the response to {path}"))?;
+    ensure!(status.is_success(), "{path} returned {status}: {body}");
+    if body.is_empty() {
+        return Ok(Value::Null);
     }
+    serde_json::from_str(&body).with_context(|| format!("{path} returned: {body}"))
 }

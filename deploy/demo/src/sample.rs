@@ -1,7 +1,9 @@
-//! Sample data: six people with follows and chats, and the videos of the [catalog](crate::catalog) with their views,
-//! likes and comments. All of it goes through the public API.
+//! Sample data: six people with follows, chats and a group, and the videos of the [catalog](crate::catalog) with their
+//! views, likes and comments. All of it goes through the public API.
 //!
 //! After an interrupted run, only the plays of guests can be added twice.
+mod group;
+
 use anyhow::{Context, ensure};
 use jiff::{SignedDuration, Timestamp};
 use reqwest::Method;
@@ -118,7 +120,7 @@ struct Person {
 
 /// Fills an empty service, or completes the data after an interrupted run.
 pub(crate) async fn seed(api: &Api, clips: &[Clip], progress: &Progress) -> anyhow::Result<()> {
-    progress.set_total(2 * PEOPLE.len() + clips.len() + FOLLOWS.len() + MESSAGES.len());
+    progress.set_total(2 * PEOPLE.len() + clips.len() + FOLLOWS.len() + MESSAGES.len() + 1);
 
     progress.begin("people register", PEOPLE.len());
     let mut people = Vec::with_capacity(PEOPLE.len());
@@ -151,11 +153,13 @@ pub(crate) async fn seed(api: &Api, clips: &[Clip], progress: &Progress) -> anyh
         Box::pin(add_videos(api, &people, newer, progress)),
     )?;
     add_videos(api, &people, &uploads, progress).await?;
-    progress.begin("people chat", MESSAGES.len());
+    progress.begin("people chat", MESSAGES.len() + 1);
     for (from, to, text) in MESSAGES {
         send(api, &people[from], &people[to], text).await?;
         progress.step();
     }
+    group::add(api, &people).await.context("adding the group")?;
+    progress.step();
     progress.begin("adding profiles", PEOPLE.len());
     for (person, (name, bio, photo)) in people.iter().zip(PROFILES) {
         let profile = json!({"display_name": name, "bio": bio}).to_string();
