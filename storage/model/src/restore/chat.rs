@@ -1,12 +1,14 @@
 //! The rules for conversations and groups. Each user keeps the narrower of the two ranges of messages.
 use super::{has_user, revise};
-use crate::engine::key;
+use crate::engine::key::{self, Key as _};
 use crate::engine::read::Read;
 use crate::engine::transaction::Transaction;
 use crate::engine::view::View;
-use crate::error::Error;
+use crate::error::{Error, Fault};
+use crate::id::UserId;
 use crate::social::chat::ChatReader;
 use crate::social::group;
+use crate::social::message::MessageKind;
 use crate::social::participation::{self, Participation};
 
 pub(super) fn participation<V: View>(
@@ -57,6 +59,7 @@ pub(super) fn group<V: View>(
     latest: &V,
     key: key::GroupById,
 ) -> Result<(), Error> {
+    repeat_departures(tx, latest, key.group)?;
     if let (Some(mut record), Some(new)) = (tx.db.read(&key)?, latest.read(&key)?)
         && !record.name.is_empty()
     {
@@ -75,6 +78,34 @@ pub(super) fn group<V: View>(
             *place = *in_order.next().expect("both lists have these members");
         }
         tx.db.put(&key, &record);
+    }
+    Ok(())
+}
+
+/// Removes the members whose deletion is undone, if they had left or had been removed before it. Their participations
+/// may be purged, so this reads the group's later messages.
+fn repeat_departures<V: View>(
+    tx: &mut Transaction<'_, V>,
+    latest: &V,
+    id: UserId,
+) -> Result<(), Fault> {
+    let record = tx.db.read(&key::GroupById { group: id })?;
+    for user in record.unwrap_or_default().members {
+        if has_user(tx, latest, user)? {
+            continue;
+        }
+        let chat = ChatReader::new(&tx.db, user).load(id)?;
+        let from = chat.id.message(chat.end()).encode();
+        let mut has_departed = false;
+        for entry in latest.list_from::<key::MessageIn>((id, id), from) {
+            let (_, message) = entry?;
+            if message.from == user {
+                has_departed = matches!(message.kind, MessageKind::Left | MessageKind::Removed);
+            }
+        }
+        if has_departed {
+            group::remove(tx, id, user)?;
+        }
     }
     Ok(())
 }

@@ -154,7 +154,7 @@ fn check_content<V: View>(
     audit.compare(what("has only the parts of its kind"), &is_valid, &true);
     for user in reacting.into_iter().chain([message.from]) {
         if low.is_group() {
-            super::groups::check_participant(audit, key, user, message.has_content())?;
+            super::groups::check_participant(audit, key, message, user)?;
         } else {
             let is_between = user == low || user == high;
             audit.compare(what("is from a participant"), &is_between, &true);

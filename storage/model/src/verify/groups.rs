@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 use super::Audit;
 use crate::engine::key;
 use crate::engine::read::Read;
+use crate::engine::record::Message;
 use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::{SLOT_BITS, UserId};
 use crate::privacy::purge::{Part, PurgeId};
 use crate::privacy::visibility::UserState;
 use crate::social::group::{GROUPS_MAX, Group, MEMBERS_MAX, RECENT_MAX, RecentMessage};
-use crate::social::message::ConversationId;
+use crate::social::message::{ConversationId, MessageKind};
 use crate::social::participation::Participation;
 
 pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
@@ -40,21 +41,28 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Checks that `user`, who has sent a message in a group or has reacted to it, has been a member. After the purge of
-/// an account, only its messages without content remain.
+/// Checks that `user`, who has sent a message in a group or has reacted to it, was a member then, and that the user's
+/// range agrees with an announcement. After the purge of an account, only its messages without content remain.
 pub(super) fn check_participant<V: View>(
     audit: &mut Audit<'_, V>,
-    message: &key::MessageIn,
+    key: &key::MessageIn,
+    message: &Message,
     user: UserId,
-    has_content: bool,
 ) -> Result<(), Fault> {
-    if !has_content {
-        return audit.expect_that(message, &key::UserById { user }, "a user", |_| true);
-    }
-    let key::MessageIn { low, number, .. } = *message;
+    let key::MessageIn { low, number, .. } = *key;
     let own = key::ParticipationOf { user, peer: low };
-    let claim = "a membership that did not end before this message";
-    audit.expect_that(message, &own, claim, move |it| number < it.range().end)
+    if !message.has_content() && !audit.view.has(&own)? {
+        return audit.expect_that(key, &key::UserById { user }, "a deleted user", |it| {
+            it.standing.state == UserState::Deleted
+        });
+    }
+    let kind = message.kind;
+    let claim = "a membership that agrees with this message";
+    audit.expect_that(key, &own, claim, move |it| match kind {
+        MessageKind::Joined => number <= it.joined,
+        MessageKind::Left | MessageKind::Removed => number < it.joined || number == it.range().end,
+        _ => number < it.range().end,
+    })
 }
 
 fn group<V: View>(
