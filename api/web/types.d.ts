@@ -123,12 +123,19 @@ declare global {
     removes?: Record<string, (item: any, id: string, entry: any) => boolean>;
     /** By pattern: the items after this tab's write has returned `result`. It also makes the list stale. */
     edits?: Record<string, (items: any[], result: any, id: string) => any[]>;
+    /**
+     * By pattern: an item after the change, or `null` to remove it. It applies at once, also to an event, and does not
+     * make the list stale. Entries must have the form of items.
+     */
+    rewrites?: Record<string, (item: any, change: any, id: string) => any>;
     /** These changes make all loaded pages stale. */
     staleAfter?: string[];
     /** These make only the beginning stale, whatever other rules match. Their `edits` may only add items. */
     growsAfter?: string[];
     /** These empty the list at once. */
     restartsAfter?: string[];
+    /** These empty a list that is not shown, so that it cannot show a hidden item until its reload. */
+    forgetsAfter?: string[];
     /** Each load has another order, so the list is never reloaded. */
     isRanked?: boolean;
     /** Nothing is loaded before the first call of `more`. */
@@ -149,6 +156,8 @@ declare global {
   type OutboxEntry = {
     /** Its idempotency key. */
     key: string;
+    /** Replaces that key in requests, once the message has lost its quote. */
+    requestKey?: string;
     /** The id of its account. */
     writer: string;
     /** Where `body` is posted, below `/v1/`. */

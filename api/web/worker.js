@@ -17,12 +17,14 @@ function isolated(name) {
   return /^[ -~]*$/.test(name) ? name : `\u2068${name.replace(/[\u202a-\u202e\u2066-\u2069]/g, "")}\u2069`;
 }
 
-function show({ kind, role, action_kind, actor_name, actor_count = 1, text, url, tag }) {
+function show({ kind, role, action_kind, actor_name, actor_count = 1, group_name, text, url, tag }) {
   const actor = isolated(actor_name ?? t("someone"));
   const precise = [`role.${role}`, `decision.${action_kind}`].find((name) => `pushed.${name}` in TEXTS);
-  const title = t(precise ?? kind, {
+  const sentence = t(precise ?? kind, {
     name: actor_count > 1 ? t("group", { name: actor, count: actor_count - 1 }) : actor,
   });
+  // Not a text of the locale: the worker's URL may still have those of a release without groups.
+  const title = group_name ? `${sentence} · ${isolated(group_name)}` : sentence;
   const body = text || (kind === "message" ? t("video") : "");
   const route = new URL(url, HOME).hash;
   // Otherwise only the first message of a conversation would alert.

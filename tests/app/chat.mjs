@@ -18,6 +18,7 @@ export async function chatStory({ browser, home, third, out, sample, step }) {
     field: emil.page.getByRole("textbox", { name: "Message…" }),
     log: emil.page.getByRole("log"),
     linWrites: (text) => sample.lin.call("POST", path, { text }),
+    linReacts: ({ id }) => sample.lin.call("PUT", `${path}/${id}/reaction`, { emoji: "👍" }),
     linReads: (query = "") => sample.lin.call("GET", path + query),
   };
   const [video] = await until(listAt(third, sample.emil, "feeds/latest"), (videos) => videos.length === 4);
@@ -26,11 +27,12 @@ export async function chatStory({ browser, home, third, out, sample, step }) {
   await step("he types 20 messages while his node dies, his network fails, and he reloads", () =>
     typeThroughFaults(chat, { home, out }),
   );
+  await mutingSteps(chat, { out, step });
   emil.hasNoErrors(403);
   await emil.context.close();
 }
 
-async function readingSteps({ emil, log, linWrites, linReads }, { out, step }) {
+async function readingSteps({ emil, log, linWrites, linReacts, linReads }, { out, step }) {
   const isInView = (text) =>
     log.getByText(text, { exact: true }).evaluate((element) => {
       const frame = element.closest("[role=log]").getBoundingClientRect();
@@ -67,8 +69,16 @@ async function readingSteps({ emil, log, linWrites, linReads }, { out, step }) {
     await emil.page.setViewportSize(PHONE.viewport);
   });
 
+  await step("reactions above and below do not move what he is reading", async () => {
+    const read = log.getByText(sent[20].text, { exact: true });
+    await read.scrollIntoViewIfNeeded();
+    const before = await read.boundingBox();
+    for (const message of [sent[8], sent[30]]) await linReacts(message);
+    await log.locator(".reactions").nth(1).waitFor();
+    assert.ok(Math.abs((await read.boundingBox()).y - before.y) <= 1);
+  });
+
   await step("a message that arrives out of view is announced, and stays unread", async () => {
-    await log.getByText(sent[20].text, { exact: true }).scrollIntoViewIfNeeded();
     const unseen = await linWrites("Hello?");
     await emil.button("1 new message").waitFor();
     assert.ok(await isInView(sent[20].text));
@@ -129,6 +139,42 @@ async function writingSteps({ emil, field, log, linReads }, { out, step, video, 
   });
 }
 
+async function mutingSteps({ emil, log, linWrites, linReads }, { out, step }) {
+  await step("a muted conversation counts its unread messages, but not in the badge", async () => {
+    await emil.choose("Mute conversation");
+    await emil.page.locator(".chat").getByRole("img", { name: "Muted" }).waitFor();
+    await emil.open("#/messages");
+    await linWrites("Are you asleep?");
+    await emil.link(/Are you asleep.*Muted.*1 unread/).waitFor();
+    await glanceAt(emil, "muted", out);
+    const badge = emil.menu("Inbox").locator("em");
+    await emil.open("#/inbox");
+    await badge.waitFor({ state: "detached" });
+    await emil.open("#/messages");
+    await emil.link(/Are you asleep.*1 unread/).click();
+    await emil.choose("Unmute conversation");
+    await emil.page.locator(".chat").getByRole("img", { name: "Muted" }).waitFor({ state: "detached" });
+  });
+
+  await step("clearing spares a message that arrives meanwhile, and the other person's copy", async () => {
+    const shown = () => log.locator(".bubble").allTextContents();
+    await emil.choose("Clear conversation");
+    await linWrites("One more thing");
+    await log.getByText("One more thing").waitFor();
+    await emil.press("Clear");
+    assert.deepEqual(await until(shown, (texts) => texts.length === 1), ["One more thing"]);
+    await emil.choose("Clear conversation");
+    await emil.press("Clear");
+    await emil.reads("Say hello");
+    await emil.open("#/messages");
+    await emil.sees("No conversations yet");
+    assert.equal((await linReads()).items[1].text, "Are you asleep?");
+    await linWrites("Good night");
+    await emil.link(/Good night.*1 unread/).waitFor();
+    await emil.menu("Inbox").getByLabel("1 unread", { exact: true }).waitFor();
+  });
+}
+
 async function typeThroughFaults({ emil, field, log, linReads }, { home, out }) {
   const { items: before } = await linReads();
   const otherTab = await emil.context.newPage();
@@ -159,4 +205,5 @@ async function typeThroughFaults({ emil, field, log, linReads }, { home, out }) 
   }
   const arrived = async () => (await linReads(`?after=${before[0].id}&limit=50`)).items.map((item) => item.text);
   assert.deepEqual(await until(arrived, (texts) => texts.length >= TYPED.length), TYPED);
+  await otherTab.close();
 }

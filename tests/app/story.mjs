@@ -17,6 +17,7 @@ import { discoveryStory } from "./discovery.mjs";
 import { FAKE_CAMERAS, draftsStory } from "./drafts.mjs";
 import { federationStory } from "./federation.mjs";
 import { formsStory } from "./forms.mjs";
+import { groupsStory } from "./groups.mjs";
 import { homeStory } from "./home.mjs";
 import { importsStory } from "./imports.mjs";
 import { inboxStory } from "./inbox.mjs";
@@ -47,7 +48,7 @@ const STORIES = {
   federation: [federationStory],
   home: [homeStory],
   imports: [importsStory],
-  inbox: [inboxStory],
+  inbox: [inboxStory, groupsStory],
   live: [liveStory],
   meeting: [meetingStory],
   outage: [outageStory],

@@ -31,7 +31,7 @@ export const endedName = new Store(undefined);
 export const linkKeys = new Map();
 
 /** What live events announce. The node that serves a read may lag the one that sent the event. */
-const ANNOUNCED = /^(conversations|notifications|me)\b/;
+const ANNOUNCED = /^(conversations|groups|notifications|me)\b/;
 const LAG_MAX_MS = 10_000;
 /** What a guest can read. At a node that is cut off, it is read without the token: the node may have missed a logout. */
 const PUBLIC = /^(feeds\/(?!following)|videos\/(?!.*stats)|users|tags|search)/;

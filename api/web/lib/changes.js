@@ -4,6 +4,7 @@
 //   may have been applied;
 // - an event of /v1/events, such as "message", with that event's fields. After "reset", anything may have changed;
 // - "abandoned": an unfinished upload was deleted;
+// - "reacted": this tab has set the `emoji` for a `message_id` of a `peer`, which the write's result does not say;
 // - "left": the account has left, and all state must be discarded;
 // - "viewer": what was loaded as a guest can now be loaded for the account.
 import { Store } from "./store.js";

@@ -1,14 +1,17 @@
 // The lists of the account's conversations and of their messages.
 import { account, call, readPage } from "./account.js";
 import { onAnyChange } from "./changes.js";
+import { withReaction } from "./chat.js";
+import { groupsQuery, isGroup } from "./groups.js";
 import { partsOf } from "./links.js";
 import { List } from "./list.js";
 import { cacheUser } from "./records.js";
+import { hasFeature, site } from "./site.js";
 
 /** These can move a conversation to another folder. */
-const MOVES = ["folder", "* me/message-requests/*", "* users/*/follow", "* users/*/block"];
-/** Messages may have been deleted, also while there was no connection. */
-const DELETIONS = ["message_deleted", "reset", "resumed"];
+const MOVES = ["folder", "* me/message-requests/*", "* users/*/follow"];
+/** Messages may have been deleted or hidden, also while there was no connection. */
+const DELETIONS = ["message_deleted", "conversation_changed", "* users/*/block", "reset", "resumed"];
 /** Scrolling through many messages sends at most one read mark in this time. */
 const MARK_INTERVAL_MS = 500;
 const MARK_FAILURES_MAX = 6;
@@ -17,19 +20,44 @@ export const inbox = folderOf("accepted");
 /** The conversations that strangers began, by the name of their folder. */
 export const REQUESTS = new Map(["requests", "declined"].map((name) => [name, folderOf(name)]));
 
-/** Returns the messages to and from the user with the id `peer`, newest first. */
+/** Returns the messages of the conversation with `peer`, which is the id of a user or a group, newest first. */
 export function messagesWith(peer) {
   const path = /** @type {const} */ (`conversations/${peer}/messages`);
-  const erased = ({ id, sender_id, created_at }) => ({ id, sender_id, created_at, deleted: true });
+  const membership = `DELETE groups/${peer}/members/*`;
   return new List((cursor) => readPage(path, cursor, { limit: 30 }), {
-    concerns: ({ user_id = peer }) => user_id === peer,
-    edits: {
-      [`POST ${path}`]: (items, sent) => [...items, sent].sort((one, other) => other.id - one.id),
-      [`DELETE ${path}/*`]: (items, _, id) => items.map((it) => (it.id === id ? erased(it) : it)),
+    concerns: (change) => (peerOf(change) ?? peer) === peer,
+    edits: { [`POST ${path}`]: (items, sent) => [...items, sent].sort((one, other) => other.id - one.id) },
+    rewrites: {
+      [`DELETE ${path}/*`]: (message, _, id) => withoutContentOf(id, message),
+      message_deleted: (message, { message_id }) => withoutContentOf(message_id, message),
+      message_changed: (message, { message: { id, reactions } }) =>
+        message.id === id && !message.deleted ? { ...message, reactions } : message,
+      reacted: (message, { message_id, emoji }) =>
+        message.id === message_id && !message.deleted
+          ? { ...message, reactions: withReaction(message.reactions ?? [], account.value.id, emoji) }
+          : message,
+      "PUT users/*/block": (message, _, user) => (isGroup(peer) ? withoutUser(user, message) : message),
+      [membership]: (message, _, user) => (user === account.value.id ? null : message),
     },
-    growsAfter: [...MOVES, "message", "read", `POST ${path}`],
-    staleAfter: DELETIONS,
+    growsAfter: [
+      ...MOVES,
+      "message",
+      "read",
+      `POST ${path}`,
+      `* ${path}/*/reaction`,
+      `* conversations/${peer}/mute`,
+      `PATCH groups/${peer}`,
+      `* groups/${peer}/members/*`,
+    ],
+    staleAfter: [...DELETIONS, `DELETE ${path}/*`],
+    restartsAfter: [`DELETE conversations/${peer}`],
+    forgetsAfter: ["conversation_changed"],
   });
+}
+
+/** Returns the id of the user or group of a row in the inbox. */
+export function idOf({ user = undefined, group = undefined }) {
+  return (user ?? group).id;
 }
 
 /** Returns the body of a message. The first link to a video of this site shares it, and alone needs no text. */
@@ -72,19 +100,61 @@ export function readMarker(peer) {
 }
 
 function folderOf(name) {
-  const list = new List((cursor) => readPage("conversations", cursor, { limit: 50, folder: name }), {
-    keep: (item) => ({ ...item, user: cacheUser(item.user) }),
-    key: (item) => item.user.id,
-    removes: name === "accepted" ? {} : { "* me/message-requests/*": (item, peer) => item.user.id === peer },
+  const fetchPage = (cursor) => readPage("conversations", cursor, { limit: 50, folder: name, ...groupsQuery() });
+  const isRowOf = (row, peer) => idOf(row) === peer;
+  const list = new List(fetchPage, {
+    keep: (row) => ({ ...row, user: row.user && cacheUser(row.user) }),
+    key: idOf,
+    removes: { "DELETE conversations/*": isRowOf, ...(name !== "accepted" && { "* me/message-requests/*": isRowOf }) },
+    rewrites: {
+      message_deleted: (row, change) =>
+        isRowOf(row, peerOf(change)) ? withPreview(row, (last) => withoutContentOf(change.message_id, last)) : row,
+      "PUT users/*/block": (row, _, user) => (row.group ? withPreview(row, (last) => withoutUser(user, last)) : row),
+    },
     staleAfter: [
       ...MOVES,
       ...DELETIONS,
       "message",
       "unread",
+      "groups_available",
       "* conversations/*/*",
       "DELETE conversations/*/messages/*",
+      "POST groups",
+      "PATCH groups/*",
+      "* groups/*/members/*",
     ],
+    forgetsAfter: ["conversation_changed"],
   });
   onAnyChange(list.apply);
   return list;
 }
+
+function withPreview(row, rewrite) {
+  return { ...row, last_message: (row.last_message && rewrite(row.last_message)) ?? undefined };
+}
+
+/** Returns the id of the conversation that a change names, if it names one. */
+function peerOf(change) {
+  return change.peer ?? change.group_id ?? change.user_id;
+}
+
+/** Returns `message` as it is once the one with this `id` is deleted. */
+function withoutContentOf(id, message) {
+  const { sender_id, sender, created_at } = message;
+  if (message.id === id) return { id, sender_id, sender, created_at, deleted: true };
+  return message.quoted?.id === id ? { ...message, quoted: undefined } : message;
+}
+
+/** Returns a message of a group as it is once the user with this `id` is blocked, or `null` if it is hidden. */
+function withoutUser(id, message) {
+  if (message.sender_id === id) return null;
+  const quoted = message.quoted?.sender_id === id ? undefined : message.quoted;
+  return { ...message, quoted, reactions: message.reactions?.filter((it) => it.user_id !== id) };
+}
+
+// The inbox can be loaded before the site, and an upgrade can end while it is open.
+let hasGroups = hasFeature("groups");
+site.subscribe(() => {
+  if (hasFeature("groups") !== hasGroups) inbox.apply({ kind: "groups_available" });
+  hasGroups = hasFeature("groups");
+});

@@ -31,7 +31,7 @@ export class List {
   #loading = null;
   /** Grows with each change that a response on its way could undo. */
   #version = 0;
-  /** The edits that have added items during the current load. Discarding its response for each would starve the list. */
+  /** The additions and rewrites during the current load. Discarding its response for each would starve the list. */
   #additions = [];
   #watchers = new Set();
   #timer;
@@ -114,12 +114,13 @@ export class List {
 
   /** Applies the rules to a change. */
   apply = (change) => {
-    const { staleAfter = [], growsAfter = [], restartsAfter = [], concerns, isRanked } = this.#rules;
+    const { staleAfter = [], growsAfter = [], restartsAfter = [], forgetsAfter = [], concerns, isRanked } = this.#rules;
     const isIn = (patterns) => patterns.some((pattern) => match(pattern, change));
     const isNewViewer = change.kind === "viewer";
     if (change.kind === "left") return this.#clear([]);
     if (concerns?.(change) === false) return;
-    if (isIn(restartsAfter)) return this.restart();
+    if (isIn(restartsAfter) || (isIn(forgetsAfter) && this.#watchers.size === 0)) return this.restart();
+    if (!change.isUncertain) this.#rewrite(change);
     const isEdited = this.#edit(change, isIn(growsAfter));
     if (!this.firstPage && !this.#loading && !this.failure) return;
     if (isRanked) {
@@ -151,6 +152,19 @@ export class List {
       this.#show(this.#unique(edit(this.items)), this.place);
     }
     return isEdited;
+  }
+
+  /** Applies `rewrites`, also to the kept responses and to the one on its way. */
+  #rewrite(change) {
+    for (const [pattern, rule] of Object.entries(this.#rules.rewrites ?? {})) {
+      const ids = match(pattern, change);
+      if (!ids) continue;
+      const rewrite = (items) => items.map((item) => rule(item, change, ids.at(-1))).filter(Boolean);
+      if (this.#loading) this.#additions.push(rewrite);
+      this.entries = new Map(rewrite([...this.entries.values()]).map((entry) => [this.#rules.key(entry), entry]));
+      if (this.firstPage) this.firstPage.items = rewrite(this.firstPage.items);
+      this.#show(rewrite(this.items));
+    }
   }
 
   #withAdditions(loaded) {

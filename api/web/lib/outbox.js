@@ -5,6 +5,7 @@
 // that one write.
 import { account, call, endedName, isLoggedIn } from "./account.js";
 import { onChanges } from "./changes.js";
+import { isGroup } from "./groups.js";
 import { newKey } from "./keys.js";
 import { Failure, REQUEST_EXPIRED, request } from "./server.js";
 import { hasFeature, site } from "./site.js";
@@ -20,8 +21,9 @@ const PAUSE_MIN_MS = 1_000;
 const PAUSE_MAX_MS = 15_000;
 /** If another tab makes no progress for this time, this one sends too. That tab may be closed or frozen. */
 const TAKEOVER_MS = 5_000;
-const USER_NOT_FOUND = 3001;
+export const USER_NOT_FOUND = 3001;
 const VIDEO_NOT_FOUND = 3002;
+const MESSAGE_NOT_FOUND = 3040;
 const RATE_LIMITED = 4004;
 
 /** @type {Store<OutboxEntry[]>} The account's entries, oldest first. */
@@ -63,6 +65,8 @@ export function discard({ key }) {
 
 /** Returns why an entry was rejected, in the current language. */
 export function explainRejection(entry) {
+  const isToGroup = isMessage(entry) && isGroup(entry.path.split("/")[1]);
+  if (entry.rejection.code === USER_NOT_FOUND && isToGroup) return t("outbox.notMember");
   // A user who blocks the writer looks like a missing one, although the conversation has their name.
   if (entry.rejection.code === USER_NOT_FOUND) return t("outbox.unreachable");
   return explain(entry.rejection, isMessage(entry) ? "conversations" : "comments");
@@ -126,7 +130,7 @@ function firstOf(path) {
 
 /** Sends an entry once, and records the outcome. Returns the failure if it is temporary. */
 async function attempt(entry) {
-  const { key, path } = entry;
+  const { key, path, requestKey = key } = entry;
   let { body } = entry;
   // The clock may have been set back.
   if (Math.abs(Date.now() - entry.attemptedAt) > KEY_LIFETIME_MS) return stop(key, { state: "unconfirmed" });
@@ -140,7 +144,7 @@ async function attempt(entry) {
   const attemptedAt = entry.attemptedAt ?? Date.now();
   if (!update(key, { attemptedAt })) return;
   try {
-    const { id } = await call("POST", path, { body, key, expiresAt: attemptedAt + KEY_LIFETIME_MS });
+    const { id } = await call("POST", path, { body, key: requestKey, expiresAt: attemptedAt + KEY_LIFETIME_MS });
     remove(key);
     update(firstOf(path)?.key, { after: Number(id) });
   } catch (failure) {
@@ -150,6 +154,7 @@ async function attempt(entry) {
 
 function handleFailure(entry, failure) {
   const { key, text, body } = entry;
+  const { reply_to, ...unquoted } = body;
   // The only request was rejected, so there is no doubt. After an expiry, `update` would not find the entry.
   if (failure.status === 401 && !failure.isRepeated && readStored(PREFIX + key)) keep(PREFIX + key, entry);
   if (failure.status === 401) isLoggedIn();
@@ -157,7 +162,10 @@ function handleFailure(entry, failure) {
   const isTemporary = failure.status === 408 || [RATE_LIMITED, REQUEST_EXPIRED].includes(failure.code);
   if (hasSessionEnded || isTemporary || !failure.isRejection) return postpone(entry, failure);
   // A link to a video that cannot be shared is ordinary text.
-  if (body.video_id && failure.code === VIDEO_NOT_FOUND) update(key, { body: { text } });
+  if (body.video_id && failure.code === VIDEO_NOT_FOUND) update(key, { body: { text, reply_to } });
+  // The original is hidden by now. The new key is derived, because another tab may be sending this entry too.
+  else if (reply_to && failure.code === MESSAGE_NOT_FOUND)
+    update(key, { body: unquoted, requestKey: `${key}-unquoted` });
   else
     stop(key, {
       state: "rejected",

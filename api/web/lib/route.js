@@ -11,7 +11,7 @@
 //   #/user/5               a profile; also /liked, /followers, /following, and one's own /bookmarks and /reposts
 //   #/name/ada             redirects to the profile with this name; /@ada leads here
 //   #/user/5/video/7       the videos of a user, from this one on; also /liked/7
-//   #/messages/5           a conversation; #/messages/requests and /declined list those with strangers
+//   #/messages/5           a conversation with a user or a group; #/messages/requests and /declined list those with strangers
 //   #/messages/unsent      the messages and comments that have not been sent
 //   #/settings             also /profile, /password, /recovery-codes, /email, /sessions, /privacy, /reports and more
 //   #/reset-password       links in emails add ?name=…&code=…

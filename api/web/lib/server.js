@@ -54,6 +54,8 @@ export class Failure extends Error {
   retryAt = null;
   /** The name of a text that explains a failure within the app. */
   text = undefined;
+  /** A translated text that replaces the usual one, such as one that names a person. */
+  explanation = undefined;
 
   constructor({ status = 0, code = 0, name = "", detail = "", errors = [] }) {
     super(errors[0]?.detail ?? detail);

@@ -73,6 +73,7 @@ export function reasonOf(action) {
 
 /** Reports why a request failed, and what to do. `quota` names the daily quota that applies to the request, if any. */
 export function explain(failure, quota) {
+  if (failure.explanation) return failure.explanation;
   const text = failure.code === DAILY_QUOTA && quota ? t(`exceeded.${quota}`) : causeOf(failure);
   if (failure.status !== 429 || !(failure.retryAt - Date.now() > SHORT_WAIT_MS)) return text;
   const minute = new Date(Math.round(failure.retryAt / 60_000) * 60_000);

@@ -1,78 +1,139 @@
 // A conversation. Older messages load when the user scrolls up; new ones load when an event announces them.
-import { useEffect, useState } from "preact/hooks";
+//
+// Its parts share the object `chat`: `peer`, the `list` of messages, whether the user `canRespond` with a reply or a
+// reaction, `replyTo(id)`, `showMessage(id)`, and the `foundId` of the message that this has shown.
+import { useEffect, useRef, useState } from "preact/hooks";
 
+import { Head } from "./conversation_head.js";
 import { Message, UnsentMessage } from "./message.js";
+import { ReplyBar } from "./quote.js";
 import { useReading } from "./reading.js";
-import { block, blockItem, userItems } from "./relations.js";
+import { block, blockItem } from "./relations.js";
 import { asUser, call, read } from "../lib/account.js";
-import { REQUESTS, messageBody, messagesWith } from "../lib/inbox.js";
+import { originalOf, unsavedReactions } from "../lib/chat.js";
+import { groupWith, isGroup } from "../lib/groups.js";
+import { REQUESTS, inbox, messageBody, messagesWith } from "../lib/inbox.js";
 import { newKey } from "../lib/keys.js";
+import { List } from "../lib/list.js";
 import { enqueue, isListed, newestId } from "../lib/outbox.js";
 import { cacheUser, knownUser, nameOf, useRecords } from "../lib/records.js";
 import { goBack, route } from "../lib/route.js";
+import { site, useFeature } from "../lib/site.js";
+import { useStore } from "../lib/store.js";
 import { explain, t } from "../lib/texts.js";
-import { Avatar } from "../ui/avatar.js";
-import { Composer } from "../ui/composer.js";
+import { Composer, useDraft } from "../ui/composer.js";
 import { html } from "../ui/html.js";
 import { Icon, Spinner } from "../ui/icon.js";
-import { ListEnd, useKeptList } from "../ui/lists.js";
-import { attempt, showMenu } from "../ui/menu.js";
-import { BackButton } from "../ui/subpage.js";
-import { UserLine } from "../ui/text.js";
+import { Empty, ListEnd, useKeptList, useList } from "../ui/lists.js";
+import { attempt } from "../ui/menu.js";
 import { useOutbox } from "../ui/unsent.js";
 
-/** `peer` is the id of the other user. */
+/** `peer` is the id of the other user, or of the group. */
 export function Conversation({ peer }) {
   const path = `conversations/${peer}/messages`;
   const list = useKeptList(path, () => messagesWith(peer));
   const { firstPage: loaded, failure } = list;
-  const { ref, isOpening, messages, dividerId, unseenCount, showEnd, showUnseen } = useReading(list, peer);
-  const unsent = useOutbox(path).filter((entry) => !isListed(entry, messages));
+  const reading = useReading(list, peer);
+  const unsent = useOutbox(path).filter((entry) => !isListed(entry, reading.messages));
+  const { user, group, details, ...known } = usePeer(peer, Boolean(loaded));
+  const reply = useReply(peer, list);
+  const [foundId, setFoundId] = useState(null);
+  const hasFeature = useFeature("groups");
+  useStore(unsavedReactions);
+
+  // After a reload without a network, only the outbox has the name.
+  const name = known.name ?? unsent[0]?.title ?? "";
+  const isOutside = isGroup(peer) && Boolean(failure?.isNotFound);
+  const canRespond = hasFeature && !isOutside && !user?.blocked && !REQUESTS.has(loaded?.folder);
+  const showMessage = (id) => {
+    setFoundId(id);
+    reading.showMessage(id);
+  };
+  const chat = { peer, list, canRespond, replyTo: reply.begin, showMessage, foundId };
+  const send = (text) => {
+    const body = { ...messageBody(text), ...reply.fields };
+    enqueue({ path, title: name, text, body, after: loaded ? newestId(list.items) : undefined });
+    reply.cancel();
+    reading.showEnd();
+  };
+  // A pending message already says that the connection is missing.
+  const showsFailure = failure && (failure.isRejection || !unsent.some((entry) => entry.state === "pending"));
+  return html`
+    <section class="conversation chat" aria-label=${t("conversation", { name })}>
+      <${Head} chat=${chat} user=${user} group=${isOutside ? undefined : group} details=${details} name=${name} />
+      <${Log} chat=${chat} reading=${reading} unsent=${unsent} name=${name} isOutside=${isOutside} />
+      ${showsFailure && !isOutside && html`<p class="problem" role="alert">${explain(failure)}</p>`}
+      <${Foot} key="foot" chat=${chat} user=${user} reply=${reply} send=${send} isOutside=${isOutside} />
+    </section>
+  `;
+}
+
+/** Returns the `name` of the peer, and its `user` or `group`, as far as they are known. */
+function usePeer(peer, hasMessages) {
+  const isLoadable = useFeature("groups") && isGroup(peer);
+  const details = useList(() => (isLoadable ? groupWith(peer) : new List(async () => ({ items: [] }))), [isLoadable]);
   const user = knownUser(peer);
   useRecords();
   // If the user does not exist, loading the messages reports it. One who blocks the viewer is known from the inbox.
   // After an outage, the request is repeated when the messages arrive.
   useEffect(() => {
-    if (!loaded || !user) read(`users/${peer}`).then(cacheUser, () => {});
-  }, [Boolean(loaded)]);
+    if (!isGroup(peer) && (!hasMessages || !user)) read(`users/${peer}`).then(cacheUser, () => {});
+  }, [hasMessages]);
+  const [group] = details.items;
+  // A member who is removed still sees which group this was.
+  const groupName = useRef(undefined);
+  groupName.current = group?.name ?? groupName.current ?? inbox.items.find((row) => row.group?.id === peer)?.group.name;
+  return { user, group, details, name: user ? nameOf(user) : groupName.current };
+}
 
-  // After a reload without a network, only the outbox has the name.
-  const name = user ? nameOf(user) : (unsent[0]?.title ?? "");
-  const send = (text) => {
-    enqueue({ path, title: name, text, body: messageBody(text), after: loaded ? newestId(list.items) : undefined });
-    showEnd();
+/** The message that the user is answering. Its id is kept like the text of the composer. */
+function useReply(peer, list) {
+  const [stored, setId] = useDraft(`draft.reply.${peer}`);
+  const [focusCount, setFocusCount] = useState(0);
+  // Without a network the site is unknown, but the draft was written while it had the feature.
+  const id = useFeature("groups") || !site.value ? stored : "";
+  const original = id ? originalOf(list, id) : null;
+  const begin = (chosen) => {
+    setId(chosen);
+    setFocusCount((count) => count + 1);
   };
-  const receipts = receiptsOf(messages, peer, loaded?.peer_read_up_to);
-  // A pending message already says that the connection is missing.
-  const showsFailure = failure && (failure.isRejection || !unsent.some((entry) => entry.state === "pending"));
+  const fields = original === null ? {} : { reply_to: id };
+  return { id, original, fields, focusCount, begin, cancel: () => setId("") };
+}
+
+/** @param {Props} props */
+function Log({ chat, reading, unsent, name, isOutside }) {
+  const { peer, list } = chat;
+  const { ref, isOpening, messages, dividerId, unseenCount, showUnseen } = reading;
+  const { firstPage: loaded, failure } = list;
+  const receipts = isGroup(peer) ? new Map() : receiptsOf(messages, peer, loaded?.peer_read_up_to);
+  const outside = html`
+    <div class="outside" role="alert"><${Empty} icon="people" title=${t("group.outside")} hint=${t("group.outsideHint")} /></div>
+  `;
   return html`
-    <section class="conversation chat" aria-label=${t("conversation", { name })}>
-      <${Head} user=${user} name=${name} />
-      <div class="scroll" role="log" tabindex="0" aria-label=${t("messages")} ref=${ref}>
-        <div class="lines">
-          ${isOpening && !failure && html`<${Spinner} />`}
-          ${list.isEmpty && unsent.length === 0 && html`<p class="hello">${t("sayHello", { name })}</p>`}
-          ${!isOpening && !list.isComplete && !failure && html`<${ListEnd} ...${list} />`}
-          ${messages.map(
-            (message, at) => html`
-            <${Message} key=${message.id} message=${message} previous=${messages[at - 1]} peer=${peer}
-              receipt=${receipts.get(message)} hasDivider=${message.id === dividerId && !REQUESTS.has(loaded.folder)} />
-          `,
-          )}
-          ${unsent.map((entry, at) => html`<${UnsentMessage} key=${entry.key} entry=${entry} next=${unsent[at + 1]} />`)}
-        </div>
+    <div class="scroll" role="log" tabindex="0" aria-label=${t("messages")} ref=${ref}>
+      <div class="lines">
+        ${isOutside && outside}
+        ${isOpening && !failure && html`<${Spinner} />`}
+        ${list.isEmpty && unsent.length === 0 && html`<p class="hello">${t("sayHello", { name })}</p>`}
+        ${!isOpening && !list.isComplete && !failure && html`<${ListEnd} ...${list} />`}
+        ${messages.map(
+          (message, at) => html`
+          <${Message} key=${message.id} chat=${chat} message=${message} previous=${messages[at - 1]}
+            receipt=${receipts.get(message)} hasDivider=${message.id === dividerId && !REQUESTS.has(loaded.folder)} />
+        `,
+        )}
+        ${unsent.map((entry, at) => html`<${UnsentMessage} key=${entry.key} chat=${chat} entry=${entry} next=${unsent[at + 1]} />`)}
       </div>
-      <div class="unseen" role="status">
-        ${
-          unseenCount > 0 &&
-          html`
-          <button class="button" onClick=${showUnseen}><${Icon} name="down" />${t("newMessages", { count: unseenCount })}</button>
-        `
-        }
-      </div>
-      ${showsFailure && html`<p class="problem" role="alert">${explain(failure)}</p>`}
-      <${Foot} key="foot" peer=${peer} user=${user} folder=${loaded?.folder} send=${send} onAccepted=${list.refresh} />
-    </section>
+    </div>
+    <div class="unseen" role="status">
+      ${
+        unseenCount > 0 &&
+        html`
+        <button class="button" onClick=${showUnseen}><${Icon} name="down" />${t("newMessages", { count: unseenCount })}</button>
+      `
+      }
+    </div>
   `;
 }
 
@@ -90,7 +151,9 @@ function receiptsOf(messages, peer, readUpTo = "0") {
  * The composer, or what the user must decide first.
  * @param {Props} props
  */
-function Foot({ peer, user, folder, send, onAccepted }) {
+function Foot({ chat, user, reply, send, isOutside }) {
+  const { peer, list } = chat;
+  const folder = list.firstPage?.folder;
   if (user?.blocked) {
     return html`
       <p class="footnote">
@@ -100,9 +163,15 @@ function Foot({ peer, user, folder, send, onAccepted }) {
     `;
   }
   if (REQUESTS.has(folder)) {
-    return html`<${Request} peer=${peer} user=${user} isDeclined=${folder === "declined"} onAccepted=${onAccepted} />`;
+    return html`<${Request} peer=${peer} user=${user} isDeclined=${folder === "declined"} onAccepted=${list.refresh} />`;
   }
-  return html`<${Composer} name="message.${peer}" label=${t("writeMessage")} send=${send} />`;
+  return html`
+    <${Composer} name="message.${peer}" label=${t("writeMessage")} send=${send} isFocused=${reply.focusCount}
+      isClosed=${isOutside} onEscape=${reply.cancel}>
+      ${isOutside && html`<small class="unsendable">${t("group.draftKept")}</small>`}
+      ${!isOutside && reply.id && html`<${ReplyBar} original=${reply.original} onCancel=${reply.cancel} />`}
+    <//>
+  `;
 }
 
 /**
@@ -131,26 +200,5 @@ function Request({ peer, user, isDeclined, onAccepted }) {
         <button class="button main" disabled=${isWaiting} onClick=${() => decide(true)}>${t("accept")}</button>
       </div>
     </div>
-  `;
-}
-
-/** @param {Props} props */
-function Head({ user, name }) {
-  const openMenu = () => showMenu(nameOf(user), userItems(user));
-  return html`
-    <header class="bar">
-      <${BackButton} parent="/messages" variant="plain back" />
-      ${!user && html`<${UserLine} as="b" text=${name} />`}
-      ${
-        user &&
-        html`
-        <a href="#/user/${user.id}">
-          <${Avatar} user=${user} />
-          <span><${UserLine} as="b" text=${nameOf(user)} /><${UserLine} as="small" text="@${user.name}" /></span>
-        </a>
-        <button class="plain last" aria-label=${t("moreActions")} onClick=${openMenu}><${Icon} name="dots" /></button>
-      `
-      }
-    </header>
   `;
 }

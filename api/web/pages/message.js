@@ -1,81 +1,127 @@
-// One message of a conversation, and its menu.
+// One message of a conversation. `chat` is described in pages/conversation.js.
 import { useMemo } from "preact/hooks";
 
-import { showReport } from "./report.js";
-import { asUser, call } from "../lib/account.js";
-import { newKey } from "../lib/keys.js";
+import { copyItem, deleteItem, itemsOf, showMessageMenu, showReactions } from "./message_menu.js";
+import { Quote, nameById } from "./quote.js";
+import { account } from "../lib/account.js";
+import { byEmoji, isGone, reactionsOf } from "../lib/chat.js";
+import { isolated } from "../lib/direction.js";
+import { isGroup } from "../lib/groups.js";
 import { cacheVideo, nameOf } from "../lib/records.js";
-import { reachable } from "../lib/server.js";
-import { t } from "../lib/texts.js";
+import { language, t } from "../lib/texts.js";
 import { moment } from "../lib/times.js";
 import { isVeiled } from "../lib/video.js";
 import { AiLabel } from "../ui/ai_label.js";
+import { Avatar } from "../ui/avatar.js";
 import { Cover } from "../ui/cover.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { useLongPress } from "../ui/long_press.js";
-import { confirmFirst, showMenu } from "../ui/menu.js";
+import { showMenu } from "../ui/menu.js";
+import { memberName, sentenceOf } from "../ui/peer.js";
 import { UserLine, UserText } from "../ui/text.js";
-import { SendStatus, copyText, deleteUnsent } from "../ui/unsent.js";
+import { SendStatus, deleteUnsent } from "../ui/unsent.js";
 
 /** After a longer gap, the time is shown. */
 const GAP_MS = 15 * 60_000;
 
 /**
- * `peer` is the id of the other user, and `receipt` names the text below the message, if any.
+ * `receipt` names the text below the message, if any.
  * @param {Props} props
  */
-export function Message({ message, previous, peer, receipt, hasDivider }) {
-  const { id, text, video, video_id, created_at } = message;
-  const isOwn = message.sender_id !== peer;
-  const isGone = !text && !video_id;
+export function Message({ chat, message, previous, receipt, hasDivider }) {
+  const { id, kind, created_at } = message;
+  const isOwn = message.sender_id === account.value?.id;
   const isAfterGap = !previous || Date.parse(created_at) - Date.parse(previous.created_at) > GAP_MS;
+  const continues = !isAfterGap && !hasDivider && !previous.kind && previous.sender_id === message.sender_id;
+  const hasSender = isGroup(chat.peer) && !isOwn && !kind;
   const time = useMemo(() => moment(created_at), [created_at]);
-  const report = () => showReport("message", { user_id: peer, message_id: id });
-  const items = [
-    text && copyItem(text),
-    video && { icon: "link", text: t("copyLink"), run: () => copyText(reachable(video.share_url)) },
-    isOwn && !isGone && deleteItem(() => confirmDelete(peer, id)),
-    // A deleted message can still be reported.
-    !isOwn && { icon: "flag", text: t("report.message"), run: report, isGrave: true },
+  const openMenu = itemsOf(chat, message).length > 0 ? () => showMessageMenu(chat, id) : undefined;
+  const variants = [
+    kind ? "is-change" : isOwn && "is-own",
+    hasSender && "has-sender",
+    id === chat.foundId && "is-found",
   ];
   return html`
     ${hasDivider && html`<p class="unread-divider">${t("unreadMessages")}</p>`}
     ${isAfterGap && html`<time datetime=${created_at}>${time}</time>`}
-    <${Line} id=${id} isOwn=${isOwn} time=${time} title=${text || time} items=${items.filter(Boolean)}>
-      ${video_id && html`<${SharedVideo} loaded=${video} />`}
-      ${text && html`<${UserText} class="bubble ${isOwn ? "is-own" : ""}" text=${text} />`}
-      ${isGone && html`<p class="bubble is-gone">${t("messageRemoved")}</p>`}
+    <${Line} id=${id} variant=${variants.filter(Boolean).join(" ")} time=${time} openMenu=${openMenu}>
+      ${hasSender && html`<${Sender} sender=${message.sender} continues=${continues} />`}
+      ${kind && html`<p class="change">${sentenceOf(message)}</p>`}
+      ${!kind && html`<${Content} chat=${chat} message=${message} isOwn=${isOwn} />`}
     <//>
-    ${receipt && !isGone && html`<small class="receipt">${t(receipt)}</small>`}
+    ${receipt && !isGone(message) && html`<small class="receipt">${t(receipt)}</small>`}
   `;
 }
 
 /**
  * An entry of the outbox. Pending ones in a row share the status of the last.
- * @param {{ entry: OutboxEntry, next?: OutboxEntry }} props
+ * @param {{ chat: any, entry: OutboxEntry, next?: OutboxEntry }} props
  */
-export function UnsentMessage({ entry, next }) {
-  const items = [copyItem(entry.text), deleteItem(() => deleteUnsent(entry))];
+export function UnsentMessage({ chat, entry, next }) {
+  const openMenu = () => showMenu(entry.text, [copyItem(entry.text), deleteItem(() => deleteUnsent(entry))]);
   return html`
-    <${Line} id=${entry.key} isOwn title=${entry.text} items=${items}>
+    <${Line} id=${entry.key} variant="is-own" openMenu=${openMenu}>
+      ${entry.body.reply_to && html`<${Quote} chat=${chat} id=${entry.body.reply_to} />`}
       <${UserText} class="bubble is-own is-unsent" text=${entry.text} />
     <//>
     ${(entry.state !== "pending" || next?.state !== "pending") && html`<${SendStatus} entry=${entry} />`}
   `;
 }
 
-/** A long press, or the button that appears on hover or focus, opens a menu with `title` and `items`. */
-function Line({ id, isOwn, time, title, items, children }) {
-  const openMenu = () => items.length > 0 && showMenu(title, items);
+/** A long press, or the button that appears on hover or focus, calls `openMenu` if there is one. */
+function Line({ id, variant, time, openMenu, children }) {
   return html`
-    <div class="line ${isOwn ? "is-own" : ""}" tabindex="-1" data-id=${id}>
-      <div class="parts" title=${time} ...${useLongPress(openMenu)}>${children}</div>
+    <div class="line ${variant}" tabindex="-1" data-id=${id}>
+      <div class="parts" title=${time} ...${useLongPress(() => openMenu?.())}>${children}</div>
       ${
-        items.length > 0 &&
+        openMenu &&
         html`<button class="plain" aria-label=${t("messageActions")} onClick=${openMenu}><${Icon} name="dots" /></button>`
       }
     </div>
+  `;
+}
+
+/** If a message `continues` those of the same sender, only a screen reader gets the name again. */
+function Sender({ sender, continues }) {
+  const name = html`<${UserLine} text=${memberName(sender)} />`;
+  if (continues) return html`<span class="off-screen">${name}</span>`;
+  if (!sender?.name) return html`<span class="sender"><i class="avatar"></i>${name}</span>`;
+  return html`<a class="sender" href="#/user/${sender.id}"><${Avatar} user=${sender} />${name}</a>`;
+}
+
+/** @param {Props} props */
+function Content({ chat, message, isOwn }) {
+  const { text, video, video_id, reply_to, quoted = null } = message;
+  if (isGone(message)) return html`<p class="bubble is-gone">${t("messageRemoved")}</p>`;
+  return html`
+    ${reply_to && html`<${Quote} chat=${chat} id=${reply_to} quoted=${quoted} />`}
+    ${video_id && html`<${SharedVideo} loaded=${video} />`}
+    ${text && html`<${UserText} class="bubble ${isOwn ? "is-own" : ""}" text=${text} />`}
+    <${Chips} chat=${chat} message=${message} />
+  `;
+}
+
+/**
+ * The reactions, as one button that shows who has reacted.
+ * @param {Props} props
+ */
+function Chips({ chat, message }) {
+  const own = account.value?.id;
+  const used = byEmoji(reactionsOf(chat.peer, message, own));
+  if (used.length === 0) return null;
+  const names = (ids) => new Intl.ListFormat(language()).format(ids.map((id) => isolated(nameById(id))));
+  const summary = used.map(([emoji, ids]) => `${emoji} ${names(ids)}`).join("; ");
+  const chip = ([emoji, ids]) => html`
+    <span class=${ids.includes(own) ? "is-chosen" : ""} aria-hidden="true">
+      ${emoji}${ids.length > 1 && html`<b>${ids.length}</b>`}
+    </span>
+  `;
+  return html`
+    <button class="reactions" title=${summary} onClick=${() => showReactions(chat, message.id)}>
+      <i class="off-screen">${t("chat.reactionsAre", { summary })}</i>
+      ${used.map(chip)}
+    </button>
   `;
 }
 
@@ -91,17 +137,4 @@ function SharedVideo({ loaded }) {
       <span><${UserLine} as="b" text=${video.title} /><${UserLine} text=${nameOf(video.author)} /></span>
     </a>
   `;
-}
-
-function copyItem(text) {
-  return { icon: "copy", text: t("copy"), run: () => copyText(text) };
-}
-
-function deleteItem(run) {
-  return { icon: "trash", text: t("deleteMessage"), run, isGrave: true };
-}
-
-function confirmDelete(peer, id) {
-  const run = () => asUser(() => call("DELETE", `conversations/${peer}/messages/${id}`, { key: newKey() }));
-  confirmFirst({ title: t("confirmDeleteMessage"), text: t("deleteMessageHint"), action: t("delete"), run });
 }

@@ -2,18 +2,19 @@
 import { useEffect } from "preact/hooks";
 
 import { Conversation } from "./conversation.js";
+import { MutedMark } from "./conversation_head.js";
 import { Activity } from "./notifications.js";
 import { Unsent } from "./unsent.js";
 import { account } from "../lib/account.js";
-import { REQUESTS, inbox } from "../lib/inbox.js";
+import { isKnown } from "../lib/chat.js";
+import { REQUESTS, idOf, inbox } from "../lib/inbox.js";
 import { notices, refreshNotices } from "../lib/notices.js";
 import { outbox } from "../lib/outbox.js";
 import { closeNotifications } from "../lib/push.js";
-import { nameOf } from "../lib/records.js";
+import { useFeature } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { short, t } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
-import { Avatar } from "../ui/avatar.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Invitation } from "../ui/invitation.js";
@@ -21,8 +22,12 @@ import { showDialog } from "../ui/later.js";
 import { Empty, ListEnd, useSharedList } from "../ui/lists.js";
 import { LinkRow } from "../ui/menu.js";
 import { isModerator, unread } from "../ui/navigation.js";
+import { PeerAvatar, PeerName, memberName, sentenceOf } from "../ui/peer.js";
 import { BackButton } from "../ui/subpage.js";
 import { UserLine } from "../ui/text.js";
+
+/** The server counts a group's unread messages up to this number. */
+const COUNTED_MAX = 99;
 
 export function Messages({ id }) {
   const own = useStore(account);
@@ -45,9 +50,7 @@ function Frame({ current, isActivity, pane }) {
       <section class="inbox" aria-labelledby="inbox-title">
         <header class="bar">
           <h1 id="inbox-title">${t("inbox")}</h1>
-          <button class="button small last" onClick=${() => showDialog("pages/recipients#NewMessage")}>
-            <${Icon} name="pencil" />${t("newMessage")}
-          </button>
+          <${Starters} />
         </header>
         <${Notices} isActivity=${isActivity} isRequests=${REQUESTS.has(current)} isUnsent=${current === "unsent"} />
         <${Conversations} folder=${inbox} current=${current}>
@@ -55,6 +58,24 @@ function Frame({ current, isActivity, pane }) {
         <//>
       </section>
       ${pane || html`<div class="conversation none"><${Icon} name="messages" /><p>${t("chooseConversation")}</p></div>`}
+    </div>
+  `;
+}
+
+/** The buttons that begin a conversation. Beside the title, there is room for only one label. */
+function Starters() {
+  const label = t("group.new");
+  const newGroup = html`
+    <button class="round" aria-label=${label} title=${label} onClick=${() => showDialog("pages/group#NewGroup")}>
+      <${Icon} name="people" />
+    </button>
+  `;
+  return html`
+    <div class="starters last">
+      ${useFeature("groups") && newGroup}
+      <button class="button small" onClick=${() => showDialog("pages/recipients#NewMessage")}>
+        <${Icon} name="pencil" />${t("newMessage")}
+      </button>
     </div>
   `;
 }
@@ -120,35 +141,43 @@ function Conversations({ folder, current, children }) {
   // They may have been read on another device.
   useEffect(() => {
     if (folder.isLoading) return;
-    closeNotifications(items.filter((item) => !item.unread_count).map((item) => `conversation-${item.user.id}`));
+    closeNotifications(items.filter((item) => !item.unread_count).map((item) => `conversation-${idOf(item)}`));
   }, [items]);
   if (isEmpty && !failure) return children;
   return html`
     <ul class="rows">
-      ${items.map((item) => html`<${Row} key=${item.user.id} ...${item} isCurrent=${item.user.id === current} />`)}
+      ${items.map((item) => html`<${Row} key=${idOf(item)} ...${item} isCurrent=${idOf(item) === current} />`)}
     </ul>
     ${(!isComplete || failure) && html`<${ListEnd} ...${folder} />`}
   `;
 }
 
 /** @param {Props} props */
-function Row({ user, last_message: message, unread_count: count, isCurrent }) {
-  const { sender_id, created_at, deleted } = message;
-  const text = message.text || t(message.video_id && !deleted ? "sharedVideo" : "messageRemoved");
-  const preview =
-    sender_id === user.id || deleted
-      ? html`<${UserLine} as="small" text=${text} />`
-      : html`<small>${t("you", { text })}</small>`;
+function Row({ user, group, muted, last_message: message, unread_count: count, isCurrent }) {
+  const variants = [count > 0 && "is-unread", muted && "is-muted"].filter(Boolean).join(" ");
+  const isCapped = group ? count >= COUNTED_MAX : count > COUNTED_MAX;
   return html`
     <li>
-      <a href="#/messages/${user.id}" class=${count ? "is-unread" : ""} aria-current=${isCurrent ? "page" : undefined}>
-        <${Avatar} user=${user} />
-        <span><${UserLine} as="b" text=${nameOf(user)} />${preview}</span>
+      <a href="#/messages/${idOf({ user, group })}" class=${variants} aria-current=${isCurrent ? "page" : undefined}>
+        <${PeerAvatar} user=${user} group=${group} />
+        <${PeerName} user=${user} group=${group}>${message && isKnown(message) && previewOf(message, Boolean(group))}<//>
         <div class="when">
-          <time datetime=${created_at}>${ago(created_at)}</time>
-          ${count > 0 && html`<em aria-label=${t("unread", { count })}>${count > 99 ? "99+" : count}</em>`}
+          ${message && html`<time datetime=${message.created_at}>${ago(message.created_at)}</time>`}
+          <div>
+            ${muted && html`<${MutedMark} />`}
+            ${count > 0 && html`<em aria-label=${t("unread", { count })}>${isCapped ? `${COUNTED_MAX}+` : count}</em>`}
+          </div>
         </div>
       </a>
     </li>
   `;
+}
+
+function previewOf(message, isOfGroup) {
+  const { kind, sender, sender_id, deleted } = message;
+  if (kind) return html`<small>${sentenceOf(message)}</small>`;
+  const text = message.text || t(message.video_id && !deleted ? "sharedVideo" : "messageRemoved");
+  if (sender_id === account.value?.id && !deleted) return html`<small>${t("you", { text })}</small>`;
+  if (isOfGroup && !deleted) return html`<small>${t("group.preview", { name: memberName(sender), text })}</small>`;
+  return html`<${UserLine} as="small" text=${text} />`;
 }

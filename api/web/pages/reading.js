@@ -1,6 +1,8 @@
 // The position in a conversation, and how far its messages have been in view.
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 
+import { account } from "../lib/account.js";
+import { isKnown } from "../lib/chat.js";
 import { REQUESTS, readMarker } from "../lib/inbox.js";
 import { newestId } from "../lib/outbox.js";
 import { closeNotifications } from "../lib/push.js";
@@ -19,7 +21,7 @@ const PADDING_PX = 8;
 const SEARCHED_MAX = 3_000;
 
 /**
- * Scrolls the log of `list`, and marks the messages of `peer` as read up to the last one that has been in view.
+ * Scrolls the log of `list`, and marks the conversation with `peer` as read up to the last one that has been in view.
  *
  * The log needs the returned `ref` and one child, in which each message has `data-id`. It must show `messages`, which
  * are oldest first, and empty while it `isOpening`. `dividerId` is the message with which the unread ones began.
@@ -27,9 +29,9 @@ const SEARCHED_MAX = 3_000;
 export function useReading(list, peer) {
   const ref = useRef(null);
   const position = useKept(`position ${peer}`, () => new Position());
-  const isOpening = useFirstUnread(list, position, peer);
-  const messages = isOpening ? [] : list.items.toReversed();
-  const received = messages.filter((message) => message.sender_id === peer);
+  const isOpening = useFirstUnread(list, position);
+  const messages = isOpening ? [] : list.items.filter(isKnown).reverse();
+  const received = messages.filter((message) => message.sender_id !== account.value?.id && !message.kind);
   const unseen = received.filter((message) => Number(message.id) > position.seenId);
   const isCovered = useStore(modal) !== null;
   const [, draw] = useState({});
@@ -55,16 +57,17 @@ export function useReading(list, peer) {
     if (!isOpening && unseen.length === 0 && !document.hidden) closeNotifications([`conversation-${peer}`]);
   }, [isOpening, unseen.length, list.firstPage]);
 
-  const { dividerId, unseenCount, showEnd, showUnseen } = position;
-  return { ref, isOpening, messages, dividerId, unseenCount: isCovered ? 0 : unseenCount, showEnd, showUnseen };
+  const { dividerId, unseenCount, showEnd, showUnseen, showMessage } = position;
+  const moves = { showEnd, showUnseen, showMessage };
+  return { ref, isOpening, messages, dividerId, unseenCount: isCovered ? 0 : unseenCount, ...moves };
 }
 
 /** Loads pages until the list has the first unread message. Returns whether it still lacks that. */
-function useFirstUnread(list, position, peer) {
+function useFirstUnread(list, position) {
   const { firstPage, items } = list;
   // A node of release 0.12 does not report the mark. What the user has answered then counts as read.
   const isUnknown = !useFeature("keep_unread") && site.value && !position.isOpen;
-  const answers = items.filter(({ id, sender_id }) => sender_id !== peer && list.entries.has(id));
+  const answers = items.filter(({ id, sender_id }) => sender_id === account.value?.id && list.entries.has(id));
   const mark = Number(firstPage?.read_up_to ?? (isUnknown ? newestId(answers) : 0));
   position.seenId = Math.max(position.seenId, mark);
   const isMissing = !list.isComplete && items.length < SEARCHED_MAX && Number(items.at(-1)?.id) > position.seenId;
@@ -170,6 +173,16 @@ class Position {
     const log = this.#log;
     const divider = this.#topOf(this.dividerId, HEADROOM_PX);
     log.scrollTop = divider > log.scrollTop + 1 ? divider : log.scrollHeight;
+  };
+
+  /** Scrolls to a message unless it is in view, and focuses it. */
+  showMessage = (id) => {
+    const log = this.#log;
+    const line = log.querySelector(`[data-id="${id}"]`);
+    if (!line) return;
+    const top = this.#topOf(id, HEADROOM_PX);
+    if (top < log.scrollTop) log.scrollTop = top;
+    line.focus({ preventScroll: true });
   };
 
   #measure() {

@@ -2,34 +2,40 @@
 import { useEffect, useState } from "preact/hooks";
 
 import { account, readPage } from "../lib/account.js";
+import { groupsQuery } from "../lib/groups.js";
+import { idOf } from "../lib/inbox.js";
 import { routeOfUrl } from "../lib/links.js";
-import { cacheUser, nameOf } from "../lib/records.js";
+import { cacheUser } from "../lib/records.js";
 import { decoded } from "../lib/route.js";
+import { useFeature } from "../lib/site.js";
 import { explain, t } from "../lib/texts.js";
-import { Avatar } from "../ui/avatar.js";
 import { Dialog } from "../ui/dialog.js";
 import { html } from "../ui/html.js";
-import { Spinner } from "../ui/icon.js";
-import { joined } from "../ui/lists.js";
+import { Icon, Spinner } from "../ui/icon.js";
+import { showDialog } from "../ui/later.js";
 import { closeModal } from "../ui/modal.js";
+import { PeerAvatar, PeerName } from "../ui/peer.js";
 import { SearchField } from "../ui/search_field.js";
-import { UserLine } from "../ui/text.js";
 
 const PEOPLE = { limit: 20 };
+/** A search finds the groups among this many recent conversations. */
+const SEARCHED = { limit: 100 };
 
 export function NewMessage() {
-  const row = (user) => html`
+  const row = (peer) => html`
     <li>
-      <a href="#/messages/${user.id}" onClick=${closeModal}>
-        <${Avatar} user=${user} />
-        <span><${UserLine} as="b" text=${nameOf(user)} /><${UserLine} as="small" text="@${user.name}" /></span>
-      </a>
+      <a href="#/messages/${idOf(peer)}" onClick=${closeModal}><${PeerAvatar} ...${peer} /><${PeerName} ...${peer} /></a>
     </li>
   `;
-  return html`<${Dialog} title=${t("newMessage")} isSheet><${Recipients} row=${row} /><//>`;
+  const newGroup = html`
+    <button class="button" onClick=${() => showDialog("pages/group#NewGroup")}><${Icon} name="people" />${t("group.new")}</button>
+  `;
+  return html`
+    <${Dialog} title=${t("newMessage")} isSheet>${useFeature("groups") && newGroup}<${Recipients} row=${row} /><//>
+  `;
 }
 
-/** A search field, which also takes the link to a profile, and its results. `row(user)` returns an `<li>`. */
+/** A search field, which also takes the link to a profile, and its results. `row(peer)` returns an `<li>`. */
 export function Recipients({ row }) {
   const [text, setText] = useState("");
   const linked = routeOfUrl(text)?.match(/^\/name\/(.+)/)?.[1];
@@ -44,7 +50,7 @@ export function Recipients({ row }) {
 function People({ q, row }) {
   const [{ people, failure }, setResult] = useState(/** @type {Props} */ ({}));
   useEffect(() => {
-    findPeople(q).then(
+    (q ? search(q) : suggest()).then(
       (people) => setResult({ people }),
       (failure) => setResult({ failure }),
     );
@@ -55,18 +61,35 @@ function People({ q, row }) {
   return html`<ul class="rows">${people.map(row)}</ul>`;
 }
 
-/** Without a query: recent conversations, then the people that the user follows. */
-async function findPeople(q) {
-  const own = account.value?.id;
-  const load = async (path, query) => (await readPage(path, undefined, { ...PEOPLE, ...query })).items;
-  const [recent, others] = await Promise.all(
-    q
-      ? [[], load("search/users", { q })]
-      : [load("conversations", { folder: "accepted" }), load(`users/${own}/following`)],
-  );
-  const people = joined(
-    recent.map((item) => item.user),
-    others,
-  ).map(cacheUser);
-  return people.filter((user) => user.id !== own && user.name && !user.blocked && !user.remote_url);
+/** Returns recent conversations, then the people that the user follows. */
+async function suggest() {
+  const [recent, followed] = await Promise.all([
+    recentOf(PEOPLE),
+    load(`users/${account.value?.id}/following`, PEOPLE),
+  ]);
+  const ids = new Set(recent.map(idOf));
+  return recipientsOf([...recent, ...followed.filter((user) => !ids.has(user.id)).map((user) => ({ user }))]);
+}
+
+async function search(q) {
+  const [recent, found] = await Promise.all([
+    groupsQuery().groups ? recentOf(SEARCHED) : [],
+    load("search/users", { ...PEOPLE, q }),
+  ]);
+  const groups = recent.filter(({ group }) => group?.name.toLowerCase().includes(q.toLowerCase()));
+  return recipientsOf([...groups, ...found.map((user) => ({ user }))]);
+}
+
+function recentOf(query) {
+  return load("conversations", { ...query, folder: "accepted", ...groupsQuery() });
+}
+
+async function load(path, query) {
+  return (await readPage(path, undefined, query)).items;
+}
+
+function recipientsOf(rows) {
+  const peers = rows.map(({ user, group }) => (user ? { user: cacheUser(user) } : { group }));
+  const isReachable = (user) => user.id !== account.value?.id && user.name && !user.blocked && !user.remote_url;
+  return peers.filter(({ user }) => !user || isReachable(user));
 }

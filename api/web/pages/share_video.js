@@ -3,19 +3,18 @@ import { useMemo, useState } from "preact/hooks";
 
 import { Recipients } from "./recipients.js";
 import { call, linkKeys } from "../lib/account.js";
+import { idOf } from "../lib/inbox.js";
 import { newKey } from "../lib/keys.js";
-import { keepingUnread } from "../lib/outbox.js";
+import { USER_NOT_FOUND, keepingUnread } from "../lib/outbox.js";
 import { repost } from "../lib/reactions.js";
-import { nameOf } from "../lib/records.js";
 import { explain, t } from "../lib/texts.js";
 import { isOwn, isPublic } from "../lib/video.js";
-import { Avatar } from "../ui/avatar.js";
 import { Dialog } from "../ui/dialog.js";
 import { html } from "../ui/html.js";
 import { Options } from "../ui/menu.js";
 import { showNotice } from "../ui/notice.js";
+import { PeerAvatar, PeerName } from "../ui/peer.js";
 import { hasShareSheet, share } from "../ui/share.js";
-import { UserLine } from "../ui/text.js";
 
 /** @param {Props} props */
 export function ShareVideo({ video }) {
@@ -23,7 +22,7 @@ export function ShareVideo({ video }) {
   return html`
     <${Dialog} title=${t("sendTo")} isSheet>
       ${!isPublic(video) && video.audience !== "unlisted" && html`<p class="hint">${t("sharedRestricted")}</p>`}
-      <${Recipients} row=${(user) => html`<${Recipient} user=${user} video=${video} />`} />
+      <${Recipients} row=${(peer) => html`<${Recipient} ...${peer} video=${video} />`} />
       <${Options} items=${[repostItem(video), { ...link, run: () => share(video.title, video.share_url) }]} />
     <//>
   `;
@@ -40,13 +39,13 @@ function repostItem(video) {
 }
 
 /** @param {Props} props */
-function Recipient({ user, video }) {
+function Recipient({ user, group, video }) {
   const [{ step = "send", failure }, setState] = useState(/** @type {Props} */ ({}));
   const key = useMemo(newKey, []);
   const send = async () => {
     if (step !== "send") return;
     setState({ step: "sending" });
-    const post = (body) => call("POST", `conversations/${user.id}/messages`, { body, key });
+    const post = (body) => call("POST", `conversations/${idOf({ user, group })}/messages`, { body, key });
     const request = keepingUnread({ video_id: video.id, key: linkKeys.get(video.id) }).then(post);
     setState(
       await request.then(
@@ -55,15 +54,13 @@ function Recipient({ user, video }) {
       ),
     );
   };
+  const reasonOf = (it) => (group && it.code === USER_NOT_FOUND ? t("outbox.notMember") : explain(it, "conversations"));
   const label = t(step === "sent" ? "sent" : "send");
   return html`
     <li>
-      <${Avatar} user=${user} />
-      <span>
-        <${UserLine} as="b" text=${nameOf(user)} />
-        ${failure ? html`<small role="alert">${explain(failure, "conversations")}</small>` : html`<${UserLine} as="small" text="@${user.name}" />`}
-      </span>
-      <button class="button small ${step === "send" ? "main" : ""}" aria-label="${label} @${user.name}"
+      <${PeerAvatar} user=${user} group=${group} />
+      <${PeerName} user=${user} group=${group}>${failure && html`<small role="alert">${reasonOf(failure)}</small>`}<//>
+      <button class="button small ${step === "send" ? "main" : ""}" aria-label="${label} ${user ? `@${user.name}` : group.name}"
         aria-disabled=${step !== "send"} aria-live="polite" onClick=${send}>${label}</button>
     </li>
   `;

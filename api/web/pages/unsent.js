@@ -1,4 +1,5 @@
 // All entries of the outbox. Some have no other place: a first message, or a comment on a video that was deleted.
+import { isGroup } from "../lib/groups.js";
 import { t } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
 import { html } from "../ui/html.js";
@@ -32,7 +33,7 @@ function Row({ entry }) {
   return html`
     <li>
       <a href="#/${isComment ? "video" : "messages"}/${id}">
-        <${Icon} name=${isComment ? "film" : "person"} />
+        <${Icon} name=${isComment ? "film" : isGroup(id) ? "people" : "person"} />
         <${UserLine} as="b" text=${entry.title || t(isComment ? "target.comment" : "target.message")} />
         <time datetime=${time}>${ago(time)}</time>
         <${Icon} name="forward" />

@@ -13,8 +13,12 @@ const segmenter = Intl.Segmenter && new Intl.Segmenter();
 /** `isDefault` ignores the photo. */
 export function Avatar({ user, isDefault = !hasPhoto(user) }) {
   if (!isDefault) return html`<img class="avatar" src=${reachable(user.avatar_url)} alt="" />`;
-  const background = COLORS[Number(BigInt(user.id) % BigInt(COLORS.length))];
+  const background = colorOf(user.id);
   return html`<div class="avatar" data-initial=${initialOf(user)} style=${{ background }} aria-hidden="true"></div>`;
+}
+
+export function colorOf(id) {
+  return COLORS[Number(BigInt(id) % BigInt(COLORS.length))];
 }
 
 /** For a user without a photo, the API names a generated picture. */

@@ -5,6 +5,7 @@ import { isComposing } from "./completion.js";
 import { Excess, excessOf } from "./excess.js";
 import { html } from "./html.js";
 import { Icon } from "./icon.js";
+import { copyText } from "./unsent.js";
 import { account, isLoggedIn } from "../lib/account.js";
 import { keep, onStorage, readStored } from "../lib/store.js";
 import { explain, t } from "../lib/texts.js";
@@ -13,21 +14,23 @@ export const CHARACTERS_MAX = 500;
 
 /**
  * `send(text)` takes the text at once; if it throws, the text stays. `name` identifies the draft.
- * `as` replaces the text area, and `children` precede it.
+ * `as` replaces the text area, and `children` precede it. Each new truthy value of `isFocused` focuses the field.
+ * If it `isClosed`, nothing can be sent, and it appears only while it has a text, which the user can copy.
  */
-export function Composer({ name, label, send, isFocused, as = "textarea", children }) {
+export function Composer({ name, label, send, isFocused, isClosed, onEscape, as = "textarea", children }) {
   const [text, setText] = useDraft(`draft.${name}`);
   const [failure, setFailure] = useState(null);
   const field = useRef(null);
   useLayoutEffect(() => {
-    if (isFocused) field.current.focus();
+    if (isFocused) field.current?.focus();
   }, [isFocused]);
+  if (isClosed && !text) return null;
 
   const submit = async (event) => {
     event.preventDefault();
     const element = field.current;
     const typed = element.value;
-    if (!canSend(typed)) return;
+    if (isClosed || !canSend(typed)) return;
     // Only comments offer this field to a guest.
     if (!account.value && !(await isLoggedIn("logInTo.comment"))) return;
     try {
@@ -43,9 +46,18 @@ export function Composer({ name, label, send, isFocused, as = "textarea", childr
   };
   const onKeyDown = (event) => {
     if (event.key === "Enter" && !event.shiftKey && !isComposing(event)) submit(event);
+    if (event.key === "Escape" && !isComposing(event)) onEscape?.();
   };
   // If the button took the focus, a phone would close its keyboard.
   const keepFocus = (event) => event.preventDefault();
+  const sendButton = html`
+    <button class="send" aria-label=${t("send")} disabled=${!canSend(text)} onMouseDown=${keepFocus}>
+      <${Icon} name="send" />
+    </button>
+  `;
+  const copyButton = html`
+    <button type="button" class="send" aria-label=${t("copy")} onClick=${() => copyText(text)}><${Icon} name="copy" /></button>
+  `;
   return html`
     <form class="composer" onSubmit=${submit}>
       ${failure && html`<p class="problem" role="alert">${explain(failure)}</p>`}
@@ -54,9 +66,7 @@ export function Composer({ name, label, send, isFocused, as = "textarea", childr
       <div class="field" key="field">
         <${as} dir="auto" rows="1" enterkeyhint="send" placeholder=${label} aria-label=${label} value=${text} ref=${field}
           onInput=${(event) => setText(event.target.value)} onKeyDown=${onKeyDown} />
-        <button class="send" aria-label=${t("send")} disabled=${!canSend(text)} onMouseDown=${keepFocus}>
-          <${Icon} name="send" />
-        </button>
+        ${isClosed ? copyButton : sendButton}
       </div>
     </form>
   `;
@@ -72,7 +82,7 @@ function canSend(text) {
 }
 
 /** Like `useState`, for the text stored under `name`. A text that came from another tab follows that tab. */
-function useDraft(name) {
+export function useDraft(name) {
   const draft = useMemo(() => ({ text: storedText(name), isEdited: false }), [name]);
   const [, draw] = useState({});
   useLayoutEffect(() => {

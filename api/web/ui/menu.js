@@ -26,7 +26,7 @@ export function Options({ items }) {
     <ul class="menu options">
       ${items.filter(Boolean).map(
         ({ icon, text, run, isGrave }) => html`
-        <li>
+        <li key=${text}>
           <button class=${isGrave ? "is-grave" : ""} onClick=${() => choose(run)}>
             <${Icon} name=${icon} /><b>${text}</b>
           </button>

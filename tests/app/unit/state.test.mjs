@@ -220,9 +220,9 @@ scene("a guest who logs in keeps their place and their draft, and gets their lik
 });
 
 scene("a late response does not replace a newer profile or site", async () => {
-  serve(() => delay(300, reply(200, { id: "0", name: "old" })));
+  serve(() => delay(300, reply(200, { id: "0", name: "old", features: [] })));
   const late = Promise.all([app.loadMe(), app.loadSite()]);
-  serve(() => reply(200, { id: "0", name: "new" }));
+  serve(() => reply(200, { id: "0", name: "new", features: [] }));
   app.cacheMe(await app.call("PUT", "me/name"));
   await app.loadSite();
   await within(300, late);
