@@ -21,6 +21,8 @@ pub(crate) struct Seen<'a> {
     pub(crate) links: &'a [LinkCount],
     pub(crate) evaluated: &'a [WorkloadResult],
     pub(crate) snapshots_installed: u64,
+    /// `None` if the run had no groups, as with an older release.
+    pub(crate) group_messages: Option<u64>,
 }
 
 /// Returns all gates, green and red.
@@ -33,6 +35,11 @@ pub(crate) fn gates(seen: &Seen<'_>) -> Vec<Gate> {
             seen: evaluated.ok as u64,
         });
     }
+    gates.extend(seen.group_messages.map(|seen| Gate {
+        name: "acknowledged messages to groups".into(),
+        wanted: 1,
+        seen,
+    }));
     let is_long = seen.seconds >= LONG_S;
     for (class, names) in by_class(seen.kinds) {
         let wanted = if is_long { 2 } else { 1 };
@@ -170,8 +177,9 @@ mod tests {
             links: &[],
             evaluated: &[],
             snapshots_installed: 0,
+            group_messages: Some(0),
         });
-        assert!(gates.len() >= 7);
+        assert!(gates.len() >= 8);
         assert!(gates.iter().all(|gate| !gate.is_green()), "{gates:?}");
     }
 }

@@ -301,6 +301,11 @@ fn chosen(only: &[String]) -> Result<Vec<&'static Kind>> {
     Ok(KINDS.iter().filter(is_chosen).collect())
 }
 
+/// Returns the number of acknowledged messages to groups; `None` if the run had no groups.
+pub(crate) fn group_messages(histories: &BTreeMap<String, Vec<Event>>) -> Option<u64> {
+    chat::group::acknowledged(histories.get("chat")?)
+}
+
 /// In the order of their names.
 pub(crate) fn evaluate(histories: &BTreeMap<String, Vec<Event>>) -> Vec<WorkloadResult> {
     std::thread::scope(|scope| {

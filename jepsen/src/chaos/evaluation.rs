@@ -51,6 +51,7 @@ impl Running {
             links: &links,
             evaluated: &evaluated,
             snapshots_installed: logs.values().map(|log| log.snapshots_installed).sum(),
+            group_messages: workload::group_messages(&histories),
         });
         Ok(Evidence {
             run: Run {

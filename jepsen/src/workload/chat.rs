@@ -1,6 +1,8 @@
 //! Chat: both users see the same total order, and no message is lost, duplicated or reordered. Clients read
 //! everything, or poll with a cursor like the app. For a long conversation they read the first and the
-//! latest messages.
+//! latest messages. The same holds for all members of a [group].
+pub(super) mod group;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,11 +18,15 @@ use tokio::time::Instant;
 
 use crate::target::{ApiResponse, Request};
 use crate::workload::Workload;
+use crate::workload::chat::group::Groups;
 use crate::workload::client::{Boxed, Client, items};
 use crate::workload::stage::{Rotation, User, WorkloadContext};
 
 /// After this many messages comes the next conversation. It takes more if its user cannot register.
 const MESSAGES_MAX: u64 = 200;
+
+/// One operation in so many is in a group.
+const GROUP_ONE_IN: u64 = 3;
 
 /// The maximum number of messages in one response (`chat_messages_max` of the API).
 pub(super) const SHOWN_MAX: usize = 1_000;
@@ -60,6 +66,7 @@ struct Chat {
     conversations: Rotation<Conversation>,
     /// By client, conversation and side.
     cursors: Mutex<BTreeMap<(usize, String, usize), Cursor>>,
+    groups: Groups,
 }
 
 pub(super) fn make(stage: &WorkloadContext) -> Boxed<'_, Result<Arc<dyn Workload>>> {
@@ -68,6 +75,7 @@ pub(super) fn make(stage: &WorkloadContext) -> Boxed<'_, Result<Arc<dyn Workload
             stage: stage.clone(),
             conversations: Rotation::new(conversation(stage, 0, None).await?, MESSAGES_MAX),
             cursors: Mutex::default(),
+            groups: Groups::new(stage).await?,
         };
         let made: Arc<dyn Workload> = Arc::new(chat);
         Ok(made)
@@ -102,6 +110,9 @@ impl Workload for Chat {
     fn step<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             client.roam();
+            if client.rng.below(GROUP_ONE_IN) == 0 && self.groups.step(client).await {
+                return;
+            }
             let side = client.rng.index(2);
             match client.rng.below(10) {
                 0..5 => self.send(client, side).await,
@@ -126,7 +137,7 @@ impl Workload for Chat {
                     }
                 }
             }
-            self.last_poll(client).await
+            self.groups.last_reads(client).await && self.last_poll(client).await
         })
     }
 }
