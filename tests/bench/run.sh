@@ -13,6 +13,8 @@ make bench NAME=… [OPTION=VALUE …]; see docs/guides/benchmarks.md
   delivery      video delivery against nginx's cache
                   ROUNDS= SECONDS=
   discovery     the "for you" feed, search and views with 100,000 videos
+  chat          a message to 32 members and an inbox of 20 groups, against those of two users
+                  ROUNDS= SECONDS=
   feed          the quality of the ranking, on a log of impressions or with simulated viewers
                   LOG=FILE.tsv[.xz] SET="NAME=VALUE …"
   transcode     CPU time and bytes of renditions against the previous release
@@ -98,6 +100,10 @@ delivery)
     ;;
 discovery)
     bench discovery
+    ;;
+chat)
+    pass ROUNDS
+    bench chat ${DURATION:+--seconds "$DURATION"}
     ;;
 feed)
     build release-rocksdb

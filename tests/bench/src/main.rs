@@ -8,6 +8,7 @@
 mod baseline;
 mod binary;
 mod case;
+mod chat;
 mod cluster;
 mod delivery;
 mod depth;
@@ -48,6 +49,8 @@ enum Command {
     Delivery(delivery::Delivery),
     /// Measures the "for you" feed, search and views on one node with 100,000 videos.
     Discovery(discovery::Discovery),
+    /// Compares messages to groups, and an inbox of groups, with those of two users.
+    Chat(chat::Chat),
     /// A server to compare with (started by `run`).
     #[command(subcommand, hide = true)]
     Serve(Serve),
@@ -136,6 +139,7 @@ fn main() -> ExitCode {
         Command::Run(run) => rounds::run(&run),
         Command::Delivery(delivery) => delivery.run(),
         Command::Discovery(discovery) => discovery.run(),
+        Command::Chat(chat) => chat.run(),
         Command::Serve(serve) => match serve {
             Serve::Stack {
                 listen,
