@@ -195,7 +195,7 @@ impl History {
             (42..44, _) => (anybody, Unfollow { user }.into()),
             (44..50, _) => (anybody, WithLink { link: 7, operation: Box::new(Like { video }.into()) }.into()),
             (110..130, _) => self.choose_text(rng, text),
-            (50..65 | 105..110, _) => (anybody, FileReport { subject, link, category, text, is_guest: anybody == 0 }.into()),
+            (50..65 | 105..110, _) => (anybody, FileReport { subject, link, category, text, is_guest: anybody == 0, group: None }.into()),
             (65..72, _) => (anybody, decision(Subject::User(user), measures[5 + rng.index(11)]).into()),
             _ => (rng.index(2), decision(subject, measures[rng.index(measures.len())]).into()),
         }

@@ -101,6 +101,7 @@ fn world() -> World {
     crate::federation::add_data(&mut world);
     crate::remote::add_data(&mut world, users[2], videos[5]);
     add_examination(&mut world, videos[5]);
+    crate::chat::add_data(&mut world);
 
     world
 }
@@ -357,12 +358,12 @@ fn a_sound_state_has_no_differences_and_every_kind_of_key() {
     let world = world();
     let report = world.recount();
     let expected = Report {
-        users: 8,
+        users: 11,
         videos: 11,
         comments: 22,
-        follows: 7,
+        follows: 11,
         favorites: 18,
-        messages: 13,
+        messages: 18,
         differences: Vec::new(),
         difference_count: 0,
     };
@@ -419,6 +420,8 @@ fn slow_every_changed_number_is_found() {
         "Fingerprint",
         "Notification",
         "NameHistory",
+        // A later beginning is a clearing.
+        "Participation",
         "Pending",
         "PushEntry",
         "QueuedEvent",
@@ -437,7 +440,7 @@ fn slow_every_changed_number_is_found() {
 }
 
 #[test]
-fn wrong_threads_unread_counts_and_avatars_are_found() {
+fn wrong_threads_unread_counts_groups_and_avatars_are_found() {
     fn corrupt<K: Key>(memory: &Memory, change: impl Fn(&mut K::Value)) {
         let mut changes = 0;
         for entry in memory.list::<K>((), None) {
@@ -464,6 +467,24 @@ fn wrong_threads_unread_counts_and_avatars_are_found() {
     corrupt::<key::StatisticsOf>(memory, |it| it.plays.guests += 1);
     corrupt::<key::UnreadFrom>(memory, |it| it.count += 1);
     corrupt::<key::UnreadFrom>(memory, |it| it.first += 1);
+    corrupt::<key::GroupById>(memory, |it| it.members.truncate(1));
+    corrupt::<key::GroupById>(memory, |it| it.members.push(it.members[0]));
+    corrupt::<key::GroupById>(memory, |it| it.recent.truncate(1));
+    corrupt::<key::GroupById>(memory, |it| it.recent[0].has_content ^= true);
+    corrupt::<key::GroupsOf>(memory, Vec::clear);
+    corrupt::<key::GroupsOf>(memory, |it| it.push(it[0]));
+    corrupt::<key::ParticipationOf>(memory, |it| it.first += 99);
+    corrupt::<key::ParticipationOf>(memory, |it| it.read += 99);
+    corrupt::<key::ParticipationOf>(memory, |it| it.joined += 1);
+    corrupt::<key::ParticipationOf>(memory, |it| it.joined = it.joined.min(1));
+    corrupt::<key::ParticipationOf>(memory, |it| it.last = it.last.xor(Some(1)));
+    corrupt::<key::ParticipationOf>(memory, |it| it.last = it.last.map(|it| it + 1));
+    corrupt::<key::ParticipationOf>(memory, |it| it.last = it.last.map(|it| it - 1));
+    corrupt::<key::MessageIn>(memory, |it| it.reply_to = it.reply_to.map(|it| it + 99));
+    corrupt::<key::MessageIn>(memory, |it| it.reactions.extend(it.reactions.clone()));
+    corrupt::<key::MessageIn>(memory, |it| {
+        it.reactions.iter_mut().for_each(|it| it.user.0 += 1);
+    });
     corrupt::<key::UserById>(memory, |it| it.avatar = Some(1));
     corrupt::<key::AvatarOf>(memory, |it| it.sha256[0] ^= 1);
     corrupt::<key::RecoveryOf>(memory, |it| it.codes.clear());

@@ -173,6 +173,7 @@ fn records_are_encoded_as_before() {
     crate::regain::records(&mut out);
     crate::federation::records(&mut out);
     crate::remote::records(&mut out);
+    crate::chat::records(&mut out);
     for row in TABLE {
         let has_line = out
             .lines()
@@ -510,13 +511,7 @@ fn content_records(out: &mut String) {
         last_created: Timestamp(9),
     };
     line(out, "Conversation", &head);
-    let message = record::Message {
-        id: MessageId(4097),
-        from: UserId(1025),
-        text: "m".to_owned(),
-        created: Timestamp(9),
-        video: None,
-    };
+    let message = record::Message::new(MessageId(4097), author, "m".to_owned(), created);
     line(out, "Message", &message);
 }
 

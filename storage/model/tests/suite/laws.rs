@@ -5,7 +5,8 @@ use model::engine::level;
 use model::engine::sweep::Sweep;
 use model::error::Rejection;
 use model::id::VideoId;
-use model::social::message::{self, Part};
+use model::social::chat::{self, Part};
+use model::social::message;
 use model::time::Timestamp;
 use model::video::Publish;
 use model::video::feed;
@@ -83,7 +84,7 @@ proptest! {
             let mut time = Timestamp(0);
             loop {
                 let part = Part::After { time, includes_own };
-                let some = message::between(&world.memory, alice, bob, part, limit).unwrap().unwrap();
+                let some = chat::between(&world.memory, alice, bob, part, limit).unwrap().unwrap();
                 let Some(last) = some.last() else { break };
                 prop_assert!(some.len() <= limit);
                 time = last.created;
@@ -93,7 +94,7 @@ proptest! {
                 sent.iter().filter(|(is_alice, _)| includes_own || !is_alice).cloned().collect();
             prop_assert_eq!(got, wanted);
         }
-        let latest = message::between(&world.memory, bob, alice, Part::Latest, limit).unwrap();
+        let latest = chat::between(&world.memory, bob, alice, Part::Latest, limit).unwrap();
         let texts: Vec<_> = latest.unwrap().into_iter().map(|it| it.text).collect();
         let skipped = sent.len().saturating_sub(limit);
         prop_assert_eq!(texts, sent[skipped..].iter().map(|it| it.1.clone()).collect::<Vec<_>>());

@@ -12,12 +12,17 @@ use model::engine::read::Read;
 use model::engine::record::{Record, Totals, VideoCounts};
 use model::engine::sweep::{SWEEP_MAX, Sweep};
 use model::error::{Fault, Rejection};
-use model::id::UserId;
+use model::id::{MessageId, UserId};
+use model::page::SKIPPED_MAX;
+use model::privacy::block::SetBlock;
+use model::social::chat::{ChatReader, Part};
 use model::social::comment::{self, AddComment, AddReply, DeleteComment, REPLIES_MAX};
 use model::social::conversation::{self, MARK_SCAN_MAX, MarkRead};
 use model::social::favorite::{Like, Unlike};
+use model::social::group::{AddMember, CreateGroup, GROUPS_MAX, MEMBERS_MAX, RemoveMember};
 use model::social::message::SendMessage;
 
+use crate::chat::{create_group, friends};
 use crate::world::{World, token as token_of};
 
 fn login(world: &mut World, user: UserId, label: &str) -> Reply {
@@ -290,4 +295,79 @@ fn authors_take_turns_in_the_job_queue() {
     }
     assert_eq!(served[1..], [bob, alice, bob, alice, alice]);
     assert_eq!(job::next(&world.memory, Task::Backfill, bob), Ok(None));
+}
+
+#[test]
+fn a_group_has_at_most_32_members() {
+    let (mut world, users) = friends(MEMBERS_MAX + 1);
+    let full = Reply::Rejected(Rejection::GroupFull);
+    let name = "g".to_owned();
+    let members = users.clone();
+    assert_eq!(world.run("u0", CreateGroup { name, members }.into()), full);
+
+    // The owner's id and repeated ids do not count.
+    let members = [&users[..MEMBERS_MAX], &users[..2]].concat();
+    let group = create_group(&mut world, "u0", &members);
+    let add = |user| AddMember { group, user }.into();
+    assert_eq!(world.run("u0", add(users[MEMBERS_MAX])), full);
+    let user = users[1];
+    assert_eq!(world.run("u0", add(user)), Reply::Done);
+    world.run("u1", RemoveMember { group, user }.into());
+    assert_eq!(world.run("u0", add(users[MEMBERS_MAX])), Reply::Done);
+    assert_eq!(world.recount().differences, []);
+}
+
+#[test]
+fn a_user_is_in_at_most_100_groups() {
+    let (mut world, users) = friends(2);
+    let user = users[1];
+    let too_many = Reply::Rejected(Rejection::TooManyGroups);
+    let own = [(); GROUPS_MAX].map(|()| create_group(&mut world, "u1", &[]));
+    for (actor, members) in [("u1", vec![]), ("u0", vec![user])] {
+        let name = "g".to_owned();
+        assert_eq!(
+            world.run(actor, CreateGroup { name, members }.into()),
+            too_many
+        );
+    }
+    let group = create_group(&mut world, "u0", &[]);
+    assert_eq!(world.run("u0", AddMember { group, user }.into()), too_many);
+    world.run(
+        "u1",
+        RemoveMember {
+            group: own[0],
+            user,
+        }
+        .into(),
+    );
+    assert_eq!(
+        world.run("u0", AddMember { group, user }.into()),
+        Reply::Done
+    );
+    assert_eq!(world.recount().differences, []);
+}
+
+#[test]
+fn slow_a_page_continues_behind_a_flood_of_hidden_messages() {
+    let (mut world, users) = friends(3);
+    let group = create_group(&mut world, "u0", &users);
+    let text = |it: &str| Operation::from(SendMessage::text(group, it.to_owned()));
+    world.run("u0", text("first"));
+    for _ in 0..SKIPPED_MAX + 100 {
+        world.run("u1", text("hidden"));
+    }
+    world.run("u0", text("last"));
+    let user = users[1];
+    world.run("u2", SetBlock { user, is_on: true }.into());
+
+    let mut reader = ChatReader::new(&world.memory, users[2]);
+    let chat = reader.open(group).unwrap().unwrap();
+    let latest = reader.messages(&chat, Part::Latest, 2).unwrap();
+    let rest = Part::Before(MessageId(latest.next.unwrap()));
+    let earlier = reader.messages(&chat, rest, 1).unwrap();
+    let texts = latest.iter().chain(earlier.iter()).map(|it| &it.text);
+    assert_eq!(Vec::from_iter(texts), ["last", "first"]);
+    // An event stream must start again, since a short list would look complete.
+    let since = conversation::messages_since(&world.memory, users[2], earlier[0].id, 2);
+    assert_eq!(since, Ok(None));
 }

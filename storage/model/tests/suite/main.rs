@@ -9,6 +9,8 @@ mod abuse_laws;
 mod acme;
 mod admin;
 mod bars;
+mod chat;
+mod chat_laws;
 mod codes;
 mod comments;
 mod consent;

@@ -3,8 +3,9 @@ use model::engine::command::{Operation, Reply};
 use model::engine::level;
 use model::id::{MessageId, UserId, VideoId};
 use model::privacy::journal;
+use model::social::chat::{self, Part};
 use model::social::conversation::ResolveMessageRequest;
-use model::social::message::{self, DeleteMessage, Part, SendMessage};
+use model::social::message::{DeleteMessage, SendMessage};
 
 use crate::scripts::line::Args;
 use crate::world::World;
@@ -22,6 +23,7 @@ pub(crate) fn keeping_unread(to: UserId, video: Option<VideoId>) -> Operation {
         text: "m".to_owned(),
         video,
         keeps_unread: true,
+        reply_to: None,
     };
     message.into()
 }
@@ -65,7 +67,7 @@ fn a_restore_deletes_a_message_again() {
     let entries = journal::entries(&world.memory, 1..=1).unwrap();
     restored.commit(journal::repeat(&restored, &entries).unwrap());
     assert!(
-        message::between(&restored, to, alice, Part::Latest, 1)
+        chat::between(&restored, to, alice, Part::Latest, 1)
             .unwrap()
             .unwrap()[0]
             .is_deleted()

@@ -72,6 +72,7 @@ pub(crate) fn report(subject: Subject) -> Operation {
         category: Category::Hate,
         text: "t".to_owned(),
         is_guest: false,
+        group: None,
     }
     .into()
 }

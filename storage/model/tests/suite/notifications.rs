@@ -102,11 +102,8 @@ pub(crate) fn records(out: &mut String) {
     };
     line(out, "Summary", &summary);
     let message = record::Message {
-        id: MessageId(4097),
-        from: user,
-        text: String::new(),
-        created,
         video: Some(VideoRef { id, link: Some(7) }),
+        ..record::Message::new(MessageId(4097), user, String::new(), created)
     };
     line(out, "Message", &message);
 }

@@ -229,6 +229,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.push(model::federation::member::SetSearchable { is_on: true }.into());
     operations.push(crate::messages::keeping_unread(UserId(4), Some(VideoId(2))));
     operations.push(model::video::original::ConfirmRenditions { video: VideoId(2) }.into());
+    operations.extend(crate::chat::operations());
     operations
 }
 
@@ -606,6 +607,7 @@ pub(crate) fn rejections() -> Vec<Rejection> {
     all.extend([Rejection::FederationOff, Rejection::HandlePermanent]);
     all.push(Rejection::NameChangedRecently { retry_ms: 300 });
     all.push(Rejection::OwnMessagesRestricted);
+    all.extend(crate::chat::REJECTIONS);
     all
 }
 

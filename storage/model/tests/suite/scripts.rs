@@ -8,7 +8,7 @@
 //! first token has the user's name. Users are called by their names, videos `v1`, `v2` in the order
 //! of publishing, comments `c1`, messages `m1`. The output is the reply, the events and the changed
 //! keys. `show all` also shows the remembered reply and the totals. `> again` repeats the last
-//! request. `> actor: idempotent key word …` is a write with a client's own key.
+//! request. A group is called by its first name. `> actor: idempotent key word …` is a write with a client's own key.
 //!
 //! A script runs at the current feature level. One that contains `raise_level` starts without a level.
 use std::collections::BTreeSet;
@@ -100,6 +100,8 @@ fn every_rejection_has_a_script() {
                 | Rejection::TooManyInvitations
                 | Rejection::TooManyCaptions
                 | Rejection::TooManyCredentials
+                | Rejection::GroupFull
+                | Rejection::TooManyGroups
         )
     };
     for rejection in samples::rejections().into_iter().filter(is_scripted) {
@@ -198,8 +200,11 @@ fn transcript(outcome: &Outcome, shows_all: bool) -> String {
         &format!(", standing: {:?}", Standing::default()),
         &format!(", access: {:?}", Access::default()),
     ];
-    unset.iter().fold(
-        lines.join("\n").replace("), video: None }", ") }") + "\n",
-        |out, it| out.replace(it, ""),
-    )
+    let text = lines.join("\n");
+    let text = text.replace(", kind: Ordinary, reply_to: None, reactions: []", "");
+    unset
+        .iter()
+        .fold(text.replace("), video: None }", ") }") + "\n", |out, it| {
+            out.replace(it, "")
+        })
 }

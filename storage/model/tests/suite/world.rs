@@ -134,9 +134,15 @@ impl World {
 
     /// Returns to the backup like `yin restore`. The outcome has the differences from the backup.
     pub(crate) fn restore(&mut self) -> Outcome {
+        self.restore_with(false)
+    }
+
+    /// Like [`Self::restore`]. The operator may choose to undo the deletions since the backup.
+    pub(crate) fn restore_with(&mut self, undoes_deletions: bool) -> Outcome {
         let latest = std::mem::replace(&mut self.memory, self.backup.clone());
         let [known, last] = [&self.memory, &latest].map(|it| journal::length(it).unwrap());
-        let entries = journal::entries(&latest, known + 1..=last).unwrap();
+        let mut entries = journal::entries(&latest, known + 1..=last).unwrap();
+        entries.retain(|it| !(undoes_deletions && it.change.is_deletion()));
         let mut changes = journal::repeat(&self.memory, &entries).unwrap();
         self.memory.commit(changes.clone());
         let mut comparison = Comparison::default();

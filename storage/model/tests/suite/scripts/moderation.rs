@@ -42,6 +42,7 @@ pub(super) fn operation(word: &str, args: &Args, named: Named) -> Option<Operati
             category: [Category::Spam, Category::ChildSafety][usize::from(has("urgent"))],
             text: "t".to_owned(),
             is_guest: has("guest"),
+            group: None,
         }
         .into(),
         "decide" | "decide_extended" | "decide_name" => Decide {

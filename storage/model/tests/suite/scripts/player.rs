@@ -24,10 +24,11 @@ use model::engine::idempotency::Idempotent;
 use model::engine::level::RaiseLevel;
 use model::engine::sweep::{RetireBlob, Sweep};
 use model::id::{CommentId, MessageId, NodeId, UserId, VideoId};
+use model::social::chat::{self, Part};
 use model::social::comment::{self, AddComment, AddReply, DeleteComment};
 use model::social::conversation::MarkRead;
 use model::social::favorite::{self, Like, Unlike};
-use model::social::message::{self, Part, SendMessage};
+use model::social::message::SendMessage;
 use model::social::relation::{self, Follow, Unfollow};
 use model::time::{AdvanceClock, Timestamp};
 use model::video::feed;
@@ -77,8 +78,8 @@ impl Player {
             }
             Line::Command { actor, word, args } => self.command(actor.as_deref(), &word, &args),
             Line::Query { word, .. } if word == "backup" => self.world.back_up(),
-            Line::Query { word, .. } if word == "restore" => {
-                transcript(&self.world.restore(), false)
+            Line::Query { word, args } if word == "restore" => {
+                transcript(&self.world.restore_with(args.has("undelete")), false)
             }
             Line::Query { word, args } => self.query(&word, &args) + "\n",
         };
@@ -125,6 +126,9 @@ impl Player {
         self.last = Some(command.clone());
         let outcome = self.world.apply(command);
         self.meet(word, args, &outcome.reply);
+        for id in crate::chat::announcements(&outcome) {
+            self.meet_message(id);
+        }
         if let (Reply::Published { video, .. }, Some(_)) = (&outcome.reply, args.option("imported"))
         {
             self.world.remove_media(*video);
@@ -138,6 +142,10 @@ impl Player {
             Reply::Registered { user } if word.starts_with("register") => {
                 self.users.insert(args.word(0).to_owned(), *user);
                 self.name(format!("{user:?}"), args.word(0).to_owned());
+            }
+            Reply::Recorded { id } if word == "create_group" => {
+                self.users.insert(args.word(0).to_owned(), UserId(*id));
+                self.name(format!("{:?}", UserId(*id)), args.word(0).to_owned());
             }
             Reply::Published { video, .. } if !self.videos.contains(video) => {
                 self.videos.push(*video);
@@ -153,13 +161,15 @@ impl Player {
                 );
             }
             Reply::Imported { .. } => self.meet_imported(args),
-            Reply::Sent { message, .. } => {
-                self.messages.push(*message);
-                let count = message.0 >> model::id::SLOT_BITS;
-                self.name(format!("{message:?}"), format!("m{count}"));
-            }
+            Reply::Sent { message, .. } => self.meet_message(*message),
             _ => {}
         }
+    }
+
+    fn meet_message(&mut self, message: MessageId) {
+        self.messages.push(message);
+        let count = message.0 >> model::id::SLOT_BITS;
+        self.name(format!("{message:?}"), format!("m{count}"));
     }
 
     fn meet_imported(&mut self, args: &Args) {
@@ -374,6 +384,7 @@ impl Player {
                     .or_else(|| crate::saved::operation(word, args, video))
                     .or_else(|| crate::comments::operation(word, args, video, comment))
                     .or_else(|| crate::messages::operation(word, args, self.user(name), message))
+                    .or_else(|| crate::chat::operation(word, args, |it| self.user(it), message))
                     .or_else(|| crate::privacy::operation(word, args, self.user(name), video))
                     .or_else(|| crate::viewing::operation(word, args, video))
                     .or_else(|| super::moderation::operation(word, args, self.subject(args)))
@@ -509,6 +520,8 @@ impl Player {
                 )
             }
             "chat" => self.chat(args, limit),
+            "messages" => crate::chat::messages(view, user(), self.user(args.word(1))),
+            "inbox" => crate::chat::inbox(view, user()),
             _ => self.cluster_query(word, args),
         }
     }
@@ -551,7 +564,7 @@ impl Player {
         };
         let me = self.user(args.word(0));
         let peer = self.user(args.word(1));
-        let messages = message::between(&self.world.memory, me, peer, part, limit).unwrap();
+        let messages = chat::between(&self.world.memory, me, peer, part, limit).unwrap();
         list(messages, |it| {
             format!(
                 "{:?} {:?} -> {:?} {:?} at {}",
