@@ -27,6 +27,7 @@ use model::engine::command::{Command, Operation, Reply};
 use model::engine::event::Event;
 use model::engine::key::{self, Key as _};
 use model::engine::memory::Memory;
+use model::engine::read::Read as _;
 use model::id::{UserId, VideoId};
 use model::verify;
 use oracle::Oracle;
@@ -251,6 +252,10 @@ impl History {
         let command = self.steps.next(&mut self.rng, &self.oracle);
         let is_repeat = self.oracle.remembers(&command);
         let is_keyed_repeat = self.oracle.remembers_key(&command);
+        let totals = self.replicas.state().read(&key::Watermarks {});
+        self.oracle.sequence = totals
+            .map_err(replicas::faulty)?
+            .map_or(0, |it| it.sequence);
         let expected = self.oracle.apply(&command);
         let is_purge = matches!(command.operation, Operation::Purge(_)) && !is_repeat;
         let before = is_purge.then(|| self.replicas.state().clone());

@@ -47,12 +47,15 @@ pub(super) fn check(
         .user_ids()
         .into_iter()
         .filter(|it| oracle.receives(me, *it));
-    let mut all: Vec<_> = peers.flat_map(|peer| oracle.between(me, peer)).collect();
+    let groups = oracle.groups.keys().copied();
+    let peers = peers.chain(groups.filter(|it| oracle.is_member(me, *it)));
+    let mut all: Vec<_> = peers.flat_map(|peer| oracle.seen(me, peer)).collect();
     all.sort_by_key(|it| it.id);
     let folder = conversation::Folder::ALL[rng.index(3)];
     let unread = all
         .iter()
         .filter(|it| it.to == me && it.is_unread && oracle.folder(me, it.from) == folder)
+        .filter(|it| !oracle.muted_chats.contains(&(me, it.from)))
         .count() as u64;
     let counted = conversation::unread_total(view, me, folder).map_err(faulty)?;
     same("unread messages", &counted, &unread)?;

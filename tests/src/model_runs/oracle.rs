@@ -4,6 +4,7 @@ mod abuse;
 mod accounts;
 mod admin;
 mod bars;
+mod chat;
 mod cluster;
 mod comments;
 mod dates;
@@ -97,6 +98,11 @@ pub(super) struct Message {
     pub(super) text: String,
     pub(super) created: Timestamp,
     pub(super) is_unread: bool,
+    /// It does not announce a change of a group.
+    is_ordinary: bool,
+    has_content: bool,
+    /// Those in whose range it is.
+    pub(super) readers: Vec<UserId>,
 }
 
 /// A join token: its end, and its remaining uses.
@@ -146,6 +152,11 @@ pub(super) struct Oracle {
     /// All comments that ever were: a page may end at any of them.
     ever: Vec<(VideoId, CommentId)>,
     messages: Vec<Message>,
+    pub(super) groups: BTreeMap<UserId, chat::Group>,
+    /// By user and peer.
+    pub(super) muted_chats: Vec<(UserId, UserId)>,
+    /// The model's last sequence number, from which the id of a group derives. The oracle does not predict it.
+    pub(super) sequence: u64,
     likes: Vec<(UserId, VideoId)>,
     follows: Vec<(UserId, UserId)>,
     pub(super) relations: privacy::Relations,
@@ -312,6 +323,7 @@ impl Oracle {
             other => self
                 .act_on_media(other, &actor, (now, request_time))
                 .or_else(|| self.act_on_details(other, &actor, request_time))
+                .or_else(|| self.act_on_chat(other, &actor, stamp))
                 .or_else(|| push::act(other, &actor))
                 .or_else(|| self.act_on_uploads(command, now, request_time))
                 .or_else(|| self.act_on_privacy(command, now, request_time))

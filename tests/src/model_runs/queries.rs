@@ -10,7 +10,7 @@ use model::engine::memory::Memory;
 use model::error::Fault;
 use model::id::{MessageId, UserId, VideoId};
 use model::privacy::block::Barrier;
-use model::social::message::{self, Part};
+use model::social::chat::{self, Part};
 use model::social::{comment, conversation, favorite, relation};
 use model::time::Timestamp;
 use model::video::{self, feed};
@@ -230,13 +230,12 @@ impl Query<'_> {
         friends.retain(|it| is_open && self.oracle.lists(Some(viewer), *it));
         // The sort is stable: friends without messages keep the order of their friendship.
         friends.sort_by_key(|friend| Reverse(last(*friend).map(|it| it.id)));
-        let known = friends
-            .into_iter()
-            .take(self.limit)
-            .map(|friend| match last(friend) {
+        let known = friends.into_iter().take(self.limit).map(|friend| {
+            match last(friend).filter(|it| it.readers.contains(&user)) {
                 Some(it) => (friend, Some(it.text.clone()), it.from == user),
                 None => (friend, None, false),
-            });
+            }
+        });
         let seen = relation::friends(self.view, viewer, user, self.limit);
         let seen = listed(seen, |it| {
             (it.profile.id, it.message.map(|it| it.text), it.is_sent)
@@ -515,7 +514,7 @@ impl Query<'_> {
 
     fn conversations(&self, rng: &mut Rng) -> Checked {
         let known = self.oracle.user_ids().into_iter().filter_map(|peer| {
-            let all = self.oracle.between(self.user, peer);
+            let all = self.oracle.seen(self.user, peer);
             Some((
                 all.last()?.id,
                 peer,
@@ -547,10 +546,10 @@ impl Query<'_> {
         let Self {
             view, user, limit, ..
         } = *self;
-        let all = self.oracle.between(me, user).into_iter();
+        let all = self.oracle.seen(me, user).into_iter();
         let all: Vec<_> = all.map(|it| (it.id, it.from, it.to, it.created)).collect();
         let read = |part| {
-            let seen = message::between(view, me, user, part, limit);
+            let seen = chat::between(view, me, user, part, limit);
             listed(seen, |it| (it.id, it.from, it.to, it.created))
         };
         let time = rng.choose(&all).map_or(Timestamp(0), |it| it.3);

@@ -1,5 +1,6 @@
 //! Chooses the next command: any operation, mostly about the same few objects, sometimes an earlier
 //! request again. Clocks jump and disagree.
+mod chat;
 mod dates;
 mod deletion;
 mod federation;
@@ -116,6 +117,8 @@ impl Steps {
         } else if rng.in_thousand(120) {
             let others = (user(rng, oracle), video(rng, oracle));
             social::operation(rng, oracle, me, others)
+        } else if rng.in_thousand(100) {
+            chat::operation(rng, oracle, me)
         } else if rng.in_thousand(40) {
             push::operation(rng, me)
         } else if rng.in_thousand(30) {

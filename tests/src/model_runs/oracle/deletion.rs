@@ -60,6 +60,7 @@ impl Oracle {
     fn delete_account(&mut self, user: UserId) -> Expected {
         self.keep_admin(user)?;
         self.user(user)?.standing.state = UserState::Deleted;
+        self.leave(user, None);
         let parts = [Part::Account, Part::Comments];
         self.purges
             .extend(parts.map(|part| PurgeId::of_user(part, user)));
@@ -112,6 +113,8 @@ impl Oracle {
             }
             Part::Comments => self.remove_comments(owner, self.ever.len()),
             Part::Spam | Part::Retired => self.purge_spam(owner),
+            // Nobody can read an empty group.
+            Part::Group => {}
             Part::References => self.purges.retain(|it| it.part != part || it.owner < owner),
         }
         self.processing

@@ -15,8 +15,10 @@ impl Oracle {
     pub(super) fn delete_message(&mut self, me: UserId, it: &DeleteMessage) -> Expected {
         let mut all = self.messages.iter_mut();
         let sent = all.find(|sent| (sent.from, sent.to, sent.id) == (me, it.to, it.message));
+        let sent = sent.filter(|it| it.is_ordinary);
         let sent = sent.ok_or(Rejection::MessageNotFound)?;
         sent.text = String::new();
+        sent.has_content = false;
         sent.is_unread = false;
         Ok(Reply::Done)
     }

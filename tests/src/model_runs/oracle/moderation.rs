@@ -200,7 +200,10 @@ impl Oracle {
         {
             return Err(Rejection::VideoNotFound);
         }
-        let user = self.owner(it.subject)?;
+        let user = match it.subject {
+            Subject::Message(from, id) => self.check_received(by, from, id, it.group)?,
+            subject => self.owner(subject)?,
+        };
         match it.subject {
             Subject::User(_) if !self.finds(by, user) && !self.finds(None, user) => {
                 return Err(Rejection::UserNotFound);

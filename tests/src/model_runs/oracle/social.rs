@@ -3,7 +3,7 @@ use model::account::quota::Daily;
 use model::engine::command::Reply;
 use model::engine::slot;
 use model::error::Rejection;
-use model::id::{CommentId, MessageId, UserId, VideoId};
+use model::id::{CommentId, UserId, VideoId};
 use model::privacy::visibility::{Access, MessagesFrom, VideoState};
 use model::social::comment::{AddReply, DeleteComment, PostedComment};
 use model::social::conversation::{Folder, MarkRead};
@@ -151,10 +151,7 @@ impl Oracle {
     }
 
     pub(super) fn mark_read(&mut self, user: UserId, it: &MarkRead) -> Expected {
-        let has_talked = !self.between(user, it.peer).is_empty() && self.finds(None, it.peer);
-        if !self.finds(Some(user), it.peer) && !has_talked {
-            return Err(Rejection::UserNotFound);
-        }
+        self.check_chat(user, it.peer)?;
         for message in &mut self.messages {
             let is_marked = it.up_to.is_none_or(|last| message.id <= last);
             message.is_unread &= !(is_marked && (message.from, message.to) == (it.peer, user));
@@ -213,27 +210,43 @@ impl Oracle {
         Ok(Reply::Done)
     }
 
-    pub(super) fn send(&mut self, from: UserId, it: &SendMessage, stamp: Timestamp) -> Expected {
-        let to = it.to;
-        if self.active(from)? == to {
-            return Err(Rejection::CannotMessageSelf);
-        }
-        self.reach(from, to)?;
-        let accepts = |user, sender| match self.standing(user).privacy.messages_from {
+    /// Returns whether the setting of `user` admits messages from `sender`.
+    pub(super) fn accepts(&self, user: UserId, sender: UserId) -> bool {
+        match self.standing(user).privacy.messages_from {
             MessagesFrom::Everyone => true,
             MessagesFrom::Following => self.follows.contains(&(user, sender)),
             MessagesFrom::Nobody => false,
-        };
-        if !accepts(to, from) {
+        }
+    }
+
+    pub(super) fn check_sender(&self, from: UserId, to: UserId) -> Result<(), Rejection> {
+        if self.active(from)? == to {
+            return Err(Rejection::CannotMessageSelf);
+        }
+        if to.is_group() {
+            return self.check_chat(from, to);
+        }
+        self.reach(from, to)?;
+        if !self.accepts(to, from) {
             return Err(Rejection::MessagesRestricted);
         }
         let only = self.settings.get("chat.friends_only");
         if only.is_some_and(|only| only == "true") && !self.are_friends(from, to) {
             return Err(Rejection::FriendsOnly);
         }
-        let has_answer_rules = self.has_v0_13() && !self.is_import;
-        if has_answer_rules && !accepts(from, to) {
+        if self.has_v0_13() && !self.is_import && !self.accepts(from, to) {
             return Err(Rejection::OwnMessagesRestricted);
+        }
+        Ok(())
+    }
+
+    pub(super) fn send(&mut self, from: UserId, it: &SendMessage, stamp: Timestamp) -> Expected {
+        let to = it.to;
+        self.check_sender(from, to)?;
+        let seen = self.seen(from, to);
+        let may_quote = |id| seen.iter().any(|it| it.id == id && it.is_ordinary);
+        if !it.reply_to.is_none_or(may_quote) {
+            return Err(Rejection::MessageNotFound);
         }
         if self.between(from, to).is_empty() {
             self.spend(from, Daily::Conversations, None)?;
@@ -242,25 +255,17 @@ impl Oracle {
             }
         }
         self.folders.remove(&(from, to));
-        if has_answer_rules && !it.keeps_unread {
+        if self.has_v0_13() && !self.is_import && !it.keeps_unread {
             for message in &mut self.messages {
                 message.is_unread &= (message.from, message.to) != (to, from);
             }
         }
-        let id = MessageId(numbered(self.messages.len() + 1, slot::of_pair(from, to)));
-        let last = self.between(from, to).last().map(|last| last.created.0 + 1);
-        let created = Timestamp(stamp.0.max(last.unwrap_or(0)));
-        self.messages.push(Message {
-            id,
-            from,
-            to,
-            text: it.text.clone(),
-            created,
-            is_unread: true,
-        });
+        let message = self.append_message(from, to, stamp);
+        message.text.clone_from(&it.text);
+        message.has_content = !it.text.is_empty() || it.video.is_some();
         Ok(Reply::Sent {
-            message: id,
-            created,
+            message: message.id,
+            created: message.created,
         })
     }
 
@@ -279,10 +284,11 @@ impl Oracle {
             .collect()
     }
 
-    /// Returns the messages between two users.
+    /// Returns the messages between two users, or those of the group `other`.
     pub(in super::super) fn between(&self, one: UserId, other: UserId) -> Vec<&Message> {
         let is_theirs = |it: &&Message| {
-            (it.from == one && it.to == other) || (it.from == other && it.to == one)
+            ((it.from == one || other.is_group()) && it.to == other)
+                || (it.from == other && it.to == one)
         };
         self.messages.iter().filter(is_theirs).collect()
     }

@@ -67,6 +67,7 @@ impl Steps {
                 category: Category::Spam,
                 text,
                 is_guest: flag,
+                group: None,
             }
             .into(),
             7..14 => FileAppeal { action, text }.into(),
