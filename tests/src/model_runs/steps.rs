@@ -141,14 +141,7 @@ impl Steps {
         } else if rng.in_thousand(70) {
             operation = deletion::operation(rng, oracle, me);
         } else if rng.in_thousand(200) {
-            let key = rng.below(60);
-            // Either form may repeat the other.
-            let has_fingerprint = self.sent.len().is_multiple_of(4);
-            operation = Operation::Idempotent(Idempotent {
-                key: IdempotencyKey(u128::from(key).to_be_bytes()),
-                fingerprint: has_fingerprint.then(|| fingerprint(&operation)),
-                operation: Box::new(operation),
-            });
+            operation = self.with_key(rng, operation);
         }
         let command = Command {
             request: self.request(),
@@ -159,6 +152,17 @@ impl Steps {
         };
         self.sent.push(command.clone());
         command
+    }
+
+    fn with_key(&self, rng: &mut Rng, operation: Operation) -> Operation {
+        let key = rng.below(60);
+        // Either form may repeat the other.
+        let has_fingerprint = self.sent.len().is_multiple_of(4);
+        Operation::Idempotent(Idempotent {
+            key: IdempotencyKey(u128::from(key).to_be_bytes()),
+            fingerprint: has_fingerprint.then(|| fingerprint(&operation)),
+            operation: Box::new(operation),
+        })
     }
 
     /// Returns an earlier command again.

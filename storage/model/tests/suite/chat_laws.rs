@@ -399,7 +399,7 @@ fn play(histories: u64) -> Cases {
 
 #[test]
 fn slow_readers_keep_to_their_ranges() {
-    let cases = play(12);
+    let cases = play(54);
     let common = [
         "quote",
         "hidden quote",
@@ -407,9 +407,13 @@ fn slow_readers_keep_to_their_ranges() {
         "outside the range",
         "hidden sender",
         "push",
-        "restore",
+        "cleared group",
+        "report after leaving",
+        "restore after a departure",
+        "restore after clearing",
         "long run",
         "purged text",
+        "purged group",
     ];
     for case in common {
         assert!(cases.0[case] > 0, "{case} never occurred");

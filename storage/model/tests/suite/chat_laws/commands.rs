@@ -83,6 +83,22 @@ impl History {
             74..78 => return (owner, RemoveMember { group, user: other }.into()),
             78..82 => RemoveMember { group, user }.into(),
             82..84 => return (owner, RenameGroup { group, name: text }.into()),
+            roll @ 84..98 => return self.restriction(roll, user, other, is_on),
+            _ if self.known.deleted.len() < 2 => ForceDelete::Account(other).into(),
+            _ => SendMessage::text(peer, text).into(),
+        };
+        (user, operation)
+    }
+
+    /// Returns a block, a suspension or a legal hold, or a command that reverses one.
+    fn restriction(
+        &self,
+        roll: u64,
+        user: UserId,
+        other: UserId,
+        is_on: bool,
+    ) -> (UserId, Operation) {
+        let operation = match roll {
             84..87 => SetBlock {
                 user: other,
                 is_on: true,
@@ -103,9 +119,7 @@ impl History {
                 _ => Follow { user: other }.into(),
             },
             95..97 => decide(Subject::User(other), Measure::LegalHold),
-            97 => decide(Subject::User(other), Measure::ReleaseHold),
-            _ if self.known.deleted.len() < 2 => ForceDelete::Account(other).into(),
-            _ => SendMessage::text(peer, text).into(),
+            _ => decide(Subject::User(other), Measure::ReleaseHold),
         };
         (user, operation)
     }
@@ -206,7 +220,7 @@ impl History {
             (Operation::MarkRead(it), _) => known.mark_read(user, it.peer, it.up_to),
             (Operation::ClearConversation(it), _) => known.clear(user, it.peer, it.up_to),
             (Operation::MuteConversation(it), _) => {
-                set(&mut known.muted_chats, (user, it.peer), it.is_on)
+                set(&mut known.muted_chats, (user, it.peer), it.is_on);
             }
             (Operation::CreateGroup(it), &Reply::Recorded { id }) => {
                 let group = UserId(id);
@@ -240,21 +254,28 @@ impl History {
                 };
                 self.announce(it.user, it.group, kind);
             }
-            (Operation::SetBlock(it), _) => set(&mut known.blocks, (user, it.user), it.is_on),
-            (Operation::SetMute(it), _) => set(&mut known.muted_users, (user, it.user), it.is_on),
-            (Operation::ForceDelete(ForceDelete::Account(it)), _) => known.delete_account(it),
-            (Operation::Decide(it), _) => match (it.subject, it.measure) {
-                (Some(Subject::User(it)), Measure::Suspend(_)) => {
-                    set(&mut known.suspended, it, true)
+            (other, _) => self.record_restriction(user, &other),
+        }
+    }
+
+    fn record_restriction(&mut self, user: UserId, operation: &Operation) {
+        let known = &mut self.known;
+        match operation {
+            Operation::SetBlock(it) => set(&mut known.blocks, (user, it.user), it.is_on),
+            Operation::SetMute(it) => set(&mut known.muted_users, (user, it.user), it.is_on),
+            Operation::ForceDelete(ForceDelete::Account(it)) => known.delete_account(*it),
+            Operation::Decide(it) => {
+                if let Some(Subject::User(target)) = it.subject
+                    && matches!(it.measure, Measure::Suspend(_) | Measure::Unsuspend)
+                {
+                    let is_on = it.measure != Measure::Unsuspend;
+                    set(&mut known.suspended, target, is_on);
                 }
-                (Some(Subject::User(it)), Measure::Unsuspend) => {
-                    set(&mut known.suspended, it, false)
-                }
-                _ => {}
-            },
-            (Operation::Purge(it), _) => self
-                .cases
-                .count("step of a group's purge", it.id.owner.is_group()),
+            }
+            Operation::Purge(it) => {
+                let is_group = it.id.owner.is_group();
+                self.cases.count("step of a group's purge", is_group);
+            }
             _ => {}
         }
     }
