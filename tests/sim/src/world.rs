@@ -219,6 +219,7 @@ impl World {
             run_config: Arc::clone(&run_config),
             is_over: Arc::default(),
             subjects: Arc::default(),
+            groups: Arc::default(),
             blobs: blobs.clone(),
         };
         let peers = || Arc::new(Peers::new(seed, watch.clone(), trace.clone()));

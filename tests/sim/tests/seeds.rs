@@ -100,6 +100,10 @@ fn fixed_seeds_pass() {
     assert!(total(&stdout, "deletions") > count, "hardly any deletions");
     assert!(total(&stdout, "views") > count, "hardly any views");
     assert!(total(&stdout, "uploads") > count, "hardly any uploads");
+    for name in ["group_changes", "group_reads"] {
+        assert!(total(&stdout, name) > count, "hardly any {name}");
+    }
+    assert!(total(&stdout, "group_purges") > 0, "no group was purged");
     let machines = passed(&sim(&[
         "--seed",
         "1",

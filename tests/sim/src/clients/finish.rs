@@ -43,5 +43,6 @@ impl Client {
             self.read_follows(node).await;
         }
         self.read_subjects(node).await;
+        self.read_groups(node).await;
     }
 }

@@ -56,7 +56,11 @@ impl ClientContext {
     }
 
     /// Proposes at one random node after another until one returns a result.
-    async fn propose_until_applied(&self, proposal: Proposal, rng: &mut Rng) -> Option<Reply> {
+    pub(crate) async fn propose_until_applied(
+        &self,
+        proposal: Proposal,
+        rng: &mut Rng,
+    ) -> Option<Reply> {
         for _ in 0..TRIES {
             if let Some(node) = rng.pick(&self.endpoints.nodes()).copied() {
                 let proposal = proposal.clone();

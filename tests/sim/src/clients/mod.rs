@@ -4,6 +4,7 @@ mod chat;
 mod comments;
 pub(crate) mod creators;
 pub(crate) mod finish;
+mod groups;
 mod joining;
 mod likes;
 mod linger;
@@ -31,6 +32,7 @@ use serde_json::Value;
 use storage::blob::memory::MemoryBlobs;
 use tokio::time::sleep;
 
+use self::groups::Group;
 use self::stage::{Setup, User};
 use super::endpoints::{CallResult, Endpoints};
 use super::invariants::{Monitor, clocks};
@@ -55,6 +57,8 @@ pub(crate) struct ClientContext {
     pub(crate) blobs: MemoryBlobs,
     /// The videos that clients restrict and delete, oldest first.
     pub(crate) subjects: Arc<Mutex<Vec<Subject>>>,
+    /// The groups that get no more changes, oldest first.
+    pub(crate) groups: Arc<Mutex<Vec<Group>>>,
 }
 
 /// The result of a request.
@@ -90,6 +94,8 @@ pub(crate) struct Client {
     heard: BTreeMap<u64, Vec<String>>,
     /// By peer: its own messages, and when each was acknowledged.
     sent: BTreeMap<u64, BTreeMap<String, u64>>,
+    /// The group that it changes.
+    group: Option<Group>,
     /// It does not know its user's earlier writes.
     is_guest: bool,
     /// It sends only its token, as existing apps do.
@@ -127,6 +133,7 @@ impl Client {
             mine: comments::OwnComments::default(),
             heard: BTreeMap::new(),
             sent: BTreeMap::new(),
+            group: None,
             is_guest: false,
             is_app: number % 2 == 1,
             stay: (0, 0, 0),
@@ -157,7 +164,8 @@ impl Client {
                 3..=4 => self.follow(node).await,
                 5..=8 => self.comment(node).await,
                 9 => self.uncomment(node).await,
-                10..=12 => self.talk(node).await,
+                10..=11 => self.talk(node).await,
+                12 => self.use_groups(node).await,
                 13..=14 => self.read_likes(node).await,
                 15 => self.read_follows(node).await,
                 16..=17 => self.read_comments(node).await,
@@ -174,6 +182,7 @@ impl Client {
                 _ => self.read_stale(node).await,
             }
         }
+        self.context.groups.lock().extend(self.group.take());
     }
 
     /// Lets `home` hold the session, which takes a lease period without requests at other nodes. Then writes at another

@@ -16,12 +16,14 @@ use model::video::media::{Need, Properties};
 use model::video::{BlobRef, Publish};
 use raft::interface::{Error, Proposal, Written};
 use raft::replica::Replica;
+use serde_json::Value;
 use sha2::{Digest, Sha256};
 use storage::blob::Blobs;
 use tokio::time::sleep;
 use transport::memory::address_of;
 use transport::network::PeerId;
 
+use super::groups::reference::USERS;
 use super::{ClientContext, Reply, parse_reply, request};
 
 /// A user with a token.
@@ -34,6 +36,8 @@ pub(crate) struct User {
 pub(crate) struct Setup {
     pub(crate) users: Vec<User>,
     pub(crate) videos: Vec<u64>,
+    /// The users of all groups. They follow each other throughout the run.
+    pub(crate) friends: Vec<User>,
 }
 
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -77,7 +81,33 @@ impl ClientContext {
         for number in 0..VIDEOS {
             videos.push(self.publish(&mut rng, &author, number).await?);
         }
-        Ok(Setup { users, videos })
+        let friends = self.register_friends().await?;
+        Ok(Setup {
+            users,
+            videos,
+            friends,
+        })
+    }
+
+    async fn register_friends(&self) -> Step<Vec<User>> {
+        let mut friends: Vec<User> = Vec::new();
+        for number in 0..USERS {
+            let new = self.register(&format!("friend{number}")).await?;
+            for old in &friends {
+                self.follow(&new, old).await?;
+                self.follow(old, &new).await?;
+            }
+            friends.push(new);
+        }
+        Ok(friends)
+    }
+
+    async fn follow(&self, follower: &User, followed: &User) -> Step<()> {
+        let uri = format!(
+            "/douyin/relation/action/?token={}&to_user_id={}&action_type=1",
+            follower.token, followed.id
+        );
+        self.post(&uri).await.map(drop)
     }
 
     async fn bootstrap(&self, rng: &mut Rng) -> Step<()> {
@@ -132,19 +162,25 @@ impl ClientContext {
 
     pub(super) async fn register(&self, name: &str) -> Step<User> {
         let uri = format!("/douyin/user/register/?username={name}&password=secret");
+        let body = self.post(&uri).await?;
+        Ok(User {
+            id: body["user_id"].as_u64().ok_or("no user id")?,
+            token: body["token"].as_str().ok_or("no token")?.to_owned(),
+        })
+    }
+
+    /// Repeats a request at the first node until it succeeds.
+    async fn post(&self, uri: &str) -> Step<Value> {
         for _ in 0..TRIES {
             let heard = self
                 .endpoints
-                .send_request(1, request(Method::POST, &uri, None), TIMEOUT);
+                .send_request(1, request(Method::POST, uri, None), TIMEOUT);
             if let Reply::Done(body) = parse_reply(heard.await) {
-                return Ok(User {
-                    id: body["user_id"].as_u64().ok_or("no user id")?,
-                    token: body["token"].as_str().ok_or("no token")?.to_owned(),
-                });
+                return Ok(body);
             }
             sleep(Duration::from_millis(100)).await;
         }
-        Err(format!("{name} could not be registered"))
+        Err(format!("POST {uri} did not succeed"))
     }
 
     async fn publish(&self, rng: &mut Rng, author: &User, number: u64) -> Step<u64> {

@@ -60,6 +60,12 @@ pub struct Coverage {
     pub uploads: u64,
     /// Acknowledged deletions of videos and accounts.
     pub deletions: u64,
+    /// Acknowledged writes to groups.
+    pub group_changes: u64,
+    /// Reads of groups that were compared with the reference model.
+    pub group_reads: u64,
+    /// Empty groups whose purge was awaited at the end.
+    pub group_purges: u64,
     /// Copies of videos that other servers deleted on request.
     pub withdrawals: u64,
     /// Nodes that were started on an older copy of their disk.

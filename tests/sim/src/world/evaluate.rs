@@ -7,14 +7,17 @@ use checkers::verdict::Verdict as Checked;
 use checkers::{counter, graph, ordered_log, register, set_full, unique, visibility};
 use harness::rng::Rng;
 use model::cluster::secrets;
+use model::engine::command::Reply;
 use model::engine::level::{self, LATEST};
-use model::privacy::purge;
+use model::privacy::erasure;
+use model::privacy::purge::{self, Part};
+use model::time::{self, AdvanceClock, Timestamp};
 use raft::interface::Role;
 use storage::state::StateStore;
 
 use super::{StepResult, Stop, Verdict, World};
 use crate::clients::Client;
-use crate::clients::stage::Setup;
+use crate::clients::stage::{Setup, proposal};
 use crate::clock;
 use crate::faults::FaultAction;
 use crate::invariants::Coverage;
@@ -172,21 +175,66 @@ impl World {
         }
     }
 
-    /// Waits until the data of all deleted videos and accounts is purged.
+    /// Waits until the data of all deleted videos and accounts is purged, and then that of empty groups.
     fn finish_purges(&mut self) -> StepResult {
+        // The other purges must finish before log time moves, which would also end their waits.
+        let groups = self.await_purges(|part| part != Part::Group)?;
+        if groups > 0 {
+            self.skip_wait_of_groups()?;
+            self.await_purges(|_| true)?;
+            self.watch.count(|it| it.group_purges += groups as u64);
+        }
+        Ok(())
+    }
+
+    /// Waits until no purge of a part that `is_due` is pending. Returns the number of the others.
+    fn await_purges(&mut self, is_due: impl Fn(Part) -> bool) -> StepResult<usize> {
         let until = clock::now_ms() + CONVERGE_TIMEOUT_MS;
         while clock::now_ms() < until {
-            let state = self.leader().map(|id| self.hosts[&id].disk.state.read());
-            if matches!(state, Some(Ok(it)) if purge::pending(&it.view).next().is_none()) {
-                return Ok(());
+            if let Some(parts) = self.pending_purges()
+                && !parts.iter().copied().any(&is_due)
+            {
+                return Ok(parts.len());
             }
             for _ in 0..50 {
                 self.tick()?;
             }
         }
-        let reason = format!("a purge is unfinished after {CONVERGE_TIMEOUT_MS} ms without faults");
+        let pending = self.pending_purges();
+        let reason = format!(
+            "a purge is unfinished after {CONVERGE_TIMEOUT_MS} ms without faults: {pending:?}"
+        );
         self.watch.evaluate("liveness", Err(reason));
         Err(Stop::Violated)
+    }
+
+    /// Returns the parts of the leader's unfinished purges, if there is a leader.
+    fn pending_purges(&self) -> Option<Vec<Part>> {
+        let reading = self.hosts[&self.leader()?].disk.state.read().ok()?;
+        let pending = purge::pending(&reading.view);
+        pending.map(|entry| Some(entry.ok()?.0.part)).collect()
+    }
+
+    /// Advances log time by a tenth of the erasure deadline, for which the purge of an empty group waits.
+    fn skip_wait_of_groups(&mut self) -> StepResult {
+        let ends = self.hosts.values().filter_map(|host| {
+            let view = host.disk.state.read().ok()?.view;
+            let wait_ms = erasure::deadline_ms(&view).ok()? / 10;
+            Some(Timestamp(time::log_time(&view).ok()?.0 + wait_ms))
+        });
+        let advance = AdvanceClock {
+            to: ends.max().unwrap_or_default(),
+            is_ordered: true,
+        };
+        let mut rng = Rng::for_purpose(self.options.seed, "purges of groups");
+        let proposal = proposal(&mut rng, advance.into());
+        let context = self.context.clone();
+        let advancing = async move { context.propose_until_applied(proposal, &mut rng).await };
+        let advancing = self.outside.spawn(advancing);
+        match self.wait_for(advancing, READ_TIMEOUT_MS, "advancing log time")? {
+            Some(Reply::Done) => Ok(()),
+            other => Err(Stop::Broken(format!("advancing log time: {other:?}"))),
+        }
     }
 
     /// Waits until all members have applied the same index.
