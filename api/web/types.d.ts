@@ -136,6 +136,8 @@ declare global {
     restartsAfter?: string[];
     /** These empty a list that is not shown, so that it cannot show a hidden item until its reload. */
     forgetsAfter?: string[];
+    /** A reload shows each page at once, and reads the first again after a change, so that new items do not wait. */
+    isLive?: boolean;
     /** Each load has another order, so the list is never reloaded. */
     isRanked?: boolean;
     /** Nothing is loaded before the first call of `more`. */

@@ -6,6 +6,7 @@ import { listAt, until } from "./sample.mjs";
 import { glanceAt, lookAt } from "./screens.mjs";
 
 const NAME = "Lake weekend";
+const NEW_NAME = "Lantern night";
 const QUESTION = "Who is bringing the lanterns?";
 const ROUNDS = 4;
 
@@ -28,6 +29,8 @@ export async function groupsStory({ browser, home, second, third, out, sample, s
   await step("a message that is deleted leaves its quotes", () => deleteQuoted(cast));
   await step("noa is removed: her open page gets nothing more, and keeps her text", () => remove(cast));
   await step("she is added again without the history, and emil leaves", () => addAndLeave(cast));
+  await step("lin renames the group, and noa reports the name", () => renameAndReport(cast));
+  await step("noa clears the group, and finds it again", () => clearAndFind(cast));
   lin.hasNoErrors(403);
   emil.hasNoErrors(404);
   noa.hasNoErrors(404);
@@ -143,6 +146,39 @@ async function addAndLeave({ lin, emil, noa }) {
   await emil.press("Leave");
   await emil.page.locator(".inbox").getByText(NAME).waitFor({ state: "detached" });
   await noa.sees("emil left the group");
+}
+
+async function renameAndReport({ lin, noa }) {
+  await lin.button("More").click();
+  await lin.button("Rename group").waitFor();
+  assert.equal(await lin.page.getByRole("button", { name: "Report group" }).count(), 0);
+  await lin.press("Rename group");
+  await lin.submit({ "Group name": NEW_NAME });
+  await noa.button(NEW_NAME).waitFor();
+  await logOf(noa).getByText("Lin Xiaoyu renamed the group").waitFor();
+  assert.equal(await noa.page.locator(".line.is-change button").count(), 0);
+  await noa.choose("Report group");
+  await noa.press("Spam or scam");
+  await noa.press("Send report");
+  await noa.press("Done");
+}
+
+async function clearAndFind({ noa }) {
+  await noa.choose("Clear conversation");
+  await noa.press("Clear");
+  await noa.reads("Say hello");
+  await noa.open("#/messages");
+  await noa.page.locator(".inbox").getByText(NEW_NAME).waitFor({ state: "detached" });
+  await noa.button("New message").click();
+  const dialog = noa.page.getByRole("dialog");
+  const group = dialog.getByRole("link", { name: NEW_NAME });
+  await group.waitFor();
+  await dialog.getByRole("searchbox").fill("lantern n");
+  await dialog.getByRole("link", { name: "Lin Xiaoyu" }).waitFor({ state: "detached" });
+  await group.click();
+  await noa.button(NEW_NAME).waitFor();
+  await noa.choose("Leave group");
+  await noa.press("Cancel");
 }
 
 function logOf({ page }) {

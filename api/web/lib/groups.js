@@ -43,6 +43,11 @@ export function groupWith(id) {
   });
 }
 
+/** Returns `{ id, name, member_count }` for each of the user's groups, also for those that the inbox lacks. */
+export async function ownGroups() {
+  return hasFeature("groups") ? (await read("groups")).items : [];
+}
+
 /** Returns the list of the people whom the user follows. Friends are those with `follows_you`. */
 export function followedPeople() {
   const path = /** @type {const} */ (`users/${account.value.id}/following`);
@@ -59,17 +64,23 @@ export function unconfirmedGroup() {
  * create at most one group, even if the user edits the form or reloads the page between them.
  */
 export async function createGroup(body) {
-  const key = openAttempt()?.key ?? newKey();
-  noteAttempt({ key, body, writer: account.value.id, at: openAttempt()?.at ?? Date.now() });
-  try {
-    const group = await asUser(() => call("POST", "groups", { body, key }));
-    if (group) noteAttempt(null);
-    return group;
-  } catch (failure) {
-    if (failure.isRejection && !TEMPORARY.includes(failure.status)) noteAttempt(null);
-    if (failure.code === KEY_REUSED) failure.text = "group.alreadyCreated";
-    throw failure;
-  }
+  const earlier = openAttempt();
+  const key = earlier?.key ?? newKey();
+  const at = earlier?.at ?? Date.now();
+  let isInDoubt = Boolean(earlier);
+  return asUser(async () => {
+    noteAttempt({ key, body, writer: account.value.id, at });
+    try {
+      const group = await call("POST", "groups", { body, key });
+      noteAttempt(null);
+      return group;
+    } catch (failure) {
+      isInDoubt ||= failure.isRepeated;
+      if (failure.isRejection && !(isInDoubt && TEMPORARY.includes(failure.status))) noteAttempt(null);
+      if (failure.code === KEY_REUSED) failure.text = "group.alreadyCreated";
+      throw failure;
+    }
+  });
 }
 
 /** Returns the id of the member who has caused a failure of `createGroup`, if one has. */

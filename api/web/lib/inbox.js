@@ -10,8 +10,8 @@ import { hasFeature, site } from "./site.js";
 
 /** These can move a conversation to another folder. */
 const MOVES = ["folder", "* me/message-requests/*", "* users/*/follow"];
-/** Messages may have been deleted or hidden, also while there was no connection. */
-const DELETIONS = ["message_deleted", "conversation_changed", "* users/*/block", "reset", "resumed"];
+/** Any message may have been hidden, or deleted while there was no connection. */
+const DELETIONS = ["conversation_changed", "* users/*/block", "reset", "resumed"];
 /** Scrolling through many messages sends at most one read mark in this time. */
 const MARK_INTERVAL_MS = 500;
 const MARK_FAILURES_MAX = 6;
@@ -52,6 +52,7 @@ export function messagesWith(peer) {
     staleAfter: [...DELETIONS, `DELETE ${path}/*`],
     restartsAfter: [`DELETE conversations/${peer}`],
     forgetsAfter: ["conversation_changed"],
+    isLive: true,
   });
 }
 
@@ -123,7 +124,10 @@ function folderOf(name) {
       "PATCH groups/*",
       "* groups/*/members/*",
     ],
+    // It can lower a number of unread messages.
+    growsAfter: ["message_deleted"],
     forgetsAfter: ["conversation_changed"],
+    isLive: true,
   });
   onAnyChange(list.apply);
   return list;

@@ -33,6 +33,10 @@ export class List {
   #version = 0;
   /** The additions and rewrites during the current load. Discarding its response for each would starve the list. */
   #additions = [];
+  /** Only the rewrites among them. */
+  #rewrites = [];
+  /** Whether a refresh was requested after the last request for the first page. */
+  #isHeadDue = false;
   #watchers = new Set();
   #timer;
 
@@ -80,6 +84,7 @@ export class List {
   refresh = () => {
     this.#stale ||= HEAD;
     this.#wanted.reload = true;
+    this.#isHeadDue = true;
     return this.#load();
   };
 
@@ -160,15 +165,24 @@ export class List {
       const ids = match(pattern, change);
       if (!ids) continue;
       const rewrite = (items) => items.map((item) => rule(item, change, ids.at(-1))).filter(Boolean);
-      if (this.#loading) this.#additions.push(rewrite);
-      this.entries = new Map(rewrite([...this.entries.values()]).map((entry) => [this.#rules.key(entry), entry]));
-      if (this.firstPage) this.firstPage.items = rewrite(this.firstPage.items);
+      if (this.#loading) {
+        this.#additions.push(rewrite);
+        this.#rewrites.push(rewrite);
+      }
+      this.#rewriteResponses(rewrite);
       this.#show(rewrite(this.items));
     }
   }
 
-  #withAdditions(loaded) {
-    return this.#unique(this.#additions.reduce((items, edit) => edit(items), loaded));
+  #rewriteResponses(rewrite) {
+    this.entries = new Map(rewrite([...this.entries.values()]).map((entry) => [this.#rules.key(entry), entry]));
+    if (this.firstPage) this.firstPage.items = rewrite(this.firstPage.items);
+  }
+
+  /** Shows `loaded` with the changes that have happened during its load. */
+  #showLoaded(loaded, place = undefined) {
+    for (const rewrite of this.#rewrites) this.#rewriteResponses(rewrite);
+    this.#show(this.#unique(this.#additions.reduce((items, edit) => edit(items), loaded)), place);
   }
 
   #clear(kept) {
@@ -194,6 +208,7 @@ export class List {
     while (wanted === this.#wanted && (wanted.reload || (wanted.more && !this.isComplete))) {
       const stale = wanted.reload ? this.#stale : NOTHING;
       this.#additions = [];
+      this.#rewrites = [];
       try {
         await (wanted.reload ? this.#reload() : this.#append());
       } catch (failure) {
@@ -213,7 +228,7 @@ export class List {
     this.#wanted.more = false;
     this.firstPage ??= page;
     this.#continueAfter(page);
-    this.#show(this.#withAdditions([...this.items, ...this.#keep(page.items, this.entries)]), this.place);
+    this.#showLoaded([...this.items, ...this.#keep(page.items, this.entries)], this.place);
   }
 
   /** Reads as many items as there are. If only the head is stale, stops at a page that ends with a known item. */
@@ -221,34 +236,66 @@ export class List {
     const version = this.#version;
     const wanted = this.#wanted;
     const stale = this.#stale;
-    const { key } = this.#rules;
     this.#stale = NOTHING;
+    this.#isHeadDue = false;
     wanted.reload = false;
     if (!this.firstPage) wanted.more = false;
-    const pages = [];
-    const items = [];
-    const entries = new Map();
-    let joint = -1;
-    do {
-      const page = await this.#fetchPage(pages.at(-1)?.next_cursor);
-      if (wanted !== this.#wanted) return;
-      if (version !== this.#version) {
-        this.#stale = Math.max(this.#stale, stale);
-        wanted.reload = true;
-        return;
-      }
-      pages.push(page);
-      items.push(...this.#keep(page.items, entries));
-      const canJoin = stale === HEAD && this.firstPage && page.next_cursor && items.length > 0;
-      if (canJoin)
-        joint = this.items.findIndex((item) => this.entries.has(key(item)) && key(item) === key(items.at(-1)));
-    } while (joint < 0 && pages.at(-1).next_cursor && items.length < this.items.length);
-    if (joint < 0) this.#continueAfter(pages.at(-1));
-    else items.push(...this.items.slice(joint + 1));
-    this.entries = joint < 0 ? entries : new Map([...this.entries, ...entries]);
-    this.firstPage = pages[0];
+    const isOutdated = () => {
+      if (wanted !== this.#wanted) return true;
+      if (version === this.#version) return false;
+      this.#stale = Math.max(this.#stale, stale);
+      wanted.reload = true;
+      return true;
+    };
+    const loaded = { items: [], entries: new Map(), firstPage: null };
+    let page;
+    for (;;) {
+      page = await this.#fetchPage(page?.next_cursor);
+      if (isOutdated()) return;
+      loaded.firstPage ??= page;
+      loaded.items.push(...this.#keep(page.items, loaded.entries));
+      if (stale === HEAD && page.next_cursor && this.#showBeginning(loaded)) return;
+      if (!page.next_cursor || loaded.items.length >= this.items.length) break;
+      if (!this.#rules.isLive) continue;
+      this.#showBeginning(loaded);
+      if (!this.#isHeadDue) continue;
+      this.#isHeadDue = false;
+      const head = await this.#fetchPage(undefined);
+      if (isOutdated()) return;
+      if (this.#replaceHead(loaded, head)) this.#showBeginning(loaded);
+    }
+    this.#continueAfter(page);
+    this.entries = loaded.entries;
+    this.firstPage = loaded.firstPage;
+    this.#showLoaded(loaded.items);
+  }
+
+  /** Shows the items of a reload, followed by the old ones. Returns false if there could be a gap between them. */
+  #showBeginning({ items, entries, firstPage }) {
+    const joined = this.firstPage && this.#joined(items, this);
+    if (!joined) return false;
+    this.entries = new Map([...this.entries, ...entries]);
+    this.firstPage = firstPage;
     this.failure = null;
-    this.#show(this.#withAdditions(items));
+    this.#showLoaded(joined);
+    return true;
+  }
+
+  /** Puts a newer first page into the state of a reload. Returns false if there could be a gap after it. */
+  #replaceHead(loaded, firstPage) {
+    const entries = new Map();
+    const items = this.#joined(this.#keep(firstPage.items, entries), loaded);
+    if (items) Object.assign(loaded, { items, firstPage, entries: new Map([...loaded.entries, ...entries]) });
+    return Boolean(items);
+  }
+
+  /** Returns `head` and the `items` after its last one, or `undefined` if the API has not listed that among them. */
+  #joined(head, { items, entries }) {
+    if (head.length === 0) return undefined;
+    const { key } = this.#rules;
+    const last = key(head.at(-1));
+    const joint = entries.has(last) ? items.findIndex((item) => key(item) === last) : -1;
+    return joint < 0 ? undefined : [...head, ...items.slice(joint + 1)];
   }
 
   #fail(failure, stale) {

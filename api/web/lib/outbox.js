@@ -23,7 +23,7 @@ const PAUSE_MAX_MS = 15_000;
 const TAKEOVER_MS = 5_000;
 export const USER_NOT_FOUND = 3001;
 const VIDEO_NOT_FOUND = 3002;
-const MESSAGE_NOT_FOUND = 3040;
+export const MESSAGE_NOT_FOUND = 3040;
 const RATE_LIMITED = 4004;
 
 /** @type {Store<OutboxEntry[]>} The account's entries, oldest first. */

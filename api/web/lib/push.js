@@ -1,5 +1,6 @@
 // This browser's Web Push subscription. It belongs to the session. worker.js shows the messages.
-import { account, call, endedName } from "./account.js";
+import { account, call, endedName, readPage } from "./account.js";
+import { onChanges } from "./changes.js";
 import { newKey } from "./keys.js";
 import { site } from "./site.js";
 import { persistentStore } from "./store.js";
@@ -31,14 +32,39 @@ export async function setPush(isOn) {
 
 /** Closes the system notifications with these `tags`, or else all. Never fails. */
 export async function closeNotifications(tags) {
-  if (!isSupported) return;
+  for (const shown of await shownNotifications()) {
+    if (!tags || tags.includes(shown.tag)) shown.close();
+  }
+}
+
+/**
+ * Closes the notification of the conversation that a change names, or else of any, if it has no unread message. The
+ * inbox cannot do this after a clearing or a removal, because it then lacks the conversation.
+ */
+async function closeObsolete({ group_id = undefined, user_id = undefined } = {}) {
+  for (const shown of await shownNotifications()) {
+    const peer = shown.tag.match(/^conversation-(\d+)$/)?.[1];
+    const isConcerned = peer && (group_id ?? user_id ?? peer) === peer;
+    if (isConcerned && account.value && !(await mayHaveUnread(peer))) shown.close();
+  }
+}
+
+async function mayHaveUnread(peer) {
   try {
-    const registration = await ownRegistration();
-    for (const shown of (await registration?.getNotifications()) ?? []) {
-      if (!tags || tags.includes(shown.tag)) shown.close();
-    }
+    const { items, read_up_to } = await readPage(`conversations/${peer}/messages`, undefined, { limit: 10 });
+    return Number(items[0]?.id) > Number(read_up_to ?? 0);
+  } catch (failure) {
+    return !failure.isNotFound;
+  }
+}
+
+async function shownNotifications() {
+  if (!isSupported) return [];
+  try {
+    return (await (await ownRegistration())?.getNotifications()) ?? [];
   } catch (error) {
     console.warn(error);
+    return [];
   }
 }
 
@@ -100,6 +126,8 @@ function renew() {
 if (isSupported) {
   for (const store of [site, locale]) store.subscribe(renew);
   renew();
+  onChanges(["conversation_changed", "reset", "resumed"], closeObsolete);
+  closeObsolete();
   // The cluster has dropped the subscription together with the session, even if this fails.
   let token = account.value?.token;
   account.subscribe((own) => {

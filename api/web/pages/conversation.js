@@ -2,7 +2,7 @@
 //
 // Its parts share the object `chat`: `peer`, the `list` of messages, whether the user `canRespond` with a reply or a
 // reaction, `replyTo(id)`, `showMessage(id)`, and the `foundId` of the message that this has shown.
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 
 import { Head } from "./conversation_head.js";
 import { Message, UnsentMessage } from "./message.js";
@@ -10,7 +10,7 @@ import { ReplyBar } from "./quote.js";
 import { useReading } from "./reading.js";
 import { block, blockItem } from "./relations.js";
 import { asUser, call, read } from "../lib/account.js";
-import { originalOf, unsavedReactions } from "../lib/chat.js";
+import { loadOriginal, originalOf, unsavedReactions } from "../lib/chat.js";
 import { groupWith, isGroup } from "../lib/groups.js";
 import { REQUESTS, inbox, messageBody, messagesWith } from "../lib/inbox.js";
 import { newKey } from "../lib/keys.js";
@@ -26,6 +26,8 @@ import { html } from "../ui/html.js";
 import { Icon, Spinner } from "../ui/icon.js";
 import { Empty, ListEnd, useKeptList, useList } from "../ui/lists.js";
 import { attempt } from "../ui/menu.js";
+import { markPlace } from "../ui/modal.js";
+import { showNotice } from "../ui/notice.js";
 import { useOutbox } from "../ui/unsent.js";
 
 /** `peer` is the id of the other user, or of the group. */
@@ -37,7 +39,7 @@ export function Conversation({ peer }) {
   const unsent = useOutbox(path).filter((entry) => !isListed(entry, reading.messages));
   const { user, group, details, ...known } = usePeer(peer, Boolean(loaded));
   const reply = useReply(peer, list);
-  const [foundId, setFoundId] = useState(null);
+  const { foundId, showMessage } = useOriginals(list, reading);
   const hasFeature = useFeature("groups");
   useStore(unsavedReactions);
 
@@ -45,10 +47,6 @@ export function Conversation({ peer }) {
   const name = known.name ?? unsent[0]?.title ?? "";
   const isOutside = isGroup(peer) && Boolean(failure?.isNotFound);
   const canRespond = hasFeature && !isOutside && !user?.blocked && !REQUESTS.has(loaded?.folder);
-  const showMessage = (id) => {
-    setFoundId(id);
-    reading.showMessage(id);
-  };
   const chat = { peer, list, canRespond, replyTo: reply.begin, showMessage, foundId };
   const send = (text) => {
     const body = { ...messageBody(text), ...reply.fields };
@@ -60,7 +58,8 @@ export function Conversation({ peer }) {
   const showsFailure = failure && (failure.isRejection || !unsent.some((entry) => entry.state === "pending"));
   return html`
     <section class="conversation chat" aria-label=${t("conversation", { name })}>
-      <${Head} chat=${chat} user=${user} group=${isOutside ? undefined : group} details=${details} name=${name} />
+      <${Head} chat=${chat} user=${user} group=${isOutside ? undefined : group} details=${details} name=${name}
+        shown=${reading.messages} />
       <${Log} chat=${chat} reading=${reading} unsent=${unsent} name=${name} isOutside=${isOutside} />
       ${showsFailure && !isOutside && html`<p class="problem" role="alert">${explain(failure)}</p>`}
       <${Foot} key="foot" chat=${chat} user=${user} reply=${reply} send=${send} isOutside=${isOutside} />
@@ -84,6 +83,24 @@ function usePeer(peer, hasMessages) {
   const groupName = useRef(undefined);
   groupName.current = group?.name ?? groupName.current ?? inbox.items.find((row) => row.group?.id === peer)?.group.name;
   return { user, group, details, name: user ? nameOf(user) : groupName.current };
+}
+
+/** `showMessage(id)` goes to the original of a quote, after loading it if necessary. The latest call wins. */
+function useOriginals(list, reading) {
+  const [found, setFound] = useState(null);
+  const wanted = useRef(null);
+  useLayoutEffect(() => {
+    if (found) reading.showMessage(found.id);
+  }, [found]);
+  const showMessage = async (id) => {
+    const isHere = markPlace();
+    wanted.current = id;
+    const original = await loadOriginal(list, id);
+    if (wanted.current !== id || !isHere()) return;
+    if (original) setFound({ id });
+    else if (original === undefined && !list.failure) showNotice(t("chat.originalFar"));
+  };
+  return { foundId: found?.id, showMessage };
 }
 
 /** The message that the user is answering. Its id is kept like the text of the composer. */

@@ -1,10 +1,10 @@
 // The header of a conversation, and its menu.
-import { useLayoutEffect, useRef } from "preact/hooks";
+import { useLayoutEffect } from "preact/hooks";
 
-import { namesGroup, reportItem } from "./message_menu.js";
 import { userItems } from "./relations.js";
+import { showReport } from "./report.js";
 import { account } from "../lib/account.js";
-import { clearConversation, muteConversation } from "../lib/chat.js";
+import { clearerOf, muteConversation } from "../lib/chat.js";
 import { isGroup, setMember } from "../lib/groups.js";
 import { REQUESTS } from "../lib/inbox.js";
 import { goBack, route } from "../lib/route.js";
@@ -22,14 +22,17 @@ import { BackButton } from "../ui/subpage.js";
 import { UserLine } from "../ui/text.js";
 
 /**
- * Has `user` or `group` once that is loaded. `details` is the list that keeps the group current.
+ * Has `user` or `group` once that is loaded. `details` is the list that keeps the group current, and
+ * `shown` are the messages in the log.
  * @param {Props} props
  */
-export function Head({ chat, user, group, details, name }) {
+export function Head({ chat, user, group, details, name, shown }) {
   const { peer, list } = chat;
   const showMembers = () => showDialog("pages/group#Members", { details });
   const openMenu = () => {
-    modal.value = html`<${ConversationMenu} chat=${chat} user=${user} details=${details} name=${name} />`;
+    // The menu covers later messages.
+    const clear = clearerOf(peer, list, shown);
+    modal.value = html`<${ConversationMenu} chat=${chat} user=${user} details=${details} name=${name} clear=${clear} />`;
   };
   const summary = group && { id: peer, name, member_count: group.members.length };
   const title = html`<${PeerAvatar} user=${user} group=${summary} /><${PeerName} user=${user} group=${summary} />`;
@@ -58,57 +61,51 @@ export function MutedMark() {
  * It can be opened before the messages are loaded, and closes if the user is removed from the group.
  * @param {Props} props
  */
-function ConversationMenu({ chat, user, details, name }) {
+function ConversationMenu({ chat, user, details, name, clear }) {
   const { list } = chat;
   useStore(list.changes);
   useStore(details.changes);
   const [group] = details.items;
-  const newest = useRef(undefined);
-  // The menu covers later messages. One that was just sent is shown before the list has those that precede it.
-  newest.current ??= list.items.find(({ id }) => list.entries.has(id))?.id;
   const isOutside = !user && !group;
   useLayoutEffect(() => {
     if (isOutside) closeModal();
   }, [isOutside]);
   if (isOutside) return null;
-  const own = ownItems(chat, newest.current);
-  const items = user ? [...own, ...userItems(user)] : groupItems(chat, details, own);
+  const own = ownItems(chat, clear);
+  const items = user ? [...own, ...userItems(user)] : groupItems(details, own);
   return html`<${Menu} title=${name} items=${items} />`;
 }
 
-/** Muting, and clearing up to the message `newestId`. Both affect only the user. */
-function ownItems({ peer, list }, newestId) {
+/** Muting, and clearing if there is a function `clear`. Both affect only the user. */
+function ownItems({ peer, list }, clear) {
   if (!hasFeature("groups") || !list.firstPage || REQUESTS.has(list.firstPage.folder)) return [];
   const isMuted = list.firstPage.muted;
   const mute = async () => {
     if (await muteConversation(peer, !isMuted)) showNotice(t(isMuted ? "chat.nowUnmuted" : "chat.nowMuted"));
   };
-  const clear = () =>
+  const confirmClear = () =>
     confirmFirst({
       title: t("chat.confirmClear"),
       text: t(isGroup(peer) ? "group.clearHint" : "chat.clearHint"),
       action: t("clear"),
-      run: () => clearConversation(peer, newestId),
+      run: clear,
     });
   return [
     { icon: isMuted ? "bell" : "bellOff", text: t(isMuted ? "chat.unmute" : "chat.mute"), run: mute },
-    newestId && { icon: "trash", text: t("chat.clear"), run: clear },
+    clear && { icon: "trash", text: t("chat.clear"), run: confirmClear },
   ];
 }
 
-function groupItems(chat, details, privateItems) {
+function groupItems(details, privateItems) {
   const [group] = details.items;
-  const own = account.value.id;
-  const isOwner = group.owner_id === own;
+  const isOwner = group.owner_id === account.value.id;
   const opener = (page) => () => showDialog(page, { details });
-  // The report of any message shows the group's name, but it concerns that message's sender.
-  const received = chat.list.items.filter((message) => message.sender_id !== own);
-  const reported = received.find(namesGroup) ?? received.find((message) => message.sender_id === group.owner_id);
+  const report = () => showReport("group", { group_id: group.id });
   return [
     { icon: "people", text: t("group.members"), run: opener("pages/group#Members") },
     isOwner && { icon: "pencil", text: t("group.rename"), run: opener("pages/group#Rename") },
     ...privateItems,
-    reported && reportItem(chat.peer, reported, t("group.report")),
+    !isOwner && { icon: "flag", text: t("report.group"), run: report, isGrave: true },
     { icon: "exit", text: t("group.leave"), run: () => confirmLeave(group, isOwner), isGrave: true },
   ];
 }

@@ -18,7 +18,6 @@ import { Dialog } from "../ui/dialog.js";
 import { html } from "../ui/html.js";
 import { Menu, attempt, confirmFirst } from "../ui/menu.js";
 import { closeModal, markPlace, modal } from "../ui/modal.js";
-import { sentenceOf } from "../ui/peer.js";
 import { UserLine } from "../ui/text.js";
 import { copyText } from "../ui/unsent.js";
 
@@ -34,27 +33,22 @@ export function showReactions(chat, id) {
 export function itemsOf(chat, message) {
   const { id, kind, text, video, sender } = message;
   const isOwn = message.sender_id === account.value?.id;
-  if (kind) return !isOwn && namesGroup(message) ? [reportItem(chat.peer, message, t("group.report"))] : [];
+  if (kind) return [];
   const items = [
     chat.canRespond && !isGone(message) && { icon: "reply", text: t("reply"), run: () => chat.replyTo(id) },
     text && copyItem(text),
     video && { icon: "link", text: t("copyLink"), run: () => copyText(reachable(video.share_url)) },
     isOwn && !isGone(message) && deleteItem(() => confirmDelete(chat.peer, id)),
     // A deleted message can still be reported.
-    !isOwn && reportItem(chat.peer, message, t("report.message")),
+    !isOwn && reportItem(chat.peer, message),
     !isOwn && sender?.name && blockSenderItem(sender),
   ];
   return items.filter(Boolean);
 }
 
-/** Returns whether a message records that its sender has chosen the name of the group. */
-export function namesGroup({ kind = undefined }) {
-  return kind === "created" || kind === "renamed";
-}
-
-export function reportItem(peer, message, text) {
+function reportItem(peer, message) {
   const target = { user_id: message.sender_id, message_id: message.id, ...(isGroup(peer) && { group_id: peer }) };
-  return { icon: "flag", text, run: () => showReport("message", target), isGrave: true };
+  return { icon: "flag", text: t("report.message"), run: () => showReport("message", target), isGrave: true };
 }
 
 export function copyItem(text) {
@@ -80,13 +74,13 @@ function WhileListed({ chat, id, as }) {
 function MessageMenu({ chat, message }) {
   const own = account.value?.id;
   const chosen = reactionsOf(chat.peer, message, own).find((it) => it.user_id === own)?.emoji;
-  const title = message.kind ? sentenceOf(message) : message.text || moment(message.created_at);
+  const title = message.text || moment(message.created_at);
   const option = (emoji) => html`
     <button aria-pressed=${emoji === chosen} onClick=${() => choose(chat, message, emoji === chosen ? undefined : emoji)}>
       ${emoji}
     </button>
   `;
-  const canReact = chat.canRespond && !message.kind && !isGone(message);
+  const canReact = chat.canRespond && !isGone(message);
   return html`
     <${Menu} title=${title} items=${itemsOf(chat, message)}>
       ${canReact && html`<div class="emojis" role="group" aria-label=${t("chat.react")}>${EMOJIS.map(option)}</div>`}

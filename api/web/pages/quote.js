@@ -23,7 +23,6 @@ export function Quote({ chat, id, quoted }) {
     <${UserLine} as="b" text=${senderName(shown)} />
     <${UserLine} as="span" text=${excerptOf(shown)} />
   `;
-  if (!original) return html`<p class="quote">${content}</p>`;
   return html`<button class="quote" onClick=${() => chat.showMessage(id)}>${content}</button>`;
 }
 

@@ -2,7 +2,7 @@
 import { useEffect, useState } from "preact/hooks";
 
 import { account, readPage } from "../lib/account.js";
-import { groupsQuery } from "../lib/groups.js";
+import { groupsQuery, ownGroups } from "../lib/groups.js";
 import { idOf } from "../lib/inbox.js";
 import { routeOfUrl } from "../lib/links.js";
 import { cacheUser } from "../lib/records.js";
@@ -18,8 +18,6 @@ import { PeerAvatar, PeerName } from "../ui/peer.js";
 import { SearchField } from "../ui/search_field.js";
 
 const PEOPLE = { limit: 20 };
-/** A search finds the groups among this many recent conversations. */
-const SEARCHED = { limit: 100 };
 
 export function NewMessage() {
   const row = (peer) => html`
@@ -61,27 +59,25 @@ function People({ q, row }) {
   return html`<ul class="rows">${people.map(row)}</ul>`;
 }
 
-/** Returns recent conversations, then the people that the user follows. */
+/** Returns recent conversations, then the user's other groups, then the people that the user follows. */
 async function suggest() {
-  const [recent, followed] = await Promise.all([
-    recentOf(PEOPLE),
+  const [recent, groups, followed] = await Promise.all([
+    load("conversations", { ...PEOPLE, folder: "accepted", ...groupsQuery() }),
+    ownGroups(),
     load(`users/${account.value?.id}/following`, PEOPLE),
   ]);
   const ids = new Set(recent.map(idOf));
-  return recipientsOf([...recent, ...followed.filter((user) => !ids.has(user.id)).map((user) => ({ user }))]);
+  return recipientsOf([...recent, ...peersOf(groups, followed).filter((peer) => !ids.has(idOf(peer)))]);
 }
 
 async function search(q) {
-  const [recent, found] = await Promise.all([
-    groupsQuery().groups ? recentOf(SEARCHED) : [],
-    load("search/users", { ...PEOPLE, q }),
-  ]);
-  const groups = recent.filter(({ group }) => group?.name.toLowerCase().includes(q.toLowerCase()));
-  return recipientsOf([...groups, ...found.map((user) => ({ user }))]);
+  const [groups, found] = await Promise.all([ownGroups(), load("search/users", { ...PEOPLE, q })]);
+  const matching = groups.filter(({ name }) => name.toLowerCase().includes(q.toLowerCase()));
+  return recipientsOf(peersOf(matching, found));
 }
 
-function recentOf(query) {
-  return load("conversations", { ...query, folder: "accepted", ...groupsQuery() });
+function peersOf(groups, users) {
+  return [...groups.map((group) => ({ group })), ...users.map((user) => ({ user }))];
 }
 
 async function load(path, query) {

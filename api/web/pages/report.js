@@ -1,9 +1,10 @@
-// Reporting a video, comment, message or user, and the list of one's reports with their outcomes.
+// Reporting a video, comment, message, group or user, and the list of one's reports with their outcomes.
 import { useMemo, useState } from "preact/hooks";
 
 import { account, call, linkKeys, read } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { List } from "../lib/list.js";
+import { MESSAGE_NOT_FOUND } from "../lib/outbox.js";
 import { keep, readStored, useStore } from "../lib/store.js";
 import { t, term } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
@@ -31,8 +32,9 @@ export const CATEGORIES = [
 export const TEXT_MAX = 1_000;
 /** A guest's receipts are kept in the browser, up to this number. */
 const RECEIPTS_MAX = 20;
+const HINTS = { message: "reportMessageHint", group: "reportGroupHint" };
 
-/** `kind` is video, comment, message or user. `target` has the ids that the API needs for it. */
+/** `kind` is video, comment, message, group or user. `target` has the ids that the API needs for it. */
 export function showReport(kind, target) {
   modal.value = html`<${Report} kind=${kind} target=${target} />`;
 }
@@ -44,7 +46,10 @@ function Report({ kind, target }) {
   const requestKey = useMemo(newKey, [category, text]);
   const send = async () => {
     const body = { ...target, key: linkKeys.get(target.video_id), category, text: text.trim() || undefined };
-    const { id, receipt } = await call("POST", "reports", { body, key: requestKey });
+    const { id, receipt } = await call("POST", "reports", { body, key: requestKey }).catch((failure) => {
+      if (kind === "group" && failure.code === MESSAGE_NOT_FOUND) failure.text = "group.notReportable";
+      throw failure;
+    });
     if (!account.value) {
       const others = (readStored("receipts") ?? []).filter((other) => other.id !== id);
       keep("receipts", [{ id, receipt }, ...others].slice(0, RECEIPTS_MAX));
@@ -75,7 +80,7 @@ function Report({ kind, target }) {
           `
           }
           <${Field} label=${t("reportDetails")} name="text" rows="3" maxlength=${TEXT_MAX} value=${text}
-            hint=${t(kind === "message" ? "reportMessageHint" : "reportHint")}
+            hint=${t(HINTS[kind] ?? "reportHint")}
             onInput=${(event) => setText(event.target.value)} />
         <//>
       <//>

@@ -35,6 +35,7 @@ const stops = [];
 
 const problem = (status, code, errors = []) => reply(status, { status, code, errors });
 const keysOf = (requests) => new Set(requests.map((request) => request.headers["Idempotency-Key"]));
+const messageOf = (id, sender_id = "2") => ({ id: String(id), sender_id, text: `text ${id}` });
 /** All that a list holds in memory. */
 const contentOf = (list) => JSON.stringify([list.items, [...list.entries.values()], list.firstPage]);
 
@@ -49,6 +50,19 @@ async function open({ isShown = true } = {}) {
   if (isShown) stops.push(list.watch());
   await within(0, Promise.all([list.more(), app.inbox.refresh()]));
   return list;
+}
+
+/** Serves the messages with the ids from `count` to 1, in pages of three. `messages` can be changed afterwards. */
+function serveHistory(count, ms = 0) {
+  const messages = Array.from({ length: count }, (_, at) => messageOf(count - at));
+  const requests = serve(({ method, path, query }) => {
+    if (method !== "GET") return reply(204);
+    if (path !== PATH) return reply(200, { items: [] });
+    const rest = messages.filter(({ id }) => id < Number(query.get("cursor") ?? Infinity));
+    const page = reply(200, { items: rest.slice(0, 3), next_cursor: rest[3] && rest[2].id });
+    return ms ? delay(ms, page) : page;
+  });
+  return { messages, requests };
 }
 
 beforeEach(async () => {
@@ -97,7 +111,63 @@ test("a response that was on its way does not bring a deleted text back", async 
   await elapse(100);
   app.announce(HIDING["a deletion"]);
   await elapse(500);
-  assert.doesNotMatch(JSON.stringify(list.items), /secret/);
+  assert.doesNotMatch(contentOf(list), /secret/);
+});
+
+test("a deletion reloads no messages", async () => {
+  await open();
+  const requests = serveChat();
+  await within(0, app.announce(HIDING["a deletion"]));
+  assert.deepEqual(requests, []);
+});
+
+test("new messages do not wait for a reload of all pages, which still ends", async () => {
+  serveHistory(60);
+  const list = await open();
+  await within(0, list.find(null));
+  const { messages } = serveHistory(60, 100);
+  messages.splice(-2, 1);
+  for (let id = 61; id <= 80; id++) {
+    messages.unshift(messageOf(id));
+    app.announce({ kind: "conversation_changed", group_id: GROUP });
+    app.announce({ kind: "message", group_id: GROUP });
+    await elapse(350);
+    assert.deepEqual(list.items.slice(0, 50), messages.slice(0, 50));
+    assert.ok(list.entries.has(String(id)));
+  }
+  assert.deepEqual(list.items, messages);
+  await elapse(10_000);
+  assert.deepEqual([list.items, list.isLoading, list.isComplete], [messages, false, true]);
+});
+
+for (const [name, senders, upTo] of [
+  ["includes a message that was just sent", ["1", "2"], "3"],
+  ["spares an unseen message before one that was just sent", ["2", "1"], "2"],
+]) {
+  test(`clearing ${name}`, async () => {
+    serveHistory(2);
+    const list = await open();
+    const { messages, requests } = serveHistory(2, 100);
+    messages.unshift(messageOf(4, senders[1]), messageOf(3, senders[0]));
+    app.announce({ kind: `POST ${PATH}`, result: messages.find((it) => it.sender_id === "1") });
+    const clear = app.clearerOf(GROUP, list, list.items);
+    await within(1_000, clear());
+    assert.equal(requests.find(({ method }) => method === "DELETE").query.get("up_to"), upTo);
+  });
+}
+
+test("there is nothing to clear before a message is shown", async () => {
+  assert.equal(app.clearerOf(GROUP, await open(), []), undefined);
+});
+
+test("the search for an original loads a limited number of pages at a time", async () => {
+  const { requests } = serveHistory(90);
+  const list = await open();
+  requests.length = 0;
+  assert.equal(await within(0, app.loadOriginal(list, "10")), undefined);
+  assert.equal(requests.length, 20);
+  assert.deepEqual(await within(0, app.loadOriginal(list, "10")), messageOf(10));
+  assert.equal(list.isComplete, false);
 });
 
 test("after a removal, no list has the group's messages", async () => {
@@ -110,15 +180,19 @@ test("after a removal, no list has the group's messages", async () => {
   assert.ok(shown.failure.isNotFound);
 });
 
-test("an original is loaded, hidden, or on an older page", () => {
+test("an original is loaded, hidden, or outside the loaded pages", () => {
   const items = [
     { id: "9", text: "a" },
     { id: "7", deleted: true },
     { id: "5", text: "b" },
   ];
-  const originals = ["9", "8", "7", "4"].map((id) => app.originalOf({ items, isComplete: false }, id));
+  const entries = new Map(items.map((item) => [item.id, item]));
+  const originals = ["9", "8", "7", "4"].map((id) => app.originalOf({ items, entries, isComplete: false }, id));
   assert.deepEqual(originals, [items[0], null, null, undefined]);
-  assert.equal(app.originalOf({ items, isComplete: true }, "4"), null);
+  assert.equal(app.originalOf({ items, entries, isComplete: true }, "4"), null);
+  // Message 12 was just sent, so the list may lack those before it.
+  const list = { items: [messageOf(12), ...items], entries, isComplete: true };
+  for (const id of ["10", "13"]) assert.equal(app.originalOf(list, id), undefined);
 });
 
 test("the reactions of others need no request, and one that was missed arrives after a reconnection", async () => {
@@ -152,6 +226,17 @@ test("the last reaction that was chosen is shown throughout, and a rejected one 
   assert.equal(own(), "😂");
   await within(500, app.react(GROUP, "2", undefined));
   assert.deepEqual(list.items[0].reactions, ANSWER.reactions);
+});
+
+test("a late response to a reaction does not undo a newer one from another device", async () => {
+  const list = await open();
+  const message = { ...SECRET, reactions: [{ user_id: "1", emoji: "😂" }] };
+  serve(({ method }) => (method === "GET" ? reply(200, { items: [ANSWER, message] }) : delay(500, reply(204))));
+  app.react(GROUP, "1", "❤️");
+  await elapse(100);
+  app.announce({ kind: "message_changed", group_id: GROUP, message_id: "1", message });
+  await elapse(1_000);
+  assert.deepEqual(app.reactionsOf(GROUP, list.items[1], "1"), message.reactions);
 });
 
 test("a reply to a hidden message is sent once without its quote, also by two tabs", async () => {
@@ -204,6 +289,20 @@ test("attempts to create a group share a key through a reload and an edit, until
   assert.equal(reloaded.unconfirmedGroup(), undefined);
 });
 
+test("a rate limit leaves a creation in doubt only after an attempt without an outcome", async () => {
+  const body = { name: "Boats", member_ids: ["2"] };
+  const limited = () => problem(429, 4004);
+  for (const [respond, expected] of [
+    [limited, undefined],
+    [refusal, body],
+    [limited, body],
+  ]) {
+    serve(respond);
+    await assert.rejects(within(60_000, app.createGroup(body)));
+    assert.deepEqual(app.unconfirmedGroup(), expected);
+  }
+});
+
 test("a rejected creation names the member who has caused it", async () => {
   const member_ids = ["2", "3"];
   serve(() => problem(403, 3007, [{ field: "member_ids[1]" }]));
@@ -226,4 +325,29 @@ test("a push message names the sender and the group", () => {
     listeners.get("push")({ data: { json }, waitUntil() {} });
   }
   assert.deepEqual(titles, ["Ann · Boats", "Ann"]);
+});
+
+test("a conversation's push message closes after a removal or a clearing, but not while it is unread", async () => {
+  const tray = new Set();
+  const { WORKERS } = await load("lib/workers");
+  const registration = { scope: WORKERS, getNotifications: async () => [...tray] };
+  navigator.serviceWorker = { getRegistration: async () => registration, addEventListener() {}, startMessages() {} };
+  Object.assign(globalThis, { PushManager: {}, Notification: {} });
+  await load("lib/push");
+  for (const [respond, remaining] of [
+    [() => problem(404, 3001), 0],
+    [() => reply(200, { items: [] }), 0],
+    [() => reply(200, { items: [ANSWER], read_up_to: "1" }), 1],
+    [refusal, 1],
+  ]) {
+    for (const change of [{ kind: "conversation_changed", group_id: GROUP }, { kind: "reset" }]) {
+      const shown = { tag: `conversation-${GROUP}`, close: () => tray.delete(shown) };
+      tray.clear();
+      tray.add(shown);
+      serve(respond);
+      app.announce(change);
+      await elapse(60_000);
+      assert.equal(tray.size, remaining);
+    }
+  }
 });
