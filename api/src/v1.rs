@@ -232,6 +232,7 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Write,  Required,  WRITE,    || handler!(conversation::unmute_conversation)),
     endpoint(Write,  Required,  WRITE,    || handler!(message::set_reaction)),
     endpoint(Write,  Required,  WRITE,    || handler!(message::remove_reaction)),
+    endpoint(Read,   Required,  READ,     || handler!(group::list_groups)),
     endpoint(Write,  Required,  WRITE,    || handler!(group::create_group)),
     endpoint(Read,   Required,  READ,     || handler!(group::get_group)),
     endpoint(Write,  Required,  WRITE,    || handler!(group::update_group)),

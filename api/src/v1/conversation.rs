@@ -13,6 +13,7 @@ use utoipa::ToSchema;
 use crate::service::call::Call;
 use crate::service::call::session::Reader;
 use crate::v1::call::{V1Call, ok};
+use crate::v1::group::GroupSummary;
 use crate::v1::message::Message;
 use crate::v1::paging::{Paging, page};
 use crate::v1::scalar::{Id, choose, parse_id, parse_optional};
@@ -42,15 +43,6 @@ pub(super) struct Conversation {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>, nullable = false)]
     peer_read_up_to: Option<Id>,
-}
-
-/// A group in the list of conversations. `GET /v1/groups/{id}` has its members.
-#[derive(Serialize, ToSchema)]
-struct GroupSummary {
-    #[schema(value_type = String)]
-    id: Id,
-    name: String,
-    member_count: u64,
 }
 
 page!(ConversationPage of Conversation);
@@ -88,11 +80,7 @@ impl Conversation {
         let last = item.last.map(|it| Message::of(call, reader, it));
         Ok(Self {
             user: None,
-            group: Some(GroupSummary {
-                id: Id(item.id.0),
-                name: item.name,
-                member_count: item.member_count as u64,
-            }),
+            group: Some(GroupSummary::new(item.id, item.name, item.member_count)),
             last_message: last.transpose()?,
             unread_count: item.unread_count,
             folder: Folder::Accepted.name(),

@@ -33,6 +33,21 @@ struct Group {
     members: Vec<User>,
 }
 
+/// A group in a list. `GET /v1/groups/{id}` has its members.
+#[derive(Serialize, ToSchema)]
+pub(super) struct GroupSummary {
+    #[schema(value_type = String)]
+    id: Id,
+    name: String,
+    member_count: u64,
+}
+
+/// All of your groups.
+#[derive(Serialize, ToSchema)]
+struct GroupList {
+    items: Vec<GroupSummary>,
+}
+
 /// A group to create.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -66,6 +81,32 @@ impl Group {
                 .collect(),
         })
     }
+}
+
+impl GroupSummary {
+    pub(super) fn new(id: UserId, name: String, member_count: usize) -> Self {
+        Self {
+            id: Id(id.0),
+            name,
+            member_count: member_count as u64,
+        }
+    }
+}
+
+/// List your groups
+///
+/// There are at most 100. Unlike the list of conversations, this one has those that you have cleared.
+#[utoipa::path(
+    get, path = "/v1/groups", tag = "conversations",
+    responses((status = 200, description = "The one that you have joined last comes first", body = GroupList))
+)]
+pub(super) async fn list_groups(call: V1Call) -> HandlerResult {
+    let (reader, caller) = call.read_as_caller().await?;
+    let groups = group::all_of(&reader.view, caller.user)?.into_iter();
+    let items = groups.map(|(id, it)| GroupSummary::new(id, it.name, it.members.len()));
+    Ok(ok(&GroupList {
+        items: items.collect(),
+    }))
 }
 
 /// Create a group

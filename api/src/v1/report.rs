@@ -10,6 +10,7 @@ use model::engine::command::Reply;
 use model::id::{CommentId, MessageId, UserId, VideoId};
 use model::moderation::report::{self, ReportItem};
 use model::moderation::{self, FileReport, Subject};
+use model::social::group;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -60,7 +61,7 @@ pub(super) struct Report {
 page!(ReportPage of Report);
 
 /// A report. Give `video_id`, with `comment_id` for a comment; or `user_id`, with `message_id` for a message that
-/// you received from this user, and with `group_id` if it is in a group.
+/// you received from this user, and with `group_id` if it is in a group. `group_id` alone reports the name of a group.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct NewReport {
@@ -138,7 +139,16 @@ pub(super) fn subject(
     }
 }
 
-/// Report a video, a comment, a message or a user
+/// Returns the message with which a group of the caller got its name.
+async fn naming_message(call: &V1Call, id: UserId) -> Result<Subject, ApiError> {
+    let (reader, caller) = call.read_as_caller().await?;
+    let record = group::of_member(&reader.view, caller.user, id)?.ok_or(Code::GroupNotFound)?;
+    let message = record.naming_message(&reader.view, id)?;
+    let message = message.ok_or(Code::MessageNotFound)?;
+    Ok(Subject::Message(message.from, message.id))
+}
+
+/// Report a video, a comment, a message, a group or a user
 ///
 /// Needs no token. While your earlier report of the same target is open, that report is returned.
 #[utoipa::path(
@@ -155,9 +165,16 @@ pub(super) async fn create_report(call: V1Call) -> HandlerResult {
         "" => String::new(),
         text => text::lines("text", text, text::REPORT_CHARACTERS_MAX)?,
     };
-    let group = new.group_id.map(|id| parse_id("group_id", &id).map(UserId));
-    if group.is_some() && new.message_id.is_none() {
-        let reason = "group_id needs user_id and message_id: report one of the group's messages";
+    let category = parse_name("category", &new.category)?;
+    let group = new.group_id.map(|id| parse_id("group_id", &id));
+    let group = group.transpose()?.map(UserId);
+    let ids = [new.video_id, new.comment_id, new.user_id, new.message_id];
+    let subject = match group {
+        Some(group) if ids.iter().all(Option::is_none) => naming_message(&call, group).await?,
+        _ => subject(ids)?,
+    };
+    if group.is_some() && !matches!(subject, Subject::Message(..)) {
+        let reason = "give group_id alone, or with user_id and message_id";
         return Err(ApiError::invalid(
             Code::ParameterMissing,
             "message_id",
@@ -165,9 +182,9 @@ pub(super) async fn create_report(call: V1Call) -> HandlerResult {
         ));
     }
     let file = FileReport {
-        group: group.transpose()?,
-        category: parse_name("category", &new.category)?,
-        subject: subject([new.video_id, new.comment_id, new.user_id, new.message_id])?,
+        group,
+        category,
+        subject,
         link: new.key.as_deref().and_then(url::link),
         text,
         is_guest: caller.is_none(),

@@ -104,6 +104,11 @@ async fn members_chat_at_any_node_and_old_clients_see_no_group() {
     assert_eq!(cleo.get(&path).await["read_up_to"], question);
     assert_eq!(cleo.list(&path, "/text").await, ["noon", "when?", ""]);
 
+    cleo.run(format!("DELETE /conversations/{group}")).await;
+    assert_eq!(
+        cleo.get("/groups").await["items"],
+        json!([inbox[0]["group"]])
+    );
     assert_eq!(cleo.list("/conversations", "/user/name").await, ["anna"]);
     let unknown = cleo.douyin("message/chat/?to_user_id=7").await;
     assert_eq!(
@@ -187,6 +192,11 @@ async fn a_removed_member_gets_nothing_more_and_can_still_report() {
         .is(404);
 
     anna.run(trio.member("PUT", cleo)).await;
+    cleo.send("POST /reports", report(&insult)).await.is(201);
+    cleo.send("POST /reports", report(&later)).await.is(404);
+    let name = json!({"group_id": group, "category": "hate"});
+    let filed = cleo.send("POST /reports", name).await.is(201);
+    assert_eq!(filed["target"]["user_id"], anna.id());
     anna.say(group, json!({"text": "again", "reply_to": later}))
         .await;
     let seen = cleo.messages(group).await;
@@ -216,8 +226,11 @@ async fn a_block_hides_two_members_from_each_other_but_not_from_the_list() {
     bert.send("PATCH /me", json!({"bio": "hidden"}))
         .await
         .is(200);
-    bert.run(format!("PUT /users/{}/block", cleo.id())).await;
     let mut events = cleo.events("", "ping").await;
+    let mut own_events = bert.events("", "ping").await;
+    bert.run(format!("PUT /users/{}/block", cleo.id())).await;
+    let changed = own_events.until("conversation_changed").await.unwrap();
+    assert_eq!(changed["group_id"], group);
     let hidden = bert.say(&group, json!({"text": "hidden"})).await;
     let reaction = format!("PUT /conversations/{group}/messages/{plan}/reaction");
     bert.send(&reaction, json!({"emoji": "👍"})).await.is(204);

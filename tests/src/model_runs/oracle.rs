@@ -103,6 +103,8 @@ pub(super) struct Message {
     has_content: bool,
     /// Those in whose range it is.
     pub(super) readers: Vec<UserId>,
+    /// Those who could read it until they joined its group again.
+    earlier_readers: Vec<UserId>,
 }
 
 /// A join token: its end, and its remaining uses.
@@ -419,6 +421,7 @@ impl Oracle {
     /// Expired requests first, then tokens of both kinds; oldest first.
     fn sweep(&mut self, limit: u32, now: u64, request_time: u64) -> Reply {
         self.end_suspensions(now);
+        self.queue_empty_groups(now);
         self.uploads.retain(|_, it| it.expires > now);
         let limit = limit as usize;
         let due = self.remembered.keys();

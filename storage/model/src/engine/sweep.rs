@@ -22,8 +22,8 @@ pub const SWEEP_MAX: u32 = 10_000;
 
 /// Removes what has expired: remembered requests and views by request time; session tokens, join tokens and
 /// sums of traffic by log time. At most `limit`, and never more than [`SWEEP_MAX`]. It also ends timed
-/// suspensions and removes expired tickets, uploads and copies of reported texts and deleted messages, within
-/// separate limits.
+/// suspensions and removes expired tickets, uploads and copies of reported texts and deleted messages, and queues
+/// the purges of empty groups, within separate limits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sweep {
     pub limit: u32,
@@ -69,6 +69,7 @@ impl Sweep {
         moderation::sweep(tx)?;
         crate::account::ticket::sweep(tx)?;
         crate::social::message::deletion::sweep(tx)?;
+        crate::social::group::sweep(tx)?;
         let removed = requests + tokens + reports;
         let removed = removed + crate::video::viewing::sweep(tx, limit - removed)?;
         let removed = u64::try_from(removed).expect("at most ten thousand");

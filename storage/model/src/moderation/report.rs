@@ -272,9 +272,9 @@ impl FileReport {
     }
 }
 
-/// Returns the text of a message in the range that `to` may read, with the path of a shared video, after a line with the
-/// name of its group. Blocks, a removal from the group and a recent deletion are ignored, so that a sender cannot
-/// prevent a report.
+/// Returns the text of a message that `to` has received, with the path of a shared video, after a line with the
+/// current name of its group. Blocks, a removal from the group and a recent deletion are ignored, so that a sender
+/// cannot prevent a report. Each member can report the message that has named the group.
 fn received(
     view: &impl View,
     from: UserId,
@@ -289,8 +289,10 @@ fn received(
     let Some((stored, found)) = message::find(view, ConversationId::of(to, peer), id)? else {
         return Ok(None);
     };
+    let names_group =
+        group::of_member(view, to, peer)?.is_some_and(|it| it.naming == Some(stored.number));
     if found.from != from
-        || !participation::of(view, to, peer)?.includes(stored.number)
+        || !(names_group || participation::has_received(view, to, peer, stored.number)?)
         || visibility::standing(view, from)?.state == UserState::Deleted
     {
         return Ok(None);

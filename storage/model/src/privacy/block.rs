@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::account::user::{self, Profile};
 use crate::engine::command::Reply;
-use crate::engine::event::Event;
+use crate::engine::event::{ConversationChange, Event};
 use crate::engine::key;
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
@@ -18,7 +18,7 @@ use crate::id::UserId;
 use crate::page::Page;
 use crate::page::filter::{Filter, Rule, Subject};
 use crate::privacy::visibility::UserState;
-use crate::social::relation;
+use crate::social::{group, relation};
 
 /// The blocks and mutes between a user and another, from the first one's side. The default is not stored.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -142,6 +142,16 @@ fn change(
     change(&mut new);
     if new != old {
         store(tx, user, other, new);
+    }
+    if new.blocks != old.blocks {
+        // Only the actor's devices are told: the other user must not learn of a block by an event.
+        for peer in group::common(&tx.db, user, other)? {
+            tx.emit(Event::ConversationChanged {
+                users: vec![user],
+                peer,
+                change: ConversationChange::Edited,
+            });
+        }
     }
     Ok(user)
 }

@@ -194,8 +194,6 @@ fn awaits_moderator(view: &impl View, id: PurgeId, pending: &Pending) -> Result<
                     && job::has_transcoder(view, time::request_time(view)?)?)
         }
         Part::Account => case::is_any_open(view, id.owner)?,
-        // An owner could otherwise remove the members and leave, before they can report a message.
-        Part::Group => true,
         _ => false,
     };
     Ok(is_reported && waited_ms < erasure::deadline_ms(view)? / 10)

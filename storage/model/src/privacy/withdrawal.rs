@@ -121,10 +121,7 @@ fn are_in_contact(view: &impl View, one: UserId, other: UserId) -> Result<bool, 
             return Ok(true);
         }
     }
-    let groups = group::ids_of(view, one)?;
-    let shares_group = group::ids_of(view, other)?
-        .iter()
-        .any(|it| groups.contains(it));
+    let shares_group = !group::common(view, one, other)?.is_empty();
     Ok(shares_group || view.has(&ConversationId::of(one, other).head())?)
 }
 

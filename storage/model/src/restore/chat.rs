@@ -45,6 +45,7 @@ pub(super) fn participation<V: View>(
     if old.is_member() && joined != old.joined {
         // The user has joined again, which is not a clearing: the group stays in the inbox.
         own.joined = own.first;
+        participation::keep_earlier(tx, user, peer, old, own.first - 1);
     }
     participation::store(tx, user, peer, own);
     if old.is_member() && last.is_some() {
@@ -64,8 +65,9 @@ pub(super) fn group<V: View>(
         && !record.name.is_empty()
     {
         // A purge blanks the name, and the operator may be undoing the deletions that caused it.
-        if !new.name.is_empty() {
-            revise(&mut record.name, new.name);
+        let is_renamed = !new.name.is_empty() && new.name != record.name;
+        if is_renamed && revise(&mut record.name, new.name) {
+            record.naming = None;
         }
         // Those whose deletion is undone are not among the latest members, and keep their places.
         let old = record.members.clone();

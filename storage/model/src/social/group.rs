@@ -10,7 +10,7 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 
 pub use self::membership::{AddMember, CreateGroup, RemoveMember, RenameGroup, check_new_member};
-pub(crate) use self::membership::{leave_all, remove};
+pub(crate) use self::membership::{leave_all, remove, sweep};
 use crate::account::user::{self, Profile};
 use crate::engine::event::{ConversationChange, Event};
 use crate::engine::key;
@@ -41,6 +41,8 @@ pub struct Group {
     pub members: Vec<UserId>,
     /// The latest messages, oldest first. With these, the inbox need not read the messages themselves.
     pub recent: Vec<RecentMessage>,
+    /// The number of the message that announced the name. `None` if a restore has kept the name without it.
+    pub naming: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,7 +71,8 @@ pub struct GroupItem {
     pub member_count: usize,
     /// The latest of the recent messages that the member sees.
     pub last: Option<ChatMessage>,
-    /// The id of `last`, or else that of the first message in the member's range. So hidden messages move nothing.
+    /// The id of `last`, or else that of the first message in the member's range. So hidden messages never move
+    /// a group up.
     pub position: MessageId,
     /// At most [`UNREAD_MAX`].
     pub unread_count: u64,
@@ -98,6 +101,12 @@ pub fn of_member(view: &impl View, user: UserId, id: UserId) -> Result<Option<Gr
     Ok(record.filter(|it| it.members.contains(&user)))
 }
 
+/// Returns the groups of which `user` is a member with their ids, the one that the user has joined last first.
+pub fn all_of(view: &impl View, user: UserId) -> Result<Vec<(UserId, Group)>, Fault> {
+    let ids = ids_of(view, user)?.into_iter().rev();
+    ids.map(|id| Ok((id, named(view, id)?))).collect()
+}
+
 /// Returns the record of a group that another record names: a missing one is a fault.
 pub fn named(view: &impl View, group: UserId) -> Result<Group, Fault> {
     let record = view.read(&key::GroupById { group })?;
@@ -121,8 +130,17 @@ pub(crate) fn ids_of(view: &impl View, user: UserId) -> Result<Vec<UserId>, Faul
     Ok(view.read(&key::GroupsOf { user })?.unwrap_or_default())
 }
 
+/// Returns the groups of which both users are members.
+pub(crate) fn common(view: &impl View, one: UserId, other: UserId) -> Result<Vec<UserId>, Fault> {
+    let others = ids_of(view, other)?;
+    let mut groups = ids_of(view, one)?;
+    groups.retain(|it| others.contains(it));
+    Ok(groups)
+}
+
 /// Returns the groups in the inbox of `user` whose [`GroupItem::position`] is among `positions`, in no particular order.
-/// A group that was cleared is omitted until it has another message that the user sees.
+/// A group that was cleared is omitted until it has another message that the user sees, or more than
+/// [`RECENT_MAX`] others.
 pub(crate) fn of_user(
     view: &impl View,
     user: UserId,
@@ -163,6 +181,24 @@ pub(crate) fn of_user(
     Ok(items)
 }
 
+/// Returns the numbers and senders of the recent unread messages that `user` sees and has not answered, latest first.
+pub(crate) fn unanswered(
+    view: &impl View,
+    user: UserId,
+    chat: &Chat,
+) -> Result<Vec<(u64, UserId)>, Fault> {
+    let mut reader = ChatReader::new(view, user);
+    let record = named(view, chat.peer)?;
+    let unread = record.recent_from(chat, first_unread(chat));
+    let mut found = Vec::new();
+    for (number, message) in unread.take_while(|(_, it)| it.from != user) {
+        if message.has_content && reader.sees(chat, number, message.from)? {
+            found.push((number, message.from));
+        }
+    }
+    Ok(found)
+}
+
 /// Appends a message, stores `record`, and tells the members. Returns the conversation's new head.
 pub(crate) fn post(
     tx: &mut Transaction<'_, impl View>,
@@ -172,9 +208,13 @@ pub(crate) fn post(
     content: Content,
 ) -> Result<record::Conversation, Fault> {
     let has_content = content.kind == MessageKind::Ordinary;
+    let names_group = matches!(content.kind, MessageKind::Created | MessageKind::Renamed);
     let conversation = ConversationId::of_group(group);
     let previous = tx.db.read(&conversation.head())?;
     let head = message::append(tx, conversation, previous, from, content)?;
+    if names_group {
+        record.naming = Some(head.messages);
+    }
     if record.recent.len() == RECENT_MAX {
         record.recent.remove(0);
     }
@@ -214,6 +254,16 @@ fn first_unread(chat: &Chat) -> u64 {
 }
 
 impl Group {
+    /// Returns the message that announced the name of this group, which has the id `id`.
+    pub fn naming_message(
+        &self,
+        view: &impl View,
+        id: UserId,
+    ) -> Result<Option<record::Message>, Fault> {
+        let read = |number| ConversationId::of_group(id).read(view, number);
+        self.naming.map(read).transpose()
+    }
+
     /// Returns the earliest member whose account is active. So neither a departure nor a suspension leaves a group
     /// without an owner.
     fn owner(&self, view: &impl View) -> Result<Option<UserId>, Fault> {

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::engine::command::Reply;
 use crate::engine::event::{ConversationChange, Event};
-use crate::engine::key;
+use crate::engine::key::{self, Key as _};
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
@@ -76,6 +76,52 @@ impl Participation {
 pub fn of(view: &impl View, user: UserId, peer: UserId) -> Result<Participation, Fault> {
     let stored = view.read(&key::ParticipationOf { user, peer })?;
     Ok(stored.unwrap_or_else(|| Participation::absent(peer)))
+}
+
+/// Returns whether `user` has received the message `number` from `peer`, and has not cleared it. Unlike
+/// [`Participation::includes`], it covers earlier memberships, so that removing and adding a member prevents no report.
+pub(crate) fn has_received(
+    view: &impl View,
+    user: UserId,
+    peer: UserId,
+    number: u64,
+) -> Result<bool, Fault> {
+    if of(view, user, peer)?.includes(number) {
+        return Ok(true);
+    }
+    let earlier = earlier_from(view, user, peer, number)?;
+    Ok(earlier.is_some_and(|it| it.includes(number)))
+}
+
+/// Returns the first earlier membership of `user` that has not ended before the message `number`.
+pub(crate) fn earlier_from(
+    view: &impl View,
+    user: UserId,
+    group: UserId,
+    number: u64,
+) -> Result<Option<Participation>, Fault> {
+    let last = number;
+    let from = key::EarlierMembership { user, group, last }.encode();
+    let mut listed = view.list_from::<key::EarlierMembership>((user, group), from);
+    Ok(listed.next().transpose()?.map(|(_, it)| it))
+}
+
+/// Keeps a membership that another one replaces. It has ended with the message `last`.
+pub(crate) fn keep_earlier(
+    tx: &mut Transaction<'_, impl View>,
+    user: UserId,
+    group: UserId,
+    old: Participation,
+    last: u64,
+) {
+    if (1..=last).contains(&old.joined) {
+        let ended = Participation {
+            last: Some(last),
+            ..old
+        };
+        tx.db
+            .put(&key::EarlierMembership { user, group, last }, &ended);
+    }
 }
 
 /// Stores a participation, and tells its user.

@@ -14,7 +14,7 @@ use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::{MessageId, UserId};
-use crate::social::chat::{self, ChatMessage, Part};
+use crate::social::chat::{Chat, ChatMessage, ChatReader};
 use crate::social::message::ConversationId;
 use crate::social::{conversation, group, participation};
 
@@ -24,7 +24,7 @@ pub const SUBSCRIPTIONS_MAX: usize = 10;
 pub const QUEUED_MAX: u64 = 100_000;
 /// Maximum number of entries that one command removes.
 pub const SETTLED_MAX: u64 = 1_000;
-/// How many of a conversation's latest messages are searched for one that is not deleted.
+/// How many of the latest messages between two users are searched for one that is not deleted.
 const SEARCHED_MAX: usize = 8;
 
 /// Where and how one device receives push messages. The fields are already validated.
@@ -132,20 +132,44 @@ pub fn unread_message(
     if participation::of(view, user, peer)?.is_muted || !is_unread(view, user, peer, id)? {
         return Ok(None);
     }
-    let mut reader = chat::ChatReader::new(view, user);
+    let mut reader = ChatReader::new(view, user);
     let Some(chat) = reader.open(peer)? else {
         return Ok(None);
     };
-    let recent = reader.messages(&chat, Part::Latest, SEARCHED_MAX)?;
-    let unanswered = recent.into_iter().rev();
-    let unanswered = unanswered.take_while(|it| it.from != user && it.id >= id);
-    for message in unanswered.filter(ChatMessage::has_content) {
-        let sender = user::profile(view, Some(user), message.from)?;
-        if let Some(sender) = sender.filter(|it| it.is_listed(Some(user)) && !it.barrier.mutes) {
-            return Ok(Some((sender, message)));
+    let mut muted = Vec::new();
+    for (number, from) in unanswered(view, user, &chat)? {
+        if muted.contains(&from) {
+            continue;
+        }
+        let message = chat.id.read(view, number)?;
+        if message.id < id {
+            break;
+        }
+        let sender = user::profile(view, Some(user), from)?;
+        match sender.filter(|it| it.is_listed(Some(user)) && !it.barrier.mutes) {
+            Some(sender) => return Ok(Some((sender, reader.resolve(&chat, number, message)?))),
+            None => muted.push(from),
         }
     }
     Ok(None)
+}
+
+/// Returns the numbers and senders of the latest undeleted messages after the last one of `user`, latest first. Hidden
+/// messages add no work, so a blocked member cannot delay the queue.
+fn unanswered(view: &impl View, user: UserId, chat: &Chat) -> Result<Vec<(u64, UserId)>, Fault> {
+    if chat.peer.is_group() {
+        return group::unanswered(view, user, chat);
+    }
+    let mut reader = ChatReader::new(view, user);
+    let mut found = Vec::new();
+    for number in (1..chat.end()).rev().take(SEARCHED_MAX) {
+        let message = chat.id.read(view, number)?;
+        if message.from == user || !reader.sees(chat, number, message.from)? {
+            break;
+        }
+        found.extend(message.has_content().then_some((number, message.from)));
+    }
+    Ok(found)
 }
 
 fn is_unread(view: &impl View, user: UserId, peer: UserId, id: MessageId) -> Result<bool, Fault> {

@@ -15,9 +15,26 @@ use crate::social::message::{ConversationId, MessageKind};
 use crate::social::participation::Participation;
 
 pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    // These are few, since each key lasts a tenth of the erasure deadline.
+    let mut waiting = BTreeSet::new();
     for entry in audit.view.list((), None) {
-        let (key, record) = entry?;
+        let (key @ key::EmptyGroup { group, .. }, ()) = entry?;
+        let is_first = waiting.insert(group);
+        let claim = "a group without members, with one such key";
+        audit.expect_that(&key, &key::GroupById { group }, claim, move |it| {
+            is_first && it.members.is_empty()
+        })?;
+    }
+    for entry in audit.view.list((), None) {
+        let (key, record): (key::GroupById, Group) = entry?;
         group(audit, &key, &record)?;
+        if record.members.is_empty() && !waiting.contains(&key.group) {
+            purged(audit, key.group, &record)?;
+        }
+    }
+    for entry in audit.view.list((), None) {
+        let (key, ended) = entry?;
+        earlier_membership(audit, &key, ended)?;
     }
     for entry in audit.view.list((), None) {
         let (key @ key::GroupsOf { user }, groups) = entry?;
@@ -104,16 +121,48 @@ fn group<V: View>(
         has_content: it.has_content(),
     });
     audit.compare(what("recent messages"), &record.recent, &recent.collect());
-
-    let purge = PurgeId::of_user(Part::Group, group).key();
-    if record.members.is_empty() && !audit.view.has(&purge)? {
-        let mut is_purged = record.name.is_empty();
-        for entry in audit.view.list::<key::MessageIn>((group, group), None) {
-            is_purged &= !entry?.1.has_content();
-        }
-        audit.compare(what("is purged"), &is_purged, &true);
+    if let Some(number) = record.naming {
+        let claim = "a message that has named the group";
+        audit.expect_that(key, &conversation.message(number), claim, |it| {
+            matches!(it.kind, MessageKind::Created | MessageKind::Renamed)
+        })?;
     }
     Ok(())
+}
+
+/// Checks that an empty group has no name and no texts, unless its purge is unfinished.
+fn purged<V: View>(audit: &mut Audit<'_, V>, group: UserId, record: &Group) -> Result<(), Fault> {
+    if audit
+        .view
+        .has(&PurgeId::of_user(Part::Group, group).key())?
+    {
+        return Ok(());
+    }
+    let mut is_purged = record.name.is_empty();
+    for entry in audit.view.list::<key::MessageIn>((group, group), None) {
+        is_purged &= !entry?.1.has_content();
+    }
+    audit.compare(|| format!("group {group} is purged"), &is_purged, &true);
+    Ok(())
+}
+
+fn earlier_membership<V: View>(
+    audit: &mut Audit<'_, V>,
+    key: &key::EarlierMembership,
+    ended: Participation,
+) -> Result<(), Fault> {
+    let key::EarlierMembership { user, group, last } = *key;
+    let is_valid = ended.last == Some(last) && (1..=last).contains(&ended.joined);
+    let what = || format!("user {user} has a valid earlier range in group {group}");
+    audit.compare(what, &is_valid, &true);
+    let own = key::ParticipationOf { user, peer: group };
+    if audit.view.has(&own)? {
+        return audit.expect_that(key, &own, "a later membership", move |it| it.joined > last);
+    }
+    // The purge of an account removes the latest membership first.
+    audit.expect_that(key, &key::UserById { user }, "a deleted user", |it| {
+        it.standing.state == UserState::Deleted
+    })
 }
 
 fn participation<V: View>(

@@ -84,6 +84,7 @@ pub(crate) fn records(out: &mut String) {
             from: user,
             has_content: true,
         }],
+        naming: Some(300),
     };
     line(out, "Group", &group);
     let own = Participation {
@@ -298,7 +299,23 @@ pub(crate) fn add_data(world: &mut World) {
             user: users[1],
         }
         .into(),
+        AddMember {
+            group,
+            user: users[1],
+        }
+        .into(),
+        RemoveMember {
+            group,
+            user: users[1],
+        }
+        .into(),
     ] {
         assert_eq!(world.run("u0", operation), Reply::Done);
     }
+    let group = create_group(world, "u0", &[]);
+    let leave = RemoveMember {
+        group,
+        user: users[0],
+    };
+    assert_eq!(world.run("u0", leave.into()), Reply::Done);
 }

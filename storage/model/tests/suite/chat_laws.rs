@@ -31,8 +31,8 @@ const NAMES: [&str; 4] = ["alice", "bob", "carol", "dora"];
 const STEPS: usize = 90;
 /// One history in this many has a run of more than [`RECENT_MAX`] messages.
 const LONG_EVERY: u64 = 6;
-/// Longer than the copy of a deleted message is kept, and shorter than a session.
-const COPY_MS: u64 = 10 * 24 * 60 * 60 * 1000;
+/// Longer than the copy of a deleted message or an empty group is kept, and much shorter than a session.
+const COPY_MS: u64 = 4 * 24 * 60 * 60 * 1000;
 
 /// How often each interesting case has occurred.
 #[derive(Debug, Default)]
@@ -103,10 +103,12 @@ impl History {
                     self.backup = Some(self.known.clone());
                 }
                 0..3 => self.restore(),
+                3..6 => self.sweep(),
                 _ => self.step(),
             }
         }
         self.restore();
+        self.sweep();
         self.finish_purges();
         self.check_everything();
         assert_eq!(self.world.recount().differences, []);
@@ -135,6 +137,17 @@ impl History {
         self.check_chat(reader, if reader == peer { user } else { peer });
         if self.rng.in_thousand(400) {
             self.check_lists(reader);
+        }
+    }
+
+    /// Queues the purges of empty groups, if there are any. That takes days.
+    fn sweep(&mut self) {
+        let mut empty = self.world.memory.list::<key::EmptyGroup>((), None);
+        let has_empty = empty.next().is_some();
+        drop(empty);
+        if has_empty {
+            self.world.now += COPY_MS;
+            self.world.run("", Sweep { limit: 0 }.into());
         }
     }
 

@@ -307,6 +307,7 @@ const ALONE: &[&str] = &[
 /// Kinds that may be absent, and whose first number is stored only once.
 const OPTIONAL: &[&str] = &[
     "FailedJob",
+    "EarlierMembership",
     "Approved",
     "BeforeAction",
     "CopiedText",
@@ -363,7 +364,7 @@ fn a_sound_state_has_no_differences_and_every_kind_of_key() {
         comments: 22,
         follows: 11,
         favorites: 18,
-        messages: 18,
+        messages: 22,
         differences: Vec::new(),
         difference_count: 0,
     };

@@ -12,9 +12,16 @@ use model::time::Timestamp;
 
 use super::{Expected, Message, Oracle, numbered, set};
 
-#[derive(Debug)]
+/// A tenth of the default erasure deadline.
+const EMPTY_MS: u64 = 3 * 24 * 60 * 60 * 1000;
+
+#[derive(Debug, Default)]
 pub(in super::super) struct Group {
     name: String,
+    /// The message that has announced the name.
+    naming: Option<MessageId>,
+    /// Until its purge is queued.
+    empty_since: Option<u64>,
     pub(in super::super) members: Vec<UserId>,
 }
 
@@ -52,7 +59,7 @@ impl Oracle {
                 if std::mem::replace(&mut self.owned(me, it.group)?.name, it.name.clone())
                     != it.name
                 {
-                    self.announce(me, it.group, stamp);
+                    self.announce_name(me, it.group, stamp);
                 }
                 Ok(Reply::Done)
             }),
@@ -95,7 +102,11 @@ impl Oracle {
         let me = me.filter(|it| *it != from && self.standing(from).state != UserState::Deleted);
         let is_received = me.is_some_and(|me| {
             let mut all = self.between(me, group.unwrap_or(from)).into_iter();
-            all.any(|it| it.id == id && it.from == from && it.readers.contains(&me))
+            let own_group = group.filter(|it| self.is_member(me, *it));
+            let is_naming = own_group.is_some_and(|it| self.groups[&it].naming == Some(id));
+            let has_read =
+                |it: &Message| it.readers.contains(&me) || it.earlier_readers.contains(&me);
+            all.any(|it| it.id == id && it.from == from && (is_naming || has_read(it)))
         });
         is_received
             .then_some(from)
@@ -123,20 +134,38 @@ impl Oracle {
             is_ordinary: true,
             has_content: true,
             readers: group.map_or(vec![from, to], |it| it.members.clone()),
+            earlier_readers: Vec::new(),
         });
         self.messages.last_mut().expect("it was just added")
     }
 
     /// Removes `user` from one group, or from all.
     pub(super) fn leave(&mut self, user: UserId, only: Option<UserId>) {
+        let now = self.site.now;
         for (&id, group) in &mut self.groups {
             if only.is_none_or(|it| it == id) && group.members.contains(&user) {
                 set(&mut group.members, user, false);
-                let purge = PurgeId::of_user(Part::Group, id);
-                self.purges
-                    .extend(group.members.is_empty().then_some(purge));
+                group.empty_since = group.members.is_empty().then_some(now);
             }
         }
+    }
+
+    pub(super) fn queue_empty_groups(&mut self, now: u64) {
+        for (&id, group) in &mut self.groups {
+            if group
+                .empty_since
+                .take_if(|since| *since + EMPTY_MS < now)
+                .is_some()
+            {
+                self.purges.insert(PurgeId::of_user(Part::Group, id));
+            }
+        }
+    }
+
+    fn announce_name(&mut self, from: UserId, id: UserId, stamp: Timestamp) {
+        self.announce(from, id, stamp);
+        let naming = self.messages.last().map(|it| it.id);
+        self.groups.entry(id).and_modify(|it| it.naming = naming);
     }
 
     fn announce(&mut self, from: UserId, group: UserId, stamp: Timestamp) {
@@ -186,15 +215,27 @@ impl Oracle {
         self.spend(me, Daily::Conversations, None)?;
         let id = UserId::FIRST_GROUP.0 + ((self.sequence + 1) << 10 | slot::of_id(me.0));
         let name = it.name.clone();
-        self.groups.insert(UserId(id), Group { name, members });
-        self.announce(me, UserId(id), stamp);
+        self.groups.insert(
+            UserId(id),
+            Group {
+                name,
+                members,
+                ..Group::default()
+            },
+        );
+        self.announce_name(me, UserId(id), stamp);
         Ok(Reply::Recorded { id })
     }
 
     fn add_member(&mut self, me: UserId, it: &AddMember, stamp: Timestamp) -> Expected {
         if !self.owned(me, it.group)?.members.contains(&it.user) {
             self.check_new_member(me, it.user)?;
-            self.clear(it.user, it.group, None);
+            for message in &mut self.messages {
+                if message.to == it.group && message.readers.contains(&it.user) {
+                    set(&mut message.readers, it.user, false);
+                    message.earlier_readers.push(it.user);
+                }
+            }
             self.owned(me, it.group)?.members.push(it.user);
             self.announce(it.user, it.group, stamp);
         }

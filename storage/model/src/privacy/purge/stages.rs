@@ -72,6 +72,7 @@ stages! {
         EndedIds = 27,
         Recheck = 28,
         Participations = 29,
+        EarlierMemberships = 30,
     }
     Comments: CommentsStage {
         Comments = 0,

@@ -235,6 +235,7 @@ impl<V: View> Step<'_, '_, V> {
             S::EndedIds => self.delete_all::<key::EndedBy>(user),
             S::Recheck => self.delete_all::<key::RecheckOf>(user),
             S::Participations => self.participations(user),
+            S::EarlierMemberships => self.delete_all::<key::EarlierMembership>(user),
         }
     }
 

@@ -15,10 +15,13 @@ use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::{SLOT_BITS, UserId};
 use crate::privacy::purge::{self, Part, PurgeId};
-use crate::privacy::visibility;
+use crate::privacy::{erasure, visibility};
 use crate::social::message::{self, Content, ConversationId, MessageKind};
 use crate::social::participation::{self, Participation};
 use crate::social::relation;
+
+/// One sweep queues the purges of at most this many groups.
+const SWEPT_MAX: usize = 2_000;
 
 /// The actor creates a group, which counts as a new conversation. The name is already checked.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -126,7 +129,7 @@ pub(crate) fn leave_all(tx: &mut Transaction<'_, impl View>, user: UserId) -> Re
     Ok(())
 }
 
-/// Ends the range of the member `user` at the group's last message, and queues the purge of a group that is then empty.
+/// Ends the range of the member `user` at the group's last message.
 /// Returns the group's new record.
 pub(crate) fn remove(
     tx: &mut Transaction<'_, impl View>,
@@ -149,9 +152,24 @@ pub(crate) fn remove(
     };
     participation::store(tx, user, group, ended);
     if record.members.is_empty() {
-        purge::enqueue(tx, PurgeId::of_user(Part::Group, group))?;
+        let since = tx.now;
+        tx.db.put(&key::EmptyGroup { since, group }, &());
     }
     Ok(record)
+}
+
+/// Queues the purges of groups that have been empty for a tenth of the erasure deadline. Without that wait, an owner
+/// could remove the members and leave before they can report a message.
+pub(crate) fn sweep(tx: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
+    let due = tx.now.0.saturating_sub(erasure::deadline_ms(&tx.db)? / 10);
+    let empty = tx.db.list::<key::EmptyGroup>((), None).take(SWEPT_MAX);
+    let empty =
+        empty.take_while(|entry| entry.as_ref().map_or(true, |(key, ())| key.since.0 < due));
+    for (key, ()) in empty.collect::<Result<Vec<_>, _>>()? {
+        tx.db.delete(&key);
+        purge::enqueue(tx, PurgeId::of_user(Part::Group, key.group))?;
+    }
+    Ok(())
 }
 
 /// Makes `user` a member from the next message on. The caller stores `record`.
@@ -169,11 +187,13 @@ fn add(
     groups.push(group);
     tx.db.put(&key::GroupsOf { user }, &groups);
     let first = message_count(&tx.db, group)? + 1;
+    let old = participation::of(&tx.db, user, group)?;
+    participation::keep_earlier(tx, user, group, old, old.last.unwrap_or(0));
     let own = Participation {
         first,
         joined: first,
         // Otherwise the owner could unmute a member by removing and adding them.
-        is_muted: participation::of(&tx.db, user, group)?.is_muted,
+        is_muted: old.is_muted,
         ..Participation::default()
     };
     tx.db.put(&key::ParticipationOf { user, peer: group }, &own);

@@ -10,13 +10,14 @@ use model::id::{MessageId, UserId};
 use model::social::chat::{self, ChatMessage, ChatReader, Part};
 use model::social::conversation::{self, Folder, InboxItem};
 use model::social::group::{self, RECENT_MAX, UNREAD_MAX};
+use model::social::message::MessageKind;
 use model::social::{push, relation};
 use model::time::Timestamp;
 
 use super::History;
 use super::reference::Message;
 
-/// A push looks at this many of the latest messages.
+/// A push looks at this many of the latest messages between two users.
 const PUSH_WINDOW: usize = 8;
 
 /// What an inbox shows of one conversation.
@@ -279,8 +280,13 @@ impl History {
                 && !known.are_separated(user, it.from)
                 && !known.muted_users.contains(&(user, it.from))
         };
-        let latest = known.visible(user, peer).into_iter().rev();
-        let mut unanswered = latest.take(PUSH_WINDOW).take_while(|it| it.from != user);
+        let window = if peer.is_group() {
+            RECENT_MAX
+        } else {
+            PUSH_WINDOW
+        };
+        let latest = all.iter().rev().take(window);
+        let mut unanswered = latest.take_while(|it| it.from != user);
         let expected = unanswered.find(|it| it.id >= queued.id && may_push(it));
         let expected = expected.map(|it| (it.from, known.show(user, it)));
         let seen = push::unread_message(&self.world.memory, user, peer, queued.id).unwrap();
@@ -289,6 +295,20 @@ impl History {
         if seen.is_some() || may_push(queued) {
             assert_eq!(seen, expected, "{queued:?}");
         }
+    }
+
+    /// Returns whether `message` has given a group of `user` its name. A restore may keep a later name without one.
+    fn names_own_group(&self, user: UserId, message: &Message) -> bool {
+        let group = message.to;
+        let is_naming =
+            |it: &&Message| matches!(it.kind, MessageKind::Created | MessageKind::Renamed);
+        let latest = self.known.all(user, group).into_iter().rfind(is_naming);
+        self.known.is_member(user, group)
+            && latest.is_some_and(|it| it.id == message.id)
+            && group::named(&self.world.memory, group)
+                .unwrap()
+                .naming
+                .is_some()
     }
 
     /// Tries a report, and checks the text that moderators would get.
@@ -302,7 +322,11 @@ impl History {
         let command = self.world.command(Some(self.name(user)), report);
         let outcome = model::engine::apply::apply(&self.world.memory, command).unwrap();
         let from = message.from;
-        if from == user || !message.readers.contains(&user) || self.known.deleted.contains(&from) {
+        let was_reader = message.earlier_readers.contains(&user);
+        let may_report =
+            message.readers.contains(&user) || was_reader || self.names_own_group(user, &message);
+        self.cases.count("report after rejoining", was_reader);
+        if from == user || !may_report || self.known.deleted.contains(&from) {
             assert_eq!(outcome.reply, Reply::Rejected(Rejection::MessageNotFound));
             return;
         }

@@ -23,6 +23,8 @@ pub(super) struct Message {
     pub(super) reactions: Vec<Reaction>,
     pub(super) readers: BTreeSet<UserId>,
     pub(super) unread: BTreeSet<UserId>,
+    /// Those who could read it until they joined the group again. They can still report it.
+    pub(super) earlier_readers: BTreeSet<UserId>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -41,6 +43,8 @@ pub(super) struct Group {
     pub(super) ever: BTreeSet<UserId>,
     /// Those who left or were removed, and have not joined again.
     pub(super) departed: BTreeSet<UserId>,
+    /// How often each user has joined.
+    pub(super) joins: BTreeMap<UserId, u64>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -227,6 +231,7 @@ impl Reference {
             reactions: Vec::new(),
             readers: readers.into_iter().collect(),
             unread,
+            earlier_readers: BTreeSet::new(),
         });
         self.messages.last_mut().unwrap()
     }
@@ -260,7 +265,11 @@ impl Reference {
     }
 
     pub(super) fn join(&mut self, user: UserId, id: UserId, since: MessageId) {
-        self.clear(user, id, None);
+        for message in self.up_to(user, id, None) {
+            if message.readers.remove(&user) {
+                message.earlier_readers.insert(user);
+            }
+        }
         let group = self.groups.get_mut(&id).unwrap();
         group.members.push(Member {
             user,
@@ -268,6 +277,7 @@ impl Reference {
             has_cleared: false,
         });
         group.ever.insert(user);
+        *group.joins.entry(user).or_default() += 1;
         group.departed.remove(&user);
     }
 
@@ -292,6 +302,19 @@ impl Reference {
             if !peer.is_group() || group.is_some_and(|it| it.ever.contains(&user)) {
                 self.muted_chats.insert((user, peer));
             }
+        }
+        for message in &mut self.messages {
+            let Some(old) = self.groups.get(&message.to) else {
+                continue;
+            };
+            let new = &latest.groups[&message.to];
+            let has_rejoined = |user: &&UserId| {
+                old.member(**user).is_some() && old.joins.get(user) != new.joins.get(user)
+            };
+            let rejoined = message.readers.iter().filter(has_rejoined);
+            message
+                .earlier_readers
+                .extend(rejoined.copied().filter(lives));
         }
         for (index, new) in latest.messages[..self.messages.len()].iter().enumerate() {
             let old = &mut self.messages[index];

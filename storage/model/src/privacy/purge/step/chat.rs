@@ -7,8 +7,8 @@ use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::UserId;
 use crate::social::conversation::{self, Folder};
-use crate::social::group;
 use crate::social::message::ConversationId;
+use crate::social::{group, participation};
 
 impl<V: View> Step<'_, '_, V> {
     /// Removes what `user` has sent to other users.
@@ -44,8 +44,11 @@ impl<V: View> Step<'_, '_, V> {
             let Some((key, own)) = listed.transpose()? else {
                 return Ok(true);
             };
-            // Only groups have an end, and the deletion has left all of them. An earlier membership precedes the range.
+            // Only groups have an end, and the deletion has left all of them.
             let last = own.last.unwrap_or(0);
+            let earliest = participation::earlier_from(&self.tx.db, user, key.peer, 0)?;
+            let before = earliest.unwrap_or(own).joined.saturating_sub(1);
+            self.pending.position.messages = self.pending.position.messages.max(before);
             if self.remove_user(ConversationId::of(user, key.peer), last, user)? {
                 self.budget = self.budget.saturating_sub(1);
                 self.tx.db.delete(&key);
