@@ -189,6 +189,9 @@ pub enum Rejection {
         "this user could not answer you: change your privacy setting `messages_from`, or follow them if it is `following`"
     )]
     OwnMessagesRestricted,
+
+    #[error("at most 3 videos can be pinned: unpin one first")]
+    TooManyPins,
 }
 
 /// This replica could not read its state or understand a record. The fault lies in this machine,

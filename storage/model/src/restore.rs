@@ -76,7 +76,7 @@ fn rules<V: View>() -> Vec<Rule<V>> {
         Requested => content::follow_request, "ended follow requests";
         BarrierOf => content::barrier, "blocks and mutes";
         VideoById => content::video, "audiences, titles and covers";
-        DetailsOf => content::details, "descriptions and captions";
+        DetailsOf => content::details, "descriptions, captions and download permissions";
         CommentOn => content::comment, "edited comments";
         NoteByUrl => content::deleted_note, "deleted remote comments";
         RemoteOf => copy_for_user, "keys, inboxes and suspensions of remote accounts";

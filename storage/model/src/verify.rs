@@ -13,6 +13,7 @@ mod imports;
 mod media;
 mod moderation;
 mod notifications;
+mod pins;
 mod privacy;
 mod push;
 mod remote;
@@ -81,6 +82,7 @@ pub fn recount(view: &impl View) -> Result<Report, Fault> {
     };
     videos::recount(&mut audit)?; // first: it finds the wrong like counts, which the others need
     dates::recount(&mut audit)?;
+    pins::recount(&mut audit)?;
     users::recount(&mut audit)?;
     conversations::recount(&mut audit)?;
     threads::recount(&mut audit)?;

@@ -10,6 +10,7 @@ pub mod job;
 pub mod ladder;
 pub mod media;
 pub mod original;
+pub mod pin;
 pub mod replaced;
 pub mod schedule;
 pub mod statistics;
@@ -161,6 +162,18 @@ impl VideoItem {
     #[must_use]
     pub fn playable(&self) -> &BlobRef {
         media::playable(&self.video, self.media.as_ref())
+    }
+
+    /// Returns whether [`Self::playable`] is known to have neither private metadata nor parts that an editor has hidden.
+    #[must_use]
+    pub fn has_clean_file(&self) -> bool {
+        self.media.as_ref().is_some_and(|media| {
+            let is_upload_clean = matches!(
+                media.original.need,
+                Need::Nothing | Need::Smaller | Need::Playable
+            );
+            is_upload_clean || !media.renditions.is_empty()
+        })
     }
 
     #[must_use]
@@ -342,6 +355,7 @@ pub(crate) fn set_access(
     if new.state == VideoState::Deleted {
         dates::unlist(tx, video, record)?;
         schedule::set(tx, video, record, None);
+        pin::remove(tx, record.author, video)?;
     }
     tx.db.put(&key::VideoById { video }, record);
     moderation::track(tx, video, record)?;

@@ -17,6 +17,7 @@ mod media;
 mod messages;
 mod moderation;
 mod names;
+mod pins;
 mod privacy;
 mod push;
 mod regain;
@@ -154,6 +155,8 @@ pub(super) struct Oracle {
     pub(super) reposts: Vec<(UserId, VideoId, usize)>,
     pub(super) comment_likes: Vec<(UserId, VideoId, CommentId)>,
     pub(super) pins: Vec<(VideoId, CommentId)>,
+    /// Of all users, latest pin last. It includes videos that were deleted since.
+    pinned_videos: Vec<VideoId>,
     /// By user and peer.
     folders: BTreeMap<(UserId, UserId), Folder>,
     /// The link of the running command.
@@ -295,6 +298,7 @@ impl Oracle {
             Operation::DeleteMessage(it) => self.delete_message(actor?, it),
             Operation::ResolveMessageRequest(it) => self.resolve_request(actor?, it),
             Operation::SetSaved(it) => self.set_saved(actor?, it),
+            Operation::PinVideo(it) => self.pin_video(actor?, it),
             Operation::LikeComment(it) => self.like_comment(actor?, it),
             Operation::EditComment(it) => self.edit_comment(actor?, it),
             Operation::PinComment(it) => self.pin_comment(actor?, it),

@@ -359,6 +359,12 @@ impl Query<'_> {
             "details",
             &Some((&stored.description, &captions)),
             &known.map(|it| (&it.details.description, &it.details.captions)),
+        )?;
+        let allows_downloads = known.map(|it| it.details.allows_downloads);
+        same(
+            "downloads",
+            &Some(stored.allows_downloads),
+            &allows_downloads,
         )
     }
 
@@ -385,7 +391,12 @@ impl Query<'_> {
             video::published_by(view, viewer, user, after.map(|it| it.0), limit),
             |it| it.id,
         )?;
-        same("published", &seen, &page(&known, after, limit))
+        same("published", &seen, &page(&known, after, limit))?;
+
+        let mut pins = self.oracle.pins_of(user);
+        pins.retain(|it| known.contains(&it.id));
+        let seen = listed(video::pin::list(view, viewer, user), |it| it.id)?;
+        same("pins", &seen, &Vec::from_iter(pins.iter().map(|it| it.id)))
     }
 
     fn comments(&self, rng: &mut Rng) -> Checked {

@@ -129,6 +129,7 @@ fn grants(state: &Memory, earlier: &Memory, users: &[UserId]) -> Result<BTreeSet
         let is_shared = it.schedule.is_some() || it.access.audience != Audience::Private;
         grant(is_shared, format!("somebody sees {id} now or later"));
         grant(!it.access.comments_off, format!("{id} takes comments"));
+        grant(details.allows_downloads, format!("{id} can be saved"));
         details.tracks.iter().for_each(|it| grant(true, format!("{id} has captions {} {}", it.language, it.tag)));
         texts.extend([(format!("title of {id}"), it.title), (format!("description of {id}"), details.description)]);
         texts.extend(all::<key::CommentOn>(state).filter(|it| it.0.video == id).map(|(key, it)| (format!("{key:?}"), it.text)));

@@ -314,6 +314,7 @@ commands! {
     139 SetLanguage in account::profile: Ordinary,
     168 ChangeName in account::rename: Essential [since V0_12],
     143 PublishDue in video::schedule: Essential,
+    174 PinVideo in video::pin: EssentialIf(|it| !it.is_on) [since V0_13],
 
     // Federation.
     153 Federate in federation::member: EssentialIf(|it| it.handle.is_none()),
@@ -343,6 +344,8 @@ commands! {
     142 RecordImpressions of RecordViews,
     144 PublishDated of Publish,
     145 EditSchedule of EditVideo,
+    175 PublishWithDownloads of Publish [since V0_13],
+    176 EditDownloads of EditVideo [since V0_13],
     163 ReceiveSuspended of Receive [since V0_12],
     167 ExtendUpload of AppendUpload [since V0_12],
     172 SendKeepingUnread of SendMessage [since V0_13],

@@ -328,7 +328,7 @@ keys! {
     0xe7 FingerprintOf { video: VideoId } => Fingerprint [Custom, Confidential, Indirect];
     /// Why a media job has failed, until an operator repeats it.
     0xe8 FailedJob { video: VideoId, task: Task } => String [Custom, Temporary, Bookkeeping];
-    /// A video's description, language and list of captions; absent: none.
+    /// A video's description, language, list of captions and download permission; absent: none.
     0xe9 DetailsOf { video: VideoId } => Details [Video, File("videos/"), Rule];
     /// A video's captions in one language.
     0xea CaptionsOf { video: VideoId, language: String } => Cues [Video, File("videos/"), Indirect];
@@ -410,6 +410,8 @@ keys! {
     0xfe56 Examined { video: VideoId } => () [Video, Temporary, Bookkeeping];
     /// When a video's renditions were first verified in storage, until its original is released.
     0xfe57 RenditionsVerified { video: VideoId } => ReportTime [Video, Temporary, Bookkeeping];
+    /// The videos that a user has pinned to the profile, latest pin first; absent: none.
+    0xfe58 PinsOf { user: UserId } => Vec<VideoId> [User, File("account.json"), Undone];
 
     /// The origin and the signing key of federation.
     0xfe70 FederationSite {} => site::Site [Global, Secret, Rule];

@@ -159,7 +159,10 @@ records! {
     // Notifications.
     crate::social::notification::Notification, crate::social::notification::Summary,
     // Descriptions and captions.
-    crate::video::details::Cues, crate::video::details::Details,
+    crate::video::details::Cues,
+
+    // Pinned videos.
+    Vec<VideoId>,
 
     // Resumable uploads.
     crate::video::upload::Upload,
@@ -218,6 +221,7 @@ extended_record!(Message: video);
 extended_record!(Comment: reply_to, reply_count; like_count, edited);
 extended_record!(SettingChange: author, reason);
 extended_record!(VideoCounts: view_count; guest_play_count);
+extended_record!(crate::video::details::Details: allows_downloads);
 extended_record!(crate::video::viewing::Preferences: cleared);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -82,6 +82,7 @@ fn only_removes(view: &impl View, user: UserId, operation: &Operation) -> Result
         | O::TuneFeed(TuneFeed::ClearHistory | TuneFeed::Personalize(false)) => true,
         O::LikeComment(it) => !it.is_on,
         O::PinComment(it) => !it.is_on,
+        O::PinVideo(it) => !it.is_on,
         O::SetSaved(it) => !it.is_on,
         O::SetAvatar(it) => {
             // Each repeat would queue an event for a former avatar that a report has retained.
@@ -148,6 +149,7 @@ fn only_narrows(view: &impl View, edit: &EditVideo) -> Result<bool, Fault> {
         || edit.sharing.comments_off == Some(false)
         || !is_blank(details.description.as_deref())
         || details.language.is_some()
+        || details.allows_downloads == Some(true)
         || details.is_opted_out == Some(false);
     if adds_content {
         return Ok(false);

@@ -1,4 +1,4 @@
-//! A video's description, language and captions.
+//! A video's description, language and captions, and whether viewers may save it.
 //!
 //! They are stored apart from the video's record, which every feed reads. Captions are text in the state and not files
 //! in the bucket, so that search can index them, and backups and erasure cover them like comments.
@@ -35,6 +35,8 @@ pub struct Details {
     pub is_opted_out: bool,
     /// [`Task::Transcribe`] has finished for this `language`, with or without finding speech.
     pub is_transcribed: bool,
+    /// Viewers are offered the file for saving. This field came with version 2.
+    pub allows_downloads: bool,
 }
 
 /// Describes the captions in one language.
@@ -74,6 +76,8 @@ pub struct Changes {
     pub description: Option<String>,
     pub language: Option<String>,
     pub is_opted_out: Option<bool>,
+    #[serde(skip)]
+    pub allows_downloads: Option<bool>,
 }
 
 /// The author replaces the captions in one language. Without cues, this removes them, if there are any.
@@ -189,7 +193,8 @@ pub(super) fn add_transcript(
     store(tx, video, &details).map(drop)
 }
 
-/// Removes or replaces the texts of a restored video that `latest` no longer has: see [`crate::restore`].
+/// Removes or replaces the texts and permissions of a restored video that `latest` no longer has: see
+/// [`crate::restore`].
 pub(crate) fn repeat_removals(
     tx: &mut Transaction<'_, impl View>,
     latest: &impl View,
@@ -202,6 +207,7 @@ pub(crate) fn repeat_removals(
         description,
         is_opted_out,
         is_transcribed,
+        allows_downloads,
         language: _,
     } = get(latest, video)?;
     crate::restore::revise(&mut details.description, description);
@@ -219,6 +225,7 @@ pub(crate) fn repeat_removals(
         );
     }
     details.is_opted_out |= is_opted_out;
+    details.allows_downloads &= allows_downloads;
     // Automatic captions that the author has removed or corrected must not be made again.
     details.is_transcribed |= is_transcribed && !tracks.iter().any(|it| it.is_automatic);
     if !details.wants_transcript() {
@@ -296,6 +303,7 @@ impl Changes {
         }
         details.language = self.language.unwrap_or_else(|| before.0.clone());
         details.is_opted_out = self.is_opted_out.unwrap_or(before.1);
+        details.allows_downloads = self.allows_downloads.unwrap_or(details.allows_downloads);
         if (&details.language, details.is_opted_out) != (&before.0, before.1) {
             let stated = details.language.clone();
             let is_opted_out = details.is_opted_out;

@@ -84,6 +84,7 @@ fn world() -> World {
     add_media_data(&mut world, users[2], videos[5]);
     crate::original::add_data(&mut world, "carol");
     crate::details::add_data(&mut world, "alice", videos[0]);
+    world.run("alice", crate::pins::pin(videos[0]));
     crate::viewing::add_data(&mut world);
     add_interactions(&mut world, videos[0], users[2]);
     crate::privacy::add_data(&mut world, users[1], videos[1]);
@@ -322,6 +323,7 @@ const OPTIONAL: &[&str] = &[
     "RecheckOf",
     "MutedWordsOf",
     "PinnedComment",
+    "PinsOf",
     "PlayBatch",
     "StatisticsOf",
     "InvitedWith",

@@ -89,6 +89,7 @@ impl Fixture {
         let first = fixture.comment("gone", bobs, None);
         fixture.comment("bob", video, None);
         fixture.run("", level::raise(level::LATEST));
+        fixture.run("gone", crate::pins::pin(second));
         for name in ["gone-a", "gone-b"] {
             let mut image = blob(name, "image/jpeg");
             image.sha256[0] = name.as_bytes()[5];

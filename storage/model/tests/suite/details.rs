@@ -4,6 +4,7 @@ use model::error::Rejection;
 use model::id::{NodeId, VideoId};
 use model::video::EditVideo;
 use model::video::details::{self, AnnounceTranscriber, Captions, Changes, Cue, Cues, SetCaptions};
+use model::video::schedule::PublishAt;
 
 use crate::scripts::line::Args;
 use crate::world::World;
@@ -26,6 +27,7 @@ pub(crate) fn operations(video: VideoId) -> [Operation; 3] {
         description: Some("d".to_owned()),
         language: Some("de".to_owned()),
         is_opted_out: Some(true),
+        allows_downloads: None,
     };
     let edit = EditVideo::title(video, None);
     let captions = captions("en", Some("c"));
@@ -40,14 +42,32 @@ pub(crate) fn operations(video: VideoId) -> [Operation; 3] {
     ]
 }
 
+/// Returns the two forms that have the download permission, each with all earlier fields.
+pub(crate) fn download_operations(video: VideoId) -> [Operation; 2] {
+    let mut publish = crate::dates::dated("k", Some(300), Some(400));
+    publish.details.allows_downloads = Some(true);
+    let changes = Changes {
+        description: Some("d".to_owned()),
+        allows_downloads: Some(false),
+        ..Changes::default()
+    };
+    let edit = EditVideo {
+        details: Some(changes),
+        publish_at: Some(PublishAt::Never),
+        ..EditVideo::title(video, None)
+    };
+    [publish.into(), edit.into()]
+}
+
 pub(crate) fn operation(word: &str, args: &Args, video: VideoId) -> Option<Operation> {
     let text = |name| args.option(name).map(str::to_owned);
     Some(match word {
-        "edit_details" => {
+        "edit_details" | "edit_downloads" => {
             let changes = Changes {
                 description: text("description"),
                 language: text("language"),
                 is_opted_out: args.option("automatic").map(|it| it == "no"),
+                allows_downloads: args.option("downloads").map(|it| it == "yes"),
             };
             EditVideo {
                 details: Some(changes),
@@ -85,7 +105,10 @@ fn captioned() -> (World, VideoId) {
 
 pub(crate) fn records(out: &mut String) {
     let (world, video) = captioned();
-    crate::formats::line(out, "Details", &details::get(&world.memory, video).unwrap());
+    let mut details = details::get(&world.memory, video).unwrap();
+    crate::formats::line(out, "Details", &details);
+    details.allows_downloads = true;
+    crate::formats::line(out, "Details", &details);
     crate::formats::line(
         out,
         "Cues",

@@ -165,6 +165,7 @@ fn records_are_encoded_as_before() {
     crate::admin::records(&mut out);
     crate::ladder::records(&mut out);
     crate::details::records(&mut out);
+    crate::pins::records(&mut out);
     crate::login::records(&mut out);
     interaction_records(&mut out);
     crate::secrets::records(&mut out);

@@ -32,6 +32,7 @@ mod names;
 mod notifications;
 mod original;
 mod overlay;
+mod pins;
 mod privacy;
 mod provider;
 mod push;

@@ -229,6 +229,8 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.push(model::federation::member::SetSearchable { is_on: true }.into());
     operations.push(crate::messages::keeping_unread(UserId(4), Some(VideoId(2))));
     operations.push(model::video::original::ConfirmRenditions { video: VideoId(2) }.into());
+    operations.push(crate::pins::pin(VideoId(2)));
+    operations.extend(crate::details::download_operations(VideoId(2)));
     operations
 }
 
@@ -606,6 +608,7 @@ pub(crate) fn rejections() -> Vec<Rejection> {
     all.extend([Rejection::FederationOff, Rejection::HandlePermanent]);
     all.push(Rejection::NameChangedRecently { retry_ms: 300 });
     all.push(Rejection::OwnMessagesRestricted);
+    all.push(Rejection::TooManyPins);
     all
 }
 

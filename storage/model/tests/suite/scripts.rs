@@ -195,6 +195,7 @@ fn transcript(outcome: &Outcome, shows_all: bool) -> String {
         ", view_count: 0",
         ", scopes: Scopes(0)",
         ", provider_only_since: None",
+        ", allows_downloads: false",
         &format!(", standing: {:?}", Standing::default()),
         &format!(", access: {:?}", Access::default()),
     ];

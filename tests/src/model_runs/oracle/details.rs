@@ -5,6 +5,7 @@ use model::engine::command::{Operation, Reply};
 use model::error::Rejection;
 use model::id::{UserId, VideoId};
 use model::privacy::visibility::VideoState;
+use model::video::Publish;
 use model::video::details::{Captions, Changes, Cues, SetCaptions};
 use model::video::job::Task;
 
@@ -18,9 +19,18 @@ pub(in super::super) struct Details {
     /// The language, and whether the author has opted out.
     choices: (String, bool),
     is_transcribed: bool,
+    pub(in super::super) allows_downloads: bool,
 }
 
 impl Details {
+    /// Uploads in histories have no texts besides their titles.
+    pub(super) fn of_upload(it: &Publish) -> Self {
+        Self {
+            allows_downloads: it.details.allows_downloads == Some(true),
+            ..Self::default()
+        }
+    }
+
     pub(super) fn add_transcript(&mut self, it: &Captions) {
         self.is_transcribed = true;
         if !it.cues.0.is_empty() {
@@ -84,6 +94,7 @@ impl Oracle {
         details.description = changes.description.unwrap_or(old.description.clone());
         details.choices.0 = changes.language.unwrap_or(old.choices.0.clone());
         details.choices.1 = changes.is_opted_out.unwrap_or(old.choices.1);
+        details.allows_downloads = changes.allows_downloads.unwrap_or(old.allows_downloads);
         let is_changed = *details != old;
         let (language, is_opted_out) = details.choices.clone();
         let has_new_text = ![&old.description, ""].contains(&&*details.description);

@@ -11,6 +11,7 @@ use model::social::message::SendMessage;
 use model::time::Timestamp;
 use model::video::{EditVideo, Publish};
 
+use super::details::Details;
 use super::{Comment, Expected, Message, Oracle, Video, numbered};
 
 impl Oracle {
@@ -55,7 +56,7 @@ impl Oracle {
             import: it.import.as_ref().map(|it| it.key.clone()),
             schedule: None,
             is_dated: self.is_dated(author),
-            details: Default::default(),
+            details: Details::of_upload(it),
         });
         Ok(Reply::Published { video, published })
     }

@@ -237,6 +237,7 @@ fn details_operation(rng: &mut Rng, video: VideoId, node: NodeId) -> Operation {
         description: text(["", "a", "b"]),
         language: text(["", "en", "de"]),
         is_opted_out: [None, Some(false), Some(true)][rng.index(3)],
+        allows_downloads: [None, None, Some(false), Some(true)][rng.index(4)],
     };
     let edit = EditVideo::title(video, None);
     let captions = captions(rng);

@@ -1,4 +1,4 @@
-//! Chooses bookmarks, reposts, muted words, and changes to comments and messages.
+//! Chooses bookmarks, reposts, pins, muted words, and changes to comments and messages.
 use harness::rng::Rng;
 use model::engine::command::Operation;
 use model::id::{CommentId, MessageId, UserId, VideoId};
@@ -6,6 +6,7 @@ use model::social::comment::change::{EditComment, LikeComment, PinComment};
 use model::social::conversation::ResolveMessageRequest;
 use model::social::message::DeleteMessage;
 use model::social::saved::{Collection, SetSaved};
+use model::video::pin::PinVideo;
 use model::video::viewing::MuteWords;
 
 use super::Oracle;
@@ -28,7 +29,7 @@ pub(super) fn operation(
         Collection::Reposts,
         Collection::Reposts,
     ][rng.index(3)];
-    match rng.below(12) {
+    match rng.below(15) {
         0..5 => SetSaved {
             collection,
             video: any,
@@ -59,6 +60,12 @@ pub(super) fn operation(
         }
         .into(),
         10 => DeleteMessage { to: peer, message }.into(),
+        11..14 => {
+            let own = Vec::from_iter(oracle.videos().iter().filter(|it| it.author == me));
+            let chosen = rng.choose(&own).map(|it| it.id);
+            let video = chosen.filter(|_| rng.in_thousand(900)).unwrap_or(any);
+            PinVideo { video, is_on }.into()
+        }
         _ => ResolveMessageRequest {
             peer,
             is_accepted: !is_on,

@@ -350,6 +350,9 @@ impl<V: View> Step<'_, '_, V> {
         if self.tx.db.has(&key::LanguageOf { user })? {
             self.tx.db.delete(&key::LanguageOf { user });
         }
+        if self.tx.db.has(&key::PinsOf { user })? {
+            self.tx.db.delete(&key::PinsOf { user });
+        }
         video::upload::forget(&mut self.tx.db, user)?;
         self.tx.db.delete(&key::RecoveryOf { user });
         notification::forget_user(self.tx, user)?;

@@ -75,6 +75,7 @@ pub(super) fn operation(
             FinishJob { job, lease, result }.into()
         }
         "publish_video" if !args.words.is_empty() => publish_video(args).into(),
+        "publish_with_downloads" => publish_video(args).into(),
         "publish_video" => crate::ladder::trimmed(),
         "queue_jobs" => crate::ladder::retry(video),
         "settle_jobs" => SettleJobs {}.into(),
@@ -108,6 +109,7 @@ fn publish_video(args: &Args) -> Publish {
         is_current: true,
         details: Changes {
             description: args.option("description").map(str::to_owned),
+            allows_downloads: args.option("downloads").map(|it| it == "yes"),
             ..Changes::default()
         },
         ..publish(args)

@@ -372,6 +372,7 @@ impl Player {
                     .or_else(|| crate::upload::operation(word, args))
                     .or_else(|| crate::remote::operation(word, args, post, user))
                     .or_else(|| crate::saved::operation(word, args, video))
+                    .or_else(|| crate::pins::operation(word, args, video))
                     .or_else(|| crate::comments::operation(word, args, video, comment))
                     .or_else(|| crate::messages::operation(word, args, self.user(name), message))
                     .or_else(|| crate::privacy::operation(word, args, self.user(name), video))
