@@ -24,6 +24,7 @@ mod notification;
 mod oidc;
 mod openapi;
 mod paging;
+mod pin;
 mod privacy;
 pub(crate) mod problem;
 mod publish;
@@ -161,6 +162,9 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Write,  Required,  WRITE,    || handler!(video::unlike_video)),
     endpoint(Read,   Optional,  READ,     || handler!(video::list_user_videos)),
     endpoint(Read,   Optional,  READ,     || handler!(video::list_user_likes)),
+    endpoint(Write,  Required,  WRITE,    || handler!(pin::pin_video)),
+    endpoint(Write,  Required,  WRITE,    || handler!(pin::unpin_video)),
+    endpoint(Read,   Optional,  READ,     || handler!(pin::list_user_pins)),
     endpoint(Write,  Required,  WRITE,    || handler!(saved::bookmark_video)),
     endpoint(Write,  Required,  WRITE,    || handler!(saved::unbookmark_video)),
     endpoint(Read,   Required,  READ,     || handler!(saved::list_bookmarks)),

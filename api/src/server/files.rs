@@ -23,8 +23,8 @@ use axum::response::{IntoResponse, Redirect, Response};
 use bytes::Bytes;
 use futures_util::TryStreamExt;
 use http::header::{
-    ACCEPT_RANGES, CACHE_CONTROL, CONTENT_LENGTH, CONTENT_RANGE, CONTENT_SECURITY_POLICY,
-    CONTENT_TYPE, ETAG, X_CONTENT_TYPE_OPTIONS,
+    ACCEPT_RANGES, CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_LENGTH, CONTENT_RANGE,
+    CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, X_CONTENT_TYPE_OPTIONS,
 };
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
@@ -40,7 +40,7 @@ use storage::breaker::OUTAGE_AFTER;
 use storage::state::SharedView;
 
 use crate::service::app::{App, RequestSlot};
-use crate::service::video::media_access::Grant;
+use crate::service::video::media_access::{DOWNLOAD, Grant};
 
 /// A file never changes, but it may be deleted or restricted. After an hour, caches revalidate it by its `ETag`.
 const PUBLIC: HeaderValue = HeaderValue::from_static("public, max-age=3600");
@@ -59,6 +59,7 @@ const NO_SCRIPTS: HeaderValue =
 
 /// `GET|HEAD /media/{video|cover|avatar}/{id}-{tag}.{extension}`. The URL of a replaced video file or cover
 /// redirects to the current one. `/media/captions/{id}-{tag}.{language}.vtt` has the current captions in that language.
+/// With the parameter [`DOWNLOAD`], a video file is an attachment.
 pub(crate) async fn media(
     State(app): State<App>,
     mut permit: RequestPermit,
@@ -112,7 +113,13 @@ pub(crate) async fn media(
                     "avatar" => Owner::User(UserId(id)),
                     _ => Owner::Video(VideoId(id)),
                 });
-                serve(request, request.file(owner, blob), part).await?
+                let is_download = kind == "video" && part.is_none() && has_download(&uri);
+                let extension = url::extension(&blob.content_type);
+                let mut response = serve(request, request.file(owner, blob), part).await?;
+                if let Some(response) = response.as_mut().filter(|_| is_download) {
+                    attach(response, VideoId(id), extension);
+                }
+                response
             }
             Some(Located::Playlist(playlist)) => Box::pin(playlist.respond(request)).await?,
             Some(Located::ReplacedBy(blob)) => {
@@ -169,6 +176,24 @@ impl FileRequest<'_> {
             generation: self.generation,
         }
     }
+}
+
+fn has_download(uri: &Uri) -> bool {
+    let query = uri.query().unwrap_or_default();
+    query.split('&').any(|pair| pair == DOWNLOAD)
+}
+
+/// Makes a browser save the file in `response`. The name contains nothing that a user wrote.
+fn attach(response: &mut Response, id: VideoId, extension: &str) {
+    if response.status().is_client_error() {
+        return;
+    }
+    let disposition = format!("attachment; filename=\"video-{id}.{extension}\"");
+    let disposition = HeaderValue::try_from(disposition).expect("the name is printable ASCII");
+    let headers = response.headers_mut();
+    headers.insert(CONTENT_DISPOSITION, disposition);
+    // A shared cache that ignores queries would otherwise send the attachment to players too.
+    headers.insert(CACHE_CONTROL, PRIVATE);
 }
 
 /// Returns the record of a video if a guest, or the viewer of `grant`, may fetch its files.

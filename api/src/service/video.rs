@@ -365,7 +365,9 @@ impl<F: UploadForm> Upload<F> {
             labels.is_ai_generated.into(),
         ];
         let trim = self.form.trim()?;
-        let mut details = serde_json::to_vec(&self.form.details()?).expect("texts are JSON");
+        let changes = self.form.details()?;
+        let mut details = serde_json::to_vec(&changes).expect("texts are JSON");
+        details.extend(changes.allows_downloads.map(u8::from));
         let dates = self.form.dates()?;
         if dates != Dates::default() {
             details.extend(serde_json::to_vec(&dates).expect("dates are JSON"));
@@ -416,6 +418,9 @@ impl<F: UploadForm> Upload<F> {
         let trim = self.form.trim()?;
         let audience = sharing.audience.unwrap_or_default();
         call.require_level(audience.level()).await?;
+        if details.allows_downloads.is_some() {
+            call.require_level(level::V0_13).await?;
+        }
         dates.check(call, caller, None, sharing).await?;
         let source = dates.import.as_ref();
         let video = match (self.video.take(), self.resumable) {

@@ -44,6 +44,8 @@ pub(super) struct FirstPage {
     text: Bytes,
     /// For each video, the offset in `text` of the `}}` that closes its author and itself.
     ends: Vec<usize>,
+    /// For each video, the member that only its author gets, with a leading comma. It may be empty.
+    for_author: Vec<Vec<u8>>,
 }
 
 /// Caches the videos of ranked feeds. An entry is used only while all that it was made from is unchanged.
@@ -125,13 +127,22 @@ impl FirstPage {
         let urls = MediaUrls::public(call.base().clone());
         let mut text = Vec::with_capacity((items.len() + 1) << 10);
         let mut ends = Vec::with_capacity(items.len());
+        let mut for_author = Vec::with_capacity(items.len());
         text.extend_from_slice(br#"{"items":["#);
         for item in items {
             if !ends.is_empty() {
                 text.push(b',');
             }
-            write_json(&Video::new(call, view, &urls, item, None)?, &mut text);
+            let download_url = urls.download(call.site(), &item);
+            let video = Video::new(call, view, &urls, item, None)?;
+            write_json(&video, &mut text);
             ends.push(text.len() - "}}".len());
+            let mut member = Vec::new();
+            if let Some(url) = download_url.filter(|_| video.download_url.is_none()) {
+                member.extend_from_slice(br#","download_url":"#);
+                write_json(&url, &mut member);
+            }
+            for_author.push(member);
         }
         end_page(next_cursor, &mut text);
         Ok(Self {
@@ -139,6 +150,7 @@ impl FirstPage {
             unlisted,
             text: text.into(),
             ends,
+            for_author,
         })
     }
 
@@ -154,6 +166,9 @@ impl FirstPage {
         for (index, &end) in self.ends.iter().enumerate() {
             text.extend_from_slice(&self.text[copied..end]);
             flags.write(followed[index], liked[index], marks[index], &mut text);
+            if self.videos.authors[index] == viewer {
+                text.extend_from_slice(&self.for_author[index]);
+            }
             copied = end + "}".len();
         }
         text.extend_from_slice(&self.text[copied..]);
@@ -181,6 +196,7 @@ impl RenderedVideos {
             text.extend((index > 0).then_some(b','));
             let marks = marks.next().flatten();
             if item.has_public_media()
+                && reader.viewer() != Some(item.author.id)
                 && item.author.barrier == Barrier::default()
                 && !item.author.is_requested
             {

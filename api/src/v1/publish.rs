@@ -56,6 +56,9 @@ struct NewVideo {
     audience: Option<String>,
     #[schema(nullable = false)]
     comments_enabled: Option<bool>,
+    /// Whether viewers get a `download_url`. Default: `false`. `true` requires the feature `downloads`.
+    #[schema(nullable = false)]
+    downloads_enabled: Option<bool>,
     #[schema(nullable = false)]
     sensitive: Option<bool>,
     /// A file whose metadata declares it AI-generated gets this label regardless.
@@ -90,6 +93,7 @@ struct UploadedVideo {
     automatic_captions: Option<bool>,
     audience: Option<String>,
     comments_enabled: Option<bool>,
+    downloads_enabled: Option<bool>,
     sensitive: Option<bool>,
     ai_generated: Option<bool>,
     trim_start_ms: Option<u64>,
@@ -126,6 +130,7 @@ impl UploadForm for Form {
         "automatic_captions",
         "audience",
         "comments_enabled",
+        "downloads_enabled",
         "sensitive",
         "ai_generated",
         "trim_start_ms",
@@ -199,6 +204,8 @@ impl UploadForm for Form {
             description: self.text("description")?.map(str::to_owned),
             language: self.text("language")?.map(str::to_owned),
             is_opted_out: self.flag("automatic_captions")?.map(|is_on| !is_on),
+            // The default is left out, so that it needs no feature level.
+            allows_downloads: self.flag("downloads_enabled")?.filter(|is_on| *is_on),
         })
     }
 
@@ -268,6 +275,7 @@ async fn publish_upload(api: &V1, request: Request) -> Result<(Form, Caller, Wri
         ("created_at", video.created_at),
         ("publish_at", video.publish_at),
         ("comments_enabled", flag(video.comments_enabled)),
+        ("downloads_enabled", flag(video.downloads_enabled)),
         ("sensitive", flag(video.sensitive)),
         ("ai_generated", flag(video.ai_generated)),
         (

@@ -90,6 +90,9 @@ pub(super) struct Video {
     /// Known values: `{Audience}`.
     audience: &'static str,
     comments_enabled: bool,
+    /// Whether the author lets viewers save the video. Absent if not. It does not prevent copying `play_url`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    downloads_enabled: bool,
     /// Known values: `{Label}`.
     labels: Vec<&'static str>,
     /// Only in the response to publishing, if the video has the label `ai_generated` although the request did not set
@@ -113,6 +116,11 @@ pub(super) struct Video {
     /// This URL may change; earlier ones keep working. If guests cannot see the video, its media URLs are signed for
     /// the viewer and expire after one to two hours.
     play_url: String,
+    /// The file of `play_url` as an attachment, signed in the same way. Only for the author, or with `downloads_enabled`.
+    /// Absent while there is no file to save, and after a takedown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(super) download_url: Option<String>,
     /// An HLS playlist with the H.264 renditions and the captions, signed like `play_url`. If it is absent, use `play_url`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -232,6 +240,7 @@ impl Video {
         let is_own = marks.is_some_and(|it| it.viewer == item.author.id);
         let schedule = item.schedule.filter(|_| is_own);
         let import_key = item.origin.import_key().filter(|_| is_own);
+        let may_save = is_own || (details.allows_downloads && item.has_clean_file());
         Ok(Self {
             id: Id(item.id.0),
             created_at: Time(item.published),
@@ -250,8 +259,12 @@ impl Video {
             thumbnail_url: thumbnail.map(|it| urls.url("cover", &item, it)),
             audience: item.access.audience.name(),
             comments_enabled: !item.access.comments_off,
+            downloads_enabled: details.allows_downloads,
             labels: label_names(item.access.labels),
             play_url: urls.url("video", &item, item.playable()),
+            download_url: may_save
+                .then(|| urls.download(call.site(), &item))
+                .flatten(),
             hls_url: urls.hls(&item),
             sources: sources(urls, &item),
             cover_url: urls.url("cover", &item, &item.cover),

@@ -47,6 +47,9 @@ struct VideoUpdate {
     audience: Option<String>,
     #[schema(nullable = false)]
     comments_enabled: Option<bool>,
+    /// Whether viewers get a `download_url`. Requires the feature `downloads`.
+    #[schema(nullable = false)]
+    downloads_enabled: Option<bool>,
     /// `true` adds this label. Only a moderator can remove one, so `false` changes nothing.
     #[schema(nullable = false)]
     sensitive: Option<bool>,
@@ -90,6 +93,7 @@ pub(super) async fn update_video(call: V1Call) -> HandlerResult {
         description: update.description,
         language: update.language,
         is_opted_out: update.automatic_captions.map(|is_on| !is_on),
+        allows_downloads: update.downloads_enabled,
     };
     let publish_at = update.publish_at.as_deref().filter(|it| !it.is_empty());
     let publish_at = publish_at

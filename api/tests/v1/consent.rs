@@ -36,7 +36,7 @@ fn form(field: &'static str) -> Form {
         .part(field, Part::bytes(edited()))
 }
 
-async fn start_before_upgrade() -> Cluster {
+pub(super) async fn start_before_upgrade() -> Cluster {
     let cluster = Cluster::start(1, options(), level::V0_12, Arc::new(SystemClock), None).await;
     cluster.propose(level::raise(level::V0_12)).await;
     cluster
@@ -97,7 +97,8 @@ async fn hidden_parts_are_published_only_with_consent() {
     let anna = guest.register("anna").await;
     let fan = guest.register("fan").await;
     fan.run(format!("PUT /users/{}/follow", anna.id())).await;
-    let video = anna.upload(form("file")).await.is(201);
+    let savable = form("file").text("downloads_enabled", "true");
+    let video = anna.upload(savable).await.is(201);
     let path = format!("/videos/{}", id(&video));
     cluster.propose(SettleJobs {}.into()).await;
     assert_hidden(&guest, &video).await;
@@ -126,6 +127,8 @@ async fn hidden_parts_are_published_only_with_consent() {
         shown["sources"][0]["bytes"]
     );
     assert_eq!(fetch(&shown["cover_url"]).await, cover);
+    assert_eq!(shown.get("download_url"), None);
+    assert!(anna.get(&path).await["download_url"].is_string());
     assert_eq!(
         shown["share_url"],
         cluster.first().url(&format!("/v/{}", id(&video)))

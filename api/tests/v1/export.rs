@@ -160,7 +160,8 @@ async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
     post(&friend, &format!("{own}/comments"), "not anna's").await;
     relate([&anna, &friend, &pest, &shy]).await;
     anna.caption(&own, "en", "Said").await.is(204);
-    let changes = json!({"audience": "private", "description": "More"});
+    let changes = json!({"audience": "private", "description": "More", "downloads_enabled": true});
+    anna.run(format!("PUT {own}/pin")).await;
     anna.send(&format!("PATCH {own}"), changes).await.is(200);
 
     for user in [&anna, &friend] {
@@ -179,6 +180,8 @@ async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
     let video = export.json(&format!(".{own}/video.json"));
     let fields = ["title", "audience", "description"].map(|it| &video[it]);
     assert_eq!(fields, ["mine", "private", "More"]);
+    assert_eq!(video["downloads_enabled"], true);
+    assert_eq!(account["pinned_video_ids"], json!([video["id"]]));
     assert_eq!(video.get("trim_start_ms"), Some(&Value::Null));
     let captions = export.file(&format!(".{own}/captions.en.vtt"));
     assert!(captions.unwrap().ends_with(b"\nSaid\n"));

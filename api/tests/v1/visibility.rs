@@ -97,6 +97,10 @@ impl Api {
             statuses == [200].into() || statuses == [404].into(),
             "{statuses:?}"
         );
+        if let Some(url) = video["download_url"].as_str() {
+            let got = self.fetch(&url[url.find("/media/").unwrap()..]).await;
+            assert!(statuses.contains(&got.status.as_u16()), "{url}");
+        }
         statuses.contains(&200)
     }
 }
@@ -156,10 +160,11 @@ async fn scene(kind: &'static str, [follower, blocked, moderator]: [&Api; 3]) ->
                 .await
                 .is(201);
         }
-        author
-            .send(&format!("PATCH {path}"), json!({"audience": audience}))
-            .await
-            .is(200);
+        let change = json!({"audience": audience, "downloads_enabled": true});
+        author.send(&format!("PATCH {path}"), change).await.is(200);
+        if let ("hold" | "take_down", "public") | ("live", "followers") = (state, audience) {
+            author.run(format!("PUT {path}/pin")).await;
+        }
         if state == "deleted" {
             author.call(&format!("DELETE {path}")).await.is(204);
         }

@@ -541,6 +541,7 @@ async fn beyond_the_limit_a_user_can_remove_each_thing_once_and_owes_no_more() {
     let undone = [
         format!("{video}/like"),
         format!("{video}/bookmark"),
+        format!("{video}/pin"),
         format!("{comment}/like"),
         format!("{comment}/pin"),
     ];
@@ -550,7 +551,8 @@ async fn beyond_the_limit_a_user_can_remove_each_thing_once_and_owes_no_more() {
     member.put("/me/avatar", IMAGE).await.is(200);
     anna.send("PATCH /me", json!({"bio": "b"})).await.is(200);
     let edit = format!("PATCH {video}");
-    anna.send(&edit, json!({"description": "d"})).await.is(200);
+    let additions = json!({"description": "d", "downloads_enabled": true});
+    anna.send(&edit, additions).await.is(200);
     member.run_into_debt().await;
     let wait_s = member.wait_s().await;
 
@@ -567,6 +569,7 @@ async fn beyond_the_limit_a_user_can_remove_each_thing_once_and_owes_no_more() {
         ),
         ("PUT /me/reach-limit".to_owned(), json!({})),
         (edit.clone(), json!({"description": ""})),
+        (edit.clone(), json!({"downloads_enabled": false})),
     ];
     let deleted = undone.into_iter().chain([
         "/me/avatar".to_owned(),

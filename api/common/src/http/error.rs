@@ -121,6 +121,7 @@ codes! {
     3023 CannotBlockSelf       200 400 "you cannot block or mute yourself";
     3024 HiddenContent         200 400 "the file still contains trimmed or transparent parts, which this site cannot remove: export the video again with re-encoding, and upload that file";
     3025 OwnMessagesRestricted 200 403 "this user could not answer you: change your privacy setting `messages_from`, or follow them if it is `following`";
+    3039 TooManyPins           200 409 "at most 3 videos can be pinned: unpin one first";
     3040 MessageNotFound       200 404 "no such message";
     3041 ReportNotFound        200 404 "no such report";
     3042 ActionNotFound        200 404 "no such action";
@@ -353,6 +354,7 @@ impl From<Rejection> for ApiError {
             Rejection::TooManyCredentials => Code::TooManyCredentials,
             Rejection::CannotRepost => Code::CannotRepost,
             Rejection::CannotPinReply => Code::CannotPinReply,
+            Rejection::TooManyPins => Code::TooManyPins,
             Rejection::AlreadyPublished => Code::AlreadyPublished,
             Rejection::LastAdmin => Code::LastAdmin,
             Rejection::OwnCase => Code::OwnCase,

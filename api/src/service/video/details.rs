@@ -32,6 +32,7 @@ pub(crate) fn checked(app: &App, sent: &Changes) -> Result<Changes, ApiError> {
         description: description.transpose()?,
         language: language.transpose()?,
         is_opted_out: sent.is_opted_out,
+        allows_downloads: sent.allows_downloads,
     })
 }
 

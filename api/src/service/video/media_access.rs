@@ -11,13 +11,16 @@ use model::cluster::secrets;
 use model::engine::record;
 use model::engine::view::View;
 use model::id::{UserId, VideoId};
-use model::privacy::visibility::{self, Context, VideoRef};
+use model::privacy::visibility::{self, Context, VideoRef, VideoState};
 use model::time::Timestamp;
 use model::video::details::Track;
+use model::video::media::Media;
 use model::video::{self, BlobRef, VideoItem};
 
 use crate::service::call::Call;
 
+/// The parameter of a video file's URL that makes the response an attachment.
+pub(crate) const DOWNLOAD: &str = "download=1";
 const PURPOSE: &str = "media";
 /// A URL expires at the end of the next period. It does not change within a period, so browsers can cache its file.
 const PERIOD_S: u64 = 60 * 60;
@@ -105,6 +108,23 @@ impl MediaUrls {
             "{site}/media/captions/{}-{tag:016x}.{language}.vtt{query}",
             item.id
         )
+    }
+
+    /// Returns the URL that saves the playable file of `item`; `None` if no file is served.
+    ///
+    /// It is on `site`, because a CDN may drop the parameter.
+    pub(crate) fn download(&self, site: &BaseUrl, item: &VideoItem) -> Option<String> {
+        let is_unavailable = item.media.as_ref().is_some_and(Media::is_unavailable);
+        if is_unavailable || item.access.state == VideoState::TakenDown {
+            return None;
+        }
+        let site = site.as_str();
+        let file = url::file_name(item.id, item.playable());
+        let query = match self.signer(item) {
+            Some(signer) => format!("{}&{DOWNLOAD}", signer.query(item)),
+            None => format!("?{DOWNLOAD}"),
+        };
+        Some(format!("{site}/media/video/{file}{query}"))
     }
 
     /// Returns the URL of the HLS playlist of `item`; `None` if it has no rendition for one.

@@ -104,6 +104,7 @@ pub(super) fn account(view: &SharedView, user: UserId) -> Result<Document, Fault
     let feed = viewing::preferences(view, user)?;
     let methods = account::methods::of(view, user)?;
     let names = account::rename::history(view, user)?;
+    let pins = model::video::pin::ids(view, user)?;
     let federation = model::federation::member::of(view, user)?.map(|it| {
         json!({
             "handle": it.handle,
@@ -121,6 +122,7 @@ pub(super) fn account(view: &SharedView, user: UserId) -> Result<Document, Fault
         "recovery": account::regain::latest(view, user)?.map(AccountRecovery::from),
         "display_name": record.display_name,
         "bio": record.bio,
+        "pinned_video_ids": Vec::from_iter(pins.iter().map(|it| Id(it.0))),
         "created_at": Time(record.registered),
         "status": variant_name(record.standing.state),
         "role": variant_name(record.standing.role),
@@ -207,6 +209,7 @@ pub(super) fn video(
         "status": variant_name(record.access.state),
         "audience": variant_name(record.access.audience),
         "comments_enabled": !record.access.comments_off,
+        "downloads_enabled": stored.allows_downloads,
         "sensitive": record.access.labels.is_sensitive,
         "ai_generated": record.access.labels.is_ai_generated,
         "view_count": counts.view_count,
