@@ -129,6 +129,8 @@ declare global {
     growsAfter?: string[];
     /** These empty the list at once. */
     restartsAfter?: string[];
+    /** Returns false if a new first page shows that items of later pages have moved. All pages are then reloaded. */
+    hasSameOrder?: (oldPage: any, newPage: any) => boolean;
     /** Each load has another order, so the list is never reloaded. */
     isRanked?: boolean;
     /** Nothing is loaded before the first call of `more`. */
@@ -189,6 +191,7 @@ declare global {
     captions: Record<string, string>;
     sensitive: boolean;
     comments_enabled: boolean;
+    downloads_enabled?: boolean;
     ai_generated?: boolean;
     language?: string;
     automatic_captions?: boolean;

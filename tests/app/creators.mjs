@@ -1,5 +1,6 @@
-// The story about a video's statistics.
+// The story about a video's statistics, saving and pinning.
 import { strict as assert } from "node:assert";
+import { readFile } from "node:fs/promises";
 
 import { PHONE, Person, arrivePaused } from "./people.mjs";
 import { call, until } from "./sample.mjs";
@@ -49,6 +50,84 @@ export async function creatorsStory({ browser, home, out, sample, step }) {
     guest.hasNoErrors();
     await guest.context.close();
   });
-  maya.hasNoErrors();
+  const cast = { maya, author: sample.maya, video, node: home.url, out, step };
+  await save(cast, browser);
+  await pin(cast);
+  maya.hasNoErrors(409);
   await maya.context.close();
+}
+
+async function save({ maya, video, node, out, step }, browser) {
+  const saves = async (person) => {
+    const [download] = await Promise.all([person.page.waitForEvent("download"), person.choose("Save video")]);
+    assert.equal(download.suggestedFilename(), `video-${video.id}.mp4`);
+    const played = await (await fetch(video.play_url)).arrayBuffer();
+    assert.ok((await readFile(await download.path())).equals(Buffer.from(played)));
+    assert.ok(person.page.url().endsWith(`#/video/${video.id}`));
+    return new URL(download.url()).origin;
+  };
+  const allow = async (isOn) => {
+    await maya.choose("Edit title and privacy");
+    await maya.field("Allow saving").setChecked(isOn);
+    if (isOn) await glanceAt(maya, "allow-saving", out);
+    await maya.press("Save");
+    await maya.page.getByRole("dialog").waitFor({ state: "hidden" });
+  };
+  await step("she saves her video, and a guest can do so only while she allows it", async () => {
+    await saves(maya);
+    await allow(true);
+    const guest = await arrivePaused(browser, `${node}/#/video/${video.id}`, PHONE);
+    // At another origin, as with another node, only the response's header keeps the browser in the app.
+    await guest.button("More").waitFor();
+    await guest.routeOnce(`**/v1/videos/${video.id}`, async (route) => {
+      const json = await call(node, undefined, "GET", `videos/${video.id}`);
+      const download_url = json.download_url.replace("127.0.0.1", "localhost");
+      await route.fulfill({ json: { ...json, download_url } });
+    });
+    assert.notEqual(await saves(guest), new URL(guest.page.url()).origin);
+    await allow(false);
+    await guest.choose("Save video");
+    await guest.seesNotice("can no longer be saved");
+    await guest.button("More").click();
+    await guest.button("Report video").waitFor();
+    assert.equal(await guest.button("Save video").count(), 0);
+    guest.hasNoErrors();
+    await guest.context.close();
+  });
+}
+
+async function pin({ maya, author, video, out, step }) {
+  const tiles = maya.page.locator(".grid a");
+  const shows = (videos) =>
+    until(
+      () => tiles.evaluateAll((links) => links.map((link) => link.hash.split("/").pop())),
+      (ids) => String(ids) === String(videos.map(({ id }) => id)),
+    );
+  await step("she pins three videos, which lead her profile, and is told to unpin one for a fourth", async () => {
+    for (const name of ["city", "dunes", "lanterns"])
+      await author.publish(name, new URL(`clips/${name}.mp4`, import.meta.url));
+    const { items } = await author.call("GET", `users/${author.id}/videos`);
+    const [newest, third, second] = items;
+    for (const { id } of [third, second]) await author.call("PUT", `videos/${id}/pin`);
+    await maya.choose("Pin to profile");
+    await maya.seesNotice("Pinned to your profile");
+    await maya.menu("Profile").click();
+    await shows([video, second, third, newest]);
+    assert.equal(await tiles.getByText("Pinned").count(), 3);
+    await lookAt(maya, "pinned-videos", out);
+
+    await tiles.nth(3).click();
+    await maya.choose("Pin to profile");
+    await maya.seesNotice("Unpin one on your profile first");
+    await glanceAt(maya, "fourth-pin", out);
+    await maya.page.keyboard.press("ArrowUp");
+    await maya.page.waitForURL(new RegExp(`/video/${third.id}$`));
+    await maya.button("More").click();
+    await maya.button("Unpin from profile").waitFor();
+    await glanceAt(maya, "own-video-menu", out);
+    await maya.press("Unpin from profile");
+    await maya.seesNotice("Unpinned");
+    await maya.page.goBack();
+    await shows([video, second, newest, third]);
+  });
 }

@@ -102,7 +102,7 @@ async function move() {
   const trim = { trim_start_ms: 2_000, trim_end_ms: 3_500 };
   for (const fields of [
     { audience: "public", description: "面条\n\n#soup", language: "zh", ...trim },
-    { audience: "unlisted", sensitive: true, ...trim },
+    { audience: "unlisted", sensitive: true, downloads_enabled: true, ...trim },
     { audience: "followers", ai_generated: true, automatic_captions: false },
     { audience: "private", comments_enabled: false },
   ]) {
@@ -134,7 +134,8 @@ async function move() {
 }
 
 async function describe(user) {
-  const names = "title description created_at audience duration_ms language labels comments_enabled automatic_captions";
+  const names =
+    "title description created_at audience duration_ms language labels comments_enabled downloads_enabled automatic_captions";
   const videos = await until(
     () => videosOf(user),
     (all) => all.every((it) => it.status === "ready"),

@@ -203,8 +203,9 @@ function State({ name, video, player }) {
       ${name === UNREACHABLE && html`<button class="button" onClick=${() => player.retry()}>${t("retry")}</button>`}
       ${
         name !== GONE &&
+        video.download_url &&
         html`
-        <a class="button" href=${reachable(video.play_url)} download="" target="_blank" rel="noopener">
+        <a class="button" href=${reachable(video.download_url)} download="" target="_blank" rel="noopener">
           ${t("download")}
         </a>
       `

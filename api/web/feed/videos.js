@@ -7,6 +7,7 @@ import { List } from "../lib/list.js";
 import { cutOffNodes, isCutOff, watchingNode } from "../lib/outage.js";
 import { cacheVideo, knownUser, knownVideo, revalidate } from "../lib/records.js";
 import { HEDGE_MS, home } from "../lib/server.js";
+import { hasFeature, loadSite, site } from "../lib/site.js";
 import { isPublic } from "../lib/video.js";
 
 /** Short pages let the recommendations follow what was just watched. boot.js has the same limit. */
@@ -100,7 +101,41 @@ export function videosAt(path, query) {
   const name = `${path}?${new URLSearchParams(query)}`;
   const rules = path.startsWith("feeds/") ? IN_FEEDS : EVERYWHERE;
   const staleAfter = [...rules.staleAfter, ...(WRITES[path.split("/").pop()] ?? [])];
-  const list = lists.get(name) ?? new List((cursor) => pageOf(path, cursor, query), { ...rules, staleAfter });
+  return remembered(name, () => new List((cursor) => pageOf(path, cursor, query), { ...rules, staleAfter }));
+}
+
+/**
+ * Returns the videos of a profile: first the pinned ones, whose ids are in `firstPage.pinned`, and then the others. The
+ * pages still contain the pinned videos, but a list shows an item only at its first place.
+ * @param {string} user
+ * @returns {List<Props["video"]>}
+ */
+export function profileVideos(user) {
+  const path = `users/${user}/videos`;
+  const fetchPage = async (cursor) => {
+    if (cursor) return pageOf(path, cursor);
+    const [pins, page] = await Promise.all([readPins(user), pageOf(path)]);
+    return { ...page, items: [...pins, ...page.items], pinned: pins.map(({ id }) => id) };
+  };
+  const rules = {
+    ...EVERYWHERE,
+    staleAfter: [...EVERYWHERE.staleAfter, "* videos/*/pin"],
+    hasSameOrder: (old, loaded) => String(old.pinned) === String(loaded.pinned),
+  };
+  return remembered(`profile ${user}`, () => new List(fetchPage, rules));
+}
+
+/**
+ * Returns the pinned videos of a user. During an upgrade there are none, and some nodes lack the route.
+ * @param {string} user
+ */
+export async function readPins(user) {
+  if (!site.value) await loadSite();
+  return hasFeature("pins") ? (await read(`users/${user}/pins`)).items : [];
+}
+
+function remembered(name, create) {
+  const list = lists.get(name) ?? create();
   lists.delete(name);
   lists.set(name, list);
   if (lists.size > LISTS_MAX) lists.delete(lists.keys().next().value);

@@ -85,6 +85,7 @@ export function fieldsOf(video, choices) {
     ...textsOf(video),
     ...Object.fromEntries(copied.split(" ").map((name) => [name, video[name] ?? undefined])),
     audience: audienceOf(video, choices),
+    downloads_enabled: video.downloads_enabled,
     import_key: video.key,
     created_at: video.time,
   };

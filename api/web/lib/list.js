@@ -207,7 +207,7 @@ export class List {
     const version = this.#version;
     const wanted = this.#wanted;
     const stale = this.#stale;
-    const { key } = this.#rules;
+    const { key, hasSameOrder = () => true } = this.#rules;
     this.#stale = NOTHING;
     wanted.reload = false;
     if (!this.firstPage) wanted.more = false;
@@ -226,7 +226,7 @@ export class List {
       pages.push(page);
       items.push(...this.#keep(page.items, entries));
       const canJoin = stale === HEAD && this.firstPage && page.next_cursor && items.length > 0;
-      if (canJoin)
+      if (canJoin && hasSameOrder(this.firstPage, pages[0]))
         joint = this.items.findIndex((item) => this.entries.has(key(item)) && key(item) === key(items.at(-1)));
     } while (joint < 0 && pages.at(-1).next_cursor && items.length < this.items.length);
     if (joint < 0) this.#continueAfter(pages.at(-1));

@@ -21,6 +21,8 @@ const PLAIN_VIDEO = {
   liked: false,
   audience: "public",
   comments_enabled: true,
+  downloads_enabled: false,
+  download_url: null,
   labels: [],
   tags: [],
   mentions: [],

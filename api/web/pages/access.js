@@ -1,4 +1,4 @@
-// The fields for a video's audience, schedule, comments and labels, at upload and later.
+// The fields for a video's audience, schedule, comments, saving and labels, at upload and later.
 import { me } from "../lib/me.js";
 import { useFeature } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
@@ -15,11 +15,19 @@ export function accessOf({
   publish_at = undefined,
   publish_audience = undefined,
   comments_enabled = true,
+  downloads_enabled = false,
   labels = [],
 }) {
   const sensitive = labels.includes("sensitive");
   const ai_generated = labels.includes("ai_generated");
-  return { audience: publish_audience ?? audience, publish_at, comments_enabled, sensitive, ai_generated };
+  return {
+    audience: publish_audience ?? audience,
+    publish_at,
+    comments_enabled,
+    downloads_enabled,
+    sensitive,
+    ai_generated,
+  };
 }
 
 /**
@@ -28,8 +36,9 @@ export function accessOf({
  */
 export function AccessFields({ access, savedLabels = [], canSchedule, onChange, disabled, wrap = (it) => it }) {
   const hasSchedule = canSchedule && (access.audience !== "private" || access.publish_at);
-  const toggle = (name) => html`
-    <${Switch} label=${t(`access.${name}`)} isOn=${access[name]} disabled=${disabled || savedLabels.includes(name)}
+  const hasDownloads = useFeature("downloads");
+  const toggle = (name, hint) => html`
+    <${Switch} label=${t(`access.${name}`)} hint=${hint} isOn=${access[name]} disabled=${disabled || savedLabels.includes(name)}
       onChange=${(isOn) => onChange({ [name]: isOn })} />
   `;
   const audience = html`
@@ -39,7 +48,10 @@ export function AccessFields({ access, savedLabels = [], canSchedule, onChange, 
   const others = html`
     ${hasSchedule && html`<${Schedule} time=${access.publish_at} disabled=${disabled} onChange=${(publish_at) => onChange({ publish_at })} />`}
     <div class="switches">
-      ${["comments_enabled", "sensitive", "ai_generated"].map(toggle)}
+      ${toggle("comments_enabled")}
+      ${hasDownloads && toggle("downloads_enabled", t("downloadsHint"))}
+      ${toggle("sensitive")}
+      ${toggle("ai_generated")}
       ${(access.sensitive || access.ai_generated) && html`<small>${t("labelsStay")}</small>`}
     </div>
   `;

@@ -23,16 +23,17 @@ export function Grid({ list, to, hasTitles, children }) {
   useSharedList(list);
   useRecords();
   if (list.isEmpty) return children;
+  const pinned = list.firstPage?.pinned ?? [];
   return html`
     <ul class="grid ${hasTitles ? "has-titles" : ""}">
-      ${list.items.map((video) => html`<${Tile} key=${video.id} video=${video} to=${to} hasTitle=${hasTitles} />`)}
+      ${list.items.map((video) => html`<${Tile} key=${video.id} video=${video} to=${to} hasTitle=${hasTitles} isPinned=${pinned.includes(video.id)} />`)}
     </ul>
     <${ListEnd} ...${list} />
   `;
 }
 
 /** @param {Props} props */
-function Tile({ video, to, hasTitle }) {
+function Tile({ video, to, hasTitle, isPinned }) {
   const [icon, text] = statusOf(video) ?? (isVeiled(video) ? ["eyeOff", "badge.sensitive"] : []);
   const audience = video.audience !== "public" && AUDIENCES[video.audience];
   return html`
@@ -40,6 +41,7 @@ function Tile({ video, to, hasTitle }) {
       <a href="#${to(video.id)}" class=${isVeiled(video) ? "is-veiled" : ""}>
         <${Cover} video=${video} alt=${video.title} loading="lazy" />
         ${text && html`<strong><${Icon} name=${icon} />${t(text)}</strong>`}
+        ${isPinned && html`<b class="pin-label"><${Icon} name="pin" />${t("pinned")}</b>`}
         <${AiLabel} video=${video} />
         <span>
           <${Icon} name="play" />${short(viewsOf(video))}

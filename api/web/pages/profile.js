@@ -6,7 +6,7 @@ import { People } from "./people.js";
 import { feedItem } from "./reach.js";
 import { block, userItems } from "./relations.js";
 import { Suspension } from "./suspension.js";
-import { videosAt } from "../feed/videos.js";
+import { profileVideos, videosAt } from "../feed/videos.js";
 import { account, read } from "../lib/account.js";
 import { notices } from "../lib/notices.js";
 import { cacheUser, hostOf, knownUser, nameOf, useRecords } from "../lib/records.js";
@@ -236,11 +236,11 @@ export function VideosOf({ user, kind, start }) {
 
 /** The videos that a user published (`"video"`) or likes (`"liked"`), or those of one of `OWN_TABS`. */
 function videosOf(user, kind) {
+  return { list: listOf(user, kind), to: (id) => `/user/${user}/${kind}/${id}` };
+}
+
+function listOf(user, kind) {
+  if (kind === "liked") return videosAt(`users/${user}/likes`);
   const isOwnTab = OWN_TABS.has(kind) && user === account.value?.id;
-  const list = videosAt(
-    isOwnTab
-      ? `me/${kind === "reposts" ? "reposts" : "bookmarks"}`
-      : `users/${user}/${kind === "liked" ? "likes" : "videos"}`,
-  );
-  return { list, to: (id) => `/user/${user}/${kind}/${id}` };
+  return isOwnTab ? videosAt(`me/${kind === "reposts" ? "reposts" : "bookmarks"}`) : profileVideos(user);
 }

@@ -297,7 +297,11 @@ function describe(failure, source) {
 /** The rare fields. They unfold if a draft has set one, and for an invalid one, which could not get the focus otherwise. */
 function MoreOptions({ access, children }) {
   const [isSet] = useState(
-    access.publish_at || access.sensitive || access.ai_generated || access.comments_enabled === false,
+    access.publish_at ||
+      access.sensitive ||
+      access.ai_generated ||
+      access.downloads_enabled ||
+      access.comments_enabled === false,
   );
   const unfold = ({ currentTarget }) => {
     currentTarget.open = true;

@@ -1,9 +1,11 @@
-// The menu of a video: playback, editing and deletion for its author, reporting and blocking for others.
+// The menu of a video: playback and saving; pinning, editing and deletion for its author; reporting and blocking for others.
 import { confirmDelete } from "./delete_video.js";
+import { usePinItem } from "./pin_video.js";
 import { embedItem } from "./reach.js";
 import { recommendationItems } from "./recommendations.js";
 import { blockItem, muteItem } from "./relations.js";
 import { showReport } from "./report.js";
+import { saveItem } from "./save_video.js";
 import { canFillScreen, isFullscreen, toggleFullscreen } from "../feed/fullscreen.js";
 import { SPEEDS, speed } from "../feed/speed.js";
 import { go } from "../lib/route.js";
@@ -20,6 +22,7 @@ import { isModerator } from "../ui/navigation.js";
  * @param {Props} props
  */
 export function VideoMenu({ video, reason }) {
+  const pinItem = usePinItem(video);
   const choose = () => showDialog("pages/details#CaptionChoice", { video });
   const items = [
     video.captions.length > 0 && { icon: "captions", text: t("captions"), run: choose },
@@ -30,6 +33,8 @@ export function VideoMenu({ video, reason }) {
       text: t("shortcuts"),
       run: () => showDialog("pages/shortcuts#Shortcuts"),
     },
+    saveItem(video),
+    pinItem,
     ...(isOwn(video) ? ownItems(video) : otherItems(video, reason)),
   ];
   return html`

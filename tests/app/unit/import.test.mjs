@@ -220,6 +220,14 @@ test("a video for friends stays so, unless it is hidden otherwise or the site la
   assert.deepEqual(await sent([]), ["public", "private"]);
 });
 
+test("only a video whose export says so may be saved", async () => {
+  const { files } = fixture("yin-0.10");
+  files["videos/2/video.json"].downloads_enabled = true;
+  const { videos } = await found(files);
+  const sent = videos.map((video) => fieldsOf(video, {}).downloads_enabled);
+  assert.deepEqual(sent, [undefined, true]);
+});
+
 test("the choice for unknown audiences never lists a video that was unlisted", async () => {
   const { files } = fixture("yin-0.10");
   files["videos/2/video.json"].audience = "unlisted";

@@ -55,6 +55,27 @@ scene("a rejected bookmark is undone and reported, and a simultaneous like stays
   );
 });
 
+scene("a profile has its pins first and each video once, also after a pin changed on another device", async (site) => {
+  let pins = ["2", "5"];
+  const pageOf = (ids, next_cursor) => reply(200, { items: [...ids].map(site.video), next_cursor });
+  serve((it) => {
+    if (it.path === "users/1/pins") return pageOf(pins);
+    if (it.path !== "users/1/videos") return site.handle(it);
+    return it.query.has("cursor") ? pageOf("321") : pageOf("654", "4");
+  });
+  const before = app.site.value;
+  app.site.value = { ...before, features: ["pins"] };
+  const list = app.profileVideos("1");
+  await list.more();
+  assert.equal(ids(list), "2564");
+  assert.equal(await list.find("1"), 5);
+  assert.equal(ids(list), "256431");
+  pins = ["5"];
+  await list.refresh();
+  assert.equal(ids(list), "564321");
+  app.site.value = before;
+});
+
 scene("a late response does not undo a like", async (site, video) => {
   serve((it) => delay(it.path === "feeds/latest" ? 8_000 : 0, site.handle(it)));
   app.newest.refresh();

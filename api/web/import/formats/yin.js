@@ -45,6 +45,7 @@ function addVideo(scan, row, paths, isPrivate) {
     captions: Object.fromEntries(tracks.filter(([tag]) => tag)),
     sensitive: Boolean(row.sensitive),
     comments_enabled: row.comments_enabled !== false,
+    ...(row.downloads_enabled === true && { downloads_enabled: true }),
     title,
     description,
     language,
