@@ -1,7 +1,10 @@
 //! The encodings that commands have gained over time, and the commands and formats that only release 0.9.0 writes.
 //! The log and the records of an upgraded site contain the latter, so they stay readable.
+mod downloads;
+
 use serde::{Deserialize, Serialize};
 
+pub(super) use self::downloads::{EditDownloads, PublishWithDownloads};
 use crate::account::login::{Challenge, Proof, SecondFactor};
 use crate::account::methods::ExternalIdentity;
 use crate::account::registration::Register;
@@ -197,47 +200,6 @@ impl Form for EditSchedule {
         EditVideo {
             details,
             publish_at: Some(publish_at),
-            ..base
-        }
-    }
-}
-
-#[derive(Deserialize)]
-pub(super) struct PublishWithDownloads(PublishDated, bool);
-
-impl Form for PublishWithDownloads {
-    type Command = Publish;
-
-    fn encode(it: &Publish) -> Option<impl Serialize> {
-        let dated = (PublishVideo::encode(it)?, &it.import, it.publish_at);
-        Some((dated, it.details.allows_downloads?))
-    }
-
-    fn decode(self) -> Publish {
-        let Self(base, allows_downloads) = self;
-        let mut publish = base.decode();
-        publish.details.allows_downloads = Some(allows_downloads);
-        publish
-    }
-}
-
-#[derive(Deserialize)]
-pub(super) struct EditDownloads(EditVideo, Changes, Option<PublishAt>, bool);
-
-impl Form for EditDownloads {
-    type Command = EditVideo;
-
-    fn encode(it: &EditVideo) -> Option<impl Serialize> {
-        let details = it.details.as_ref()?;
-        Some((it, details, it.publish_at, details.allows_downloads?))
-    }
-
-    fn decode(self) -> EditVideo {
-        let Self(base, mut details, publish_at, allows_downloads) = self;
-        details.allows_downloads = Some(allows_downloads);
-        EditVideo {
-            details: Some(details),
-            publish_at,
             ..base
         }
     }
