@@ -160,8 +160,7 @@ async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
     post(&friend, &format!("{own}/comments"), "not anna's").await;
     relate([&anna, &friend, &pest, &shy]).await;
     anna.caption(&own, "en", "Said").await.is(204);
-    let changes = json!({"audience": "private", "description": "More", "downloads_enabled": true});
-    anna.run(format!("PUT {own}/pin")).await;
+    let changes = json!({"audience": "private", "description": "More"});
     anna.send(&format!("PATCH {own}"), changes).await.is(200);
 
     for user in [&anna, &friend] {
@@ -180,8 +179,6 @@ async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
     let video = export.json(&format!(".{own}/video.json"));
     let fields = ["title", "audience", "description"].map(|it| &video[it]);
     assert_eq!(fields, ["mine", "private", "More"]);
-    assert_eq!(video["downloads_enabled"], true);
-    assert_eq!(account["pinned_video_ids"], json!([video["id"]]));
     assert_eq!(video.get("trim_start_ms"), Some(&Value::Null));
     let captions = export.file(&format!(".{own}/captions.en.vtt"));
     assert!(captions.unwrap().ends_with(b"\nSaid\n"));
@@ -337,4 +334,20 @@ async fn a_suspended_user_gets_decisions_but_no_files_that_were_taken_down() {
         export.column("decisions.json", "/appeal/text"),
         json!(["why?", null])
     );
+}
+
+#[tokio::test]
+async fn an_export_has_the_pins_and_the_permission_to_save() {
+    let (_cluster, guest) = start(1).await;
+    let anna = guest.register("anna").await;
+    let own = anna.publish("mine").await;
+    let change = json!({"downloads_enabled": true});
+    anna.send(&format!("PATCH {own}"), change).await.is(200);
+    anna.run(format!("PUT {own}/pin")).await;
+
+    let export = Export::of(&guest, &anna.export_url("secret-anna").await).await;
+    let video = export.json(&format!(".{own}/video.json"));
+    assert_eq!(video["downloads_enabled"], true);
+    let account = export.json("account.json");
+    assert_eq!(account["pinned_video_ids"], json!([video["id"]]));
 }
