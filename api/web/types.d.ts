@@ -136,6 +136,8 @@ declare global {
     restartsAfter?: string[];
     /** These empty a list that is not shown, so that it cannot show a hidden item until its reload. */
     forgetsAfter?: string[];
+    /** Returns false if a new first page shows that items of later pages have moved. All pages are then reloaded. */
+    hasSameOrder?: (oldPage: any, newPage: any) => boolean;
     /** Each load has another order, so the list is never reloaded. */
     isRanked?: boolean;
     /** Nothing is loaded before the first call of `more`. */
@@ -198,6 +200,7 @@ declare global {
     captions: Record<string, string>;
     sensitive: boolean;
     comments_enabled: boolean;
+    downloads_enabled?: boolean;
     ai_generated?: boolean;
     language?: string;
     automatic_captions?: boolean;

@@ -190,6 +190,9 @@ pub enum Rejection {
     )]
     OwnMessagesRestricted,
 
+    #[error("at most 3 videos can be pinned: unpin one first")]
+    TooManyPins,
+
     // Groups.
     #[error("no such group")]
     GroupNotFound,

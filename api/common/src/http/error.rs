@@ -125,6 +125,7 @@ codes! {
     3031 NotTheOwner           200 403 "only the group's owner may do this";
     3032 GroupFull             200 409 "a group has at most 32 members: remove one first";
     3033 TooManyGroups         200 409 "a user is in at most 100 groups, and must leave one first";
+    3039 TooManyPins           200 409 "at most 3 videos can be pinned: unpin one first";
     3040 MessageNotFound       200 404 "no such message";
     3041 ReportNotFound        200 404 "no such report";
     3042 ActionNotFound        200 404 "no such action";
@@ -361,6 +362,7 @@ impl From<Rejection> for ApiError {
             Rejection::TooManyCredentials => Code::TooManyCredentials,
             Rejection::CannotRepost => Code::CannotRepost,
             Rejection::CannotPinReply => Code::CannotPinReply,
+            Rejection::TooManyPins => Code::TooManyPins,
             Rejection::AlreadyPublished => Code::AlreadyPublished,
             Rejection::LastAdmin => Code::LastAdmin,
             Rejection::OwnCase => Code::OwnCase,

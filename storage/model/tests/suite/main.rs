@@ -34,6 +34,7 @@ mod names;
 mod notifications;
 mod original;
 mod overlay;
+mod pins;
 mod privacy;
 mod provider;
 mod push;
