@@ -23,7 +23,7 @@ pub const IDS_SKIPPED: u64 = 1_000_000_000;
 /// Node ids that a new timeline of the same cluster skips. Their certificates may still be valid.
 const NODE_IDS_SKIPPED: u64 = 1_000;
 /// Ids are skipped once for each timeline number that is passed, up to this many times. There is space for
-/// about 8,800 skips.
+/// about 2,200 skips, after which the ids of groups would be exhausted.
 const SKIPS_MAX: u32 = 16;
 /// The number of ancestors that a timeline records.
 const ANCESTORS_MAX: usize = 64;

@@ -1,9 +1,11 @@
 //! The encodings that commands have gained over time, and the commands and formats that only release 0.9.0 writes.
 //! The log and the records of an upgraded site contain the latter, so they stay readable.
+mod chat;
 mod downloads;
 
 use serde::{Deserialize, Serialize};
 
+pub(super) use self::chat::{ReportInGroup, SendKeepingUnread, SendReply, SendVideo};
 pub(super) use self::downloads::{EditDownloads, PublishWithDownloads};
 use crate::account::login::{Challenge, Proof, SecondFactor};
 use crate::account::methods::ExternalIdentity;
@@ -15,10 +17,9 @@ use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::Fault;
 use crate::federation::receive::Receive;
-use crate::id::{MessageId, UserId, VideoId};
+use crate::id::VideoId;
+use crate::moderation::Decide;
 use crate::moderation::action::Measure;
-use crate::moderation::{Decide, FileReport};
-use crate::social::message::SendMessage;
 use crate::time::Timestamp;
 use crate::video::details::{Captions, Changes};
 use crate::video::import::Source;
@@ -42,85 +43,6 @@ pub(super) trait Form {
     /// Returns the fields of `Self` in their order, or `None` if the command does not need this form.
     fn encode(command: &Self::Command) -> Option<impl Serialize>;
     fn decode(self) -> Self::Command;
-}
-
-#[derive(Deserialize)]
-pub(super) struct SendVideo(SendMessage, VideoId);
-
-impl Form for SendVideo {
-    type Command = SendMessage;
-
-    fn encode(it: &SendMessage) -> Option<impl Serialize> {
-        Some((it, it.video?))
-    }
-
-    fn decode(self) -> SendMessage {
-        let Self(base, video) = self;
-        SendMessage {
-            video: Some(video),
-            ..base
-        }
-    }
-}
-
-#[derive(Deserialize)]
-pub(super) struct SendKeepingUnread(SendMessage, Option<VideoId>);
-
-impl Form for SendKeepingUnread {
-    type Command = SendMessage;
-
-    fn encode(it: &SendMessage) -> Option<impl Serialize> {
-        it.keeps_unread.then_some((it, it.video))
-    }
-
-    fn decode(self) -> SendMessage {
-        let Self(base, video) = self;
-        SendMessage {
-            video,
-            keeps_unread: true,
-            ..base
-        }
-    }
-}
-
-#[derive(Deserialize)]
-pub(super) struct SendReply(SendMessage, Option<VideoId>, bool, MessageId);
-
-impl Form for SendReply {
-    type Command = SendMessage;
-
-    fn encode(it: &SendMessage) -> Option<impl Serialize> {
-        Some((it, it.video, it.keeps_unread, it.reply_to?))
-    }
-
-    fn decode(self) -> SendMessage {
-        let Self(base, video, keeps_unread, reply_to) = self;
-        SendMessage {
-            video,
-            keeps_unread,
-            reply_to: Some(reply_to),
-            ..base
-        }
-    }
-}
-
-#[derive(Deserialize)]
-pub(super) struct ReportInGroup(FileReport, UserId);
-
-impl Form for ReportInGroup {
-    type Command = FileReport;
-
-    fn encode(it: &FileReport) -> Option<impl Serialize> {
-        Some((it, it.group?))
-    }
-
-    fn decode(self) -> FileReport {
-        let Self(base, group) = self;
-        FileReport {
-            group: Some(group),
-            ..base
-        }
-    }
 }
 
 #[derive(Deserialize)]

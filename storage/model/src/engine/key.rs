@@ -202,7 +202,7 @@ keys! {
     /// The range of a membership that ended with the message `last` and was followed by another, kept for reports.
     0x57 EarlierMembership { user: UserId, group: UserId, last: u64 } => Participation [User, Former, Indirect];
     /// A group without members whose purge is not queued yet, oldest first.
-    0x58 EmptyGroup { since: Timestamp, group: UserId } => () [Global, Deleted, Indirect];
+    0x58 EmptyGroup { since: Timestamp, group: UserId } => () [Custom, Deleted, Indirect];
 
     /// Feeds that clients got from a node in an hour, by place; swept after 30 days.
     0x60 FeedTraffic { hour: u64, node: NodeId, part: u64 } => Traffic [Global, Impersonal, Bookkeeping];

@@ -3,12 +3,14 @@
 //! A record whose format changes gets the next version and a [`Record::migrate`] that still reads
 //! the older ones. So no upgrade has to rewrite the store. `tests/suite/formats.rs` freezes the
 //! bytes.
+mod message;
 mod totals;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
+pub use self::message::{Conversation, Message};
 pub use self::totals::Totals;
 use crate::account::Recovery;
 use crate::account::alert::Mail;
@@ -32,7 +34,7 @@ use crate::federation::{
     receive::{edge, ended, recheck},
     review, site,
 };
-use crate::id::{CommentId, MessageId, UserId, VideoId};
+use crate::id::{CommentId, UserId, VideoId};
 use crate::moderation::Progress;
 use crate::moderation::action::{Action, Appeal};
 use crate::moderation::bar::Bar;
@@ -46,7 +48,6 @@ use crate::privacy::erasure::ErasureProgress;
 use crate::privacy::journal::JournalEntry;
 use crate::privacy::visibility::{Access, Standing, VideoRef};
 use crate::social::conversation::Folder;
-use crate::social::message::{MessageKind, Reaction};
 use crate::social::push::{PushBounds, PushEntry, Subscriptions};
 use crate::social::saved::Saved;
 use crate::time::Timestamp;
@@ -423,68 +424,6 @@ pub struct Comment {
     pub like_count: u64,
     /// The time of the last edit.
     pub edited: Option<Timestamp>,
-}
-
-/// The summary of a conversation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Conversation {
-    /// The number of the last message, and so the count of messages.
-    pub messages: u64,
-    pub last: MessageId,
-    pub last_created: Timestamp,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Message {
-    pub id: MessageId,
-    pub from: UserId,
-    pub text: String,
-    pub created: Timestamp,
-    /// A shared video. This field came with version 2.
-    pub video: Option<VideoRef>,
-    /// This field and the following ones came with version 3.
-    pub kind: MessageKind,
-    /// The number of the message that this one quotes, in the same conversation.
-    pub reply_to: Option<u64>,
-    /// At most one for each user, oldest first.
-    pub reactions: Vec<Reaction>,
-}
-
-impl Message {
-    /// Returns a message that has only a text.
-    #[must_use]
-    pub fn new(id: MessageId, from: UserId, text: String, created: Timestamp) -> Self {
-        Self {
-            id,
-            from,
-            text,
-            created,
-            video: None,
-            kind: MessageKind::Ordinary,
-            reply_to: None,
-            reactions: Vec::new(),
-        }
-    }
-
-    #[must_use]
-    pub fn is_deleted(&self) -> bool {
-        self.kind == MessageKind::Ordinary && !self.has_content()
-    }
-
-    /// Returns whether it has a text or a video. Only such a message can be unread, be quoted or have reactions.
-    #[must_use]
-    pub fn has_content(&self) -> bool {
-        !self.text.is_empty() || self.video.is_some()
-    }
-
-    /// Returns what remains of the message after its deletion.
-    #[must_use]
-    pub fn stub(&self) -> Self {
-        Self {
-            kind: self.kind,
-            ..Self::new(self.id, self.from, String::new(), self.created)
-        }
-    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -471,9 +471,11 @@ fn wrong_threads_unread_counts_groups_and_avatars_are_found() {
     corrupt::<key::UnreadFrom>(memory, |it| it.count += 1);
     corrupt::<key::UnreadFrom>(memory, |it| it.first += 1);
     corrupt::<key::GroupById>(memory, |it| it.members.truncate(1));
-    corrupt::<key::GroupById>(memory, |it| it.members.push(it.members[0]));
+    corrupt::<key::GroupById>(memory, |it| it.members.extend(it.members.clone()));
     corrupt::<key::GroupById>(memory, |it| it.recent.truncate(1));
     corrupt::<key::GroupById>(memory, |it| it.recent[0].has_content ^= true);
+    corrupt::<key::GroupById>(memory, |it| it.naming = Some(2));
+    corrupt::<key::EarlierMembership>(memory, |it| it.last = None);
     corrupt::<key::GroupsOf>(memory, Vec::clear);
     corrupt::<key::GroupsOf>(memory, |it| it.push(it[0]));
     corrupt::<key::ParticipationOf>(memory, |it| it.first += 99);

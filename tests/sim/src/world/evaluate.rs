@@ -8,7 +8,9 @@ use checkers::{counter, graph, ordered_log, register, set_full, unique, visibili
 use harness::rng::Rng;
 use model::cluster::secrets;
 use model::engine::command::Reply;
+use model::engine::key;
 use model::engine::level::{self, LATEST};
+use model::engine::read::Read as _;
 use model::privacy::erasure;
 use model::privacy::purge::{self, Part};
 use model::time::{self, AdvanceClock, Timestamp};
@@ -208,11 +210,14 @@ impl World {
         Err(Stop::Violated)
     }
 
-    /// Returns the parts of the leader's unfinished purges, if there is a leader.
+    /// Returns the parts of the leader's unfinished purges, including those that are not queued yet, if there is a leader.
     fn pending_purges(&self) -> Option<Vec<Part>> {
         let reading = self.hosts[&self.leader()?].disk.state.read().ok()?;
         let pending = purge::pending(&reading.view);
-        pending.map(|entry| Some(entry.ok()?.0.part)).collect()
+        let queued = pending.map(|entry| Some(entry.ok()?.0.part));
+        let empty = reading.view.list::<key::EmptyGroup>((), None);
+        let waiting = empty.map(|entry| entry.ok().map(|_| Part::Group));
+        queued.chain(waiting).collect()
     }
 
     /// Advances log time by a tenth of the erasure deadline, for which the purge of an empty group waits.
@@ -220,7 +225,7 @@ impl World {
         let ends = self.hosts.values().filter_map(|host| {
             let view = host.disk.state.read().ok()?.view;
             let wait_ms = erasure::deadline_ms(&view).ok()? / 10;
-            Some(Timestamp(time::log_time(&view).ok()?.0 + wait_ms))
+            Some(Timestamp(time::log_time(&view).ok()?.0 + wait_ms + 1))
         });
         let advance = AdvanceClock {
             to: ends.max().unwrap_or_default(),

@@ -58,6 +58,9 @@ impl CreateGroup {
         check_room(&tx.db, owner)?;
         let number = (UserId::FIRST_GROUP.0 >> SLOT_BITS) + tx.next_sequence();
         let group = UserId(slot::id(number, slot::of_id(owner.0))?);
+        if !group.is_group() {
+            return Err(Fault("the ids of groups are exhausted".to_owned()).into());
+        }
         let mut record = Group {
             name: self.name,
             ..Group::default()
