@@ -26,6 +26,7 @@ mod notification;
 mod oidc;
 mod openapi;
 mod paging;
+mod pin;
 mod privacy;
 pub(crate) mod problem;
 mod publish;
@@ -163,6 +164,9 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Write,  Required,  WRITE,    || handler!(video::unlike_video)),
     endpoint(Read,   Optional,  READ,     || handler!(video::list_user_videos)),
     endpoint(Read,   Optional,  READ,     || handler!(video::list_user_likes)),
+    endpoint(Write,  Required,  WRITE,    || handler!(pin::pin_video)),
+    endpoint(Write,  Required,  WRITE,    || handler!(pin::unpin_video)),
+    endpoint(Read,   Optional,  READ,     || handler!(pin::list_user_pins)),
     endpoint(Write,  Required,  WRITE,    || handler!(saved::bookmark_video)),
     endpoint(Write,  Required,  WRITE,    || handler!(saved::unbookmark_video)),
     endpoint(Read,   Required,  READ,     || handler!(saved::list_bookmarks)),
@@ -232,6 +236,7 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Write,  Required,  WRITE,    || handler!(conversation::unmute_conversation)),
     endpoint(Write,  Required,  WRITE,    || handler!(message::set_reaction)),
     endpoint(Write,  Required,  WRITE,    || handler!(message::remove_reaction)),
+    endpoint(Read,   Required,  READ,     || handler!(group::list_groups)),
     endpoint(Write,  Required,  WRITE,    || handler!(group::create_group)),
     endpoint(Read,   Required,  READ,     || handler!(group::get_group)),
     endpoint(Write,  Required,  WRITE,    || handler!(group::update_group)),

@@ -138,6 +138,8 @@ declare global {
     forgetsAfter?: string[];
     /** A reload shows each page at once, and reads the first again after a change, so that new items do not wait. */
     isLive?: boolean;
+    /** Returns false if a new first page shows that items of later pages have moved. All pages are then reloaded. */
+    hasSameOrder?: (oldPage: any, newPage: any) => boolean;
     /** Each load has another order, so the list is never reloaded. */
     isRanked?: boolean;
     /** Nothing is loaded before the first call of `more`. */
@@ -200,6 +202,7 @@ declare global {
     captions: Record<string, string>;
     sensitive: boolean;
     comments_enabled: boolean;
+    downloads_enabled?: boolean;
     ai_generated?: boolean;
     language?: string;
     automatic_captions?: boolean;

@@ -345,3 +345,19 @@ async fn a_suspended_user_gets_decisions_but_no_files_that_were_taken_down() {
         json!(["why?", null])
     );
 }
+
+#[tokio::test]
+async fn an_export_has_the_pins_and_the_permission_to_save() {
+    let (_cluster, guest) = start(1).await;
+    let anna = guest.register("anna").await;
+    let own = anna.publish("mine").await;
+    let change = json!({"downloads_enabled": true});
+    anna.send(&format!("PATCH {own}"), change).await.is(200);
+    anna.run(format!("PUT {own}/pin")).await;
+
+    let export = Export::of(&guest, &anna.export_url("secret-anna").await).await;
+    let video = export.json(&format!(".{own}/video.json"));
+    assert_eq!(video["downloads_enabled"], true);
+    let account = export.json("account.json");
+    assert_eq!(account["pinned_video_ids"], json!([video["id"]]));
+}

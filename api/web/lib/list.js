@@ -272,7 +272,8 @@ export class List {
 
   /** Shows the items of a reload, followed by the old ones. Returns false if there could be a gap between them. */
   #showBeginning({ items, entries, firstPage }) {
-    const joined = this.firstPage && this.#joined(items, this);
+    const { hasSameOrder = () => true } = this.#rules;
+    const joined = this.firstPage && hasSameOrder(this.firstPage, firstPage) && this.#joined(items, this);
     if (!joined) return false;
     this.entries = new Map([...this.entries, ...entries]);
     this.firstPage = firstPage;

@@ -14,6 +14,7 @@ mod imports;
 mod media;
 mod moderation;
 mod notifications;
+mod pins;
 mod privacy;
 mod push;
 mod remote;
@@ -82,6 +83,7 @@ pub fn recount(view: &impl View) -> Result<Report, Fault> {
     };
     videos::recount(&mut audit)?; // first: it finds the wrong like counts, which the others need
     dates::recount(&mut audit)?;
+    pins::recount(&mut audit)?;
     users::recount(&mut audit)?;
     conversations::recount(&mut audit)?;
     groups::recount(&mut audit)?;

@@ -18,6 +18,7 @@ mod media;
 mod messages;
 mod moderation;
 mod names;
+mod pins;
 mod privacy;
 mod push;
 mod regain;
@@ -103,6 +104,8 @@ pub(super) struct Message {
     has_content: bool,
     /// Those in whose range it is.
     pub(super) readers: Vec<UserId>,
+    /// Those who could read it until they joined its group again.
+    earlier_readers: Vec<UserId>,
 }
 
 /// A join token: its end, and its remaining uses.
@@ -165,6 +168,8 @@ pub(super) struct Oracle {
     pub(super) reposts: Vec<(UserId, VideoId, usize)>,
     pub(super) comment_likes: Vec<(UserId, VideoId, CommentId)>,
     pub(super) pins: Vec<(VideoId, CommentId)>,
+    /// Of all users, latest pin last. It includes videos that were deleted since.
+    pinned_videos: Vec<VideoId>,
     /// By user and peer.
     folders: BTreeMap<(UserId, UserId), Folder>,
     /// The link of the running command.
@@ -306,6 +311,7 @@ impl Oracle {
             Operation::DeleteMessage(it) => self.delete_message(actor?, it),
             Operation::ResolveMessageRequest(it) => self.resolve_request(actor?, it),
             Operation::SetSaved(it) => self.set_saved(actor?, it),
+            Operation::PinVideo(it) => self.pin_video(actor?, it),
             Operation::LikeComment(it) => self.like_comment(actor?, it),
             Operation::EditComment(it) => self.edit_comment(actor?, it),
             Operation::PinComment(it) => self.pin_comment(actor?, it),
@@ -419,6 +425,7 @@ impl Oracle {
     /// Expired requests first, then tokens of both kinds; oldest first.
     fn sweep(&mut self, limit: u32, now: u64, request_time: u64) -> Reply {
         self.end_suspensions(now);
+        self.queue_empty_groups(now);
         self.uploads.retain(|_, it| it.expires > now);
         let limit = limit as usize;
         let due = self.remembered.keys();

@@ -199,6 +199,10 @@ keys! {
     0x55 GroupById { group: UserId } => Group [Custom, File("conversations.json"), Rule];
     /// The groups of which a user is a member; absent: none.
     0x56 GroupsOf { user: UserId } => Vec<UserId> [User, Derived, Indirect];
+    /// The range of a membership that ended with the message `last` and was followed by another, kept for reports.
+    0x57 EarlierMembership { user: UserId, group: UserId, last: u64 } => Participation [User, Former, Indirect];
+    /// A group without members whose purge is not queued yet, oldest first.
+    0x58 EmptyGroup { since: Timestamp, group: UserId } => () [Custom, Deleted, Indirect];
 
     /// Feeds that clients got from a node in an hour, by place; swept after 30 days.
     0x60 FeedTraffic { hour: u64, node: NodeId, part: u64 } => Traffic [Global, Impersonal, Bookkeeping];
@@ -336,7 +340,7 @@ keys! {
     0xe7 FingerprintOf { video: VideoId } => Fingerprint [Custom, Confidential, Indirect];
     /// Why a media job has failed, until an operator repeats it.
     0xe8 FailedJob { video: VideoId, task: Task } => String [Custom, Temporary, Bookkeeping];
-    /// A video's description, language and list of captions; absent: none.
+    /// A video's description, language, list of captions and download permission; absent: none.
     0xe9 DetailsOf { video: VideoId } => Details [Video, File("videos/"), Rule];
     /// A video's captions in one language.
     0xea CaptionsOf { video: VideoId, language: String } => Cues [Video, File("videos/"), Indirect];
@@ -418,6 +422,8 @@ keys! {
     0xfe56 Examined { video: VideoId } => () [Video, Temporary, Bookkeeping];
     /// When a video's renditions were first verified in storage, until its original is released.
     0xfe57 RenditionsVerified { video: VideoId } => ReportTime [Video, Temporary, Bookkeeping];
+    /// The videos that a user has pinned to the profile, latest pin first; absent: none.
+    0xfe58 PinsOf { user: UserId } => Vec<VideoId> [User, File("account.json"), Undone];
 
     /// The origin and the signing key of federation.
     0xfe70 FederationSite {} => site::Site [Global, Secret, Rule];

@@ -85,6 +85,7 @@ fn only_removes(view: &impl View, user: UserId, operation: &Operation) -> Result
         O::LikeComment(it) => !it.is_on,
         O::React(it) => it.emoji.is_none(),
         O::PinComment(it) => !it.is_on,
+        O::PinVideo(it) => !it.is_on,
         O::SetSaved(it) => !it.is_on,
         O::SetAvatar(it) => {
             // Each repeat would queue an event for a former avatar that a report has retained.
@@ -121,10 +122,7 @@ fn are_in_contact(view: &impl View, one: UserId, other: UserId) -> Result<bool, 
             return Ok(true);
         }
     }
-    let groups = group::ids_of(view, one)?;
-    let shares_group = group::ids_of(view, other)?
-        .iter()
-        .any(|it| groups.contains(it));
+    let shares_group = !group::common(view, one, other)?.is_empty();
     Ok(shares_group || view.has(&ConversationId::of(one, other).head())?)
 }
 
@@ -155,6 +153,7 @@ fn only_narrows(view: &impl View, edit: &EditVideo) -> Result<bool, Fault> {
         || edit.sharing.comments_off == Some(false)
         || !is_blank(details.description.as_deref())
         || details.language.is_some()
+        || details.allows_downloads == Some(true)
         || details.is_opted_out == Some(false);
     if adds_content {
         return Ok(false);

@@ -84,6 +84,7 @@ fn world() -> World {
     add_media_data(&mut world, users[2], videos[5]);
     crate::original::add_data(&mut world, "carol");
     crate::details::add_data(&mut world, "alice", videos[0]);
+    world.run("alice", crate::pins::pin(videos[0]));
     crate::viewing::add_data(&mut world);
     add_interactions(&mut world, videos[0], users[2]);
     crate::privacy::add_data(&mut world, users[1], videos[1]);
@@ -307,6 +308,7 @@ const ALONE: &[&str] = &[
 /// Kinds that may be absent, and whose first number is stored only once.
 const OPTIONAL: &[&str] = &[
     "FailedJob",
+    "EarlierMembership",
     "Approved",
     "BeforeAction",
     "CopiedText",
@@ -323,6 +325,7 @@ const OPTIONAL: &[&str] = &[
     "RecheckOf",
     "MutedWordsOf",
     "PinnedComment",
+    "PinsOf",
     "PlayBatch",
     "StatisticsOf",
     "InvitedWith",
@@ -363,7 +366,7 @@ fn a_sound_state_has_no_differences_and_every_kind_of_key() {
         comments: 22,
         follows: 11,
         favorites: 18,
-        messages: 18,
+        messages: 22,
         differences: Vec::new(),
         difference_count: 0,
     };
@@ -468,9 +471,11 @@ fn wrong_threads_unread_counts_groups_and_avatars_are_found() {
     corrupt::<key::UnreadFrom>(memory, |it| it.count += 1);
     corrupt::<key::UnreadFrom>(memory, |it| it.first += 1);
     corrupt::<key::GroupById>(memory, |it| it.members.truncate(1));
-    corrupt::<key::GroupById>(memory, |it| it.members.push(it.members[0]));
+    corrupt::<key::GroupById>(memory, |it| it.members.extend(it.members.clone()));
     corrupt::<key::GroupById>(memory, |it| it.recent.truncate(1));
     corrupt::<key::GroupById>(memory, |it| it.recent[0].has_content ^= true);
+    corrupt::<key::GroupById>(memory, |it| it.naming = Some(2));
+    corrupt::<key::EarlierMembership>(memory, |it| it.last = None);
     corrupt::<key::GroupsOf>(memory, Vec::clear);
     corrupt::<key::GroupsOf>(memory, |it| it.push(it[0]));
     corrupt::<key::ParticipationOf>(memory, |it| it.first += 99);

@@ -235,6 +235,7 @@ impl<V: View> Step<'_, '_, V> {
             S::EndedIds => self.delete_all::<key::EndedBy>(user),
             S::Recheck => self.delete_all::<key::RecheckOf>(user),
             S::Participations => self.participations(user),
+            S::EarlierMemberships => self.delete_all::<key::EarlierMembership>(user),
         }
     }
 
@@ -355,6 +356,9 @@ impl<V: View> Step<'_, '_, V> {
         }
         if self.tx.db.has(&key::LanguageOf { user })? {
             self.tx.db.delete(&key::LanguageOf { user });
+        }
+        if self.tx.db.has(&key::PinsOf { user })? {
+            self.tx.db.delete(&key::PinsOf { user });
         }
         video::upload::forget(&mut self.tx.db, user)?;
         self.tx.db.delete(&key::RecoveryOf { user });
