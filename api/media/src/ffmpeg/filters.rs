@@ -3,6 +3,7 @@
 use pixels::{COVER_HEIGHT_MAX, COVER_WIDTH_MAX};
 
 use super::tone_map::TableFile;
+use crate::container::Container;
 
 /// The filters of one run. What ffmpeg prints in the first run shows whether others are needed.
 #[derive(Clone, Copy)]
@@ -88,11 +89,18 @@ impl CoverFilters<'_> {
     }
 }
 
-/// Returns the options with which `scale` interprets an SDR stream as browsers do.
-pub(super) fn source_colors(video: &str, lines: u32) -> String {
-    let corrected = ColorCorrection::better(video, lines).matrix;
+/// Returns the options with which `scale` interprets an SDR stream as its author saw it.
+///
+/// Browsers ignore a matrix that is declared without primaries and a transfer. That matters only for files that they
+/// play. The decoders of other codecs, such as Motion JPEG and DNxHD, often report just the matrix.
+pub(super) fn source_colors(video: &str, kind: Container, lines: u32) -> String {
+    const BROWSER_CODECS: [&str; 5] = ["h264", "hevc", "vp8", "vp9", "av1"];
+    let plays_in_browsers = matches!(kind.demuxer(), "mov" | "matroska")
+        && BROWSER_CODECS.iter().any(|it| video.starts_with(it));
+    let corrected = (plays_in_browsers || declared_matrix(video).is_none())
+        .then(|| ColorCorrection::better(video, lines).matrix);
     let (matrix, range) = declared(video);
-    let matrix = corrected.unwrap_or(matrix);
+    let matrix = corrected.flatten().unwrap_or(matrix);
     format!("in_color_matrix={matrix}:in_range={range}")
 }
 
@@ -107,13 +115,21 @@ fn color_names(video: &str) -> &str {
 
 /// Returns the matrix and the range that a stream declares, or ffmpeg's defaults, as options of `scale`.
 fn declared(video: &str) -> (&'static str, &'static str) {
-    let matrix = match color_names(video).split('/').next() {
-        Some("bt709") => "bt709",
-        Some("bt2020nc") => "bt2020",
-        Some("smpte240m") => "smpte240m",
-        _ => "bt601",
-    };
-    (matrix, if video.contains("(pc") { "pc" } else { "tv" })
+    let matrix = declared_matrix(video).unwrap_or("bt601");
+    let is_full_range = video.split([' ', '(', ')', ',']).any(|it| it == "pc");
+    (matrix, if is_full_range { "pc" } else { "tv" })
+}
+
+/// Returns the matrix that a stream declares, if `scale` has it or a similar one.
+fn declared_matrix(video: &str) -> Option<&'static str> {
+    match color_names(video).split('/').next()? {
+        "bt709" => Some("bt709"),
+        "bt470bg" | "smpte170m" => Some("bt601"),
+        "bt2020nc" | "bt2020c" => Some("bt2020"),
+        "smpte240m" => Some("smpte240m"),
+        "fcc" => Some("fcc"),
+        _ => None,
+    }
 }
 
 impl ColorCorrection {
@@ -186,8 +202,26 @@ fn light() -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::ColorCorrection;
+    use super::{ColorCorrection, source_colors};
+    use crate::container::Container;
     use crate::ffmpeg::log::video_stream;
+
+    #[test]
+    fn a_matrix_alone_is_ignored_only_in_files_that_browsers_play() {
+        let h264 = "h264 (High), yuv420p(tv, smpte170m/unknown/unknown), 8x8";
+        let jpeg = "mjpeg, yuv420p16le(12 bpc, pc, bt470bg/unknown/unknown), 8x8";
+        let fcc = "mpeg2video (Main), yuv420p(tv, fcc/unknown/unknown), 8x8";
+        for (video, kind, expected) in [
+            (h264, Container::MP4, "bt709:in_range=tv"),
+            (h264, Container::AVI, "bt601:in_range=tv"),
+            (jpeg, Container::MP4, "bt601:in_range=pc"),
+            (fcc, Container::MATROSKA, "fcc:in_range=tv"),
+            ("mpeg4, yuv420p, 8x8", Container::AVI, "bt709:in_range=tv"),
+        ] {
+            let expected = format!("in_color_matrix={expected}");
+            assert_eq!(source_colors(video, kind, 720), expected, "{video}");
+        }
+    }
 
     #[test]
     fn colours_are_corrected_where_browsers_differ_from_ffmpeg() {

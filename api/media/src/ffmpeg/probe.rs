@@ -338,6 +338,8 @@ impl Transcoder {
             .count();
         audio.truncate(mixed.max(1));
         let pauses = pauses(path, &input).await?;
+        // Chromium's recorder declares an alpha channel even if no frame has one.
+        let is_opaque = matches!(&input, Input::Parsed(clip) if !clip.has_hidden_content);
         Ok(Source {
             is_sideways: found.is_sideways,
             pauses,
@@ -346,7 +348,7 @@ impl Transcoder {
             video,
             audio,
             first,
-            has_alpha: found.has_alpha || first.has_alpha,
+            has_alpha: (found.has_alpha && !is_opaque) || first.has_alpha,
         })
     }
 

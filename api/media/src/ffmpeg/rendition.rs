@@ -107,17 +107,20 @@ impl Plan<'_> {
             (true, false) => "bwdif=mode=0:deint=interlaced,",
             (true, true) => "transpose,bwdif=mode=0:deint=interlaced,transpose,",
         };
+        let input_colors = source_colors(&self.source.video, self.source.input.kind(), source.1);
+        // An implicit conversion would take the matrix and range from the decoder, which reports BT.601 for all VP8.
+        let to_rgb = format!("scale={ROUNDED}:{input_colors},format=gbrap");
         // Players show a transparent video on black, and GIFs are drawn for white pages.
         let flatten = match (self.source.has_alpha, self.source.video.starts_with("gif")) {
-            (false, _) => "",
-            (true, false) => "format=gbrap,premultiply=inplace=1,",
-            (true, true) => {
-                "format=gbrap,lutrgb=negval:negval:negval,premultiply=inplace=1,lutrgb=negval:negval:negval,"
-            }
+            (false, _) => String::new(),
+            (true, false) => format!("{to_rgb},premultiply=inplace=1,"),
+            (true, true) => format!(
+                "{to_rgb},lutrgb=negval:negval:negval,premultiply=inplace=1,lutrgb=negval:negval:negval,"
+            ),
         };
         let colors = match &self.table {
             Some(table) => format!("{},scale={BT709}", table.filters()),
-            None => format!("{}:{BT709}", source_colors(&self.source.video, source.1)),
+            None => format!("{input_colors}:{BT709}"),
         };
         // A frame of another shape gets bars. `setparams` replaces output options that newer versions ignore, and
         // `sidedata` drops HDR metadata.

@@ -7,6 +7,7 @@
 
 mod browser;
 mod clean;
+mod colors;
 mod fidelity;
 mod files;
 mod hostile;
