@@ -8,6 +8,7 @@ mod cover;
 mod error;
 mod filters;
 mod frames;
+mod jitter;
 mod ladder;
 mod log;
 mod probe;

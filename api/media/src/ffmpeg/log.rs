@@ -118,8 +118,8 @@ impl<F: FnMut(&str)> Log<F> {
             if self.phase == Phase::Running {
                 (self.on_line)(line);
             }
-            // The list of frames would displace the errors.
-            if !line.starts_with("[Parsed_showinfo") {
+            // The lists of frames would displace the errors.
+            if !line.starts_with("[Parsed_showinfo") && !line.contains("plane_checksums") {
                 self.last.push_back(line.to_owned());
                 self.last
                     .drain(..self.last.len().saturating_sub(LAST_LINES));

@@ -7,6 +7,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use super::error::TranscodeError;
+use super::jitter::{AudioFrames, Timing};
 use super::log::ALPHA_TAG;
 use super::sound::{Loudness, extraction_args};
 use super::timeline::{ROUNDING, SECOND};
@@ -22,6 +23,8 @@ pub(super) const SHOW_FRAMES: &str = "settb=AVTB,showinfo=checksum=0";
 pub(super) const TIME_MAX: i64 = 7 * 86_400 * SECOND;
 /// Bounds the memory for lists of frames.
 pub(super) const FRAMES_MAX: usize = 4_000_000;
+/// Of all audio streams together. Each takes up to 40 bytes of an argument, which Linux limits to 128 KiB.
+const STRETCHES_MAX: usize = 2_000;
 /// The decoders that may read a file which our parsers have not checked. An AVI file could name hundreds of others.
 const DECODERS: &str = "h264,hevc,vp8,vp9,libvpx,libvpx-vp9,libdav1d,libaom-av1,mpeg1video,mpeg2video,mpeg4,msmpeg4,\
     msmpeg4v2,h263,mjpeg,gif,prores,dnxhd,dvvideo,rawvideo,qtrle,aac,aac_latm,ac3,eac3,mp2,mp2float,mp3,mp3float,\
@@ -82,6 +85,8 @@ pub(super) struct Packets {
     pub(super) frames: Vec<i64>,
     pub(super) spans: BTreeMap<u8, Range<i64>>,
     pub(super) loudness: Loudness,
+    /// Of each of [`Source::audio`], if it was decoded.
+    audio_frames: Vec<AudioFrames>,
 }
 
 impl Frame {
@@ -142,6 +147,7 @@ impl Packets {
     fn read_line(&mut self, line: &str) -> Option<()> {
         const DISCARDED: u8 = 4;
         self.loudness.read_line(line);
+        AudioFrames::read_line(&mut self.audio_frames, line);
         if let Some(header) = line.strip_prefix("#tb ") {
             let (stream, base) = header.split_once(": ")?;
             let (numerator, denominator) = base.split_once('/')?;
@@ -358,6 +364,27 @@ impl Transcoder {
         source: &Source<'_>,
         sound: Option<(&Range<i64>, &str, &Path)>,
     ) -> Result<Packets, TranscodeError> {
+        let exact = vec![Timing::Exact; source.audio.len()];
+        let mut packets = self.list_packets(source, sound, &exact).await?;
+        let tracks = std::mem::take(&mut packets.audio_frames);
+        let timings: Vec<_> = in_background(move || {
+            let timing = |it: &AudioFrames| it.timing(STRETCHES_MAX / tracks.len());
+            Ok(tracks.iter().map(timing).collect())
+        })
+        .await?;
+        // Only decoding all sound shows whether its timestamps have gaps or jitter.
+        match timings == exact {
+            true => Ok(packets),
+            false => self.list_packets(source, sound, &timings).await,
+        }
+    }
+
+    async fn list_packets(
+        &self,
+        source: &Source<'_>,
+        sound: Option<(&Range<i64>, &str, &Path)>,
+        timings: &[Timing],
+    ) -> Result<Packets, TranscodeError> {
         let audio: String = source
             .audio
             .iter()
@@ -372,7 +399,8 @@ impl Transcoder {
                 // A packet that begins before a pause can reach into it.
                 let muted =
                     (1..=source.audio.len()).map(|it| source.is_paused(it, [-SECOND / 20, 0]));
-                let args = format!("{listing} {audio} {}", extraction_args(span, layout, muted));
+                let extraction = extraction_args(span, layout, timings.iter().zip(muted));
+                let args = format!("{listing} {audio} {extraction}");
                 (invocation(&args, OutputAccess::ByPath), file)
             }
             None => (invocation(&listing, OutputAccess::None), source.path),
@@ -383,6 +411,7 @@ impl Transcoder {
             frames: Vec::new(),
             spans: BTreeMap::new(),
             loudness: Loudness::SILENT,
+            audio_frames: vec![AudioFrames::default(); source.audio.len()],
         };
         self.run_job(&invocation, [source.path, output], |line| {
             _ = packets.read_line(line);

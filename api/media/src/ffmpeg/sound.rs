@@ -1,4 +1,4 @@
-//! The sound of a rendition: its loudness, and the mix of several tracks.
+//! The sound of a rendition: its timing, its loudness, and the mix of several tracks.
 //!
 //! The tracks are first decoded to a file in one fixed format. Otherwise a change of the format midway, such as from
 //! stereo to 5.1, would restart the filter that pads the beginning.
@@ -7,6 +7,8 @@ use std::ops::Range;
 use std::path::Path;
 
 use super::error::TranscodeError;
+use super::jitter::{JITTER_MAX, OFFSET_ERROR_MAX, PRINTER, Stretch, Timing};
+use super::timeline::SECOND;
 use super::transcoder::{OUTPUT, ScratchFile, in_background};
 
 /// The filter whose summary [`Loudness`] reads.
@@ -59,16 +61,20 @@ pub(super) async fn decodable_copy(
 }
 
 /// Returns the output options that write the part `span_us` of the audio streams with their times, and measure it.
-/// Each stream is silent while its expression in `muted` is not zero.
-pub(super) fn extraction_args(
+/// Each stream has a timing, and is silent while its expression is not zero.
+pub(super) fn extraction_args<'a>(
     span_us: &Range<i64>,
     layout: &str,
-    muted: impl Iterator<Item = String>,
+    streams: impl Iterator<Item = (&'a Timing, String)>,
 ) -> String {
     let Range { start, end } = span_us;
-    let filters = muted.enumerate().map(|(stream, muted)| format!(
-        "-filter:a:{stream} volume=0:enable='{muted}',aresample=48000:async=1,aformat=channel_layouts={layout},\
-             atrim=start={start}us:end={end}us,{METER} "));
+    let filters = streams.enumerate().map(|(stream, (timing, muted))| {
+        format!(
+            "-filter:a:{stream} asettb=AVTB,{PRINTER}{stream},volume=0:enable='{muted}',{},\
+             aformat=channel_layouts={layout},atrim=start={start}us:end={end}us,{METER} ",
+            placement_filters(timing)
+        )
+    });
     let filters: String = filters.collect();
     format!(
         "{filters} -c:a flac -sample_fmt s16 -compression_level 0 -frame_size 480 \
@@ -81,10 +87,9 @@ pub(super) fn mix_args(tracks: &[usize], span_us: &Range<i64>, gain_db: f64) -> 
     let start = span_us.start;
     let duration = span_us.end - span_us.start;
     let count = tracks.len();
+    let resampler = resampler(OFFSET_ERROR_MAX);
     let align = |it| {
-        format!(
-            "[1:{it}]asetpts=PTS-({start}/1000000/TB),aresample=async=1:first_pts=0,apad[a{it}];"
-        )
+        format!("[1:{it}]asetpts=PTS-({start}/1000000/TB),{resampler}:first_pts=0,apad[a{it}];")
     };
     let aligned: String = tracks.iter().map(align).collect();
     let names: String = tracks.iter().map(|it| format!("[a{it}]")).collect();
@@ -93,4 +98,36 @@ pub(super) fn mix_args(tracks: &[usize], span_us: &Range<i64>, gain_db: f64) -> 
          volume={gain_db:.1}dB,alimiter=limit=0.84:level=0:latency=1,asetpts=N/SR/TB,atrim=end={duration}us[sound] \
          -map [sound]"
     )
+}
+
+/// Returns the filters that fill the gaps of a stream with silence, and drop its overlaps.
+fn placement_filters(timing: &Timing) -> String {
+    match timing {
+        Timing::Exact => resampler(OFFSET_ERROR_MAX),
+        Timing::Approximate => resampler(JITTER_MAX),
+        Timing::Smoothed(stretches) => format!(
+            "asetpts='(N/SR+{}/{SECOND})/TB',{}",
+            offset_expression(stretches),
+            resampler(OFFSET_ERROR_MAX)
+        ),
+    }
+}
+
+/// Returns the filter that keeps samples within `error_max_us` of their timestamps.
+fn resampler(error_max_us: i64) -> String {
+    format!("aresample=48000:async=1:min_hard_comp={error_max_us}/{SECOND}")
+}
+
+/// Returns an expression for the offset of sample `N`. It is a binary search, because ffmpeg limits the depth.
+fn offset_expression(stretches: &[Stretch]) -> String {
+    match stretches.split_at(stretches.len() / 2) {
+        (_, []) => "0".to_owned(),
+        ([], [only, ..]) => format!("({})", only.offset),
+        (earlier, later) => format!(
+            "if(lt(N,{}),{},{})",
+            later[0].first_sample,
+            offset_expression(earlier),
+            offset_expression(later)
+        ),
+    }
 }

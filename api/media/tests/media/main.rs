@@ -15,6 +15,7 @@ mod phones;
 mod provenance;
 mod recipes;
 mod sandbox;
+mod sync;
 mod tags;
 mod transcode;
 mod worker;
