@@ -68,6 +68,10 @@ async function record(maya, { out, step }) {
     await glanceAt(maya, "recorder", out);
     const cameras = await maya.page.evaluate(() => tracks.filter((it) => it.kind === "video").map((it) => it.label));
     assert.equal(new Set(cameras).size, 2);
+    const microphone = await maya.page.evaluate(() => tracks.findLast((it) => it.kind === "audio").getSettings());
+    assert.equal(microphone.noiseSuppression, false, "it fades music");
+    assert.equal(microphone.autoGainControl, false);
+    assert.equal(microphone.echoCancellation, true);
     const { files } = await maya.page.evaluate(readStorage);
     await maya.button("Resume").click();
     await untilStored(maya, (it) => it.files > files);

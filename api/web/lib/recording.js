@@ -6,6 +6,11 @@ import { beginRecording } from "./uploads.js";
 
 const FRAME_RATE = 30;
 const PICTURE = { width: { ideal: 1280 }, height: { ideal: 720 }, frameRate: { ideal: FRAME_RATE } };
+/**
+ * Browsers process a microphone for speech by default: Chromium 156 fades a held note by 19 dB within 3 s. Echo
+ * cancellation stays on, because it removes only what the device itself plays.
+ */
+const SOUND = { noiseSuppression: false, autoGainControl: false };
 const BITS_PER_SECOND = 3_000_000;
 const TYPES = ["video/webm", "video/mp4"];
 const CHUNK_MS = 500;
@@ -59,7 +64,8 @@ export class Camera extends Store {
     this.#picture?.stop();
     const request = (audio) => navigator.mediaDevices.getUserMedia({ video: { ...PICTURE, ...choice }, audio });
     try {
-      const stream = await (this.#sound || this.#recorder ? request(false) : request(true).catch(() => request(false)));
+      const needsMicrophone = !this.#sound && !this.#recorder;
+      const stream = await (needsMicrophone ? request(SOUND).catch(() => request(false)) : request(false));
       [this.#picture] = stream.getVideoTracks();
       this.#sound ??= stream.getAudioTracks()[0];
       if (this.#closed.signal.aborted) return this.#release();
