@@ -1,30 +1,37 @@
-//! Distinguishes jitter in the timestamps of sound from gaps and overlaps. All times are in microseconds.
+//! Distinguishes jitter and drift in the timestamps of sound from gaps and overlaps. Times are in microseconds.
 //!
 //! The *offset* of a frame is its timestamp minus the duration of all earlier samples. A gap or an overlap changes the
 //! offset permanently, whereas jitter is reversed within a few frames. ffmpeg's `aresample` sees only one frame at a
-//! time, so none of its thresholds both follows small gaps and ignores jitter.
+//! time, so none of its thresholds both follows small gaps and ignores jitter. *Drift* is a steady change of the offset,
+//! due to a clock that runs fast or slow.
 
 use std::ops::Range;
 
-use super::probe::{FRAMES_MAX, TIME_MAX};
+use super::probe::TIME_MAX;
 use super::timeline::SECOND;
 
 /// Sound may be this far from where its [`Timing`] puts it. Beyond that, silence is inserted or samples are dropped.
 pub(super) const OFFSET_ERROR_MAX: i64 = 3_000;
-/// Within a stretch, the offset may drift this far from its median. In Chromium 156, it does so by 5 ms.
-const DRIFT_MAX: i64 = 6_000;
+/// Within a stretch, the offset may wander this far from its median. In Chromium 156, it does so by 5 ms.
+const WANDER_MAX: i64 = 6_000;
+/// The fastest drift, per second. `aresample` lags by the drift of a second, which must be below [`OFFSET_ERROR_MAX`].
+pub(super) const DRIFT_MAX: i64 = 2_500;
 /// Larger errors are never taken for jitter.
 pub(super) const JITTER_MAX: i64 = 100_000;
 /// Smaller errors are due to rounding.
 const JITTER_MIN: i64 = 2_000;
 /// A change of the offset that is reversed within this time is jitter.
 const JITTER_DURATION_MAX: i64 = 400_000;
-/// Bounds the work for tracks with very short frames.
-const NEIGHBOURS_MAX: usize = 20;
+/// Bounds the work for tracks with frames below 10 ms, whose jitter must be reversed within this many frames.
+const NEIGHBOURS_MAX: usize = 40;
 /// A gap must explain this many times the variance of the jitter, which is six standard errors.
 const SIGNIFICANCE: i128 = 36;
-/// Bounds the work, and the depth of recursion.
-const SPLITS_MAX: usize = 32;
+/// Of all tracks together: two hours in frames of 10 ms. The analysis needs 40 bytes for each.
+const FRAMES_MAX: usize = 720_000;
+/// The most readings that the searches for the gaps of a track may visit, per frame that it may have.
+const VISITS_PER_FRAME_MAX: usize = 24;
+/// The middle half of a longer range is searched first.
+const SHORT_RANGE_MAX: usize = 2_048;
 /// Precedes the number of a track in the name of the filter that prints its frames.
 pub(super) const PRINTER: &str = "ashowinfo@track";
 
@@ -35,7 +42,7 @@ pub(super) enum Timing {
     Exact,
     /// Continuously within each of these stretches.
     Smoothed(Vec<Stretch>),
-    /// By their timestamps, within [`JITTER_MAX`]. These jitter, and the stretches are unknown or too many.
+    /// By their timestamps, within [`JITTER_MAX`]. These jitter or drift, and the stretches are unknown or too many.
     Approximate,
 }
 
@@ -44,17 +51,32 @@ pub(super) enum Timing {
 pub(super) struct Stretch {
     /// The number of its first sample in the track.
     pub(super) first_sample: i64,
+    /// The offset of that sample.
     pub(super) offset: i64,
+    /// The change of the offset with each sample, in picoseconds.
+    pub(super) drift_ps: i64,
 }
 
 /// The decoded frames of an audio track.
 #[derive(Clone, Default)]
 pub(super) struct AudioFrames {
-    frames: Vec<Stretch>,
+    /// The first `frames_max` frames.
+    frames: Vec<Point>,
+    frames_max: usize,
+    /// The lowest and the highest offset of all frames.
+    extremes: Option<(i64, i64)>,
     samples: i64,
     duration_ns: i64,
     /// Frames are missing, or a change of the format has restarted ffmpeg's count.
     is_miscounted: bool,
+    is_truncated: bool,
+}
+
+/// The offset at a sample.
+#[derive(Clone, Copy)]
+struct Point {
+    sample: i64,
+    offset: i64,
 }
 
 /// A frame's offset, and the median of the offsets around it.
@@ -65,6 +87,15 @@ struct Reading {
 }
 
 impl AudioFrames {
+    /// Returns `count` empty tracks, which share [`FRAMES_MAX`].
+    pub(super) fn tracks(count: usize) -> Vec<Self> {
+        let track = Self {
+            frames_max: FRAMES_MAX / count.max(1),
+            ..Self::default()
+        };
+        vec![track; count]
+    }
+
     /// Reads a line of [`PRINTER`] into one of `tracks`.
     pub(super) fn read_line(tracks: &mut [Self], line: &str) -> Option<()> {
         let field = |name| -> Option<i64> {
@@ -76,12 +107,17 @@ impl AudioFrames {
         let samples = field(" nb_samples:").filter(|it| (1..1 << 24).contains(it))?;
         let rate = field(" rate:").filter(|it| *it > 0)?;
         track.is_miscounted |= usize::try_from(field(" n:")?) != Ok(track.frames.len());
-        if track.frames.len() < FRAMES_MAX && track.duration_ns / 1_000 < TIME_MAX {
-            track.frames.push(Stretch {
-                first_sample: track.samples,
-                offset: time - track.duration_ns / 1_000,
-            });
+        let sample = track.samples;
+        let offset = time - track.duration_ns / 1_000;
+        let (lowest, highest) = track.extremes.unwrap_or((offset, offset));
+        track.extremes = Some((lowest.min(offset), highest.max(offset)));
+        let is_in_time = track.duration_ns / 1_000 < TIME_MAX;
+        track.is_truncated |= !is_in_time || track.frames.len() == track.frames_max;
+        if !track.is_truncated {
+            track.frames.push(Point { sample, offset });
             track.samples += samples;
+        }
+        if is_in_time {
             track.duration_ns += samples * 1_000 * SECOND / rate;
         }
         Some(())
@@ -89,23 +125,89 @@ impl AudioFrames {
 
     /// Returns the timing of the track, with at most `stretches_max` stretches.
     pub(super) fn timing(&self, stretches_max: usize) -> Timing {
-        if spread(self.frames.iter().map(|it| it.offset)) <= OFFSET_ERROR_MAX {
+        let (lowest, highest) = self.extremes.unwrap_or_default();
+        if highest - lowest <= OFFSET_ERROR_MAX {
             return Timing::Exact;
         }
-        let readings = self.readings();
-        let mut parts = Vec::new();
-        let is_divided = divide(&readings, 0..readings.len(), SPLITS_MAX, &mut parts);
-        if self.is_miscounted || !is_divided || parts.len() > stretches_max {
-            return match readings.iter().all(|it| it.jitter() < JITTER_MIN) {
-                true => Timing::Exact,
-                false => Timing::Approximate,
-            };
+        if self.is_truncated {
+            return Timing::Approximate;
         }
-        let stretch = |part: Range<usize>| Stretch {
-            first_sample: self.frames[part.start].first_sample,
-            offset: median(readings[part].iter().map(|it| it.offset)),
+        let readings = self.readings();
+        let visits_max = VISITS_PER_FRAME_MAX * self.frames_max;
+        if !self.is_miscounted
+            && let Some(parts) = divide(&readings, stretches_max, visits_max)
+        {
+            return Timing::Smoothed(self.stretches(&readings, &parts));
+        }
+        match readings.iter().all(|it| it.jitter() < JITTER_MIN) && !self.has_drift() {
+            true => Timing::Exact,
+            false => Timing::Approximate,
+        }
+    }
+
+    /// Returns whether changes of the offset that are too small for gaps add up to a cut.
+    fn has_drift(&self) -> bool {
+        let changes = self.frames.windows(2).map(|it| it[1].offset - it[0].offset);
+        let mut sum = 0;
+        changes.filter(|it| it.abs() < JITTER_MIN).any(|change| {
+            sum += change;
+            sum.abs() > OFFSET_ERROR_MAX
+        })
+    }
+
+    /// Returns a stretch for each part. Where only drift separates two parts, their offsets meet.
+    fn stretches(&self, readings: &[Reading], parts: &[Range<usize>]) -> Vec<Stretch> {
+        let sample = |at: usize| self.frames.get(at).map_or(self.samples, |it| it.sample);
+        let centre = |part: &Range<usize>| Point {
+            sample: sample(part.start).midpoint(sample(part.end)),
+            offset: median(readings[part.clone()].iter().map(|it| it.offset)),
         };
-        Timing::Smoothed(parts.into_iter().map(stretch).collect())
+        let centres: Vec<_> = parts.iter().map(centre).collect();
+        let joint = |later: usize| {
+            let earlier = later.checked_sub(1)?;
+            let boundary = sample(parts.get(later)?.start);
+            let range = parts[earlier].start..parts[later].end;
+            let line = [centres[earlier], centres[later]];
+            self.is_drift(readings, range, boundary, line)
+                .then(|| line[0].offset_towards(line[1], boundary))
+        };
+        let joints: Vec<_> = (0..=parts.len()).map(joint).collect();
+        let stretch = |(at, part): (usize, &Range<usize>)| {
+            let first_sample = sample(part.start);
+            let offset = joints[at].unwrap_or(centres[at].offset);
+            let change = joints[at + 1].unwrap_or(centres[at].offset) - offset;
+            Stretch {
+                first_sample,
+                offset,
+                drift_ps: change * 1_000_000 / (sample(part.end) - first_sample),
+            }
+        };
+        parts.iter().enumerate().map(stretch).collect()
+    }
+
+    /// Returns whether a clock can drift along the line through the centres of two parts, and a step at the sample
+    /// `boundary` does not suit their frames in `range` significantly better.
+    fn is_drift(
+        &self,
+        readings: &[Reading],
+        range: Range<usize>,
+        boundary: i64,
+        [earlier, later]: [Point; 2],
+    ) -> bool {
+        let distance_ns = i128::from(later.sample - earlier.sample) * i128::from(self.duration_ns)
+            / i128::from(self.samples);
+        let change_max = distance_ns * i128::from(DRIFT_MAX) / 1_000_000_000;
+        if i128::from((later.offset - earlier.offset).abs()) >= change_max {
+            return false;
+        }
+        let advantage_of_step = |it: &Point| {
+            let step = if it.sample < boundary { earlier } else { later };
+            let line = earlier.offset_towards(later, it.sample);
+            i128::from(it.offset - line).pow(2) - i128::from(it.offset - step.offset).pow(2)
+        };
+        let frames = &self.frames[range.clone()];
+        let advantage = frames.iter().map(advantage_of_step).sum();
+        !is_significant(advantage, &readings[range])
     }
 
     fn readings(&self) -> Vec<Reading> {
@@ -127,28 +229,47 @@ impl AudioFrames {
     }
 }
 
+impl Point {
+    /// Returns the offset at `sample` on the line to a `later` point.
+    fn offset_towards(self, later: Self, sample: i64) -> i64 {
+        let change = i128::from(later.offset - self.offset) * i128::from(sample - self.sample)
+            / i128::from(later.sample - self.sample);
+        self.offset + i64::try_from(change).unwrap_or(0)
+    }
+}
+
 impl Reading {
     fn jitter(self) -> i64 {
         (self.offset - self.usual).abs().min(JITTER_MAX)
     }
 }
 
-/// Appends the parts of `range` between its gaps, by binary segmentation. Returns `false` if that needs more than
-/// `splits_max` nested splits.
-fn divide(
-    readings: &[Reading],
-    range: Range<usize>,
-    splits_max: usize,
-    parts: &mut Vec<Range<usize>>,
-) -> bool {
-    let Some(at) = clearest_gap(&readings[range.clone()]) else {
-        parts.push(range);
-        return true;
-    };
-    let at = range.start + at;
-    splits_max > 0
-        && divide(readings, range.start..at, splits_max - 1, parts)
-        && divide(readings, at..range.end, splits_max - 1, parts)
+/// Returns the parts between the gaps, by binary segmentation, unless that exceeds one of the limits.
+fn divide(readings: &[Reading], parts_max: usize, visits_max: usize) -> Option<Vec<Range<usize>>> {
+    let mut parts = Vec::new();
+    let mut pending = Vec::new();
+    pending.push(0..readings.len());
+    let mut visits = 0;
+    while let Some(range) = pending.pop() {
+        let mut search = |range: Range<usize>| {
+            visits += range.len();
+            clearest_gap(&readings[range.clone()]).map(|at| range.start + at)
+        };
+        // If gaps and overlaps alternate, the clearest is the outermost, so each would cost a search of the whole.
+        let quarter = range.len() / 4;
+        let gap = (range.len() > SHORT_RANGE_MAX)
+            .then(|| search(range.start + quarter..range.end - quarter))
+            .flatten()
+            .or_else(|| search(range.clone()));
+        match gap {
+            Some(at) => pending.extend([at..range.end, range.start..at]),
+            None => parts.push(range),
+        }
+        if parts.len() + pending.len() > parts_max || visits > visits_max {
+            return None;
+        }
+    }
+    Some(parts)
 }
 
 /// Returns the position at which a gap or an overlap explains most of the variance of the offsets, unless one offset
@@ -160,7 +281,7 @@ fn clearest_gap(readings: &[Reading]) -> Option<usize> {
     if !must_split
         && readings
             .iter()
-            .all(|it| (it.usual - middle).abs() <= DRIFT_MAX)
+            .all(|it| (it.usual - middle).abs() <= WANDER_MAX)
     {
         return None;
     }
@@ -173,15 +294,13 @@ fn clearest_gap(readings: &[Reading]) -> Option<usize> {
         excess * excess / before * count / (count - before)
     });
     let (at, explained) = (1..).zip(explained).max_by_key(|it| it.1)?;
-    let squares: i128 = readings
-        .iter()
-        .map(|it| i128::from(it.jitter()).pow(2))
-        .sum();
-    (must_split || explained > SIGNIFICANCE * squares / count).then_some(at)
+    (must_split || is_significant(explained, readings)).then_some(at)
 }
 
-fn spread(values: impl Iterator<Item = i64> + Clone) -> i64 {
-    values.clone().max().unwrap_or(0) - values.min().unwrap_or(0)
+/// Returns whether the jitter of `readings` cannot explain a sum of squares.
+fn is_significant(explained: i128, readings: &[Reading]) -> bool {
+    let squares: i64 = readings.iter().map(|it| it.jitter().pow(2)).sum();
+    explained > SIGNIFICANCE * i128::from(squares) / readings.len() as i128
 }
 
 /// Returns the median of at least one value.
@@ -192,85 +311,4 @@ fn median(values: impl Iterator<Item = i64>) -> i64 {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::{AudioFrames, Timing};
-
-    /// Returns frames of 20 ms with these offsets in milliseconds. ffmpeg's count restarts after `period` frames.
-    fn frames(offsets_ms: impl Iterator<Item = i64>, period: i64) -> AudioFrames {
-        let mut tracks = [AudioFrames::default()];
-        for (number, offset_ms) in (0..).zip(offsets_ms) {
-            let line = format!(
-                "[ashowinfo@track0 @ 0x1] n:{} pts:{} pts_time:0 rate:48000 nb_samples:960 checksum:0",
-                number % period,
-                (20 * number + offset_ms) * 1_000
-            );
-            AudioFrames::read_line(&mut tracks, &line).unwrap();
-        }
-        let [track] = tracks;
-        track
-    }
-
-    /// Returns pseudorandom numbers from -15 to 15.
-    fn noise() -> impl Iterator<Item = i64> {
-        let states = std::iter::successors(Some(1), |it| Some(it * 48_271 % 0x7fff_ffff));
-        states.map(|it: i64| it % 31 - 15)
-    }
-
-    #[test]
-    fn ten_minutes_of_jitter_are_cut_only_at_their_gaps() {
-        let offset_ms =
-            |frame: i64| [0, 80, 60, 2_000, 2_012][usize::try_from(frame / 6_000).unwrap()];
-        let offsets = (0..30_000).zip(noise()).map(|it| offset_ms(it.0) + it.1);
-        let Timing::Smoothed(stretches) = frames(offsets, i64::MAX).timing(100) else {
-            panic!("the jitter was not found");
-        };
-        assert_eq!(stretches.len(), 5, "{stretches:?}");
-        for (frame, stretch) in (0..).step_by(6_000).zip(stretches) {
-            assert!(
-                (stretch.first_sample / 960 - frame).abs() <= 5,
-                "{stretch:?}"
-            );
-            assert!((stretch.offset - 1_000 * offset_ms(frame)).abs() <= 1_000);
-        }
-    }
-
-    /// In Chromium 156, the offsets of sound from Web Audio rise by 10 ms in 4 s, and fall back.
-    #[test]
-    fn wandering_timestamps_are_not_cut() {
-        for spike_ms in [0, 40] {
-            let offsets = (0..3_000).map(|it| it % 200 / 19 + spike_ms * i64::from(it == 700));
-            let timing = frames(offsets, i64::MAX).timing(100);
-            assert!(
-                matches!(&timing, Timing::Smoothed(it) if it.len() == 1),
-                "{timing:?}"
-            );
-        }
-    }
-
-    #[test]
-    fn a_long_gap_is_kept_even_if_an_overlap_follows() {
-        let offsets = (0..500).map(|it| 300 * i64::from((250..255).contains(&it)));
-        let timing = frames(offsets, i64::MAX).timing(100);
-        assert!(
-            matches!(&timing, Timing::Smoothed(it) if it.len() == 3),
-            "{timing:?}"
-        );
-    }
-
-    #[test]
-    fn timestamps_without_jitter_are_followed() {
-        let rounded = (0..500).map(|it| it % 2);
-        assert_eq!(frames(rounded, i64::MAX).timing(100), Timing::Exact);
-        let gaps = || (0..500).map(|it| it / 3 * 10);
-        assert_eq!(frames(gaps(), i64::MAX).timing(100), Timing::Exact);
-        assert_eq!(frames(gaps(), 250).timing(1_000), Timing::Exact);
-        assert_eq!(AudioFrames::default().timing(100), Timing::Exact);
-    }
-
-    #[test]
-    fn jitter_is_tolerated_where_it_cannot_be_removed() {
-        let offsets = || (0..500).zip(noise()).map(|it| it.0 / 100 * 80 + it.1);
-        assert_eq!(frames(offsets(), 250).timing(100), Timing::Approximate);
-        assert_eq!(frames(offsets(), i64::MAX).timing(4), Timing::Approximate);
-    }
-}
+mod tests;

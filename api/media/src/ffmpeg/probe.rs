@@ -23,7 +23,7 @@ pub(super) const SHOW_FRAMES: &str = "settb=AVTB,showinfo=checksum=0";
 pub(super) const TIME_MAX: i64 = 7 * 86_400 * SECOND;
 /// Bounds the memory for lists of frames.
 pub(super) const FRAMES_MAX: usize = 4_000_000;
-/// Of all audio streams together. Each takes up to 40 bytes of an argument, which Linux limits to 128 KiB.
+/// Of all audio streams together. Each takes up to 50 bytes of an argument, which Linux limits to 128 KiB.
 const STRETCHES_MAX: usize = 2_000;
 /// The decoders that may read a file which our parsers have not checked. An AVI file could name hundreds of others.
 const DECODERS: &str = "h264,hevc,vp8,vp9,libvpx,libvpx-vp9,libdav1d,libaom-av1,mpeg1video,mpeg2video,mpeg4,msmpeg4,\
@@ -365,25 +365,29 @@ impl Transcoder {
         sound: Option<(&Range<i64>, &str, &Path)>,
     ) -> Result<Packets, TranscodeError> {
         let exact = vec![Timing::Exact; source.audio.len()];
-        let mut packets = self.list_packets(source, sound, &exact).await?;
+        let tracks = AudioFrames::tracks(source.audio.len());
+        let mut packets = self.list_packets(source, sound, &exact, tracks).await?;
         let tracks = std::mem::take(&mut packets.audio_frames);
         let timings: Vec<_> = in_background(move || {
             let timing = |it: &AudioFrames| it.timing(STRETCHES_MAX / tracks.len());
             Ok(tracks.iter().map(timing).collect())
         })
         .await?;
-        // Only decoding all sound shows whether its timestamps have gaps or jitter.
-        match timings == exact {
-            true => Ok(packets),
-            false => self.list_packets(source, sound, &timings).await,
+        // Only decoding all sound shows whether its timestamps have gaps, jitter or drift.
+        if timings == exact {
+            return Ok(packets);
         }
+        drop(packets);
+        self.list_packets(source, sound, &timings, Vec::new()).await
     }
 
+    /// Runs ffmpeg once. The decoded frames of a track are collected only if it is among `audio_frames`.
     async fn list_packets(
         &self,
         source: &Source<'_>,
         sound: Option<(&Range<i64>, &str, &Path)>,
         timings: &[Timing],
+        audio_frames: Vec<AudioFrames>,
     ) -> Result<Packets, TranscodeError> {
         let audio: String = source
             .audio
@@ -411,7 +415,7 @@ impl Transcoder {
             frames: Vec::new(),
             spans: BTreeMap::new(),
             loudness: Loudness::SILENT,
-            audio_frames: vec![AudioFrames::default(); source.audio.len()],
+            audio_frames,
         };
         self.run_job(&invocation, [source.path, output], |line| {
             _ = packets.read_line(line);

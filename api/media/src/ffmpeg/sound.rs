@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use super::error::TranscodeError;
-use super::jitter::{JITTER_MAX, OFFSET_ERROR_MAX, PRINTER, Stretch, Timing};
+use super::jitter::{DRIFT_MAX, JITTER_MAX, OFFSET_ERROR_MAX, PRINTER, Stretch, Timing};
 use super::timeline::SECOND;
 use super::transcoder::{OUTPUT, ScratchFile, in_background};
 
@@ -100,15 +100,16 @@ pub(super) fn mix_args(tracks: &[usize], span_us: &Range<i64>, gain_db: f64) -> 
     )
 }
 
-/// Returns the filters that fill the gaps of a stream with silence, and drop its overlaps.
+/// Returns the filters that fill the gaps of a stream with silence, drop its overlaps, and resample its drift.
 fn placement_filters(timing: &Timing) -> String {
     match timing {
         Timing::Exact => resampler(OFFSET_ERROR_MAX),
         Timing::Approximate => resampler(JITTER_MAX),
         Timing::Smoothed(stretches) => format!(
-            "asetpts='(N/SR+{}/{SECOND})/TB',{}",
+            "asetpts='(N/SR+{}/{SECOND})/TB',{}{}",
             offset_expression(stretches),
-            resampler(OFFSET_ERROR_MAX)
+            resampler(OFFSET_ERROR_MAX),
+            drift_options(stretches)
         ),
     }
 }
@@ -118,11 +119,24 @@ fn resampler(error_max_us: i64) -> String {
     format!("aresample=48000:async=1:min_hard_comp={error_max_us}/{SECOND}")
 }
 
+/// Returns the options with which a [`resampler`] follows the drift of `stretches` by changing its rate.
+fn drift_options(stretches: &[Stretch]) -> String {
+    // By default, errors below 1 ms are ignored, so the rate would alternate. `res` resamples from the first sample.
+    match stretches.iter().any(|it| it.drift_ps != 0) {
+        true => format!(":flags=res:min_comp=1e-6:max_soft_comp={DRIFT_MAX}/{SECOND}"),
+        false => String::new(),
+    }
+}
+
 /// Returns an expression for the offset of sample `N`. It is a binary search, because ffmpeg limits the depth.
 fn offset_expression(stretches: &[Stretch]) -> String {
     match stretches.split_at(stretches.len() / 2) {
         (_, []) => "0".to_owned(),
-        ([], [only, ..]) => format!("({})", only.offset),
+        ([], [only, ..]) => {
+            let change = i128::from(only.first_sample) * i128::from(only.drift_ps) / 1_000_000;
+            let origin = i128::from(only.offset) - change;
+            format!("({origin}+N*{}e-6)", only.drift_ps)
+        }
         (earlier, later) => format!(
             "if(lt(N,{}),{},{})",
             later[0].first_sample,
