@@ -7,6 +7,7 @@
 
 mod browser;
 mod clean;
+mod colors;
 mod fidelity;
 mod files;
 mod hostile;
@@ -14,6 +15,7 @@ mod phones;
 mod provenance;
 mod recipes;
 mod sandbox;
+mod sync;
 mod tags;
 mod transcode;
 mod worker;
