@@ -164,7 +164,8 @@ impl VideoItem {
         media::playable(&self.video, self.media.as_ref())
     }
 
-    /// Returns whether [`Self::playable`] is known to have neither private metadata nor parts that an editor has hidden.
+    /// Returns whether [`Self::playable`] has been cleaned of private metadata, and no parts that an editor has
+    /// hidden were found in it.
     #[must_use]
     pub fn has_clean_file(&self) -> bool {
         self.media.as_ref().is_some_and(|media| {

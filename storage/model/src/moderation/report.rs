@@ -13,7 +13,7 @@ use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::{MessageId, UserId};
 use crate::privacy::visibility::{self, Context, UserState, VideoRef};
-use crate::social::message::{self, ConversationId};
+use crate::social::message::{self, ConversationId, MessageKind};
 use crate::social::{comment, group, participation};
 use crate::time::Timestamp;
 use crate::video::details;
@@ -289,10 +289,17 @@ fn received(
     let Some((stored, found)) = message::find(view, ConversationId::of(to, peer), id)? else {
         return Ok(None);
     };
-    let names_group =
-        group::of_member(view, to, peer)?.is_some_and(|it| it.naming == Some(stored.number));
+    let has_received = participation::has_received(view, to, peer, stored.number)?;
+    let may_report = match found.kind {
+        MessageKind::Ordinary => has_received,
+        // The sender of any other message without text has not chosen the name that moderators would see.
+        _ => {
+            let record = group::named(view, peer)?;
+            record.naming == Some(stored.number) && (has_received || record.members.contains(&to))
+        }
+    };
     if found.from != from
-        || !(names_group || participation::has_received(view, to, peer, stored.number)?)
+        || !may_report
         || visibility::standing(view, from)?.state == UserState::Deleted
     {
         return Ok(None);

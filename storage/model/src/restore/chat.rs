@@ -42,7 +42,7 @@ pub(super) fn participation<V: View>(
 
     let mut own = participation::of(&tx.db, user, peer)?;
     own.is_muted |= is_muted;
-    if old.is_member() && joined != old.joined {
+    if joined != old.joined {
         // The user has joined again, which is not a clearing: the group stays in the inbox.
         own.joined = own.first;
         participation::keep_earlier(tx, user, peer, old, own.first - 1);

@@ -102,11 +102,14 @@ impl Oracle {
         let me = me.filter(|it| *it != from && self.standing(from).state != UserState::Deleted);
         let is_received = me.is_some_and(|me| {
             let mut all = self.between(me, group.unwrap_or(from)).into_iter();
-            let own_group = group.filter(|it| self.is_member(me, *it));
-            let is_naming = own_group.is_some_and(|it| self.groups[&it].naming == Some(id));
-            let has_read =
-                |it: &Message| it.readers.contains(&me) || it.earlier_readers.contains(&me);
-            all.any(|it| it.id == id && it.from == from && (is_naming || has_read(it)))
+            let record = group.and_then(|it| self.groups.get(&it));
+            let is_naming = record.is_some_and(|it| it.naming == Some(id));
+            let is_member = record.is_some_and(|it| it.members.contains(&me));
+            let may_report = |it: &Message| {
+                let has_received = it.readers.contains(&me) || it.earlier_readers.contains(&me);
+                (has_received && (it.is_ordinary || is_naming)) || (is_naming && is_member)
+            };
+            all.any(|it| it.id == id && it.from == from && may_report(it))
         });
         is_received
             .then_some(from)

@@ -297,18 +297,16 @@ impl History {
         }
     }
 
-    /// Returns whether `message` has given a group of `user` its name. A restore may keep a later name without one.
-    fn names_own_group(&self, user: UserId, message: &Message) -> bool {
-        let group = message.to;
+    /// Returns whether `message` has given its group its name. A restore may keep a later name without one.
+    fn is_naming(&self, message: &Message) -> bool {
         let is_naming =
             |it: &&Message| matches!(it.kind, MessageKind::Created | MessageKind::Renamed);
-        let latest = self.known.all(user, group).into_iter().rfind(is_naming);
-        self.known.is_member(user, group)
-            && latest.is_some_and(|it| it.id == message.id)
-            && group::named(&self.world.memory, group)
-                .unwrap()
-                .naming
-                .is_some()
+        let all = self.known.all(message.from, message.to);
+        let record = group::named(&self.world.memory, message.to).unwrap();
+        all.into_iter()
+            .rfind(is_naming)
+            .is_some_and(|it| it.id == message.id)
+            && record.naming.is_some()
     }
 
     /// Tries a report, and checks the text that moderators would get.
@@ -323,8 +321,11 @@ impl History {
         let outcome = model::engine::apply::apply(&self.world.memory, command).unwrap();
         let from = message.from;
         let was_reader = message.earlier_readers.contains(&user);
-        let may_report =
-            message.readers.contains(&user) || was_reader || self.names_own_group(user, &message);
+        let has_received = message.readers.contains(&user) || was_reader;
+        let may_report = match message.kind {
+            MessageKind::Ordinary => has_received,
+            _ => self.is_naming(&message) && (has_received || self.known.is_member(user, peer)),
+        };
         self.cases.count("report after rejoining", was_reader);
         if from == user || !may_report || self.known.deleted.contains(&from) {
             assert_eq!(outcome.reply, Reply::Rejected(Rejection::MessageNotFound));

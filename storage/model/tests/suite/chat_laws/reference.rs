@@ -308,9 +308,7 @@ impl Reference {
                 continue;
             };
             let new = &latest.groups[&message.to];
-            let has_rejoined = |user: &&UserId| {
-                old.member(**user).is_some() && old.joins.get(user) != new.joins.get(user)
-            };
+            let has_rejoined = |user: &&UserId| old.joins.get(user) != new.joins.get(user);
             let rejoined = message.readers.iter().filter(has_rejoined);
             message
                 .earlier_readers
