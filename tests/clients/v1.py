@@ -1,11 +1,14 @@
 #!/usr/bin/env python3
 """Tests the OpenAPI document of `/v1` with third-party tools, against a running node.
 
-    tests/clients/v1.py --yin PATH [typescript] [python] [kotlin] [schemathesis]
+    tests/clients/v1.py --yin PATH [--document FILE] [typescript] [python] [kotlin] [schemathesis]
 
 Each generated client registers, uploads, pages through a list, likes a video, patches one profile field, sets an
-avatar and reads an error. schemathesis must get no 5xx and no response that the document does not describe; YIN_SEED
-sets its seed. The tools are installed in a temporary directory. Needs Node.js, Maven and a JDK."""
+avatar and reads an error. It then chats as a user who has a reply and a reaction, and is in a group. schemathesis must
+get no 5xx and no response that the document does not describe; YIN_SEED sets its seed. The tools are installed in a
+temporary directory. Needs Node.js, Maven and a JDK.
+
+To test that the clients of an older release still work, pass its docs/reference/openapi.json as --document."""
 import argparse
 import os
 import pathlib
@@ -15,7 +18,7 @@ import sys
 import tempfile
 import urllib.request
 
-from cluster import ROOT, Cluster, free_port
+from cluster import ROOT, Cluster, free_port, register, v1
 
 SOURCES = ROOT / "tests/clients/v1"
 CLIP = ROOT / "tests/fixtures/clip1.mp4"
@@ -34,6 +37,21 @@ def config(work):
     secret = pathlib.Path(work, "oidc-secret")
     secret.write_text("any secret")
     return CONFIG.format(smtp=os.environ["SMTP_PORT"], oidc=os.environ["OIDC_PORT"], secret=secret)
+
+
+def prepare_chat(url, name):
+    """Returns the token of a user whose friend has sent a reply and a reaction, and then a message to their group."""
+    user = register(url, f"{name}_reader")
+    friend = register(url, f"{name}_friend")
+    v1(url, user, "PUT", f"/users/{friend['user_id']}/follow")
+    v1(url, friend, "PUT", f"/users/{user['user_id']}/follow")
+    question = v1(url, user, "POST", f"/conversations/{friend['user_id']}/messages", {"text": "question"})["id"]
+    messages = f"/conversations/{user['user_id']}/messages"
+    v1(url, friend, "POST", messages, {"text": "answer", "reply_to": question})
+    v1(url, friend, "PUT", f"{messages}/{question}/reaction", {"emoji": "👍"})
+    group = v1(url, friend, "POST", "/groups", {"name": "friends", "member_ids": [str(user["user_id"])]})["id"]
+    v1(url, friend, "POST", f"/conversations/{group}/messages", {"text": "hello"})
+    return user["token"]
 
 
 def run(*command):
@@ -84,14 +102,17 @@ def main():
     tools = {tool.__name__: tool for tool in [typescript, python, kotlin, schemathesis]}
     arguments = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     arguments.add_argument("--yin", default="yin", help="the binary")
+    arguments.add_argument("--document", type=pathlib.Path, help="an OpenAPI document; default: that of the node")
     arguments.add_argument("tools", nargs="*", default=list(tools), help="default: all")
     chosen = arguments.parse_args()
+    document = chosen.document and chosen.document.resolve().as_uri()
     os.environ.update(SMTP_PORT=str(free_port()), OIDC_PORT=str(free_port()))
     with tempfile.TemporaryDirectory() as work, Cluster(chosen.yin, work, 1, config(work)) as cluster:
         os.environ.update(YIN=cluster.program, YIN_DATA=f"{work}/node0")
         for name in chosen.tools:
             os.chdir(shutil.copytree(SOURCES, f"{work}/{name}"))
-            urllib.request.urlretrieve(f"{cluster.urls[0]}/v1/openapi.json", "openapi.json")
+            urllib.request.urlretrieve(document or f"{cluster.urls[0]}/v1/openapi.json", "openapi.json")
+            os.environ["CHAT_TOKEN"] = prepare_chat(cluster.urls[0], name)
             tools[name](cluster.urls[0])
             print(f"v1: {name}: passed", flush=True)
 

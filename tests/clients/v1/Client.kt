@@ -1,6 +1,7 @@
 // Uses the client that openapi-generator generates, with its defaults: OkHttp and Moshi.
 import java.io.File
 import org.openapitools.client.apis.AccountsApi
+import org.openapitools.client.apis.ConversationsApi
 import org.openapitools.client.apis.VideosApi
 import org.openapitools.client.infrastructure.*
 import org.openapitools.client.models.*
@@ -35,4 +36,14 @@ fun main(arguments: Array<String>) {
     val error = accounts.createUserWithHttpInfo(newUser) as ClientError<*>
     val problem = Serializer.moshi.adapter(Problem::class.java).fromJson(error.body as String)!!
     check(problem.status == 409L && problem.name == "name_taken" && problem.errors!![0].field == "name") { problem }
+
+    // The group is not listed, because the client does not ask for groups.
+    ApiClient.accessToken = System.getenv("CHAT_TOKEN")
+    val conversations = ConversationsApi(url)
+    val conversation = conversations.listConversations().items.single()
+    check(conversation.lastMessage?.text == "answer") { conversation }
+    val peer = checkNotNull(conversation.user).id
+    conversations.sendMessage(peer, NewMessage(text = "thanks"))
+    val messages = conversations.listMessages(peer)
+    check(messages.items.map { it.text } == listOf("thanks", "answer", "question")) { messages }
 }

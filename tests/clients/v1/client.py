@@ -1,10 +1,12 @@
 """Uses the client that openapi-python-client generates."""
+import os
 import sys
 
 from generated import AuthenticatedClient, Client
 from generated.api.accounts import create_user, set_avatar, update_me
+from generated.api.conversations import list_conversations, list_messages, send_message
 from generated.api.videos import get_video, like_video, list_user_videos, upload_video
-from generated.models import NewUser, NewVideo, ProfileUpdate
+from generated.models import NewMessage, NewUser, NewVideo, ProfileUpdate
 from generated.types import UNSET, File
 
 url, clip, image = sys.argv[1:]
@@ -34,3 +36,11 @@ with open(image, "rb") as file:
 
 problem = create_user.sync(client=Client(url), body=new_user)
 assert (problem.status, problem.name, problem.errors[0].field) == (409, "name_taken", "name"), problem
+
+# The group is not listed, because the client does not ask for groups.
+client = AuthenticatedClient(url, os.environ["CHAT_TOKEN"])
+[conversation] = list_conversations.sync(client=client).items
+assert conversation.last_message.text == "answer", conversation
+send_message.sync(conversation.user.id, client=client, body=NewMessage(text="thanks"))
+messages = list_messages.sync(conversation.user.id, client=client)
+assert [message.text for message in messages.items] == ["thanks", "answer", "question"], messages

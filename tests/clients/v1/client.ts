@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { openAsBlob } from "node:fs";
 import { createUser, getVideo, likeVideo, listUserVideos, setAvatar, updateMe, uploadVideo } from "./generated";
+import { listConversations, listMessages, sendMessage } from "./generated";
 import { client } from "./generated/client.gen";
 
 async function main(baseUrl: string, clip: string, image: string) {
@@ -35,6 +36,15 @@ async function main(baseUrl: string, clip: string, image: string) {
 
   const { error: problem } = await createUser({ body: newUser });
   assert.deepEqual([problem?.status, problem?.name, problem?.errors?.[0].field], [409, "name_taken", "name"]);
+
+  // The group is not listed, because the client does not ask for groups.
+  client.setConfig({ auth: process.env.CHAT_TOKEN });
+  const { data: inbox } = await listConversations({ throwOnError });
+  assert.deepEqual(inbox.items.map((conversation) => conversation.last_message?.text), ["answer"]);
+  const chat = { user_id: inbox.items[0].user!.id };
+  await sendMessage({ path: chat, body: { text: "thanks" }, throwOnError });
+  const { data: messages } = await listMessages({ path: chat, throwOnError });
+  assert.deepEqual(messages.items.map((message) => message.text), ["thanks", "answer", "question"]);
 }
 
 main(process.argv[2], process.argv[3], process.argv[4]);

@@ -56,6 +56,15 @@ class Account:
         assert response.ok, response.text
         return response.json() if response.content else None
 
+    def friend(self):
+        other = Account()
+        other.call("PUT", f"/users/{self.id}/follow")
+        self.call("PUT", f"/users/{other.id}/follow")
+        return other.id
+
+    def group(self):
+        return self.call("POST", "/groups", json={"name": "a group", "member_ids": [self.friend()]})["id"]
+
     def mailed_code(self):
         address = f"{self.name}@example.org"
         self.call("PUT", "/me/email", json={"email": address, "password": PASSWORD})
@@ -136,6 +145,10 @@ def comment():
     return owner.call("POST", f"/videos/{video}/comments", json={"text": "hello"})["id"]
 
 
+def own_message():
+    return owner.call("POST", f"/conversations/{peer.id}/messages", json={"text": "hi"})["id"]
+
+
 def invitation():
     return owner.call("POST", "/invites", json={})["id"]
 
@@ -154,8 +167,9 @@ def requester(account):
 def before_call(_context, case, _kwargs):
     path = case.operation.path
     method = case.operation.method
-    # These requests can end a session, change a password, delay later logins or hide the owner, so each gets a new account.
-    is_risky = re.search("session|security|password|recovery|email|deletion|privacy|block|follow-requests|totp|tokens|passkey|oidc|identity|me/name", path)
+    # These requests can end a session, change a password, delay later logins, hide the owner or reach the limit of
+    # groups, so each gets a new account.
+    is_risky = re.search("session|security|password|recovery|email|deletion|privacy|block|follow-requests|totp|tokens|passkey|oidc|identity|me/name|groups", path)
     account = Account() if is_risky else owner
     if (method, path) == ("delete", "/v1/me/totp"):
         account.call("PUT", "/me/totp", json={"code": account.totp_code()})
@@ -168,7 +182,7 @@ def before_call(_context, case, _kwargs):
         **({"id": invitation} if "invites" in path else {}),
         **({"id": lambda: requester(account)} if "follow-requests" in path else {}),
         **({"id": lambda: peer.id} if re.search("/me/followers|message-requests", path) else {}),
-        **({"id": lambda: owner.call("POST", f"/conversations/{peer.id}/messages", json={"text": "hi"})["id"]} if "/messages/" in path else {}),
+        **({"id": own_message} if "/messages/" in path else {}),
         **({"id": lambda: account.api_token()["id"]} if "tokens" in path else {}),
         **({"id": account.add_passkey} if "passkeys" in path else {}),
         **({"id": lambda: video_to_repost} if "repost" in path else {}),
@@ -178,6 +192,10 @@ def before_call(_context, case, _kwargs):
         "user_id": lambda: peer.id,
         "comment_id": comment,
         "reply_to": comment,
+        **({"reply_to": own_message} if "/conversations/" in path else {}),
+        **({"id": account.group, "user_id": account.friend} if "/groups/" in path else {}),
+        "member_ids": lambda: [account.friend()],
+        "emoji": lambda: "👍",
         "message_id": lambda: message,
         "name": lambda: account.name,
         "password": lambda: PASSWORD,
