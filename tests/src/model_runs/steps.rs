@@ -92,7 +92,32 @@ impl Steps {
         let actor = self.actor(rng, oracle);
         let me = actor.and_then(|token| oracle.user_of(token));
         let me = me.unwrap_or(UserId(1));
-        let mut operation = if rng.in_thousand(150) {
+        let mut operation = self.any_operation(rng, oracle, me);
+        if oracle.level() == level::UNSET {
+            // Some histories start at the oldest level, and upgrade with existing data.
+            let levels = Vec::from_iter((level::OLDEST..=level::LATEST).chain([level::LATEST]));
+            operation = level::raise(levels[rng.index(levels.len())]);
+        } else if rng.in_thousand(2) {
+            operation = level::raise(level::LATEST);
+        } else if rng.in_thousand(70) {
+            operation = deletion::operation(rng, oracle, me);
+        } else if rng.in_thousand(200) {
+            operation = self.with_key(rng, operation);
+        }
+        let command = Command {
+            request: self.request(),
+            issued: self.issued(rng, oracle),
+            stamp,
+            actor,
+            operation,
+        };
+        self.sent.push(command.clone());
+        command
+    }
+
+    /// `me` is the actor.
+    fn any_operation(&mut self, rng: &mut Rng, oracle: &Oracle, me: UserId) -> Operation {
+        if rng.in_thousand(150) {
             self.privacy_operation(rng, oracle, me)
         } else if !oracle.join_tokens().is_empty() && rng.in_thousand(150) {
             // Few histories have a join token, and it expires soon.
@@ -131,27 +156,7 @@ impl Steps {
             self.media_operation(rng, oracle)
         } else {
             self.operation(rng, oracle)
-        };
-        if oracle.level() == level::UNSET {
-            // Some histories start at the oldest level, and upgrade with existing data.
-            let levels = Vec::from_iter((level::OLDEST..=level::LATEST).chain([level::LATEST]));
-            operation = level::raise(levels[rng.index(levels.len())]);
-        } else if rng.in_thousand(2) {
-            operation = level::raise(level::LATEST);
-        } else if rng.in_thousand(70) {
-            operation = deletion::operation(rng, oracle, me);
-        } else if rng.in_thousand(200) {
-            operation = self.with_key(rng, operation);
         }
-        let command = Command {
-            request: self.request(),
-            issued: self.issued(rng, oracle),
-            stamp,
-            actor,
-            operation,
-        };
-        self.sent.push(command.clone());
-        command
     }
 
     fn with_key(&self, rng: &mut Rng, operation: Operation) -> Operation {

@@ -222,9 +222,10 @@ impl<'v, V: View> ChatReader<'v, V> {
         if !chat.peer.is_group() {
             return Ok(chat.is_open);
         }
-        if !self.senders.contains_key(&sender) {
-            self.prefetch([sender])?;
+        if let Some(&is_seen) = self.senders.get(&sender) {
+            return Ok(is_seen);
         }
+        self.prefetch([sender])?;
         Ok(self.senders[&sender])
     }
 
@@ -392,7 +393,7 @@ impl<'v, V: View> ChatReader<'v, V> {
         Ok(shown)
     }
 
-    /// Reads at once what [`Self::sees`] needs for these senders in groups.
+    /// Reads at once what [`Self::sees`] needs for these distinct senders in groups.
     pub(crate) fn prefetch(
         &mut self,
         senders: impl IntoIterator<Item = UserId>,
@@ -402,8 +403,6 @@ impl<'v, V: View> ChatReader<'v, V> {
         if senders.is_empty() {
             return Ok(());
         }
-        senders.sort_unstable();
-        senders.dedup();
         let keys = senders.iter().map(|&user| key::UserById { user });
         let records = self.view.read_many(keys)?;
         let barriers = marks::barriers(self.view, self.user, &senders)?;

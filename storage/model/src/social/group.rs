@@ -5,6 +5,7 @@
 //! read, from the user's groups. Blocks, suspensions and deletions therefore rewrite no counts.
 mod membership;
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
@@ -276,11 +277,7 @@ impl Group {
     }
 
     /// Returns the recent messages from the number `first` on with their numbers, latest first.
-    fn recent_from(
-        &self,
-        chat: &Chat,
-        first: u64,
-    ) -> impl Iterator<Item = (u64, &RecentMessage)> + Clone {
+    fn recent_from(&self, chat: &Chat, first: u64) -> impl Iterator<Item = (u64, &RecentMessage)> {
         (first..chat.end()).rev().zip(self.recent.iter().rev())
     }
 
@@ -304,12 +301,20 @@ impl Group {
         user: UserId,
         chat: &Chat,
     ) -> Result<u64, Fault> {
-        let unread = self.recent_from(chat, first_unread(chat));
-        let unread = unread.filter(|(_, it)| it.has_content && it.from != user);
-        reader.prefetch(unread.clone().map(|(_, it)| it.from))?;
+        // All unread messages are in the range, so only their senders can hide them.
+        let first = first_unread(chat);
+        let mut counts = BTreeMap::new();
+        for (_, message) in self.recent_from(chat, first) {
+            if message.has_content && message.from != user {
+                *counts.entry(message.from).or_insert(0) += 1;
+            }
+        }
+        reader.prefetch(counts.keys().copied())?;
         let mut count = 0;
-        for (number, message) in unread {
-            count += u64::from(reader.sees(chat, number, message.from)?);
+        for (sender, sent) in counts {
+            if reader.sees(chat, first, sender)? {
+                count += sent;
+            }
         }
         Ok(count.min(UNREAD_MAX))
     }
