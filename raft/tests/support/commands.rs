@@ -6,7 +6,8 @@ use model::account::token::TokenHash;
 use model::cluster::{Bootstrap, Identity, NodeInfo};
 use model::engine::command::{Operation, Reply, RequestId};
 use model::id::UserId;
-use model::social::message::{self, Part, SendMessage};
+use model::social::chat::{self, Part};
+use model::social::message::SendMessage;
 
 use crate::interface::{Proposal, Reading};
 
@@ -73,7 +74,7 @@ pub(crate) fn send_message(to: UserId, text: &str) -> Operation {
 
 /// Returns all messages from `from` to `to`, in order.
 pub(crate) fn messages(reading: &Reading, from: UserId, to: UserId) -> Vec<String> {
-    let messages = message::between(&reading.view, from, to, Part::Latest, 100_000)
+    let messages = chat::between(&reading.view, from, to, Part::Latest, 100_000)
         .unwrap()
         .unwrap_or_default();
     messages.into_iter().map(|message| message.text).collect()
