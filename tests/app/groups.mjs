@@ -154,7 +154,7 @@ async function renameAndReport({ lin, noa }) {
   assert.equal(await lin.page.getByRole("button", { name: "Report group" }).count(), 0);
   await lin.press("Rename group");
   await lin.submit({ "Group name": NEW_NAME });
-  await noa.button(NEW_NAME).waitFor();
+  await noa.page.locator(".chat header").getByRole("button", { name: NEW_NAME }).waitFor();
   await logOf(noa).getByText("Lin Xiaoyu renamed the group").waitFor();
   assert.equal(await noa.page.locator(".line.is-change button").count(), 0);
   await noa.choose("Report group");
@@ -176,7 +176,7 @@ async function clearAndFind({ noa }) {
   await dialog.getByRole("searchbox").fill("lantern n");
   await dialog.getByRole("link", { name: "Lin Xiaoyu" }).waitFor({ state: "detached" });
   await group.click();
-  await noa.button(NEW_NAME).waitFor();
+  await noa.page.locator(".chat header").getByRole("button", { name: NEW_NAME }).waitFor();
   await noa.choose("Leave group");
   await noa.press("Cancel");
 }
