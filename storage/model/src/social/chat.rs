@@ -399,7 +399,7 @@ impl<'v, V: View> ChatReader<'v, V> {
         senders: impl IntoIterator<Item = UserId>,
     ) -> Result<(), Fault> {
         let is_new = |it: &UserId| !self.senders.contains_key(it);
-        let mut senders = Vec::from_iter(senders.into_iter().filter(is_new));
+        let senders = Vec::from_iter(senders.into_iter().filter(is_new));
         if senders.is_empty() {
             return Ok(());
         }
