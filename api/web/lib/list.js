@@ -253,7 +253,7 @@ export class List {
       page = await this.#fetchPage(page?.next_cursor);
       if (isOutdated()) return;
       loaded.firstPage ??= page;
-      loaded.items.push(...this.#keep(page.items, loaded.entries));
+      loaded.items = this.#unique([...loaded.items, ...this.#keep(page.items, loaded.entries)]);
       if (stale === HEAD && page.next_cursor && this.#showBeginning(loaded)) return;
       if (!page.next_cursor || loaded.items.length >= this.items.length) break;
       if (!this.#rules.isLive) continue;

@@ -73,6 +73,10 @@ scene("a profile has its pins first and each video once, also after a pin change
   pins = ["5"];
   await list.refresh();
   assert.equal(ids(list), "564321");
+  // These pins are also on the first page, and must not count twice towards the length to reload.
+  pins = ["4", "5", "6"];
+  await list.refresh();
+  assert.equal(ids(list), "456321");
   app.site.value = before;
 });
 
