@@ -51,7 +51,8 @@ pub(crate) struct Changes {
     pub(crate) moved: Vec<UserId>,
     /// Some of the reactions that have changed: the peer, the message, and the user who has reacted.
     pub(crate) reacted: Vec<(UserId, MessageId, UserId)>,
-    /// The peers of some of the conversations that were muted or cleared, or whose group has changed.
+    /// The peers of some of the conversations that were muted or cleared, whose group has changed, or that have
+    /// more changes than fit into the other lists.
     pub(crate) edited: Vec<UserId>,
     /// The replica has stopped, and no further changes will be reported.
     pub(crate) has_ended: bool,
@@ -178,19 +179,19 @@ impl Mailbox {
 
 impl Changes {
     fn add(&mut self, peer: UserId, change: ConversationChange) {
+        self.messages |= !matches!(change, ConversationChange::Reacted { .. });
         match change {
-            ConversationChange::Posted { .. } => self.messages = true,
-            ConversationChange::Deleted { message } => {
-                self.messages = true;
-                push_bounded(&mut self.deleted, (peer, message), READERS_MAX);
+            ConversationChange::Posted { .. } => {}
+            ConversationChange::Deleted { message } if self.deleted.len() < READERS_MAX => {
+                self.deleted.push((peer, message));
             }
-            ConversationChange::Reacted { message, user } => {
+            ConversationChange::Reacted { message, user } if self.reacted.len() < UPDATES_MAX => {
                 push_bounded(&mut self.reacted, (peer, message, user), UPDATES_MAX);
             }
-            ConversationChange::Edited => {
-                self.messages = true;
-                push_bounded(&mut self.edited, peer, UPDATES_MAX);
-            }
+            // A client then loads the conversation again, which also covers the changes that did not fit.
+            ConversationChange::Deleted { .. }
+            | ConversationChange::Reacted { .. }
+            | ConversationChange::Edited => push_bounded(&mut self.edited, peer, UPDATES_MAX),
         }
     }
 
@@ -231,5 +232,25 @@ fn push_bounded<T: PartialEq>(list: &mut Vec<T>, item: T, limit: usize) {
     if !list.contains(&item) {
         list.truncate(limit - 1);
         list.push(item);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_deletion_that_does_not_fit_marks_its_conversation_as_changed() {
+        let mut changes = Changes::default();
+        let deleted = |id| ConversationChange::Deleted {
+            message: MessageId(id),
+        };
+        for id in 0..READERS_MAX as u64 {
+            changes.add(UserId(1), deleted(id));
+        }
+        assert_eq!(changes.edited, []);
+        changes.add(UserId(2), deleted(99));
+        assert_eq!(changes.deleted.len(), READERS_MAX);
+        assert_eq!(changes.edited, [UserId(2)]);
     }
 }

@@ -310,9 +310,11 @@ impl Cursor {
                 });
             }
         }
-        // Only the user's own commands and the user's groups cause these, and a removed member must get one.
         for peer in std::mem::take(&mut self.edited) {
-            self.push(EventKind::ConversationChanged, |it| it.set_peer(peer));
+            // A removed member must get this last event.
+            if peer.is_group() || conversation::is_listed(view, self.user, peer)? {
+                self.push(EventKind::ConversationChanged, |it| it.set_peer(peer));
+            }
         }
         Ok(())
     }
