@@ -37,6 +37,28 @@ impl Trio {
     }
 }
 
+impl Api {
+    /// Asserts that each route responds for `group`, which has the message `message`, as for a missing one.
+    async fn assert_looks_missing(&self, group: &str, message: &str) {
+        let missing = (group.parse::<u64>().unwrap() + 1024).to_string();
+        for route in [
+            "GET /groups/{}".to_owned(),
+            format!("PUT /groups/{{}}/members/{}", self.id()),
+            format!("DELETE /groups/{{}}/members/{}", self.id()),
+            "GET /conversations/{}/messages".to_owned(),
+            "PUT /conversations/{}/read".to_owned(),
+            "PUT /conversations/{}/mute".to_owned(),
+            "DELETE /conversations/{}".to_owned(),
+            format!("DELETE /conversations/{{}}/messages/{message}"),
+            format!("DELETE /conversations/{{}}/messages/{message}/reaction"),
+        ] {
+            let got = self.call(&route.replace("{}", group)).await.is(404);
+            let expected = self.call(&route.replace("{}", &missing)).await.is(404);
+            assert_eq!(got["detail"], expected["detail"], "{route}");
+        }
+    }
+}
+
 impl Events {
     /// Returns the events about groups until `sender` has sent a message to `user`, which it does now.
     async fn about_groups(&mut self, sender: &Api, user: &Api) -> Vec<Value> {
@@ -160,22 +182,7 @@ async fn a_removed_member_gets_nothing_more_and_can_still_report() {
     );
     assert_eq!(answer().await, sent, "a retry after the removal");
 
-    let missing = (group.parse::<u64>().unwrap() + 1024).to_string();
-    for route in [
-        "GET /groups/{}".to_owned(),
-        format!("PUT /groups/{{}}/members/{}", cleo.id()),
-        format!("DELETE /groups/{{}}/members/{}", cleo.id()),
-        "GET /conversations/{}/messages".to_owned(),
-        "PUT /conversations/{}/read".to_owned(),
-        "PUT /conversations/{}/mute".to_owned(),
-        "DELETE /conversations/{}".to_owned(),
-        format!("DELETE /conversations/{{}}/messages/{later}"),
-        format!("DELETE /conversations/{{}}/messages/{later}/reaction"),
-    ] {
-        let got = cleo.call(&route.replace("{}", group)).await.is(404);
-        let expected = cleo.call(&route.replace("{}", &missing)).await.is(404);
-        assert_eq!(got["detail"], expected["detail"], "{route}");
-    }
+    cleo.assert_looks_missing(group, &later).await;
 
     let report = |message| json!({"group_id": group, "user_id": anna.id(), "message_id": message, "category": "harassment"});
     cleo.send("POST /reports", report(&later))

@@ -48,9 +48,7 @@ fn world() -> World {
         for user in &users {
             world.run(name, Operation::Follow(Follow { user: *user }));
             for text in ["one", "two"] {
-                let to = *user;
-                let text = text.to_owned();
-                world.run(name, SendMessage::text(to, text).into());
+                world.run(name, SendMessage::text(*user, text.to_owned()).into());
             }
         }
         for video in &videos {
@@ -103,7 +101,6 @@ fn world() -> World {
     crate::remote::add_data(&mut world, users[2], videos[5]);
     add_examination(&mut world, videos[5]);
     crate::chat::add_data(&mut world);
-
     world
 }
 

@@ -207,16 +207,7 @@ impl<V: View> Step<'_, '_, V> {
             }),
             S::Invitation => self.delete_all::<key::InvitedWith>(user),
             S::Mail => self.delete_all::<key::QueuedMail>(user),
-            S::CommentLikes => {
-                self.each(user, |step, key::CommentLikeBy { comment, .. }, video| {
-                    let like = key::CommentLike {
-                        video,
-                        comment,
-                        user,
-                    };
-                    change::unlike(step.tx, &like).map(drop)
-                })
-            }
+            S::CommentLikes => self.comment_likes(user),
             S::Reposts => self.each(user, |step, _: key::RepostBy, it| {
                 saved::remove(step.tx, user, Collection::Reposts, it.id).map(drop)
             }),
@@ -237,6 +228,17 @@ impl<V: View> Step<'_, '_, V> {
             S::Participations => self.participations(user),
             S::EarlierMemberships => self.delete_all::<key::EarlierMembership>(user),
         }
+    }
+
+    fn comment_likes(&mut self, user: UserId) -> Ended {
+        self.each(user, |step, key::CommentLikeBy { comment, .. }, video| {
+            let like = key::CommentLike {
+                video,
+                comment,
+                user,
+            };
+            change::unlike(step.tx, &like).map(drop)
+        })
     }
 
     /// Deletes the comments that `author` wrote before the purge was queued.
