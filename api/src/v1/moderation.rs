@@ -51,6 +51,10 @@ pub(super) struct Case {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     video: Option<Video>,
+    /// Present if the target is a message in a group.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    group: Option<CaseGroup>,
     /// The target's text when it was first reported. Absent once it has expired.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -78,6 +82,17 @@ pub(super) struct Case {
 }
 
 page!(CasePage of Case);
+
+/// The group of a reported message.
+#[derive(Serialize, ToSchema)]
+struct CaseGroup {
+    #[schema(value_type = String)]
+    id: Id,
+    /// Its current name, which the reporter may have chosen. Empty once the group is purged.
+    name: String,
+    /// The report is about a name of the group. `copied_text` is that name, and `user` has chosen it.
+    is_name: bool,
+}
 
 /// A copy of the target's text, or a profile's avatar.
 #[derive(Serialize, ToSchema)]
@@ -180,6 +195,11 @@ impl Case {
             target: item.target.into(),
             user: User::of(call, reader, item.user)?,
             video: video.transpose()?,
+            group: item.group.map(|it| CaseGroup {
+                id: Id(it.id.0),
+                name: it.name,
+                is_name: it.is_name,
+            }),
             copied_text: item.copied_text,
             current_text: item.current_text,
             evidence: item

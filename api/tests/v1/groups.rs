@@ -190,10 +190,7 @@ async fn a_removed_member_gets_nothing_more_and_can_still_report() {
         .problem(404, "message_not_found", "");
     cleo.send("POST /reports", report(&insult)).await.is(201);
     let mia = guest.register_as(&cluster, "mia", Role::Moderator).await;
-    assert_eq!(
-        mia.queue("reports").await[0]["copied_text"],
-        "[Hikers]\ninsult"
-    );
+    assert_eq!(mia.queue("reports").await[0]["copied_text"], "insult");
     mia.call(&format!("GET /conversations/{group}/messages"))
         .await
         .is(404);
@@ -244,6 +241,9 @@ async fn a_block_hides_two_members_from_each_other_but_not_from_the_list() {
     let deleted = bert.say(&group, json!({"text": "hidden"})).await;
     bert.run(format!("DELETE /conversations/{group}/messages/{deleted}"))
         .await;
+    for _ in 0..model::social::group::RECENT_MAX {
+        bert.say(&group, json!({"text": "hidden flood"})).await;
+    }
     let row = cleo.get("/conversations?groups=true").await["items"][0].take();
     assert_eq!(
         (&row["last_message"]["text"], &row["unread_count"]),
@@ -295,4 +295,44 @@ async fn a_creation_names_the_member_at_fault_and_names_are_filtered() {
         .await
         .is(200);
     assert_eq!(renamed["name"], "**** hills");
+}
+
+#[tokio::test]
+async fn a_moderator_takes_down_a_reported_message_and_a_reported_name() {
+    let (cluster, guest) = start(1).await;
+    let Trio {
+        anna,
+        bert,
+        cleo,
+        group,
+    } = Trio::new(&guest).await;
+    let mia = guest.register_as(&cluster, "mia", Role::Moderator).await;
+    let spam = bert.say(&group, json!({"text": "spam"})).await;
+    let message =
+        json!({"group_id": group, "user_id": bert.id(), "message_id": spam, "category": "spam"});
+    let name = json!({"group_id": group, "category": "hate"});
+    for (report, user, text, is_name) in [
+        (message, &bert, "spam", false),
+        (name, &anna, "Hikers", true),
+    ] {
+        cleo.send("POST /reports", report).await.is(201);
+        let case = mia.queue("reports").await[0].clone();
+        assert_eq!(
+            case["group"],
+            json!({"id": group, "name": "Hikers", "is_name": is_name})
+        );
+        assert_eq!(
+            (&case["copied_text"], &case["user"]["id"]),
+            (&json!(text), &json!(user.id()))
+        );
+        let action = json!({"kind": "take_down", "user_id": user.id(), "message_id": case["target"]["message_id"], "reason": "r"});
+        mia.send("POST /moderation/actions", action).await.is(201);
+        assert_eq!(user.list("/me/actions", "/kind").await, ["take_down"]);
+    }
+    let row = cleo.get("/conversations?groups=true").await["items"][0].take();
+    assert_eq!(row["group"]["name"], "Group");
+    assert_eq!(
+        (&row["last_message"]["deleted"], &row["unread_count"]),
+        (&json!(true), &json!(0))
+    );
 }

@@ -12,6 +12,7 @@ pub mod copies;
 mod decide;
 mod deleted;
 mod enforce;
+pub mod group;
 pub mod outbox;
 pub mod queue;
 pub mod report;

@@ -51,6 +51,7 @@ use crate::moderation::action::{Action, Appeal};
 use crate::moderation::bar::Bar;
 use crate::moderation::case::{CaseSummary, Evidence};
 use crate::moderation::copies::Fingerprint;
+use crate::moderation::group::GroupMessage;
 use crate::moderation::outbox::{QueuedEvent, Webhook};
 use crate::moderation::report::{Case, Report};
 use crate::moderation::reversal::Prior;
@@ -203,6 +204,8 @@ keys! {
     0x57 EarlierMembership { user: UserId, group: UserId, last: u64 } => Participation [User, Former, Indirect];
     /// A group without members whose purge is not queued yet, oldest first.
     0x58 EmptyGroup { since: Timestamp, group: UserId } => () [Custom, Deleted, Indirect];
+    /// Where a reported message of a group is stored.
+    0x59 ReportedInGroup { message: MessageId } => GroupMessage [Global, Confidential, Undone];
 
     /// Feeds that clients got from a node in an hour, by place; swept after 30 days.
     0x60 FeedTraffic { hour: u64, node: NodeId, part: u64 } => Traffic [Global, Impersonal, Bookkeeping];

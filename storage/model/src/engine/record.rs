@@ -154,6 +154,7 @@ records! {
 
     // Groups, and muted and cleared conversations.
     crate::social::group::Group, crate::social::participation::Participation, Vec<UserId>,
+    crate::moderation::group::GroupMessage,
 
     // Web Push.
     PushBounds, PushEntry, Subscriptions,

@@ -20,8 +20,8 @@ crate::named! {
     /// What a decision does. Measures about an account apply to the user who is responsible for the subject.
     #[derive(Serialize, Deserialize)]
     pub enum Measure {
-        /// Hides a video and bars its file, or deletes a comment.
-        TakeDown = "take_down": "for a video or a comment",
+        /// Hides a video and bars its file, deletes a comment or a reported message in a group, or resets a reported name of one.
+        TakeDown = "take_down": "for a video, a comment, or a reported message or name of a group",
         Restore = "restore": "for a video",
         Hold = "hold": "for a video",
         /// Publishes a held video, with the current time as its feed time.

@@ -52,6 +52,7 @@ pub(super) fn enforce(
             // Its author may have deleted it since the report.
             comment::delete(tx, video, id)?;
         }
+        (M::TakeDown, Subject::Message(_, id)) => super::group::take_down(tx, user, id)?,
         (M::Suspend(Some(ms)), _)
             if standing.state == UserState::Suspended
                 && suspension_end(&tx.db, user)?

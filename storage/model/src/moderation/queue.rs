@@ -3,6 +3,7 @@ use std::collections::BTreeSet;
 
 use super::action::{self, ActionItem};
 use super::case::{self, CaseSummary, Evidence};
+use super::group::{self, ReportedGroup};
 use super::report::{Category, Report};
 use super::{Subject, Target, first, named};
 use crate::account::user::{self, Profile};
@@ -52,6 +53,8 @@ pub struct QueueItem {
     pub user: Profile,
     /// The subject if it is a video that the viewer may play.
     pub video: Option<VideoItem>,
+    /// Set if the subject is a message in a group.
+    pub group: Option<ReportedGroup>,
     /// The subject's text at its first report, until it expires.
     pub copied_text: Option<String>,
     /// The present text of a reported comment, if the viewer may open its video and its author is not hidden from guests.
@@ -211,6 +214,7 @@ impl Queue {
             created,
             user: profile,
             video: None,
+            group: group::of(view, target.subject)?,
             copied_text: None,
             current_text: None,
             evidence: Vec::new(),

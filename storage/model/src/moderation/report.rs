@@ -156,6 +156,9 @@ impl FileReport {
         let reporter = (!self.is_guest).then(|| tx.actor()).transpose()?;
         let subject = self.subject;
         let (user, text) = self.visible_subject(&tx.db, reporter)?;
+        if let (Some(group), Subject::Message(_, message)) = (self.group, subject) {
+            super::group::record(tx, group, message)?;
+        }
         let open = tx.db.read(&subject.open_case())?;
         let target = Target { user, subject };
         if let Some((user, case)) = reporter.zip(open.map(Newest))
@@ -272,9 +275,9 @@ impl FileReport {
     }
 }
 
-/// Returns the text of a message that `to` has received, with the path of a shared video, after a line with the
-/// current name of its group. Blocks, a removal from the group and a recent deletion are ignored, so that a sender
-/// cannot prevent a report. Each member can report the message that has named the group.
+/// Returns the text of a message that `to` has received, with the path of a shared video. Blocks, a removal from the
+/// group and a recent deletion are ignored, so that a sender cannot prevent a report. Each member can also report the
+/// message that has announced the group's current name, whose text is that name.
 fn received(
     view: &impl View,
     from: UserId,
@@ -289,34 +292,25 @@ fn received(
     let Some((stored, found)) = message::find(view, ConversationId::of(to, peer), id)? else {
         return Ok(None);
     };
-    let has_received = participation::has_received(view, to, peer, stored.number)?;
-    let may_report = match found.kind {
-        MessageKind::Ordinary => has_received,
-        // The sender of any other message without text has not chosen the name that moderators would see.
-        _ => {
-            let record = group::named(view, peer)?;
-            record.naming == Some(stored.number) && (has_received || record.members.contains(&to))
-        }
-    };
-    if found.from != from
-        || !may_report
-        || visibility::standing(view, from)?.state == UserState::Deleted
-    {
+    if found.from != from || visibility::standing(view, from)?.state == UserState::Deleted {
         return Ok(None);
+    }
+    let has_received = participation::has_received(view, to, peer, stored.number)?;
+    if found.kind != MessageKind::Ordinary {
+        let record = group::named(view, peer)?;
+        let knows_name = has_received || record.members.contains(&to);
+        let is_naming = record.naming == Some(stored.number);
+        return Ok((is_naming && knows_name).then_some(record.name));
     }
     let copy = view.read(&key::DeletedMessage {
         user: from,
         message: id,
     })?;
     let found = copy.unwrap_or(found);
-    let text = match found.video {
+    Ok(has_received.then(|| match found.video {
         Some(VideoRef { id, link }) => {
             format!("{} /v/{id}?key={:x}", found.text, link.unwrap_or(0))
         }
         None => found.text,
-    };
-    Ok(Some(match group {
-        Some(id) => format!("[{}]\n{text}", group::named(view, id)?.name),
-        None => text,
     }))
 }

@@ -4,6 +4,7 @@
 //! conversation. A message writes nothing for each member: the inbox and the unread counts are computed when they are
 //! read, from the user's groups. Blocks, suspensions and deletions therefore rewrite no counts.
 mod membership;
+mod recent;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -12,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::membership::{AddMember, CreateGroup, RemoveMember, RenameGroup, check_new_member};
 pub(crate) use self::membership::{leave_all, remove, sweep};
+pub use self::recent::{RECENT_MAX, Recent, Run};
 use crate::account::user::{self, Profile};
 use crate::engine::event::{ConversationChange, Event};
 use crate::engine::key;
@@ -29,10 +31,10 @@ use crate::social::message::{self, Content, ConversationId, MessageKind};
 pub const MEMBERS_MAX: usize = 32;
 /// Maximum number of groups of one user. Each inbox and each total of unread messages reads all of them.
 pub const GROUPS_MAX: usize = 100;
-/// Maximum length of [`Group::recent`]. Earlier messages are neither counted as unread nor shown in the inbox.
-pub const RECENT_MAX: usize = 128;
 /// The highest unread count of a group.
 pub const UNREAD_MAX: u64 = 99;
+/// The name of a group after a moderator has taken its name down.
+const NEUTRAL_NAME: &str = "Group";
 
 /// A group. The record stays after the last member has left, and a purge then blanks its name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,17 +42,11 @@ pub struct Group {
     pub name: String,
     /// In the order in which they joined.
     pub members: Vec<UserId>,
-    /// The latest messages, oldest first. With these, the inbox need not read the messages themselves.
-    pub recent: Vec<RecentMessage>,
-    /// The number of the message that announced the name. `None` if a restore has kept the name without it.
+    /// Earlier messages are neither counted as unread nor shown in the inbox.
+    pub recent: Recent,
+    /// The number of the message that announced the name. `None` if a moderator has reset the name, or a restore has
+    /// kept it without that message.
     pub naming: Option<u64>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RecentMessage {
-    pub from: UserId,
-    /// See [`record::Message::has_content`].
-    pub has_content: bool,
 }
 
 /// A group as one of its members sees it.
@@ -140,8 +136,8 @@ pub(crate) fn common(view: &impl View, one: UserId, other: UserId) -> Result<Vec
 }
 
 /// Returns the groups in the inbox of `user` whose [`GroupItem::position`] is among `positions`, in no particular order.
-/// A group that was cleared is omitted until it has another message that the user sees, or more than
-/// [`RECENT_MAX`] others.
+/// A group that was cleared is omitted until it has another message that the user sees, or hidden ones that
+/// are no longer [`Recent`].
 pub(crate) fn of_user(
     view: &impl View,
     user: UserId,
@@ -156,7 +152,7 @@ pub(crate) fn of_user(
         let record = named(view, chat.peer)?;
         let own = chat.participation;
         let last = record.last_seen(&mut reader, &chat)?;
-        let is_all_recent = own.first + record.recent.len() as u64 >= chat.end();
+        let is_all_recent = own.first + record.recent.message_count() >= chat.end();
         if last.is_none() && own.first > own.joined && is_all_recent {
             continue;
         }
@@ -182,7 +178,8 @@ pub(crate) fn of_user(
     Ok(items)
 }
 
-/// Returns the numbers and senders of the recent unread messages that `user` sees and has not answered, latest first.
+/// Returns the numbers and senders of the unread messages that `user` sees and has not answered: the last one of each
+/// recent run, latest first.
 pub(crate) fn unanswered(
     view: &impl View,
     user: UserId,
@@ -190,11 +187,11 @@ pub(crate) fn unanswered(
 ) -> Result<Vec<(u64, UserId)>, Fault> {
     let mut reader = ChatReader::new(view, user);
     let record = named(view, chat.peer)?;
-    let unread = record.recent_from(chat, first_unread(chat));
+    let unread = record.recent.since(first_unread(chat), chat.end());
     let mut found = Vec::new();
-    for (number, message) in unread.take_while(|(_, it)| it.from != user) {
-        if message.has_content && reader.sees(chat, number, message.from)? {
-            found.push((number, message.from));
+    for (last, run) in unread.take_while(|(_, it)| it.from != user) {
+        if run.content != 0 && reader.sees(chat, last, run.from)? {
+            found.push((last - u64::from(run.content.trailing_zeros()), run.from));
         }
     }
     Ok(found)
@@ -216,10 +213,7 @@ pub(crate) fn post(
     if names_group {
         record.naming = Some(head.messages);
     }
-    if record.recent.len() == RECENT_MAX {
-        record.recent.remove(0);
-    }
-    record.recent.push(RecentMessage { from, has_content });
+    record.recent.push(from, has_content);
     tx.db.put(&key::GroupById { group }, record);
     let message = head.last;
     tx.emit(Event::ConversationChanged {
@@ -241,13 +235,31 @@ pub(crate) fn uncount(
 ) -> Result<Group, Fault> {
     let mut record = named(&tx.db, group)?;
     let head = tx.db.read(&ConversationId::of_group(group).head())?;
-    let numbers = (1..=head.map_or(0, |it| it.messages)).rev();
-    let mut recent = record.recent.iter_mut().rev().zip(numbers);
-    if let Some((message, _)) = recent.find(|(_, it)| *it == number) {
-        message.has_content = false;
-        tx.db.put(&key::GroupById { group }, &record);
-    }
+    let later = head.map_or(0, |it| it.messages).saturating_sub(number);
+    record.recent.remove_content(later);
+    tx.db.put(&key::GroupById { group }, &record);
     Ok(record)
+}
+
+/// Replaces the name of a group with a neutral one, if the message `number` has announced it.
+pub(crate) fn reset_name(
+    tx: &mut Transaction<'_, impl View>,
+    group: UserId,
+    number: u64,
+) -> Result<(), Fault> {
+    let mut record = named(&tx.db, group)?;
+    // An empty name was purged.
+    if record.naming == Some(number) && !record.name.is_empty() {
+        record.name = NEUTRAL_NAME.to_owned();
+        record.naming = None;
+        tx.db.put(&key::GroupById { group }, &record);
+        tx.emit(Event::ConversationChanged {
+            users: record.members,
+            peer: group,
+            change: ConversationChange::Edited,
+        });
+    }
+    Ok(())
 }
 
 fn first_unread(chat: &Chat) -> u64 {
@@ -276,19 +288,14 @@ impl Group {
         Ok(None)
     }
 
-    /// Returns the recent messages from the number `first` on with their numbers, latest first.
-    fn recent_from(&self, chat: &Chat, first: u64) -> impl Iterator<Item = (u64, &RecentMessage)> {
-        (first..chat.end()).rev().zip(self.recent.iter().rev())
-    }
-
     /// Returns the number of the latest recent message that the reader's user sees.
     fn last_seen(
         &self,
         reader: &mut ChatReader<'_, impl View>,
         chat: &Chat,
     ) -> Result<Option<u64>, Fault> {
-        for (number, message) in self.recent_from(chat, chat.participation.first) {
-            if reader.sees(chat, number, message.from)? {
+        for (number, run) in self.recent.since(chat.participation.first, chat.end()) {
+            if reader.sees(chat, number, run.from)? {
                 return Ok(Some(number));
             }
         }
@@ -304,9 +311,9 @@ impl Group {
         // All unread messages are in the range, so only their senders can hide them.
         let first = first_unread(chat);
         let mut counts = BTreeMap::new();
-        for (_, message) in self.recent_from(chat, first) {
-            if message.has_content && message.from != user {
-                *counts.entry(message.from).or_insert(0) += 1;
+        for (_, run) in self.recent.since(first, chat.end()) {
+            if run.content != 0 && run.from != user {
+                *counts.entry(run.from).or_insert(0) += u64::from(run.content.count_ones());
             }
         }
         reader.prefetch(counts.keys().copied())?;

@@ -10,7 +10,7 @@ use crate::error::Fault;
 use crate::id::{SLOT_BITS, UserId};
 use crate::privacy::purge::{Part, PurgeId};
 use crate::privacy::visibility::UserState;
-use crate::social::group::{GROUPS_MAX, Group, MEMBERS_MAX, RECENT_MAX, RecentMessage};
+use crate::social::group::{GROUPS_MAX, Group, MEMBERS_MAX, Recent};
 use crate::social::message::{ConversationId, MessageKind};
 use crate::social::participation::Participation;
 
@@ -31,6 +31,11 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         if record.members.is_empty() && !waiting.contains(&key.group) {
             purged(audit, key.group, &record)?;
         }
+    }
+    for entry in audit.view.list((), None) {
+        let (key @ key::ReportedInGroup { message }, place) = entry?;
+        let stored = ConversationId::of_group(place.group).message(place.number);
+        audit.expect_that(&key, &stored, "this message", move |it| it.id == message)?;
     }
     for entry in audit.view.list((), None) {
         let (key, ended) = entry?;
@@ -108,19 +113,12 @@ fn group<V: View>(
 
     let conversation = ConversationId::of_group(group);
     audit.expect_that(key, &conversation.head(), "its conversation", |_| true)?;
-    let count = audit
-        .view
-        .read(&conversation.head())?
-        .map_or(0, |it| it.messages);
-    let numbers = count.saturating_sub(RECENT_MAX as u64) + 1..=count;
-    let stored = audit
-        .view
-        .read_many(numbers.map(|it| conversation.message(it)))?;
-    let recent = stored.iter().flatten().map(|it| RecentMessage {
-        from: it.from,
-        has_content: it.has_content(),
-    });
-    audit.compare(what("recent messages"), &record.recent, &recent.collect());
+    let mut recent = Recent::default();
+    for entry in audit.view.list::<key::MessageIn>((group, group), None) {
+        let (_, message) = entry?;
+        recent.push(message.from, message.has_content());
+    }
+    audit.compare(what("recent messages"), &record.recent, &recent);
     if let Some(number) = record.naming {
         let claim = "a message that has named the group";
         audit.expect_that(key, &conversation.message(number), claim, |it| {

@@ -9,13 +9,12 @@ use model::engine::memory::Memory;
 use model::engine::record::{Message, Record as _};
 use model::error::Rejection;
 use model::id::{MessageId, UserId, VideoId};
+use model::moderation::group::GroupMessage;
 use model::moderation::report::Category;
 use model::moderation::{FileReport, Subject};
 use model::social::chat::{ChatMessage, ChatReader, Part};
 use model::social::conversation::{self, InboxItem};
-use model::social::group::{
-    AddMember, CreateGroup, Group, RecentMessage, RemoveMember, RenameGroup,
-};
+use model::social::group::{AddMember, CreateGroup, Group, Recent, RemoveMember, RenameGroup, Run};
 use model::social::message::{Emoji, MessageKind, React, Reaction, SendMessage};
 use model::social::participation::{ClearConversation, MuteConversation, Participation};
 use model::social::relation::Follow;
@@ -80,13 +79,19 @@ pub(crate) fn records(out: &mut String) {
     let group = Group {
         name: "n".to_owned(),
         members: vec![user, UserId(4)],
-        recent: vec![RecentMessage {
+        recent: Recent(vec![Run {
             from: user,
-            has_content: true,
-        }],
+            length: 300,
+            content: 5,
+        }]),
         naming: Some(300),
     };
     line(out, "Group", &group);
+    let place = GroupMessage {
+        group: UserId::FIRST_GROUP,
+        number: 300,
+    };
+    line(out, "GroupMessage", &place);
     let own = Participation {
         first: 3,
         last: Some(300),
@@ -281,6 +286,8 @@ pub(crate) fn add_data(world: &mut World) {
     let message = send(world, "u1", text.clone());
     let reply_to = Some(message);
     send(world, "u0", SendMessage { reply_to, ..text });
+    let filed = world.run("u0", report(users[1], message, Some(group)));
+    assert!(matches!(filed, Reply::Recorded { .. }));
     let emoji = Some(Emoji::Heart);
     for operation in [
         React {

@@ -151,16 +151,22 @@ impl History {
         }
     }
 
-    /// One member sends more messages than the group's record remembers.
+    /// One member, or all in turn, send more messages than the group's record remembers.
     fn send_many(&mut self) {
         let mut groups = self.known.groups.keys();
         let owned = groups.find_map(|it| Some((self.known.owner(*it)?, *it)));
         let Some((owner, group)) = owned else {
             return;
         };
-        for _ in 0..RECENT_MAX + self.rng.index(4) {
+        let mut senders = self.known.groups[&group].users();
+        senders.retain(|it| self.known.is_active(*it));
+        if self.rng.in_thousand(500) {
+            senders = vec![owner];
+        }
+        for index in 0..RECENT_MAX + self.rng.index(4) {
             let text = self.text();
-            assert!(self.run(owner, SendMessage::text(group, text).into()));
+            let sender = senders[index % senders.len()];
+            assert!(self.run(sender, SendMessage::text(group, text).into()));
         }
         self.cases.count("long run", true);
         for user in self.living() {

@@ -306,6 +306,7 @@ const ALONE: &[&str] = &[
 const OPTIONAL: &[&str] = &[
     "FailedJob",
     "EarlierMembership",
+    "ReportedInGroup",
     "Approved",
     "BeforeAction",
     "CopiedText",
@@ -469,8 +470,8 @@ fn wrong_threads_unread_counts_groups_and_avatars_are_found() {
     corrupt::<key::UnreadFrom>(memory, |it| it.first += 1);
     corrupt::<key::GroupById>(memory, |it| it.members.truncate(1));
     corrupt::<key::GroupById>(memory, |it| it.members.extend(it.members.clone()));
-    corrupt::<key::GroupById>(memory, |it| it.recent.truncate(1));
-    corrupt::<key::GroupById>(memory, |it| it.recent[0].has_content ^= true);
+    corrupt::<key::GroupById>(memory, |it| it.recent.0.truncate(1));
+    corrupt::<key::GroupById>(memory, |it| it.recent.0[0].content ^= 1);
     corrupt::<key::GroupById>(memory, |it| it.naming = Some(2));
     corrupt::<key::EarlierMembership>(memory, |it| it.last = None);
     corrupt::<key::GroupsOf>(memory, Vec::clear);

@@ -1,3 +1,4 @@
+//! Tests the analysis of timestamps on generated tracks with jitter, gaps and drift.
 use super::{AudioFrames, FRAMES_MAX, Timing, divide};
 
 /// Returns frames of 20 ms with these offsets in milliseconds. ffmpeg's count restarts after `period` frames.

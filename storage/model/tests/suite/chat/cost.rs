@@ -103,7 +103,8 @@ fn a_message_to_a_full_group_writes_nothing_for_each_member() {
         create_group(&mut world, "u0", &users),
     ];
     let [pair, small, full] = peers.map(|to| {
-        for _ in 0..RECENT_MAX {
+        for _ in 0..RECENT_MAX / 2 {
+            send(&mut world, "u0", text(to, 1));
             send(
                 &mut world,
                 "u1",

@@ -172,7 +172,8 @@ impl History {
             Some(_) => (RECENT_MAX, UNREAD_MAX),
             None => (usize::MAX, u64::MAX),
         };
-        let (early, recent) = all.split_at(all.len().saturating_sub(window));
+        let runs = latest_runs(&all, window);
+        let (early, recent) = all.split_at(all.len() - runs.concat().len());
         let is_readable = |it: &&&Message| it.readers.contains(&user);
         let last = recent.iter().rfind(|it| known.sees(user, it));
         let may_have_more = early.iter().any(|it| is_readable(&it));
@@ -181,7 +182,8 @@ impl History {
             return None;
         }
         let position = last.or(all.iter().find(is_readable)).or(all.last());
-        let unread = recent.iter().filter(|it| known.is_unread(user, it));
+        let counted = runs.iter().flat_map(|run| run.iter().rev().take(window));
+        let unread = counted.filter(|it| known.is_unread(user, it));
         Some(Row {
             peer,
             position: position.unwrap().id,
@@ -280,13 +282,14 @@ impl History {
                 && !known.are_separated(user, it.from)
                 && !known.muted_users.contains(&(user, it.from))
         };
-        let window = if peer.is_group() {
-            RECENT_MAX
+        let mut latest: Vec<&&Message> = Vec::new();
+        if peer.is_group() {
+            let runs = latest_runs(&all, RECENT_MAX).into_iter();
+            latest.extend(runs.flat_map(|run| run.iter().rev().take(RECENT_MAX)));
         } else {
-            PUSH_WINDOW
-        };
-        let latest = all.iter().rev().take(window);
-        let mut unanswered = latest.take_while(|it| it.from != user);
+            latest.extend(all.iter().rev().take(PUSH_WINDOW));
+        }
+        let mut unanswered = latest.into_iter().take_while(|it| it.from != user);
         let expected = unanswered.find(|it| it.id >= queued.id && may_push(it));
         let expected = expected.map(|it| (it.from, known.show(user, it)));
         let seen = push::unread_message(&self.world.memory, user, peer, queued.id).unwrap();
@@ -348,7 +351,15 @@ impl History {
         };
         let is_gone = message.is_deleted && !self.world.memory.has(&kept).unwrap();
         let text = if is_gone { "" } else { &message.text };
-        let heading = group.map(|it| format!("[{}]\n", it.name));
-        assert_eq!(copy, heading.unwrap_or_default() + text);
+        match group.filter(|_| message.kind != MessageKind::Ordinary) {
+            Some(group) => assert_eq!(copy, group.name),
+            None => assert_eq!(copy, text),
+        }
     }
+}
+
+/// Returns up to `count` runs of consecutive messages of one sender, latest first.
+fn latest_runs<'a, 'm>(all: &'a [&'m Message], count: usize) -> Vec<&'a [&'m Message]> {
+    let runs = all.chunk_by(|one, other| one.from == other.from);
+    runs.rev().take(count).collect()
 }
