@@ -132,6 +132,8 @@ declare global {
     staleAfter?: string[];
     /** These make only the beginning stale, whatever other rules match. Their `edits` may only add items. */
     growsAfter?: string[];
+    /** Keeps the items in `withdrawn` if the API refuses the list while it is shown. `rewrites` still apply to them. */
+    keepsWithdrawn?: boolean;
     /** These empty the list at once. */
     restartsAfter?: string[];
     /** These empty a list that is not shown, so that it cannot show a hidden item until its reload. */

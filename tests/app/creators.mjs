@@ -57,14 +57,14 @@ export async function creatorsStory({ browser, home, out, sample, step }) {
   await maya.context.close();
 }
 
-async function save({ maya, video, node, out, step }, browser) {
+async function save({ maya, author, video, node, out, step }, browser) {
   const saves = async (person) => {
     const [download] = await Promise.all([person.page.waitForEvent("download"), person.choose("Save video")]);
     assert.equal(download.suggestedFilename(), `video-${video.id}.mp4`);
     const played = await (await fetch(video.play_url)).arrayBuffer();
     assert.ok((await readFile(await download.path())).equals(Buffer.from(played)));
     assert.ok(person.page.url().endsWith(`#/video/${video.id}`));
-    return new URL(download.url()).origin;
+    return download.url();
   };
   const allow = async (isOn) => {
     await maya.choose("Edit title and privacy");
@@ -77,14 +77,8 @@ async function save({ maya, video, node, out, step }, browser) {
     await saves(maya);
     await allow(true);
     const guest = await arrivePaused(browser, `${node}/#/video/${video.id}`, PHONE);
-    // At another origin, as with another node, only the response's header keeps the browser in the app.
     await guest.button("More").waitFor();
-    await guest.routeOnce(`**/v1/videos/${video.id}`, async (route) => {
-      const json = await call(node, undefined, "GET", `videos/${video.id}`);
-      const download_url = json.download_url.replace("127.0.0.1", "localhost");
-      await route.fulfill({ json: { ...json, download_url } });
-    });
-    assert.notEqual(await saves(guest), new URL(guest.page.url()).origin);
+    assert.doesNotMatch(await saves(guest), /^blob:/);
     await allow(false);
     await guest.choose("Save video");
     await guest.seesNotice("can no longer be saved");
@@ -93,6 +87,43 @@ async function save({ maya, video, node, out, step }, browser) {
     assert.equal(await guest.button("Save video").count(), 0);
     guest.hasNoErrors();
     await guest.context.close();
+  });
+  await step("a file at another origin is saved, and its failure leaves the app open", async () => {
+    const other = node.replace("127.0.0.1", "localhost");
+    const url = `${node}/#/video/${video.id}`;
+    const person = await arrivePaused(browser, url, PHONE, author);
+    // The policy allows that origin, as it would another node or a CDN.
+    await person.routeOnce(`${node}/`, async (route) => {
+      const response = await route.fetch();
+      const policy = response.headers()["content-security-policy"].replace("connect-src", `connect-src ${other}`);
+      await route.fulfill({ response, headers: { ...response.headers(), "content-security-policy": policy } });
+    });
+    // Chromium takes a fulfilled page for a public one.
+    await person.context.grantPermissions(["local-network-access"]);
+    await person.page.reload();
+    await person.button("More").waitFor();
+    const json = await author.call("GET", `videos/${video.id}`);
+    json.download_url = json.download_url.replace(node, other);
+    await person.context.route(`**/v1/videos/${video.id}`, (route) => route.fulfill({ json }));
+    let status = 200;
+    // The probe succeeds, and the file fails after it.
+    await person.context.route(`${other}/**`, (route) => {
+      if (status === 200 || route.request().headers().range) return route.fallback();
+      return route.fulfill({ status, json: { code: 4002 }, headers: { "Access-Control-Allow-Origin": "*" } });
+    });
+    assert.match(await saves(person), /^blob:/);
+    for (const failure of [
+      { status: 404, notice: "can no longer be saved" },
+      { status: 503, notice: "couldn’t be saved" },
+    ]) {
+      status = failure.status;
+      await person.choose("Save video");
+      await person.seesNotice(failure.notice);
+      assert.equal(person.page.url(), url);
+    }
+    await glanceAt(person, "not-saved", out);
+    person.hasNoErrors(404, 503);
+    await person.context.close();
   });
 }
 

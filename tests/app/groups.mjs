@@ -1,6 +1,7 @@
 // A group whose three members use three nodes, one of which dies.
 import { strict as assert } from "node:assert";
 
+import { operate } from "./community.mjs";
 import { DESKTOP, PHONE, arrivePaused } from "./people.mjs";
 import { listAt, until } from "./sample.mjs";
 import { glanceAt, lookAt } from "./screens.mjs";
@@ -16,6 +17,8 @@ export async function groupsStory({ browser, home, second, third, out, sample, s
     (site) => site.features.includes("groups"),
   );
   for (const { id } of [sample.emil, sample.noa, sample.maya]) await sample.lin.call("PUT", `users/${id}/follow`);
+  // The command uses the first node, which dies.
+  await operate("user", "role", sample.maya.name, "moderator");
   const [lin, emil, noa] = await Promise.all([
     arrivePaused(browser, `${third.url}/#/messages`, PHONE, sample.lin),
     arrivePaused(browser, `${home.url}/#/messages`, DESKTOP, sample.emil),
@@ -31,6 +34,7 @@ export async function groupsStory({ browser, home, second, third, out, sample, s
   await step("she is added again without the history, and emil leaves", () => addAndLeave(cast));
   await step("lin renames the group, and noa reports the name", () => renameAndReport(cast));
   await step("noa clears the group, and finds it again", () => clearAndFind(cast));
+  await step("maya deletes the reported message, and resets the name", () => moderate(cast, browser));
   lin.hasNoErrors(403);
   emil.hasNoErrors(404);
   noa.hasNoErrors(404);
@@ -131,6 +135,15 @@ async function remove({ lin, emil, noa, out, sample }) {
   assert.deepEqual(received, []);
   assert.equal(await fieldOf(noa).inputValue(), "Wait for me");
   await glanceAt(noa, "removed", out);
+  await noa.button("Report a message").click();
+  const earlier = noa.page.getByRole("dialog").getByRole("button", { name: "I have six" });
+  await earlier.waitFor();
+  assert.doesNotMatch(await traceOf(noa), /Only the two of us|bringing the lanterns/);
+  await glanceAt(noa, "report-earlier", out);
+  await earlier.click();
+  await sendReport(noa);
+  await noa.page.reload();
+  await noa.sees("You can still report or block a person from their profile.");
 }
 
 async function addAndLeave({ lin, emil, noa }) {
@@ -138,7 +151,7 @@ async function addAndLeave({ lin, emil, noa }) {
   await lin.press("Add friends");
   await lin.page.getByRole("checkbox", { name: "@noa" }).check();
   await lin.press("Add");
-  await noa.sees("You joined the group");
+  await noa.sees("You were added to the group");
   await fieldOf(noa).press("Enter");
   await logOf(emil).getByText("Wait for me").waitFor();
   assert.deepEqual(await noa.page.locator(".bubble:not(.is-own)").allTextContents(), []);
@@ -158,9 +171,7 @@ async function renameAndReport({ lin, noa }) {
   await logOf(noa).getByText("Lin Xiaoyu renamed the group").waitFor();
   assert.equal(await noa.page.locator(".line.is-change button").count(), 0);
   await noa.choose("Report group");
-  await noa.press("Spam or scam");
-  await noa.press("Send report");
-  await noa.press("Done");
+  await sendReport(noa);
 }
 
 async function clearAndFind({ noa }) {
@@ -179,6 +190,34 @@ async function clearAndFind({ noa }) {
   await noa.page.locator(".chat header").getByRole("button", { name: NEW_NAME }).waitFor();
   await noa.choose("Leave group");
   await noa.press("Cancel");
+}
+
+async function moderate({ lin, emil, noa, third, out, sample }, browser) {
+  const maya = await arrivePaused(browser, `${third.url}/#/moderation`, PHONE, sample.maya);
+  for (const [title, quote, action] of [
+    ["Message in a group", "I have six", "Delete message"],
+    ["Name of a group", NEW_NAME, "Reset group name"],
+  ]) {
+    const card = maya.page.locator(".case", { has: maya.page.getByRole("heading", { name: title }) });
+    await card.locator(".group-name").getByText(NEW_NAME).waitFor();
+    assert.deepEqual(await card.locator(".evidence > span").allTextContents(), [quote]);
+    await glanceAt(maya, action.toLowerCase().replaceAll(" ", "-"), out);
+    await card.getByRole("button", { name: action }).click();
+    await maya.press(action);
+    await card.waitFor({ state: "detached" });
+  }
+  await logOf(lin).getByText("I have six").waitFor({ state: "detached" });
+  await noa.page.locator(".chat header").getByText("Group", { exact: true }).waitFor();
+  await maya.open("#/moderation/log");
+  await maya.page.getByRole("heading", { name: "Group message or name removed" }).nth(1).waitFor();
+  await emil.open("#/settings/status");
+  await emil.sees("Your group message or group name was removed");
+  maya.hasNoErrors();
+  await maya.context.close();
+}
+
+async function sendReport(person) {
+  for (const name of ["Spam or scam", "Send report", "Done"]) await person.press(name);
 }
 
 function logOf({ page }) {

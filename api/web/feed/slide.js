@@ -7,10 +7,10 @@ import { GONE, UNREACHABLE, autoplay } from "./players.js";
 import { beginPress, speed } from "./speed.js";
 import { Timeline } from "./timeline.js";
 import { account } from "../lib/account.js";
+import { importModule } from "../lib/code.js";
 import { bookmark, follow, like } from "../lib/reactions.js";
 import { change, nameOf } from "../lib/records.js";
 import { openPanel } from "../lib/route.js";
-import { reachable } from "../lib/server.js";
 import { useStore } from "../lib/store.js";
 import { short, t } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
@@ -22,6 +22,7 @@ import { Cover } from "../ui/cover.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { showDialog } from "../ui/later.js";
+import { showNotice } from "../ui/notice.js";
 import { share } from "../ui/share.js";
 import { UserLine, UserText } from "../ui/text.js";
 
@@ -204,14 +205,17 @@ function State({ name, video, player }) {
       ${
         name !== GONE &&
         video.download_url &&
-        html`
-        <a class="button" href=${reachable(video.download_url)} download="" target="_blank" rel="noopener">
-          ${t("download")}
-        </a>
-      `
+        html`<button class="button" onClick=${() => save(video)}>${t("download")}</button>`
       }
     </div>
   `;
+}
+
+function save(video) {
+  importModule("pages/save_video.js").then(
+    ({ saveVideo }) => saveVideo(video),
+    () => showNotice(t("videoNotSaved")),
+  );
 }
 
 /**

@@ -114,7 +114,8 @@ export function profileVideos(user) {
   const path = `users/${user}/videos`;
   const fetchPage = async (cursor) => {
     if (cursor) return pageOf(path, cursor);
-    const [pins, page] = await Promise.all([readPins(user), pageOf(path)]);
+    const [loaded, page] = await Promise.all([readPins(user).catch(() => null), pageOf(path)]);
+    const pins = loaded ?? shownPins(list);
     return { ...page, items: [...pins, ...page.items], pinned: pins.map(({ id }) => id) };
   };
   const rules = {
@@ -122,7 +123,13 @@ export function profileVideos(user) {
     staleAfter: [...EVERYWHERE.staleAfter, "* videos/*/pin"],
     hasSameOrder: (old, loaded) => String(old.pinned) === String(loaded.pinned),
   };
-  return remembered(`profile ${user}`, () => new List(fetchPage, rules));
+  const list = remembered(`profile ${user}`, () => new List(fetchPage, rules));
+  return list;
+}
+
+/** Returns the entries of the pinned videos that a profile's list still has. They replace pins that fail to load. */
+function shownPins({ items, entries, firstPage }) {
+  return items.filter(({ id }) => firstPage?.pinned?.includes(id)).map(({ id }) => entries.get(id));
 }
 
 /**

@@ -52,6 +52,7 @@ export function messagesWith(peer) {
     staleAfter: [...DELETIONS, `DELETE ${path}/*`],
     restartsAfter: [`DELETE conversations/${peer}`],
     forgetsAfter: ["conversation_changed"],
+    keepsWithdrawn: isGroup(peer),
     isLive: true,
   });
 }

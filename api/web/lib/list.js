@@ -12,6 +12,8 @@ const RETRY_MS = 3_000;
 export class List {
   /** @type {T[]} */
   items = [];
+  /** @type {T[]} With `keepsWithdrawn`: the items when the API began to refuse the list, while it is still shown. */
+  withdrawn = [];
   /** Each item as the API first listed it, by its key. */
   entries = new Map();
   /** The response with the first page, once it is loaded. */
@@ -70,7 +72,10 @@ export class List {
     this.#watchers.add(watcher);
     if (this.isStale) this.refresh();
     else if (this.failure || (!this.firstPage && !this.#rules.isLazy)) this.more();
-    return () => this.#watchers.delete(watcher);
+    return () => {
+      this.#watchers.delete(watcher);
+      if (this.#watchers.size === 0) this.withdrawn = [];
+    };
   }
 
   /** Loads the next page, or repeats what has failed. Like `refresh`, it sets `failure` and does not throw. */
@@ -170,6 +175,7 @@ export class List {
         this.#rewrites.push(rewrite);
       }
       this.#rewriteResponses(rewrite);
+      this.withdrawn = rewrite(this.withdrawn);
       this.#show(rewrite(this.items));
     }
   }
@@ -189,6 +195,7 @@ export class List {
     clearTimeout(this.#timer);
     this.entries = new Map(kept.map(this.#rules.key).map((key) => [key, this.entries.get(key)]));
     this.firstPage = this.failure = this.#loading = this.#cursor = null;
+    this.withdrawn = [];
     this.isComplete = false;
     this.#stale = NOTHING;
     this.#wanted = { reload: false, more: false };
@@ -303,17 +310,22 @@ export class List {
     this.failure = failure;
     this.#stale = Math.max(this.#stale, stale);
     this.#wanted.more = false;
-    if (stale && [403, 404].includes(failure.status) && failure.isRejection) {
-      this.isComplete = false;
-      this.#show([]);
-    }
+    if (stale && [403, 404].includes(failure.status) && failure.isRejection) this.#withdraw();
     if (failure.isRejection && failure.status !== 429) return;
     clearTimeout(this.#timer);
     const pause = Math.max(RETRY_MS, failure.backoffMs || 0) * (document.hidden ? 10 : 1);
     this.#timer = setTimeout(() => this.failure && this.#watchers.size > 0 && this.more(), pause);
   }
 
+  #withdraw() {
+    if (this.#rules.keepsWithdrawn && this.#watchers.size > 0 && this.items.length > 0) this.withdrawn = this.items;
+    this.isComplete = false;
+    this.#rewriteResponses(() => []);
+    this.#show([]);
+  }
+
   #continueAfter({ next_cursor = undefined }) {
+    this.withdrawn = [];
     this.#cursor = next_cursor;
     this.isComplete = !next_cursor;
     this.failure = null;

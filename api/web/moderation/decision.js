@@ -43,6 +43,17 @@ export function suggestReason(kind, category = "other") {
   return hasOwn ? t(`reasonFor.${kind}`) : term("reason", category);
 }
 
+/** Returns the name of the text for a `take_down` in a case that has this `group`. `{name}Hint` explains it. */
+export function removalIn(group) {
+  return group.is_name ? "case.resetName" : "case.deleteMessage";
+}
+
+/** Returns what an action has done. It does not record whether a message was the name of a group. */
+export function outcomeOf({ kind, target }) {
+  if (kind === "take_down" && target.kind === "message") return t("done.take_down.message");
+  return kind === "take_down" && target.kind === "comment" ? t("commentRemoved") : term("done", kind);
+}
+
 /** Records a decision. `body` is that of POST /v1/moderation/actions; `video` is the loaded target, if any. */
 export async function decide(body, key, video) {
   const action = await call("POST", "moderation/actions", { body, key });
@@ -54,25 +65,27 @@ export async function decide(body, key, video) {
     if (["take_down", "hold"].includes(body.kind)) announce({ kind: `video_withdrawn ${video.id}`, isOwn: true });
     reloadVideo(video);
   }
-  showNotice(body.action_id && body.kind === "restore" && !video ? t("done.overturn") : term("done", body.kind));
+  if (body.action_id && body.kind === "restore" && !video) showNotice(t("done.overturn"));
+  else showNotice(body.message_id ? outcomeOf(action) : term("done", body.kind));
 }
 
 /**
  * Opens the dialog. `target` has the ids for the API, and `kinds` are the choices. Without the affected `user`, the
- * title names the video. Optional: the `video`, and the `category` of the report.
+ * title names the video. Optional: the `video`, the case's `group`, and the `category` of the report.
  */
 export function showDecision(properties) {
   modal.value = html`<${Decision} ...${properties} />`;
 }
 
 /** @param {Props} props */
-export function Decision({ target, user, video, kinds = videoKinds(video), category: reported = "other" }) {
+export function Decision({ target, user, video, group, kinds = videoKinds(video), category: reported = "other" }) {
   const [form, setForm] = useState(
     /** @type {Props} */ ({ kind: kinds[0], category: reported, days: "7", labels: video?.labels ?? [] }),
   );
   const set = (changes) => setForm({ ...form, ...changes });
   const { kind, category, days, labels, reason = suggestReason(kind, category) } = form;
-  const hasScope = kind === "take_down" && !target.comment_id;
+  const hasScope = kind === "take_down" && !target.comment_id && !group;
+  const labelOf = (kind) => t(kind === "take_down" && group ? removalIn(group) : `kind.${kind}`);
   const { bars = !POST_CATEGORIES.includes(category) } = form;
   const key = useMemo(newKey, [form]);
   const send = async () => {
@@ -85,15 +98,15 @@ export function Decision({ target, user, video, kinds = videoKinds(video), categ
     <${Switch} label=${t(`badge.${name}`)} isOn=${labels.includes(name)}
       onChange=${(isOn) => set({ labels: isOn ? [...labels, name] : labels.filter((other) => other !== name) })} />
   `;
-  const isFinal = IRREVERSIBLE.includes(kind) || (kind === "take_down" && target.comment_id);
+  const isFinal = IRREVERSIBLE.includes(kind) || (kind === "take_down" && !hasScope);
   const name = user ? nameOf(user) || t("userNumber", user) : t("videoNumber", { id: target.video_id });
   return html`
     <${Dialog} title=${t("decisionAbout", { name })} isSheet isSticky>
-      <${Form} action=${t(`kind.${kind}`)} onSubmit=${send} onDone=${closeModal}>
+      <${Form} action=${labelOf(kind)} onSubmit=${send} onDone=${closeModal}>
         ${
           kinds.length > 1 &&
           html`
-          <${Select} label=${t("decision")} value=${kind} options=${kinds.map((kind) => [kind, t(`kind.${kind}`)])}
+          <${Select} label=${t("decision")} value=${kind} options=${kinds.map((kind) => [kind, labelOf(kind)])}
             onChange=${(kind) => set({ kind, reason: undefined })} />
         `
         }
@@ -120,6 +133,7 @@ export function Decision({ target, user, video, kinds = videoKinds(video), categ
           </div>
         `
         }
+        ${kind === "take_down" && group && html`<p class="hint">${t(`${removalIn(group)}Hint`)}</p>`}
         ${kind === "lift_bar" && html`<p class="hint">${t("liftBarHint")}</p>`}
         ${kind === "reset_name" && html`<p class="hint">${t("resetNameHint")}</p>`}
         <${Field} label=${t("reason")} name="reason" rows="3" maxlength=${TEXT_MAX} required value=${reason}

@@ -1,7 +1,7 @@
 // The audit log, and one user's part of it.
 import { useState } from "preact/hooks";
 
-import { showDecision } from "./decision.js";
+import { outcomeOf, showDecision } from "./decision.js";
 import { call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { useMe } from "../lib/me.js";
@@ -138,5 +138,5 @@ function withoutSetting(action) {
 function titleOf({ kind, role, target, action_id }) {
   if (kind === "set_role") return t("roleSet", { role: term("role", role) });
   if (kind === "dismiss" && action_id) return t("appealStatus.upheld");
-  return kind === "take_down" && target.kind === "comment" ? t("commentRemoved") : term("done", kind);
+  return outcomeOf({ kind, target });
 }

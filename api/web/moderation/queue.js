@@ -1,7 +1,17 @@
 // A queue of cases: urgent ones first, then the oldest. Each shows the content in place, and takes one tap to decide.
 import { useEffect, useMemo, useState } from "preact/hooks";
 
-import { DAY_MS, POST_CATEGORIES, accountKinds, decide, showDecision, suggestReason, videoKinds } from "./decision.js";
+import {
+  DAY_MS,
+  POST_CATEGORIES,
+  accountKinds,
+  decide,
+  outcomeOf,
+  removalIn,
+  showDecision,
+  suggestReason,
+  videoKinds,
+} from "./decision.js";
 import { History } from "./log.js";
 import { Captions } from "../feed/captions.js";
 import { showMetadata } from "../feed/session.js";
@@ -23,6 +33,7 @@ import { Field, Select } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Empty, ListEnd, usePages, useResource } from "../ui/lists.js";
+import { confirmFirst } from "../ui/menu.js";
 import { showNotice } from "../ui/notice.js";
 import { PersonRow } from "../ui/person.js";
 import { UserLine, UserText } from "../ui/text.js";
@@ -78,16 +89,19 @@ function keepCase(item) {
 
 function Case({ item, ...choices }) {
   const { target, user, video, copied_text, report_count: count, appeal, created_at } = item;
-  const { evidence = [], current_text } = item;
+  const { evidence = [], current_text, group } = item;
   const texts = [...new Set([copied_text, ...evidence.map(({ text }) => text)])].filter(
     (it) => it && it !== video?.title,
   );
   const isEdited = Boolean(current_text) && texts.some((text) => text !== current_text);
+  const subject = group && (group.is_name ? "name" : "message");
+  const title = subject ? t(`case.${subject}`) : term("target", target.kind);
+  const caption = subject ? t(`case.${subject}Quoted`) : isEdited && t("asReported");
   const [hasHistory, setHistory] = useState(false);
   return html`
     <li class="card case ${video ? "has-player" : ""}">
       <header>
-        <h2>${term("target", target.kind)}${count > 0 && ` · ${t("reportCount", { count })}`}</h2>
+        <h2>${title}${count > 0 && ` · ${t("reportCount", { count })}`}</h2>
         ${item.urgent && html`<span class="status is-upheld">${t("urgent")}</span>`}
         <small><time datetime=${created_at}>${ago(created_at)}</time></small>
       </header>
@@ -96,12 +110,14 @@ function Case({ item, ...choices }) {
         ${video && html`<div><p class="quoted"><${UserLine} as="b" text=${video.title} /></p><${Badges} video=${video} /></div>`}
         ${video?.description && html`<${UserText} as="blockquote" class="evidence" text=${video.description} />`}
         ${video?.captions.map((track) => html`<${Transcript} key=${track.url} track=${track} />`)}
+        ${group?.name && !group.is_name && html`<${GroupName} label=${t("case.inGroup")} name=${group.name} />`}
         ${texts.map(
           (text) => html`
-          <blockquote class="evidence">${isEdited && html`<small>${t("asReported")}</small>`}<${UserText} as="span" text=${text} /></blockquote>
+          <blockquote class="evidence">${caption && html`<small>${caption}</small>`}<${UserText} as="span" text=${text} /></blockquote>
         `,
         )}
         ${isEdited && html`<blockquote class="evidence"><small>${t("asEdited")}</small><${UserText} as="span" text=${current_text} /></blockquote>`}
+        ${group?.name && group.is_name && html`<${GroupName} label=${t("case.currentName")} name=${group.name} />`}
         ${evidence.map(({ avatar }) => avatar && !appeal && html`<${ReportedAvatar} user=${user.id} avatar=${avatar} />`)}
         ${target.kind === "video" && !video && html`<p class="hint">${t("videoDeleted")}</p>`}
         ${target.kind === "comment" && html`<${VideoLink} id=${target.video_id} isComment />`}
@@ -119,6 +135,11 @@ function Case({ item, ...choices }) {
       </div>
     </li>
   `;
+}
+
+/** The reporter may have chosen this name, so it is never part of a sentence or of a quote. */
+function GroupName({ label, name }) {
+  return html`<p class="quoted group-name"><small>${label}</small><${UserLine} as="span" text=${name} /></p>`;
 }
 
 /**
@@ -182,13 +203,13 @@ function byCategory(reports) {
 
 function Appeal({ appeal: { action, text } }) {
   return html`
-    <p class="quoted"><small>${term("done", action.kind)} · ${ago(action.created_at)}</small><${UserText} as="span" text=${reasonOf(action)} /></p>
+    <p class="quoted"><small>${outcomeOf(action)} · ${ago(action.created_at)}</small><${UserText} as="span" text=${reasonOf(action)} /></p>
     <blockquote class="evidence"><small>${t("appealOf")}</small><${UserText} as="span" text=${text} /></blockquote>
   `;
 }
 
 /** Returns the decisions that get a button, the main one first: fields of the request, and the button's `text`. */
-function choicesOf({ target, user, video, appeal, reports }, queue) {
+function choicesOf({ target, user, video, group, appeal, reports }, queue) {
   if (appeal) {
     // For an appeal, `restore` reverses any kind of decision.
     const text = video?.status === "taken_down" ? "kind.restore" : "overturn";
@@ -202,7 +223,9 @@ function choicesOf({ target, user, video, appeal, reports }, queue) {
   const dismiss = { kind: "dismiss" };
   if (target.kind === "comment") return [{ kind: "take_down", text: "removeComment", isMain: true }, dismiss];
   const warn = { kind: "warn", isMain: true };
-  if (target.kind !== "video") return [user.name && !user.suspended ? { ...SUSPENSION, isMain: true } : warn, dismiss];
+  const sanction = user.name && !user.suspended ? SUSPENSION : { kind: "warn" };
+  if (group) return [{ kind: "take_down", text: removalIn(group), isMain: true, isFinal: true }, sanction, dismiss];
+  if (target.kind !== "video") return [{ ...sanction, isMain: true }, dismiss];
   if (!video || video.status === "taken_down") return [warn, dismiss];
   const label = { kind: "label", labels: [...video.labels, "sensitive"], text: "markSensitive" };
   const mayBeStolen = reports.every(({ category }) => POST_CATEGORIES.includes(category));
@@ -215,6 +238,7 @@ function Choices({ item, queue }) {
     target: { user_id, video_id, comment_id, message_id },
     user,
     video,
+    group,
     appeal,
   } = item;
   const target = { user_id, video_id, comment_id, message_id, version: item.version };
@@ -243,9 +267,20 @@ function Choices({ item, queue }) {
       announce({ kind: "case_changed" });
     }
   };
+  const choose = (choice) => {
+    if (!choice.isFinal) return send(choice);
+    const action = t(choice.text);
+    confirmFirst({
+      title: action,
+      text: `${t(`${choice.text}Hint`)} ${t("cannotUndo")}`,
+      action,
+      run: () => send(choice),
+    });
+  };
   const kinds = [...accountKinds(user), ...(video ? videoKinds(video) : []), "legal_hold"];
+  if (group) kinds.push("take_down");
   if (queue === "reports") kinds.push("warn");
-  const more = () => showDecision({ target, user, video, kinds, category });
+  const more = () => showDecision({ target, user, video, group, kinds, category });
   return html`
     <${Field} label=${t("reasonShown")} rows="2" maxlength=${TEXT_MAX} value=${edited ?? suggest(choices[0].kind)}
       onInput=${(event) => setEdited(event.target.value)} />
@@ -254,7 +289,7 @@ function Choices({ item, queue }) {
       ${choices.map(
         (choice) => html`
         <button class="button ${choice.isMain ? "main" : ""}" disabled=${isWaiting || excessOf(edited ?? "", TEXT_MAX) > 0}
-          onClick=${(event) => isSingle(event) && send(choice)}>${t(choice.text ?? `kind.${choice.kind}`)}</button>
+          onClick=${(event) => isSingle(event) && choose(choice)}>${t(choice.text ?? `kind.${choice.kind}`)}</button>
       `,
       )}
       ${!appeal && html`<button class="button" disabled=${isWaiting} onClick=${more}>${t("otherDecision")}</button>`}

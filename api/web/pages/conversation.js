@@ -6,6 +6,7 @@ import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 
 import { Head } from "./conversation_head.js";
 import { Message, UnsentMessage } from "./message.js";
+import { Outside } from "./outside.js";
 import { ReplyBar } from "./quote.js";
 import { useReading } from "./reading.js";
 import { block, blockItem } from "./relations.js";
@@ -24,7 +25,7 @@ import { explain, t } from "../lib/texts.js";
 import { Composer, useDraft } from "../ui/composer.js";
 import { html } from "../ui/html.js";
 import { Icon, Spinner } from "../ui/icon.js";
-import { Empty, ListEnd, useKeptList, useList } from "../ui/lists.js";
+import { ListEnd, useKeptList, useList } from "../ui/lists.js";
 import { attempt } from "../ui/menu.js";
 import { markPlace } from "../ui/modal.js";
 import { showNotice } from "../ui/notice.js";
@@ -124,13 +125,10 @@ function Log({ chat, reading, unsent, name, isOutside }) {
   const { ref, isOpening, messages, dividerId, unseenCount, showUnseen } = reading;
   const { firstPage: loaded, failure } = list;
   const receipts = isGroup(peer) ? new Map() : receiptsOf(messages, peer, loaded?.peer_read_up_to);
-  const outside = html`
-    <div class="outside" role="alert"><${Empty} icon="people" title=${t("group.outside")} hint=${t("group.outsideHint")} /></div>
-  `;
   return html`
     <div class="scroll" role="log" tabindex="0" aria-label=${t("messages")} ref=${ref}>
       <div class="lines">
-        ${isOutside && outside}
+        ${isOutside && html`<${Outside} chat=${chat} />`}
         ${isOpening && !failure && html`<${Spinner} />`}
         ${list.isEmpty && unsent.length === 0 && html`<p class="hello">${t("sayHello", { name })}</p>`}
         ${!isOpening && !list.isComplete && !failure && html`<${ListEnd} ...${list} />`}

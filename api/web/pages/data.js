@@ -64,7 +64,9 @@ export function Export() {
     return html`
       <div class="stack">
         <p class="note" role="status"><${Icon} name="check" />${t("exportReady", { time: moment(ready.expires_at) })}</p>
-        <a class="button main" href=${reachable(ready.url)} download=""><${Icon} name="download" />${t("downloadZip")}</a>
+        <a class="button main" href=${reachable(ready.url)} download="" target="_blank" rel="noopener">
+          <${Icon} name="download" />${t("downloadZip")}
+        </a>
       </div>
     `;
   }

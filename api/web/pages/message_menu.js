@@ -46,7 +46,7 @@ export function itemsOf(chat, message) {
   return items.filter(Boolean);
 }
 
-function reportItem(peer, message) {
+export function reportItem(peer, message) {
   const target = { user_id: message.sender_id, message_id: message.id, ...(isGroup(peer) && { group_id: peer }) };
   return { icon: "flag", text: t("report.message"), run: () => showReport("message", target), isGrave: true };
 }

@@ -61,7 +61,8 @@ function titleOf({ kind, role, target }) {
   if (kind === "set_role" && role) return t("roleSet", { role: term("role", role) });
   // A video that its author has deleted does not return.
   if (kind === "restore" && (target.kind !== "video" || !knownVideo(target.video_id))) return t("told.reversed");
-  return term("told", kind === "take_down" && target.kind === "comment" ? "take_down.comment" : kind);
+  if (kind === "take_down" && ["comment", "message"].includes(target.kind)) return t(`told.take_down.${target.kind}`);
+  return term("told", kind);
 }
 
 function Appeal({ action }) {

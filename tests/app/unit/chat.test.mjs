@@ -37,7 +37,7 @@ const problem = (status, code, errors = []) => reply(status, { status, code, err
 const keysOf = (requests) => new Set(requests.map((request) => request.headers["Idempotency-Key"]));
 const messageOf = (id, sender_id = "2") => ({ id: String(id), sender_id, text: `text ${id}` });
 /** All that a list holds in memory. */
-const contentOf = (list) => JSON.stringify([list.items, [...list.entries.values()], list.firstPage]);
+const contentOf = (list) => JSON.stringify([list.items, [...list.entries.values()], list.firstPage, list.withdrawn]);
 
 function serveChat(messages = [ANSWER, SECRET]) {
   return serve(({ path }) => reply(200, { items: path === "conversations" ? [ROW] : messages }));
@@ -180,6 +180,27 @@ test("after a removal, no list has the group's messages", async () => {
   assert.ok(shown.failure.isNotFound);
 });
 
+test("a removed member can report what was loaded, without deleted texts, until the page is left", async () => {
+  const list = await open({ isShown: false });
+  const leave = list.watch();
+  serve(() => problem(404, 3001));
+  for (const kind of ["conversation_changed", "reset"]) await within(0, app.announce({ kind, group_id: GROUP }));
+  assert.deepEqual([list.items, list.withdrawn], [[], [ANSWER, SECRET]]);
+  app.announce(HIDING["a deletion"]);
+  assert.doesNotMatch(contentOf(list), /secret/);
+  leave();
+  assert.doesNotMatch(contentOf(list), /answer/);
+});
+
+test("a member who is added again keeps nothing from before", async () => {
+  const list = await open();
+  serve(() => problem(404, 3001));
+  await within(0, list.refresh());
+  serveChat([messageOf(3)]);
+  await within(0, list.refresh());
+  assert.doesNotMatch(contentOf(list), /answer/);
+});
+
 test("an original is loaded, hidden, or outside the loaded pages", () => {
   const items = [
     { id: "9", text: "a" },
@@ -257,7 +278,7 @@ test("a text for a group that the user has left stays, with that reason", async 
   serve(() => problem(404, 3001));
   app.enqueue({ path: PATH, title: "Boats", text: "wait", body: { text: "wait" } });
   await elapse(0);
-  assert.equal(app.explainRejection(app.outbox.value[0]), "You’re no longer in this group.");
+  assert.equal(app.explainRejection(app.outbox.value[0]), "You weren’t in this group at the time.");
 });
 
 test("the inbox asks for groups only once the site has them", async () => {

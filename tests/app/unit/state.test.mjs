@@ -80,6 +80,27 @@ scene("a profile has its pins first and each video once, also after a pin change
   app.site.value = before;
 });
 
+scene("a profile whose pins fail has its videos, and the earlier pins that still exist", async (site) => {
+  let pins = null;
+  const pageOf = (ids) => reply(200, { items: [...ids].map(site.video) });
+  serve((it) => {
+    if (it.path === "users/2/pins") return pins ? pageOf(pins) : reply(503, { code: 5001 });
+    return it.path === "users/2/videos" ? pageOf("654") : site.handle(it);
+  });
+  const before = app.site.value;
+  app.site.value = { ...before, features: ["pins"] };
+  const list = app.profileVideos("2");
+  const reload = () => within(60_000, list.refresh()).then(() => ids(list));
+  assert.equal(await reload(), "654");
+  pins = "25";
+  assert.equal(await reload(), "2564");
+  pins = null;
+  assert.deepEqual([await reload(), list.firstPage.pinned, list.failure], ["2564", ["2", "5"], null]);
+  app.announce({ kind: "DELETE videos/2" });
+  assert.equal(await reload(), "564");
+  app.site.value = before;
+});
+
 scene("a late response does not undo a like", async (site, video) => {
   serve((it) => delay(it.path === "feeds/latest" ? 8_000 : 0, site.handle(it)));
   app.newest.refresh();
