@@ -336,3 +336,29 @@ async fn a_moderator_takes_down_a_reported_message_and_a_reported_name() {
         (&json!(true), &json!(0))
     );
 }
+
+#[tokio::test]
+async fn neither_a_rename_nor_a_suspension_nor_a_deletion_saves_a_reported_name() {
+    let (cluster, guest) = start(1).await;
+    let Trio {
+        anna, cleo, group, ..
+    } = Trio::new(&guest).await;
+    let mia = guest.register_as(&cluster, "mia", Role::Moderator).await;
+    let report = json!({"group_id": group, "category": "hate"});
+    let filed = cleo.send("POST /reports", report).await.is(201);
+    let action = |kind| json!({"kind": kind, "user_id": anna.id(), "message_id": filed["target"]["message_id"], "reason": "r"});
+    let path = format!("/groups/{group}");
+    anna.send(&format!("PATCH {path}"), json!({"name": "Hikers!"}))
+        .await
+        .is(200);
+    mia.send("POST /moderation/actions", action("suspend"))
+        .await
+        .is(201);
+    anna.send("POST /me/deletion", json!({"password": "secret-anna"}))
+        .await
+        .is(202);
+    mia.send("POST /moderation/actions", action("take_down"))
+        .await
+        .is(201);
+    assert_eq!(cleo.get(&path).await["name"], "Group");
+}

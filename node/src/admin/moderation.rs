@@ -8,6 +8,7 @@ use model::engine::key;
 use model::engine::read::Read as _;
 use model::error::Fault;
 use model::moderation::action::{self, AppealStatus, Measure};
+use model::moderation::group::ReportedGroup;
 use model::moderation::queue::Queue;
 use model::moderation::report::CaseStatus;
 use model::moderation::{Decide, Subject};
@@ -45,6 +46,8 @@ pub(crate) struct Decided {
 pub(crate) struct OpenCase {
     pub(crate) id: u64,
     pub(crate) subject: Subject,
+    /// Set for a message in a group.
+    pub(crate) group: Option<ReportedGroup>,
     /// The reported versions of the subject.
     pub(crate) texts: Vec<String>,
     /// The category and the text of each.
@@ -127,6 +130,7 @@ pub(crate) async fn cases(
             Ok(OpenCase {
                 id: item.id,
                 subject: item.target.subject,
+                group: item.group,
                 texts,
                 reports: reports.collect(),
             })
@@ -139,6 +143,7 @@ pub(crate) async fn cases(
             appeal.text,
         )];
         Some(Ok(OpenCase {
+            group: None,
             id: it.id,
             subject: it.action.target.subject,
             texts: Vec::new(),

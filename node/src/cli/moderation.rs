@@ -98,7 +98,7 @@ pub(crate) struct CaseTarget {
     common: Common,
     /// The id that `yin user cases` prints.
     id: u64,
-    /// Takes the video or comment down.
+    /// Takes down the video, the comment, or the message or name of a group.
     #[arg(long, group = "verdict")]
     take_down: bool,
     /// Closes the case as actioned, and only notifies the user.
@@ -194,7 +194,11 @@ fn describe(cases: &[OpenCase]) -> String {
             Subject::User(_) => "the profile".to_owned(),
             Subject::Video(video) => format!("video {video}"),
             Subject::Comment(video, _) => format!("a comment on video {video}"),
-            Subject::Message(..) => "a message".to_owned(),
+            Subject::Message(..) => match &case.group {
+                Some(it) if it.is_name => format!("a name of the group {:?}", it.name),
+                Some(it) => format!("a message in the group {:?}", it.name),
+                None => "a message".to_owned(),
+            },
         };
         lines.push(format!("\ncase {}: {subject}", case.id));
         lines.extend(case.texts.iter().map(|text| format!("  content: {text:?}")));

@@ -10,6 +10,7 @@ use crate::error::Fault;
 use crate::id::VideoId;
 use crate::privacy::deletion;
 use crate::privacy::visibility::{Standing, UserState, VideoState};
+use crate::social::group;
 
 /// If `action` decides something that has outlived its subject, applies what remains to do and returns true.
 pub(super) fn enforce(
@@ -32,6 +33,12 @@ pub(super) fn enforce(
         (M::Suspend(_), _) => lift(tx, Subject::User(user), None)?,
         (M::Unsuspend, _) if action.appeal.is_some() => lift(tx, Subject::User(user), None)?,
         (M::RemoveComments, _) => case::close_comments(tx, user)?,
+        // The purge of an account leaves the names of groups.
+        (M::TakeDown, Subject::Message(..)) => {
+            if let Some(it) = super::group::of(&tx.db, subject)?.filter(|it| it.is_name) {
+                group::reset_name(tx, it.id, user)?;
+            }
+        }
         // The purge removes the content, unless a legal hold preserves it.
         (M::TakeDown | M::ResetAvatar | M::ResetBio | M::ResetDisplayName | M::ResetName, _) => {}
         _ => return Ok(false),

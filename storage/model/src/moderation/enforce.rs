@@ -249,10 +249,17 @@ pub(super) fn close_case(
     action: &Action,
 ) -> Result<(), Fault> {
     let is_deleted = visibility::standing(&tx.db, action.target.user)?.state == UserState::Deleted;
+    let group = super::group::of(&tx.db, action.target.subject)?;
     let status = match action.measure {
         Measure::Dismiss => CaseStatus::Dismissed,
         Measure::Hold => return Ok(()),
         Measure::Label(_) if action.is_automated => return Ok(()),
+        // A group's name stays visible, and its messages return after a timed suspension.
+        Measure::Suspend(ms)
+            if group.is_some_and(|it| it.is_name || (ms.is_some() && !is_deleted)) =>
+        {
+            return Ok(());
+        }
         Measure::Suspend(_) if is_deleted => CaseStatus::Actioned,
         measure if !measure.settles(action.target.subject) => return Ok(()),
         measure if measure.is_adverse() => CaseStatus::Actioned,

@@ -22,7 +22,7 @@ pub struct GroupMessage {
 }
 
 /// The group of a reported message, as moderators see it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportedGroup {
     pub id: UserId,
     /// The current name; empty once the group is purged.
@@ -62,7 +62,8 @@ pub(super) fn record(
     Ok(())
 }
 
-/// Deletes a reported message of `from` in a group, or resets the name that it has announced. Either may be gone already.
+/// Deletes a reported message of `from` in a group, or resets the name that `from` has given it. Either may be gone
+/// already.
 pub(super) fn take_down(
     tx: &mut Transaction<'_, impl View>,
     from: UserId,
@@ -71,7 +72,7 @@ pub(super) fn take_down(
     let place = tx.db.read(&key::ReportedInGroup { message })?;
     let place = place.ok_or(Rejection::ActionNotApplicable)?;
     if place.is_name(&tx.db)? {
-        group::reset_name(tx, place.group, place.number)?;
+        group::reset_name(tx, place.group, from)?;
     } else {
         message::deletion::delete(tx, from, place.group, message)?;
     }

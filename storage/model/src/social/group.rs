@@ -241,15 +241,16 @@ pub(crate) fn uncount(
     Ok(record)
 }
 
-/// Replaces the name of a group with a neutral one, if the message `number` has announced it.
+/// Replaces the name of a group with a neutral one, if `user` has chosen it. So renaming does not evade a moderator.
 pub(crate) fn reset_name(
     tx: &mut Transaction<'_, impl View>,
     group: UserId,
-    number: u64,
+    user: UserId,
 ) -> Result<(), Fault> {
     let mut record = named(&tx.db, group)?;
+    let naming = record.naming_message(&tx.db, group)?;
     // An empty name was purged.
-    if record.naming == Some(number) && !record.name.is_empty() {
+    if naming.is_some_and(|it| it.from == user) && !record.name.is_empty() {
         record.name = NEUTRAL_NAME.to_owned();
         record.naming = None;
         tx.db.put(&key::GroupById { group }, &record);

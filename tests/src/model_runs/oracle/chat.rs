@@ -153,26 +153,6 @@ impl Oracle {
         }
     }
 
-    pub(super) fn take_down_message(
-        &mut self,
-        from: UserId,
-        id: MessageId,
-    ) -> Result<(), Rejection> {
-        if self.standing(from).state == UserState::Deleted {
-            return Err(Rejection::UserNotFound);
-        }
-        let mut all = self.messages.iter_mut();
-        let message = all.find(|it| it.id == id && it.to.is_group());
-        let message = message.ok_or(Rejection::ActionNotApplicable)?;
-        message.text.clear();
-        message.has_content = false;
-        for group in self.groups.values_mut().filter(|it| it.naming == Some(id)) {
-            "Group".clone_into(&mut group.name);
-            group.naming = None;
-        }
-        Ok(())
-    }
-
     pub(super) fn queue_empty_groups(&mut self, now: u64) {
         for (&id, group) in &mut self.groups {
             if group

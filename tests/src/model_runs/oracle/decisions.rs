@@ -342,9 +342,6 @@ impl Oracle {
         use VideoState::{Deleted, Held, Live, TakenDown};
         let was_held = self.in_force(subject).is_some_and(|it| it.prior.1);
         let next = self.next_time(stamp);
-        if let (M::TakeDown, Subject::Message(_, id)) = (measure, subject) {
-            return self.take_down_message(user, id).map(|()| None);
-        }
         let owner = self
             .users
             .iter_mut()
