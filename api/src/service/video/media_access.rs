@@ -118,13 +118,14 @@ impl MediaUrls {
         if is_unavailable || item.access.state == VideoState::TakenDown {
             return None;
         }
-        let site = site.as_str();
-        let file = url::file_name(item.id, item.playable());
-        let query = match self.signer(item) {
-            Some(signer) => format!("{}&{DOWNLOAD}", signer.query(item)),
-            None => format!("?{DOWNLOAD}"),
-        };
-        Some(format!("{site}/media/video/{file}{query}"))
+        let mut url = Vec::with_capacity(site.as_str().len() + 64);
+        url::write(site, "video", item.id, item.playable(), &mut url);
+        match self.signer(item) {
+            Some(signer) => url.extend(signer.query(item).bytes().chain([b'&'])),
+            None => url.push(b'?'),
+        }
+        url.extend(DOWNLOAD.bytes());
+        Some(String::from_utf8(url).expect("a URL is UTF-8"))
     }
 
     /// Returns the URL of the HLS playlist of `item`; `None` if it has no rendition for one.
