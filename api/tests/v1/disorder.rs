@@ -120,7 +120,13 @@ async fn a_reply_is_checked_for_deletions_and_edits_that_overtook_it() {
         ann.gets(202, "Delete", reply["id"].clone()).await;
         ann.gets(202, "Create", reply).await;
     }
-    let version = |text| dated(ann.reply(3, &site.note, text), 3_600);
+    // All versions have one date. Otherwise one of the next second would count as later than the served one.
+    let first = dated(ann.reply(3, &site.note, "old"), 3_600);
+    let version = |text| {
+        let mut note = ann.reply(3, &site.note, text);
+        note["published"] = first["published"].clone();
+        note
+    };
     internet.serve(&version("new"));
     ann.gets(202, "Update", version("new")).await;
     ann.gets(202, "Create", version("old")).await;
