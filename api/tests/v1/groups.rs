@@ -354,9 +354,8 @@ async fn neither_a_rename_nor_a_suspension_nor_a_deletion_saves_a_reported_name(
     mia.send("POST /moderation/actions", action("suspend"))
         .await
         .is(201);
-    anna.send("POST /me/deletion", json!({"password": "secret-anna"}))
-        .await
-        .is(202);
+    let password = json!({"password": "secret-anna"});
+    assert_eq!(anna.send("POST /me/deletion", password).await.status, 202);
     mia.send("POST /moderation/actions", action("take_down"))
         .await
         .is(201);
