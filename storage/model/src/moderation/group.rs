@@ -32,7 +32,7 @@ pub struct ReportedGroup {
 }
 
 /// Returns the group of `subject`, if that is a reported message in one.
-pub(super) fn of(view: &impl View, subject: Subject) -> Result<Option<ReportedGroup>, Fault> {
+pub(crate) fn of(view: &impl View, subject: Subject) -> Result<Option<ReportedGroup>, Fault> {
     let Subject::Message(_, message) = subject else {
         return Ok(None);
     };

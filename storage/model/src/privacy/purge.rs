@@ -42,7 +42,7 @@ pub enum Part {
     /// Reserves its tag; never queued.
     Retired,
     /// Takes down the videos of a spam account, removes its comments, likes and follows, and closes its cases that are
-    /// not urgent. It ends early if the suspension is lifted.
+    /// neither urgent nor about a group's name. It ends early if the suspension is lifted.
     Spam,
     /// Removes the name and the message texts of a group that has no members. Its owner is the group.
     Group,

@@ -46,7 +46,7 @@ pub(crate) fn decide(world: &mut World, video: VideoId, measure: M, appeal: Opti
     }
 }
 
-fn purge_all(world: &mut World, part: Part) {
+pub(crate) fn purge_all(world: &mut World, part: Part) {
     while let Some(id) = purge::next(&world.memory, part, UserId(0)).unwrap() {
         let limit = PURGE_MAX;
         assert_eq!(world.run("", Purge { id, limit }.into()), Reply::Done);

@@ -9,9 +9,13 @@ use model::engine::memory::Memory;
 use model::engine::record::{Message, Record as _};
 use model::error::Rejection;
 use model::id::{MessageId, UserId, VideoId};
+use model::moderation::action::Measure;
 use model::moderation::group::GroupMessage;
+use model::moderation::queue::Queue;
 use model::moderation::report::Category;
 use model::moderation::{FileReport, Subject};
+use model::privacy::purge;
+use model::privacy::visibility::Role;
 use model::social::chat::{ChatMessage, ChatReader, Part};
 use model::social::conversation::{self, InboxItem};
 use model::social::group::{AddMember, CreateGroup, Group, Recent, RemoveMember, RenameGroup, Run};
@@ -20,6 +24,7 @@ use model::social::participation::{ClearConversation, MuteConversation, Particip
 use model::social::relation::Follow;
 use model::time::Timestamp;
 
+use crate::abuse::{decision, spam};
 use crate::formats::line;
 use crate::scripts::line::Args;
 use crate::world::World;
@@ -325,4 +330,25 @@ pub(crate) fn add_data(world: &mut World) {
         user: users[0],
     };
     assert_eq!(world.run("u0", leave.into()), Reply::Done);
+}
+
+#[test]
+fn a_removal_as_spam_leaves_the_case_of_a_group_name_open() {
+    let mut world = World::at(1_000);
+    world.run("", level::raise(level::LATEST));
+    let users = add_friends(&mut world, 2);
+    let mut promotion = decision(Subject::User(users[1]), Measure::SetRole(Role::Moderator));
+    promotion.is_operator = true;
+    world.run("", promotion.into());
+    let group = create_group(&mut world, "u0", &users[1..]);
+    let record = model::social::group::named(&world.memory, group).unwrap();
+    let naming = record.naming_message(&world.memory, group).unwrap();
+    let text = send(&mut world, "u0", SendMessage::text(group, "buy".to_owned()));
+    let messages = [naming.unwrap().id, text];
+    let cases = messages.map(|it| world.run("u1", report(users[0], it, Some(group))));
+    world.run("u1", spam(users[0]));
+    crate::bars::purge_all(&mut world, purge::Part::Spam);
+    let open = Queue::Reports.ids(&world.memory, None);
+    let open = Vec::from_iter(open.map(|id| Reply::Recorded { id: id.unwrap() }));
+    assert_eq!(open, cases[..1]);
 }

@@ -139,10 +139,14 @@ impl<V: View> Step<'_, '_, V> {
             }),
             SpamStage::Cases => {
                 self.each(owner, |step, key: key::OpenCaseOf, summary| {
-                    match summary.is_urgent() {
-                        true => Ok(()),
-                        false => case::close(step.tx, key.case, CaseStatus::Actioned),
+                    let case = key.case;
+                    let subject = step.referenced(&key::CaseById { case })?.target.subject;
+                    // A group's name stays visible, so a moderator must still decide about it.
+                    let group = moderation::group::of(&step.tx.db, subject)?;
+                    if summary.is_urgent() || group.is_some_and(|it| it.is_name) {
+                        return Ok(());
                     }
+                    case::close(step.tx, case, CaseStatus::Actioned)
                 })
             }
             SpamStage::Likes => self.account_stage(owner, AccountStage::Likes),
