@@ -2,10 +2,11 @@
 use model::engine::level;
 use model::privacy::visibility::Role;
 use serde_json::{Value, json};
+use tokio::time::{Instant, timeout_at};
 
 use super::live::Events;
 use super::{Api, id, start};
-use crate::support::node::{Cluster, options};
+use crate::support::node::{Cluster, TIMEOUT, options};
 
 /// Anna's group with her friends Bert and Cleo, who do not follow each other.
 struct Trio {
@@ -66,8 +67,9 @@ impl Events {
         let mut found = Vec::new();
         // One batch has its messages first, so the marker of a second one follows all of its events.
         let mut markers = vec![marker];
+        let deadline = Instant::now() + 2 * TIMEOUT;
         loop {
-            let event = self.any().await.unwrap();
+            let event = timeout_at(deadline, self.any()).await.unwrap().unwrap();
             if event["message"]["id"] == markers[markers.len() - 1] {
                 if markers.len() == 2 {
                     return found;
@@ -159,14 +161,14 @@ async fn a_removed_member_gets_nothing_more_and_can_still_report() {
         group,
     } = &trio;
     let insult = anna.say(group, json!({"text": "insult"})).await;
-    let answer = async || {
+    let send = async || {
         let request = cleo.request(&format!("POST /conversations/{group}/messages"));
         let request = request
             .header("Idempotency-Key", "k")
             .json(&json!({"text": "stop"}));
         cleo.client.send(request).await.is(201)
     };
-    let sent = answer().await;
+    let sent = send().await;
     let mut events = cleo.events("", "ping").await;
     bert.call(&trio.member("DELETE", cleo))
         .await
@@ -180,7 +182,7 @@ async fn a_removed_member_gets_nothing_more_and_can_still_report() {
         got,
         [json!({"kind": "conversation_changed", "group_id": group})]
     );
-    assert_eq!(answer().await, sent, "a retry after the removal");
+    assert_eq!(send().await, sent, "a retry after the removal");
 
     cleo.assert_looks_missing(group, &later).await;
 

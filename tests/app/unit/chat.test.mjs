@@ -298,7 +298,7 @@ test("attempts to create a group share a key through a reload and an edit, until
   const body = { name: "Boats", member_ids: ["2", "3"] };
   let respond = refusal;
   const requests = serve(() => respond());
-  await assert.rejects(within(60_000, app.createGroup(body)));
+  await assert.rejects(within(60_000, app.createGroup(body)), app.Failure);
   const reloaded = await loadAgain("lib/groups");
   assert.deepEqual(reloaded.unconfirmedGroup(), body);
   respond = () => problem(422, 1009);
@@ -319,7 +319,7 @@ test("a rate limit leaves a creation in doubt only after an attempt without an o
     [limited, body],
   ]) {
     serve(respond);
-    await assert.rejects(within(60_000, app.createGroup(body)));
+    await assert.rejects(within(60_000, app.createGroup(body)), app.Failure);
     assert.deepEqual(app.unconfirmedGroup(), expected);
   }
 });

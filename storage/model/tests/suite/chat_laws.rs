@@ -354,7 +354,7 @@ impl History {
 
     /// Runs purges until all that remain wait for a legal hold.
     fn purge(&mut self) {
-        loop {
+        for _ in 0..10_000 {
             let view = &self.world.memory;
             let mut all = purge::pending(view).map(Result::unwrap);
             let ready = all.find(|(id, it)| purge::hold(view, *id, it).unwrap().is_none());
@@ -368,6 +368,7 @@ impl History {
                 Reply::Done
             );
         }
+        panic!("a purge makes no progress");
     }
 
     /// Returns whether the sender is deleted, or the group is empty.
