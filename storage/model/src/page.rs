@@ -4,6 +4,9 @@ pub mod gap;
 
 use std::ops::Deref;
 
+use crate::engine::key::{Key, KeyPart};
+use crate::engine::read::Read as _;
+use crate::engine::view::View;
 use crate::error::Fault;
 
 /// A page ends early once this many entries were skipped, which bounds its cost.
@@ -93,6 +96,24 @@ impl<T> IntoIterator for Page<T> {
     fn into_iter(self) -> Self::IntoIter {
         self.items.into_iter()
     }
+}
+
+/// Returns the keys of one step of a scan that commands share: those under `parts`, from the encoded key `from` on.
+///
+/// It spends one of `budget` for each key, and at least one. After the last key, `from` is empty again.
+pub(crate) fn next_keys<K: Key>(
+    view: &impl View,
+    parts: impl KeyPart,
+    from: &mut Vec<u8>,
+    budget: &mut usize,
+) -> Result<Vec<K>, Fault> {
+    let listed = view.list_from::<K>(parts, std::mem::take(from));
+    let keys = listed.take(*budget + 1).map(|entry| entry.map(|it| it.0));
+    let mut keys = keys.collect::<Result<Vec<_>, _>>()?;
+    *from = keys.get(*budget).map(K::encode).unwrap_or_default();
+    keys.truncate(*budget);
+    *budget -= keys.len().max(1);
+    Ok(keys)
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@ pub mod ladder;
 pub mod media;
 pub mod original;
 pub mod pin;
+mod publish;
 pub mod replaced;
 pub mod schedule;
 pub mod statistics;
@@ -18,20 +19,15 @@ pub mod upload;
 pub mod viewing;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::mem::take;
 
 use serde::{Deserialize, Serialize};
 
-use crate::account::quota::{self, Daily};
 use crate::account::user::{self, Profile};
-use crate::cluster::bucket;
-use crate::engine::command::Reply;
 use crate::engine::event::Event;
 use crate::engine::key::{self, Key as _, Newest};
 use crate::engine::read::{MultiGet, Read};
 use crate::engine::record;
-use crate::engine::slot;
-use crate::engine::transaction::{RuleResult, Transaction};
+use crate::engine::transaction::Transaction;
 use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::{UserId, VideoId};
@@ -39,14 +35,11 @@ use crate::moderation;
 use crate::page::Page;
 use crate::page::filter::{Filter, Rule, Subject};
 use crate::privacy::Sharing;
-use crate::privacy::visibility::{
-    self, Access, Audience, Context, Labels, VideoRef, VideoState, Viewpoint,
-};
+use crate::privacy::visibility::{self, Access, Context, Labels, VideoRef, VideoState, Viewpoint};
 use crate::social::marks;
 use crate::social::notification;
 use crate::time::Timestamp;
 use crate::video::dates::Origin;
-use crate::video::job::Task;
 use crate::video::media::{Media, Need, Properties, Status, Trim};
 use crate::video::schedule::{PublishAt, Schedule};
 
@@ -370,126 +363,4 @@ pub(crate) fn set_access(
         notification::shown(tx, video, record)?;
     }
     Ok(())
-}
-
-impl Publish {
-    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        match self.upload {
-            Some(id) => upload::publish(tx, id, |tx| self.publish(tx)),
-            None => self.publish(tx),
-        }
-    }
-
-    fn publish(mut self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let author = tx.actor()?;
-        if let Some(source) = &self.import
-            && let Some(reply) = import::earlier(&tx.db, author, &source.key)?
-        {
-            return Ok(reply);
-        }
-        let (status, task) = match self.properties.need {
-            Need::Nothing => (Status::Ready, None),
-            Need::Playable if job::has_transcoder(&tx.db, tx.request_time)? => {
-                (Status::Processing, Some(Task::Transcode))
-            }
-            Need::Withheld | Need::Undecided | Need::Released { .. } => {
-                (Status::Processing, Some(Task::Transcode))
-            }
-            Need::Playable | Need::Smaller | Need::Exposed | Need::Agreed => {
-                (Status::Ready, Some(Task::Backfill))
-            }
-        };
-        let media = Media::new(self.properties, status);
-        let tasks = [task, self.needs_cover.then_some(Task::Cover)];
-        let is_current = self.is_current;
-        let trim = self.trim;
-        let changes = take(&mut self.details);
-        let captions = take(&mut self.captions);
-        let (video, published) = self.insert(tx, Some(media))?;
-        for task in tasks.into_iter().flatten() {
-            job::enqueue(tx, task.of(author, video), None);
-        }
-        if is_current
-            && let Some(mut record) = record(&tx.db, video)?
-            && let Some(media) = &mut record.media
-        {
-            media.trim = trim;
-            media.is_current = media.original.need == Need::Nothing;
-            tx.db.put(&key::VideoById { video }, &record);
-            details::insert(tx, (video, &record), changes, captions)?;
-            ladder::queue_missing(tx, video, &record)?;
-        }
-        Ok(Reply::Published { video, published })
-    }
-
-    /// Stores the video; an imported one has no `media` yet. Returns its id and publish time.
-    pub(crate) fn insert(
-        mut self,
-        tx: &mut Transaction<'_, impl View>,
-        media: Option<Media>,
-    ) -> Result<(VideoId, Timestamp), Error> {
-        let author = tx.active_actor()?;
-        for blob in [&self.video, &self.cover] {
-            bucket::check_unreferenced(&tx.db, &blob.key)?;
-        }
-        let daily = import::quota(self.import.as_ref(), tx.now);
-        quota::spend_upload(tx, author, self.video.bytes, daily)?;
-        if daily == Daily::Uploads {
-            // The mentions in an import notify nobody.
-            let text = if self.import.is_some() {
-                ""
-            } else {
-                &self.title
-            };
-            quota::spend_as_new(tx, author, text)?;
-        }
-        let mut chosen = self.sharing;
-        if self.publish_at.is_some() {
-            self.sharing.audience = Some(Audience::Private);
-        }
-        let standing = visibility::standing(&tx.db, author)?;
-        let access = self.sharing.applied_to(Access {
-            audience: standing.privacy.default_audience,
-            state: moderation::admit(tx, author, &self.video)?,
-            labels: self.labels,
-            ..Access::default()
-        });
-
-        let published = dates::next(tx);
-        let video = VideoId(tx.next_id(|totals| &mut totals.videos, slot::of_id(author.0))?);
-        for blob in [&self.video, &self.cover] {
-            let key = blob.key.clone();
-            tx.db.put(&key::UsedBlob { key }, &video);
-        }
-        let mut record = record::Video {
-            author,
-            title: self.title,
-            video: self.video,
-            cover: self.cover,
-            published,
-            media,
-            access,
-            origin: Origin::Upload,
-            schedule: None,
-        };
-        tx.db.put(&key::VideoById { video }, &record);
-        dates::list(tx, video, &record)?;
-        if let Some(source) = self.import {
-            source.apply_to(tx, video, &mut record)?;
-        }
-        schedule::edit(
-            tx,
-            (video, &mut record),
-            self.publish_at.map(PublishAt::Time),
-            &mut chosen,
-        )?;
-        tx.emit(Event::VideoPublished { video, author });
-        if access.is_published() {
-            dates::set_in_feed(tx, video, &mut record, true)?;
-        } else {
-            moderation::track(tx, video, &record)?;
-        }
-        notification::shown(tx, video, &record)?;
-        Ok((video, record.published))
-    }
 }

@@ -5,6 +5,7 @@
 //! bytes.
 mod message;
 mod totals;
+mod video;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -12,6 +13,7 @@ use smallvec::SmallVec;
 
 pub use self::message::{Conversation, Message};
 pub use self::totals::Totals;
+pub use self::video::{Video, VideoCounts};
 use crate::account::Recovery;
 use crate::account::alert::Mail;
 use crate::account::api_token::Scopes;
@@ -26,7 +28,6 @@ use crate::cluster::timeline::Timeline;
 use crate::cluster::traffic::Traffic;
 use crate::cluster::{Identity, Node, Renewal};
 use crate::engine::command::Reply;
-use crate::engine::compat;
 use crate::engine::idempotency::KeyedReply;
 use crate::error::Fault;
 use crate::federation::{
@@ -46,17 +47,14 @@ use crate::moderation::reversal::Prior;
 use crate::privacy::block::Barrier;
 use crate::privacy::erasure::ErasureProgress;
 use crate::privacy::journal::JournalEntry;
-use crate::privacy::visibility::{Access, Standing, VideoRef};
+use crate::privacy::visibility::{Standing, VideoRef};
 use crate::social::conversation::Folder;
 use crate::social::push::{PushBounds, PushEntry, Subscriptions};
 use crate::social::saved::Saved;
 use crate::time::Timestamp;
 use crate::video::BlobRef;
-use crate::video::dates::Origin;
 use crate::video::job::{Job, Transcoders};
-use crate::video::media::Media;
 use crate::video::replaced::Holds;
-use crate::video::schedule::Schedule;
 use crate::video::statistics::{PlayList, Statistics};
 
 /// A value as it is stored.
@@ -338,79 +336,6 @@ pub struct Token {
 pub enum Expiring {
     Session,
     Joining,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Video {
-    pub author: UserId,
-    pub title: String,
-    /// The original. Its key is empty once it is released; see [`Self::source`].
-    pub video: BlobRef,
-    pub cover: BlobRef,
-    pub published: Timestamp,
-    /// `None` until the file has been cleaned. This field came with version 2, and was extended in version 4.
-    pub media: Option<Media>,
-    /// This field came with version 3.
-    pub access: Access,
-    /// This field and the next one came with version 5.
-    pub origin: Origin,
-    /// Only a private video has one.
-    pub schedule: Option<Schedule>,
-}
-
-/// The oldest version that has all fields with other values than their defaults is written.
-impl Record for Video {
-    const VERSION: u8 = 5;
-
-    fn encode(&self) -> Vec<u8> {
-        let files = (&self.video, &self.cover);
-        let first = (self.author, &self.title, files, self.published);
-        let media = self.media.clone().map(compat::Media::from);
-        if !is_default(&self.origin) || self.schedule.is_some() {
-            encode_as(Self::VERSION, self)
-        } else if media.clone().map(Media::from) != self.media {
-            encode_as(4, &(first, &self.media, self.access))
-        } else if !is_default(&self.access) {
-            encode_as(3, &(first, media, self.access))
-        } else if self.media.is_some() {
-            encode_as(2, &(first, media))
-        } else {
-            encode_as(1, &first)
-        }
-    }
-
-    fn migrate(version: u8, body: &[u8]) -> Result<Self, Fault> {
-        let convert = |(first, media): (_, Option<compat::Media>)| (first, media.map(Media::from));
-        let (((author, title, video, cover, published), media), access) = match version {
-            1 => ((read_body(body)?, None), Access::default()),
-            2 => (convert(read_body(body)?), Access::default()),
-            3 => read_body(body).map(|(old, access)| (convert(old), access))?,
-            4 => read_body(body)?,
-            _ => return Err(unknown_version(version, Self::VERSION)),
-        };
-        Ok(Self {
-            author,
-            title,
-            video,
-            cover,
-            published,
-            media,
-            access,
-            origin: Origin::Upload,
-            schedule: None,
-        })
-    }
-}
-
-/// The first two are the sizes of sets that are stored as well.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct VideoCounts {
-    pub favorite_count: u64,
-    pub comment_count: u64,
-    /// This field came with version 2.
-    pub view_count: u64,
-    /// This field came with version 3.
-    pub guest_play_count: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

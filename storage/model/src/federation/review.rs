@@ -6,12 +6,13 @@ use serde::{Deserialize, Serialize};
 use super::post::{self, Cause, Post};
 use super::{member, policy};
 use crate::engine::command::Reply;
-use crate::engine::key::{self, Key, KeyPart};
+use crate::engine::key;
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::{UserId, VideoId};
+use crate::page::next_keys;
 use crate::time;
 
 /// The maximum number of keys that one step visits.
@@ -114,13 +115,13 @@ impl Review {
     ) -> Result<(), Fault> {
         match scope {
             Scope::Site => {
-                for key in self.advance::<key::MemberOf>(&tx.db, (), budget)? {
+                for key in next_keys::<key::MemberOf>(&tx.db, (), &mut self.from, budget)? {
                     member::reconcile(tx, key.user)?;
                     enqueue(tx, Scope::User(key.user));
                 }
             }
             Scope::Comments(video) => {
-                let keys = self.advance::<key::PublicationOf>(&tx.db, video, budget)?;
+                let keys = next_keys::<key::PublicationOf>(&tx.db, video, &mut self.from, budget)?;
                 for key in keys.iter().filter(|it| it.comment.0 != 0) {
                     post::reconcile(tx, Post::comment(video, key.comment), Cause::Checked)?;
                 }
@@ -130,34 +131,18 @@ impl Review {
                     // The profile may have waited too.
                     member::reconcile(tx, user)?;
                 }
-                let keys = self.advance::<key::PublishedBy>(&tx.db, user, budget)?;
+                let keys = next_keys::<key::PublishedBy>(&tx.db, user, &mut self.from, budget)?;
                 for key in keys.iter().rev() {
                     post::reconcile(tx, Post::video(key.video.0), Cause::Listed)?;
                 }
             }
             Scope::User(user) => {
-                for key in self.advance::<key::PublicationBy>(&tx.db, user, budget)? {
+                for key in next_keys::<key::PublicationBy>(&tx.db, user, &mut self.from, budget)? {
                     post::reconcile(tx, Post::comment(key.video, key.comment), Cause::Checked)?;
                 }
             }
         }
         Ok(())
-    }
-
-    /// Returns the next keys, and spends at least 1 of `budget`. After the last key, `from` is empty again.
-    fn advance<K: Key>(
-        &mut self,
-        view: &impl View,
-        parts: impl KeyPart,
-        budget: &mut usize,
-    ) -> Result<Vec<K>, Fault> {
-        let listed = view.list_from::<K>(parts, std::mem::take(&mut self.from));
-        let keys = listed.take(*budget + 1).map(|entry| entry.map(|it| it.0));
-        let mut keys = keys.collect::<Result<Vec<_>, _>>()?;
-        self.from = keys.get(*budget).map(K::encode).unwrap_or_default();
-        keys.truncate(*budget);
-        *budget -= keys.len().max(1);
-        Ok(keys)
     }
 }
 

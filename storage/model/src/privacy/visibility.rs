@@ -4,8 +4,13 @@
 //! inputs from the state. Callers treat a hidden object exactly like a missing one.
 //!
 //! The order of all variants in this file is a stored format: append only.
+mod staff;
+
 use serde::{Deserialize, Serialize};
 
+use self::staff::is_moderator;
+pub(crate) use self::staff::is_reviewable;
+pub use self::staff::needs_role;
 use crate::engine::key;
 use crate::engine::read::Read;
 use crate::engine::record;
@@ -13,7 +18,6 @@ use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::federation::remote::Exclusions;
 use crate::id::{UserId, VideoId};
-use crate::moderation::queue::Queue;
 use crate::moderation::{Subject, role};
 use crate::privacy::block::{self, Barrier};
 use crate::video::consent;
@@ -439,39 +443,6 @@ pub fn video(
     Ok(from.sees_video(access, &author, context).then_some(record))
 }
 
-/// Returns whether `viewer` could open `video` only through the role of moderator.
-pub fn needs_role(view: &impl View, viewer: UserId, video: VideoRef) -> Result<bool, Fault> {
-    let Some(record) = view.read(&key::VideoById { video: video.id })? else {
-        return Ok(false);
-    };
-    let author = standing(view, record.author)?;
-    let from = Viewpoint::of_video(view, Some(viewer), video.link, &record, &author)?;
-    let access = consent::restrict(record.access, record.media.as_ref());
-    Ok(!from.sees_video(&access, &author, Context::Direct))
-}
-
-/// Returns whether the role of moderator alone gives access to a video: its author has made it public or submitted
-/// it for review or appeal, or somebody who could see it has reported it.
-pub(crate) fn is_reviewable(
-    view: &impl View,
-    video: VideoId,
-    record: &record::Video,
-) -> Result<bool, Fault> {
-    let Access {
-        audience, state, ..
-    } = record.access;
-    let subject = Subject::Video(video);
-    let is_appealed = |action| view.has(&Queue::Appeals.key(action));
-    Ok(
-        (audience == Audience::Public && !standing(view, record.author)?.privacy.is_private)
-            || (state == VideoState::Held && audience != Audience::Private)
-            || view.has(&subject.open_case())?
-            || view
-                .read(&subject.in_force())?
-                .map_or(Ok(false), is_appealed)?,
-    )
-}
-
 /// Reads [`Viewpoint::is_followed`] for a video.
 pub(crate) fn is_followed(
     view: &impl View,
@@ -483,13 +454,6 @@ pub(crate) fn is_followed(
     };
     let follower = video.author;
     view.has(&key::Follows { follower, followee })
-}
-
-fn is_moderator(view: &impl View, viewer: Option<UserId>) -> Result<bool, Fault> {
-    let record = viewer.map(|user| view.read(&key::UserById { user }));
-    Ok(record.transpose()?.flatten().is_some_and(|record| {
-        record.standing.role >= Role::Moderator && record.standing.state == UserState::Active
-    }))
 }
 
 #[cfg(test)]
