@@ -202,6 +202,14 @@ pub enum Rejection {
     GroupFull,
     #[error("this user is in the maximum number of groups, and must leave one first")]
     TooManyGroups,
+
+    // Remixes.
+    #[error(
+        "this video cannot be remixed: it and each video in it must be ready and public, and allow remixes"
+    )]
+    RemixNotAllowed,
+    #[error("a remix contains at most 4 other videos: choose an earlier video of this chain")]
+    TooManySources,
 }
 
 /// This replica could not read its state or understand a record. The fault lies in this machine,

@@ -79,7 +79,7 @@ fn rules<V: View>() -> Vec<Rule<V>> {
         ParticipationOf => chat::participation, "cleared and muted conversations, and ended memberships of groups";
         GroupById => chat::group, "names and owners of groups";
         VideoById => content::video, "audiences, titles and covers";
-        DetailsOf => content::details, "descriptions, captions and download permissions";
+        DetailsOf => content::details, "descriptions, captions, and permissions to save and remix";
         CommentOn => content::comment, "edited comments";
         NoteByUrl => content::deleted_note, "deleted remote comments";
         RemoteOf => copy_for_user, "keys, inboxes and suspensions of remote accounts";
@@ -135,6 +135,7 @@ impl Comparison {
             }
         }
         crate::federation::review::enqueue_site(&mut tx)?;
+        crate::video::remix::review::enqueue_site(&mut tx)?;
         Ok(Some(tx.commit(&mut Vec::new()).into_changes()))
     }
 }

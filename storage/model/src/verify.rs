@@ -17,6 +17,7 @@ mod notifications;
 mod pins;
 mod privacy;
 mod push;
+mod remixes;
 mod remote;
 mod sessions;
 mod site;
@@ -84,6 +85,7 @@ pub fn recount(view: &impl View) -> Result<Report, Fault> {
     videos::recount(&mut audit)?; // first: it finds the wrong like counts, which the others need
     dates::recount(&mut audit)?;
     pins::recount(&mut audit)?;
+    remixes::recount(&mut audit)?;
     users::recount(&mut audit)?;
     conversations::recount(&mut audit)?;
     groups::recount(&mut audit)?;

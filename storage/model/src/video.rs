@@ -12,6 +12,7 @@ pub mod media;
 pub mod original;
 pub mod pin;
 mod publish;
+pub mod remix;
 pub mod replaced;
 pub mod schedule;
 pub mod statistics;
@@ -41,6 +42,7 @@ use crate::social::notification;
 use crate::time::Timestamp;
 use crate::video::dates::Origin;
 use crate::video::media::{Media, Need, Properties, Status, Trim};
+use crate::video::remix::{NewRemix, RemixItem};
 use crate::video::schedule::{PublishAt, Schedule};
 
 /// A file in the bucket, stored before any command names it.
@@ -85,6 +87,9 @@ pub struct Publish {
     /// The video is private until then, and `sharing` has its later audience.
     #[serde(skip)]
     pub publish_at: Option<Timestamp>,
+    /// The file is then [`Need::Withheld`], and `cover` is a placeholder.
+    #[serde(skip)]
+    pub remix: Option<NewRemix>,
 }
 
 /// The author edits a video. `None` leaves a field unchanged. The title is already validated.
@@ -115,6 +120,7 @@ pub struct VideoItem {
     pub comment_count: u64,
     pub view_count: u64,
     pub guest_play_count: u64,
+    pub remix_count: u64,
     pub is_favorite: bool,
     /// See [`Viewpoint::is_followed`].
     pub is_viewer_followed: bool,
@@ -123,6 +129,8 @@ pub struct VideoItem {
     pub access: Access,
     pub origin: Origin,
     pub schedule: Option<Schedule>,
+    /// `None` unless it contains another video.
+    pub remix: Option<Box<RemixItem>>,
 }
 
 impl VideoItem {
@@ -298,6 +306,8 @@ pub(crate) fn named_items(
     for (((&id, record), counts), is_favorite) in rows {
         let counts = counts.unwrap_or_default();
         let is_viewer_followed = visibility::is_followed(view, viewer, &record)?;
+        let access = remix::current_access(view, &record)?;
+        let remix = remix::item(view, viewer, &record)?;
         items.push(VideoItem {
             id,
             author: profiles[&record.author].clone(),
@@ -309,12 +319,14 @@ pub(crate) fn named_items(
             comment_count: counts.comment_count,
             view_count: counts.view_count,
             guest_play_count: counts.guest_play_count,
+            remix_count: counts.remix_count,
             is_favorite,
             is_viewer_followed,
             media: record.media,
-            access: record.access,
+            access,
             origin: record.origin,
             schedule: record.schedule,
+            remix,
         });
     }
     Ok(items)
@@ -330,8 +342,8 @@ pub(crate) fn own(tx: &Transaction<'_, impl View>, id: VideoId) -> Result<record
     Ok(record)
 }
 
-/// Changes the audience, state or labels of the stored video `record`, with its list entries and its author's
-/// `work_count`. A deleted video must not be changed again.
+/// Changes the audience, state or labels of the stored video `record`, with its list entries, its author's
+/// `work_count` and its sources' `remix_count`. A deleted video must not be changed again.
 pub(crate) fn set_access(
     tx: &mut Transaction<'_, impl View>,
     video: VideoId,
@@ -350,6 +362,7 @@ pub(crate) fn set_access(
         dates::unlist(tx, video, record)?;
         schedule::set(tx, video, record, None);
         pin::remove(tx, record.author, video)?;
+        remix::unlink(tx, video, record);
     }
     tx.db.put(&key::VideoById { video }, record);
     moderation::track(tx, video, record)?;

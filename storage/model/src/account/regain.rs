@@ -24,7 +24,7 @@ use crate::time::Timestamp;
 use crate::video::job::{self, Task};
 use crate::video::media::{Need, Status};
 use crate::video::statistics::DAY_MS;
-use crate::video::{self, schedule, upload};
+use crate::video::{self, remix, schedule, upload};
 
 /// How long the owner is shown what was stopped, in milliseconds. A recovery within this time adds to it.
 pub const SHOWN_MS: u64 = 7 * DAY_MS;
@@ -211,7 +211,9 @@ fn appears_later(view: &impl View, id: VideoId, record: &Video) -> Result<bool, 
         .as_ref()
         .is_some_and(|it| it.status != Status::Ready || it.is_unavailable());
     Ok(match record.access.state {
-        VideoState::Live => awaits_file,
+        VideoState::Live => {
+            awaits_file || remix::current_access(view, record)?.is_source_unavailable
+        }
         VideoState::Held => true,
         VideoState::TakenDown => match view.read(&Subject::Video(id).in_force())? {
             Some(takedown) => view.has(&Queue::Appeals.key(takedown))?,

@@ -176,6 +176,7 @@ fn run(tx: &mut Transaction<'_, impl View>, issued: Timestamp, operation: Operat
     }
     let reply = operation.dispatch(tx)?;
     crate::moderation::follow_events(tx)?;
+    crate::video::remix::review::follow_events(tx)?;
     crate::privacy::journal::record(tx)?;
     quota::follow_events(tx)?;
     crate::federation::follow_writes(tx)?;

@@ -338,6 +338,10 @@ commands! {
     182 AddMember in social::group: Ordinary [since V0_13],
     183 RemoveMember in social::group: Essential [since V0_13],
 
+    // Remixes.
+    186 RemoveSource in video::remix: Ordinary [since V0_13],
+    187 ReviewRemixes in video::remix::review: Essential [since V0_13],
+
     forms:
     82 SendVideo of SendMessage,
     89 PublishUpload of Publish,
@@ -353,8 +357,8 @@ commands! {
     142 RecordImpressions of RecordViews,
     144 PublishDated of Publish,
     145 EditSchedule of EditVideo,
-    175 PublishWithDownloads of Publish [since V0_13],
-    176 EditDownloads of EditVideo [since V0_13],
+    175 PublishExtended of Publish [since V0_13],
+    176 EditPermissions of EditVideo [since V0_13],
     163 ReceiveSuspended of Receive [since V0_12],
     167 ExtendUpload of AppendUpload [since V0_12],
     172 SendKeepingUnread of SendMessage [since V0_13],

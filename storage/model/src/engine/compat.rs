@@ -1,12 +1,12 @@
 //! The encodings that commands have gained over time, and the commands and formats that only release 0.9.0 writes.
 //! The log and the records of an upgraded site contain the latter, so they stay readable.
 mod chat;
-mod downloads;
+mod video;
 
 use serde::{Deserialize, Serialize};
 
 pub(super) use self::chat::{ReportInGroup, SendKeepingUnread, SendReply, SendVideo};
-pub(super) use self::downloads::{EditDownloads, PublishWithDownloads};
+pub(super) use self::video::{EditPermissions, PublishExtended};
 use crate::account::login::{Challenge, Proof, SecondFactor};
 use crate::account::methods::ExternalIdentity;
 use crate::account::registration::Register;

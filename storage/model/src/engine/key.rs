@@ -343,7 +343,7 @@ keys! {
     0xe7 FingerprintOf { video: VideoId } => Fingerprint [Custom, Confidential, Indirect];
     /// Why a media job has failed, until an operator repeats it.
     0xe8 FailedJob { video: VideoId, task: Task } => String [Custom, Temporary, Bookkeeping];
-    /// A video's description, language, list of captions and download permission; absent: none.
+    /// A video's description, language, list of captions and permissions; absent: none.
     0xe9 DetailsOf { video: VideoId } => Details [Video, File("videos/"), Rule];
     /// A video's captions in one language.
     0xea CaptionsOf { video: VideoId, language: String } => Cues [Video, File("videos/"), Indirect];
@@ -427,6 +427,12 @@ keys! {
     0xfe57 RenditionsVerified { video: VideoId } => ReportTime [Video, Temporary, Bookkeeping];
     /// The videos that a user has pinned to the profile, latest pin first; absent: none.
     0xfe58 PinsOf { user: UserId } => Vec<VideoId> [User, File("account.json"), Undone];
+    /// The direct and indirect remixes of a video, newest first, until they are purged.
+    0xfe59 RemixOf { source: VideoId, remix: Newest<VideoId> } => () [Custom, Derived, Indirect, List];
+    /// The same remixes under the authors of source and remix.
+    0xfe5a RemixOfAuthor { source_author: UserId, author: UserId, remix: VideoId } => () [Custom, Derived, Indirect];
+    /// The next key of an unfinished review of remixes; a part that is 0 does not restrict it.
+    0xfe5b QueuedRemixReview { source: VideoId, source_author: UserId, author: UserId } => Vec<u8> [Custom, Temporary, Bookkeeping];
 
     /// The origin and the signing key of federation.
     0xfe70 FederationSite {} => site::Site [Global, Secret, Rule];

@@ -80,14 +80,19 @@ pub trait Record: Serialize + DeserializeOwned {
     /// # Errors
     /// [`Fault`] when the bytes are not such a record.
     fn decode(bytes: &[u8]) -> Result<Self, Fault> {
-        let (version, body) = bytes
-            .split_first()
-            .ok_or_else(|| Fault("a record is empty: it has no version byte".to_owned()))?;
-        if *version != Self::VERSION {
-            return Self::migrate(*version, body);
+        let (version, body) = split_version(bytes)?;
+        if version != Self::VERSION {
+            return Self::migrate(version, body);
         }
         read_body(body)
     }
+}
+
+fn split_version(bytes: &[u8]) -> Result<(u8, &[u8]), Fault> {
+    let (version, body) = bytes
+        .split_first()
+        .ok_or_else(|| Fault("a record is empty: it has no version byte".to_owned()))?;
+    Ok((*version, body))
 }
 
 pub(crate) fn encode_as(version: u8, record: &impl Serialize) -> Vec<u8> {
@@ -224,8 +229,8 @@ extended_record!(DailyUse: new_account_actions; imports);
 extended_record!(Message: video; kind, reply_to, reactions);
 extended_record!(Comment: reply_to, reply_count; like_count, edited);
 extended_record!(SettingChange: author, reason);
-extended_record!(VideoCounts: view_count; guest_play_count);
-extended_record!(crate::video::details::Details: allows_downloads);
+extended_record!(VideoCounts: view_count; guest_play_count; remix_count);
+extended_record!(crate::video::details::Details: allows_downloads, allows_remixes);
 extended_record!(crate::video::viewing::Preferences: cleared);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -156,7 +156,8 @@ pub(crate) fn follow_events(tx: &mut Transaction<'_, impl View>) -> Result<(), F
             }
             // A classifier can see the video only now.
             Event::VideoAccessChanged { video, old, new }
-                if old.audience != new.audience && new.is_published() =>
+                if (old.audience != new.audience || old.is_source_unavailable)
+                    && new.is_published() =>
             {
                 (Moderation, Subject::VideoUpdated(video))
             }

@@ -106,6 +106,7 @@ pub fn repeat(view: &impl View, entries: &[JournalEntry]) -> Result<Changes, Fau
     let stamp = totals.stamped;
     let mut tx = Transaction::new(Overlay::new(view), totals, stamp, None);
     federation::review::enqueue_site(&mut tx)?;
+    video::remix::review::enqueue_site(&mut tx)?;
     let repeated = entries.iter().try_for_each(|entry| {
         entry.change.apply(&mut tx)?;
         record(&mut tx)?;

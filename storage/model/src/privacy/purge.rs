@@ -46,6 +46,8 @@ pub enum Part {
     Spam,
     /// Removes the name and the message texts of a group that has no members. Its owner is the group.
     Group,
+    /// Releases the files of a remix that contain a deleted source. Its owner is the remix's author.
+    Remix,
 }
 
 /// Identifies a purge. `owner` and `video` are zero where they do not apply.
@@ -88,7 +90,7 @@ pub struct Purge {
 }
 
 impl Part {
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::Video,
         Self::Account,
         Self::Comments,
@@ -96,6 +98,7 @@ impl Part {
         Self::Retired,
         Self::Spam,
         Self::Group,
+        Self::Remix,
     ];
 
     /// Returns the name that operators see.
@@ -109,6 +112,7 @@ impl Part {
             Self::Retired => "retired",
             Self::Spam => "spam",
             Self::Group => "group",
+            Self::Remix => "remix",
         }
     }
 }
@@ -123,6 +127,12 @@ impl PurgeId {
     #[must_use]
     pub const fn of_video(owner: UserId, video: VideoId) -> Self {
         let part = Part::Video;
+        Self { part, owner, video }
+    }
+
+    #[must_use]
+    pub const fn of_remix(owner: UserId, video: VideoId) -> Self {
+        let part = Part::Remix;
         Self { part, owner, video }
     }
 
@@ -187,7 +197,7 @@ pub fn next(view: &impl View, part: Part, from: UserId) -> Result<Option<PurgeId
 fn awaits_moderator(view: &impl View, id: PurgeId, pending: &Pending) -> Result<bool, Fault> {
     let waited_ms = time::log_time(view)?.0.saturating_sub(pending.queued.0);
     let is_reported = match id.part {
-        Part::Video => {
+        Part::Video | Part::Remix => {
             view.has(&Subject::Video(id.video).open_case())?
                 || (waited_ms < FINGERPRINT_WAIT_MS
                     && view.has(&Task::Fingerprint.of(id.owner, id.video).key())?

@@ -20,7 +20,7 @@ use crate::federation::remote::Exclusions;
 use crate::id::{UserId, VideoId};
 use crate::moderation::{Subject, role};
 use crate::privacy::block::{self, Barrier};
-use crate::video::consent;
+use crate::video::{consent, remix};
 
 crate::named! {
     /// Whom the author wants to see a video.
@@ -63,6 +63,9 @@ pub struct Access {
     pub link: u64,
     pub comments_off: bool,
     pub labels: Labels,
+    /// This [`remix`] is hidden because of one of its sources. The record's version 6 stores it.
+    #[serde(skip)]
+    pub is_source_unavailable: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -180,13 +183,24 @@ impl Labels {
     pub fn intersects(self, other: Self) -> bool {
         (self.is_sensitive && other.is_sensitive) || (self.is_ai_generated && other.is_ai_generated)
     }
+
+    /// Returns the labels that either has.
+    #[must_use]
+    pub fn union(self, other: Self) -> Self {
+        Self {
+            is_sensitive: self.is_sensitive || other.is_sensitive,
+            is_ai_generated: self.is_ai_generated || other.is_ai_generated,
+        }
+    }
 }
 
 impl Access {
     /// Returns whether the video has a `Feed` key and counts in its author's `work_count`.
     #[must_use]
     pub fn is_published(&self) -> bool {
-        self.state == VideoState::Live && self.audience == Audience::Public
+        self.state == VideoState::Live
+            && self.audience == Audience::Public
+            && !self.is_source_unavailable
     }
 
     /// Returns whether following the author can change the result of [`Viewpoint::sees_video`].
@@ -269,8 +283,10 @@ impl Viewpoint {
         let is_open = video.state == VideoState::Live
             && author.state == UserState::Active
             && !self.is_separated()
-            && is_in_audience;
-        let is_own_and_up = self.is_self && video.state != VideoState::TakenDown;
+            && is_in_audience
+            && !video.is_source_unavailable;
+        let is_own_and_up =
+            self.is_self && video.state != VideoState::TakenDown && !video.is_source_unavailable;
         match context {
             Context::Feed(hidden) => {
                 is_open && is_for_all && !self.barrier.mutes && !video.labels.intersects(hidden)
@@ -418,7 +434,7 @@ pub fn video(
     let Some(record) = view.read(&key::VideoById { video })? else {
         return Ok(None);
     };
-    let access = &consent::restrict(record.access, record.media.as_ref());
+    let access = &effective_access(view, &record)?;
     let author = standing(view, record.author)?;
     let mut from = Viewpoint::of_video(view, viewer, link, &record, &author)?;
     // Most requests need no further reads.
@@ -441,6 +457,12 @@ pub fn video(
         }
     }
     Ok(from.sees_video(access, &author, context).then_some(record))
+}
+
+/// Returns the access by which the rule judges a video now.
+fn effective_access(view: &impl View, record: &record::Video) -> Result<Access, Fault> {
+    let access = remix::current_access(view, record)?;
+    Ok(consent::restrict(access, record.media.as_ref()))
 }
 
 /// Reads [`Viewpoint::is_followed`] for a video.

@@ -153,7 +153,8 @@ fn only_narrows(view: &impl View, edit: &EditVideo) -> Result<bool, Fault> {
         || edit.sharing.comments_off == Some(false)
         || !is_blank(details.description.as_deref())
         || details.language.is_some()
-        || details.allows_downloads == Some(true)
+        || details.permissions.allows_downloads == Some(true)
+        || details.permissions.allows_remixes == Some(true)
         || details.is_opted_out == Some(false);
     if adds_content {
         return Ok(false);

@@ -10,13 +10,13 @@ use crate::engine::view::View;
 use crate::error::{Error, Fault};
 use crate::id::VideoId;
 use crate::privacy::block::{self, Barrier};
-use crate::privacy::visibility::{self, Access, Audience, Labels, Privacy, Standing, VideoState};
+use crate::privacy::visibility::{self, Access, Audience, Privacy, Standing, VideoState};
 use crate::social::relation;
 use crate::social::saved::{self, Collection};
 use crate::video::job::{self, Task};
 use crate::video::media::{Media, Need, Properties, RecordCleaning};
 use crate::video::schedule::{self, Schedule};
-use crate::video::{self, ladder, viewing};
+use crate::video::{self, ladder, remix, viewing};
 
 pub(super) fn user<V: View>(
     tx: &mut Transaction<'_, V>,
@@ -183,7 +183,11 @@ pub(super) fn video<V: View>(
         published: _,
         origin: _,
         schedule: later,
+        remix,
     } = new;
+    if remix.is_some_and(|it| it.sources.is_empty()) && !record.remix_sources().is_empty() {
+        remix::remove_source(tx, key.video, &mut record)?;
+    }
     // A schedule follows the author's latest choice. If the video was published since, it is published again.
     let Access { audience, link, .. } = access;
     let kept = record.schedule.and_then(|old| match audience {
@@ -196,7 +200,8 @@ pub(super) fn video<V: View>(
     });
     schedule::set(tx, key.video, &mut record, kept);
     revise(&mut record.title, title);
-    if record.cover != cover {
+    // A remix may have lost its cover with its source.
+    if record.cover != cover && !cover.key.is_empty() {
         job::cancel(tx, Task::Cover.of(author, key.video))?;
         ladder::set_cover(tx, key.video, &mut record, cover)?;
     }
@@ -323,7 +328,9 @@ fn narrower(old: Access, new: Access, is_private: bool) -> Access {
         link: chosen.link,
         state: if is_held { new.state } else { old.state },
         comments_off: old.comments_off || new.comments_off,
-        labels: union(old.labels, new.labels),
+        labels: old.labels.union(new.labels),
+        // The review that follows a restore decides this.
+        is_source_unavailable: old.is_source_unavailable,
     }
 }
 
@@ -335,13 +342,6 @@ fn stricter(old: Privacy, new: Privacy) -> Privacy {
         // The variants go from the widest to the narrowest.
         messages_from: max_by_key(old.messages_from, new.messages_from, |it| *it as u8),
         default_audience: min_by_key(old.default_audience, new.default_audience, |it| it.width()),
-        hidden_labels: union(old.hidden_labels, new.hidden_labels),
-    }
-}
-
-fn union(old: Labels, new: Labels) -> Labels {
-    Labels {
-        is_sensitive: old.is_sensitive || new.is_sensitive,
-        is_ai_generated: old.is_ai_generated || new.is_ai_generated,
+        hidden_labels: old.hidden_labels.union(new.hidden_labels),
     }
 }

@@ -220,7 +220,8 @@ pub(crate) fn commented(
     Ok(())
 }
 
-/// A stored video was published, processed or approved. Notifies those whom its title or description mentions, once.
+/// A stored video was published, processed or approved. Notifies those whom its title or description mentions, and the
+/// author of the source of a duet or a stitch, once.
 pub(crate) fn shown(
     tx: &mut Transaction<'_, impl View>,
     video: VideoId,
@@ -231,7 +232,9 @@ pub(crate) fn shown(
         return Ok(());
     }
     let topic = Kind::Mention.about(Some(video), 0);
-    for user in mentioned(&tx.db, video, &text_of(&tx.db, video, record)?)? {
+    let mut users = mentioned(&tx.db, video, &text_of(&tx.db, video, record)?)?;
+    users.extend(viewers(&tx.db, video, record.remixed_author().as_slice())?);
+    for user in users {
         if !knows(&tx.db, user, topic, record.author)? {
             add(tx, user, topic, Some((record.author, None)))?;
         }

@@ -24,6 +24,13 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
             audit.expect_that(&key, &key::VideoById { video }, claim, move |it| {
                 it.author == owner && it.access.state == VideoState::Deleted
             })?;
+        } else if part == Part::Remix {
+            let claim = "an unavailable remix of this author";
+            audit.expect_that(&key, &key::VideoById { video }, claim, move |it| {
+                it.author == owner
+                    && it.access.is_source_unavailable
+                    && !super::remixes::linked(it).is_empty()
+            })?;
         } else if part == Part::Group {
             let group = key::GroupById { group: owner };
             audit.expect_that(&key, &group, "a group without members", move |it| {

@@ -115,5 +115,7 @@ fn publications<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
 /// Returns whether the publications in these scopes must be up to date.
 fn is_settled(view: &impl View, scopes: &[Scope]) -> Result<bool, Fault> {
     let reviews = view.read_many(scopes.iter().chain(&[Scope::Site]).map(|it| it.key()))?;
-    Ok(policy::is_on(view)? && reviews.iter().all(Option::is_none))
+    Ok(policy::is_on(view)?
+        && reviews.iter().all(Option::is_none)
+        && !video::remix::review::is_due(view)?)
 }

@@ -1,6 +1,6 @@
 //! Checks videos with their counters, likes, comments, blobs and list entries.
 use super::cursor::Cursor;
-use super::{Audit, DIFFERENCES_MAX, threads};
+use super::{Audit, DIFFERENCES_MAX, remixes, threads};
 use crate::engine::key::{self, Newest};
 use crate::engine::read::Read;
 use crate::engine::record::{Video, VideoCounts};
@@ -8,6 +8,7 @@ use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::{SLOT_BITS, VideoId};
 use crate::privacy::visibility::VideoState;
+use crate::video;
 use crate::video::job::Task;
 use crate::video::media::Status;
 
@@ -16,6 +17,7 @@ pub(super) fn recount<'v, V: View>(audit: &mut Audit<'v, V>) -> Result<(), Fault
     let mut counts = Cursor::new(view, |key: &key::VideoCount| key.video);
     let mut likes = Cursor::new(view, |key: &key::Favorite| key.video);
     let mut comments = Cursor::new(view, |key: &key::CommentOn| key.video);
+    let mut remixes = Cursor::new(view, |key: &key::RemixOf| key.source);
     for entry in view.list((), None) {
         let (key, record): (key::VideoById, Video) = entry?;
         let id = key.video;
@@ -55,6 +57,11 @@ pub(super) fn recount<'v, V: View>(audit: &mut Audit<'v, V>) -> Result<(), Fault
             };
             audit.expect_that(&comment, &author, "the author of the comment", |_| true)
         })?;
+        remixes.of(&id, audit, |_, key, ()| {
+            let remix = video::record(view, key.remix.0)?;
+            recounted.remix_count += u64::from(remix.is_some_and(|it| it.access.is_published()));
+            Ok(())
+        })?;
         let mut stored = VideoCounts::default();
         counts.of(&id, audit, |_, _, value| {
             stored = value;
@@ -65,6 +72,7 @@ pub(super) fn recount<'v, V: View>(audit: &mut Audit<'v, V>) -> Result<(), Fault
     counts.finish(audit)?;
     likes.finish(audit)?;
     comments.finish(audit)?;
+    remixes.finish(audit)?;
     feed(audit)?;
     blobs(audit)
 }
@@ -93,6 +101,9 @@ fn one_video<'v, V: View>(
     if !is_deleted {
         let what = || format!("video {video} has a file");
         audit.compare(what, &!record.source().key.is_empty(), &true);
+        if record.remix.is_some() {
+            remixes::video(audit, key, &record)?;
+        }
     }
     for blob in record.blobs() {
         let blob = blob.key.clone();
@@ -131,6 +142,11 @@ fn compare_counts<V: View>(
         what("comment_count"),
         &stored.comment_count,
         &recounted.comment_count,
+    );
+    audit.compare(
+        what("remix_count"),
+        &stored.remix_count,
+        &recounted.remix_count,
     );
     if stored.favorite_count != recounted.favorite_count
         && audit.wrong_favorites.len() < DIFFERENCES_MAX

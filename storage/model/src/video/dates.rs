@@ -15,7 +15,7 @@ use crate::error::Fault;
 use crate::id::{UserId, VideoId};
 use crate::page::filter::{Filter, Subject};
 use crate::time::Timestamp;
-use crate::video::{self, following, import};
+use crate::video::{self, following, import, remix};
 
 /// Imports fill a second of the feed only up to this many videos. Clients with cursors in seconds see at most 30.
 const PER_SECOND_MAX: usize = 25;
@@ -178,6 +178,7 @@ pub(super) fn set_in_feed(
         tx.db.delete(&key(record));
     }
     let step = if is_in_feed { up } else { down };
+    remix::count(tx, record, step)?;
     tx.count_user(record.author, |counts| step(&mut counts.work_count))
 }
 

@@ -1,4 +1,4 @@
-//! A video's description, language and captions, and whether viewers may save it.
+//! A video's description, language and captions, and whether viewers may save or remix it.
 //!
 //! They are stored apart from the video's record, which every feed reads. Captions are text in the state and not files
 //! in the bucket, so that search can index them, and backups and erasure cover them like comments.
@@ -35,8 +35,10 @@ pub struct Details {
     pub is_opted_out: bool,
     /// [`Task::Transcribe`] has finished for this `language`, with or without finding speech.
     pub is_transcribed: bool,
-    /// Viewers are offered the file for saving. This field came with version 2.
+    /// Viewers are offered the file for saving. This field and the next one came with version 2.
     pub allows_downloads: bool,
+    /// Other users may make new [remixes](super::remix) of the video.
+    pub allows_remixes: bool,
 }
 
 /// Describes the captions in one language.
@@ -77,7 +79,14 @@ pub struct Changes {
     pub language: Option<String>,
     pub is_opted_out: Option<bool>,
     #[serde(skip)]
+    pub permissions: Permissions,
+}
+
+/// Changes to what viewers may do with a video. `None` leaves a permission unchanged.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Permissions {
     pub allows_downloads: Option<bool>,
+    pub allows_remixes: Option<bool>,
 }
 
 /// The author replaces the captions in one language. Without cues, this removes them, if there are any.
@@ -193,6 +202,48 @@ pub(super) fn add_transcript(
     store(tx, video, &details).map(drop)
 }
 
+/// Removes the automatic captions of a video whose sound changes. They are made again once it is ready.
+pub(super) fn remove_transcript(
+    tx: &mut Transaction<'_, impl View>,
+    video: VideoId,
+) -> Result<(), Fault> {
+    let mut details = get(&tx.db, video)?;
+    // Those that the author has removed stay removed.
+    if details.tracks.iter().any(|it| it.is_automatic) {
+        remove_automatic(tx, video, &mut details, |_| true);
+        details.is_transcribed = false;
+        store(tx, video, &details)?;
+    }
+    Ok(())
+}
+
+/// Adjusts the author's captions to a video that loses its first `removed_ms`. Cues that end within them are removed.
+pub(super) fn remove_start(
+    tx: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    removed_ms: u64,
+) -> Result<(), Fault> {
+    let mut details = get(&tx.db, video)?;
+    for Track {
+        language,
+        is_automatic,
+        ..
+    } in details.tracks.clone()
+    {
+        if is_automatic || removed_ms == 0 {
+            continue;
+        }
+        let mut cues = cues(&tx.db, video, &language)?;
+        cues.0.retain(|it| it.end_ms > removed_ms);
+        for cue in &mut cues.0 {
+            cue.start_ms = cue.start_ms.saturating_sub(removed_ms);
+            cue.end_ms -= removed_ms;
+        }
+        set_track(tx, video, &mut details, Captions { language, cues }, false);
+    }
+    store(tx, video, &details).map(drop)
+}
+
 /// Removes or replaces the texts and permissions of a restored video that `latest` no longer has: see
 /// [`crate::restore`].
 pub(crate) fn repeat_removals(
@@ -208,6 +259,7 @@ pub(crate) fn repeat_removals(
         is_opted_out,
         is_transcribed,
         allows_downloads,
+        allows_remixes,
         language: _,
     } = get(latest, video)?;
     crate::restore::revise(&mut details.description, description);
@@ -226,6 +278,7 @@ pub(crate) fn repeat_removals(
     }
     details.is_opted_out |= is_opted_out;
     details.allows_downloads &= allows_downloads;
+    details.allows_remixes &= allows_remixes;
     // Automatic captions that the author has removed or corrected must not be made again.
     details.is_transcribed |= is_transcribed && !tracks.iter().any(|it| it.is_automatic);
     if !details.wants_transcript() {
@@ -303,7 +356,12 @@ impl Changes {
         }
         details.language = self.language.unwrap_or_else(|| before.0.clone());
         details.is_opted_out = self.is_opted_out.unwrap_or(before.1);
-        details.allows_downloads = self.allows_downloads.unwrap_or(details.allows_downloads);
+        let Permissions {
+            allows_downloads,
+            allows_remixes,
+        } = self.permissions;
+        details.allows_downloads = allows_downloads.unwrap_or(details.allows_downloads);
+        details.allows_remixes = allows_remixes.unwrap_or(details.allows_remixes);
         if (&details.language, details.is_opted_out) != (&before.0, before.1) {
             let stated = details.language.clone();
             let is_opted_out = details.is_opted_out;

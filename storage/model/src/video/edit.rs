@@ -48,8 +48,7 @@ impl EditVideo {
         }
         let mut access = sharing.applied_to(record.access);
         let old_audience = record.access.audience;
-        access.labels.is_sensitive |= labels.is_sensitive;
-        access.labels.is_ai_generated |= labels.is_ai_generated;
+        access.labels = access.labels.union(labels);
         set_access(tx, video, &mut record, access)?;
         moderation::bar::check_audience(tx, video, &record, old_audience)?;
         details.map_or(Ok(Reply::Done), |changes| details::edit(tx, video, changes))

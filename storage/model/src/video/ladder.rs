@@ -50,8 +50,10 @@ pub fn missing(view: &impl View, video: VideoId, record: &Video) -> Result<Vec<T
     else {
         return Ok(Vec::new());
     };
-    // A video with one rendition is too small to gain from AV1, or still waits for the others.
+    // A video with one rendition is too small to gain from AV1, or still waits for the others. AV1 is made from the
+    // upload, which in a remix lacks the source and may have a muted microphone.
     let needs_av1 = media.is_current
+        && record.remix.is_none()
         && media.renditions.len() > 1
         && !media.renditions.iter().any(Rendition::is_av1)
         && views(view, video)? >= site::limit(view, &site::AV1_VIEWS)?.unwrap_or(u64::MAX);
@@ -122,12 +124,43 @@ pub(crate) fn set_cover(
     record: &mut Video,
     cover: BlobRef,
 ) -> Result<(), Error> {
-    media::replace(tx, video, &mut record.cover, cover)?;
+    media::attach(tx, video, &cover)?;
+    Ok(release_cover(tx, video, record, cover)?)
+}
+
+/// Releases the cover, if there is one, and its thumbnail. `new` is already attached, or empty.
+pub(super) fn release_cover(
+    tx: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    record: &mut Video,
+    new: BlobRef,
+) -> Result<(), Fault> {
+    let old = std::mem::replace(&mut record.cover, new);
+    if !old.key.is_empty() {
+        media::detach(tx, video, old)?;
+    }
     job::cancel(tx, Task::Thumbnail.of(record.author, video))?;
     match record.media.as_mut().and_then(|it| it.thumbnail.take()) {
         Some(old) => media::detach(tx, video, old),
         None => Ok(()),
     }
+}
+
+/// Releases former renditions of a video in this `state`. A takedown then bars only the files that it has.
+pub(super) fn release(
+    tx: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    state: VideoState,
+    renditions: Vec<Rendition>,
+) -> Result<(), Fault> {
+    for Rendition { file, .. } in renditions {
+        if state == VideoState::TakenDown {
+            let sha256 = file.sha256;
+            tx.db.delete(&key::BarredFile { sha256, video });
+        }
+        media::detach(tx, video, file)?;
+    }
+    Ok(())
 }
 
 /// Appends renditions.
@@ -161,15 +194,7 @@ impl Transcoded {
         }
         let old = std::mem::take(&mut media.renditions);
         add(tx, video, media, self.largest)?;
-        for Rendition { file, .. } in old {
-            if record.access.state == VideoState::TakenDown {
-                tx.db.delete(&key::BarredFile {
-                    sha256: file.sha256,
-                    video,
-                });
-            }
-            media::detach(tx, video, file)?;
-        }
+        release(tx, video, record.access.state, old)?;
         let need = if media.is_withheld() {
             Need::Withheld
         } else {
@@ -196,7 +221,8 @@ impl QueueJobs {
             video::record(&tx.db, video)?.filter(|it| it.access.state != VideoState::Deleted);
         let mut record = record.ok_or(Rejection::VideoNotFound)?;
 
-        if !self.repeats_failed {
+        // Only its author can give a purged remix new files.
+        if !self.repeats_failed || record.is_purged_remix() {
             return Ok(Reply::Swept {
                 removed: queue_missing(tx, video, &record)? as u64,
             });

@@ -223,9 +223,12 @@ impl record::Video {
         std::iter::once(&self.video).chain(renditions.map(|it| &it.file))
     }
 
-    /// Returns the cover, followed by its thumbnail.
+    /// Returns the cover, if there is one, followed by its thumbnail.
     pub fn covers(&self) -> impl Iterator<Item = &BlobRef> {
-        std::iter::once(&self.cover).chain(self.media.iter().flat_map(|it| &it.thumbnail))
+        let cover = Some(&self.cover).filter(|it| !it.key.is_empty());
+        cover
+            .into_iter()
+            .chain(self.media.iter().flat_map(|it| &it.thumbnail))
     }
 
     /// Returns every blob that the video references. A stub references none.
@@ -261,7 +264,7 @@ pub(crate) fn replace(
     new: BlobRef,
 ) -> Result<(), Error> {
     attach(tx, video, &new)?;
-    detach(tx, video, std::mem::replace(current, new))
+    Ok(detach(tx, video, std::mem::replace(current, new))?)
 }
 
 /// Marks a blob of `video` as replaced, and queues a purge of the video from the CDN.
@@ -269,7 +272,7 @@ pub(crate) fn detach(
     tx: &mut Transaction<'_, impl View>,
     video: VideoId,
     old: BlobRef,
-) -> Result<(), Error> {
+) -> Result<(), Fault> {
     disown(tx, video, old);
     outbox::push(tx, Hook::Cdn, outbox::Subject::VideoHidden(video))?;
     Ok(())

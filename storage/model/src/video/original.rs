@@ -116,14 +116,16 @@ impl Video {
         }
     }
 
-    /// Returns whether the original is stored, and the video has its final largest rendition.
+    /// Returns whether the original is stored, and the video has its final largest rendition. A remix needs it for the
+    /// removal of its source.
     pub(crate) fn has_redundant_original(&self) -> bool {
-        self.media.as_ref().is_some_and(|it| {
-            it.is_current
-                && it.status == Status::Ready
-                && it.smallest().is_some()
-                && !it.is_released()
-        })
+        self.remix_sources().is_empty()
+            && self.media.as_ref().is_some_and(|it| {
+                it.is_current
+                    && it.status == Status::Ready
+                    && it.smallest().is_some()
+                    && !it.is_released()
+            })
     }
 }
 

@@ -5,7 +5,7 @@ use super::dates::{self, Origin};
 use super::job::{self, Task};
 use super::media::{Media, Need, Status};
 use super::schedule::{self, PublishAt};
-use super::{Publish, details, import, ladder, record, upload};
+use super::{Publish, details, import, ladder, record, remix, upload};
 use crate::account::quota::{self, Daily};
 use crate::cluster::bucket;
 use crate::engine::command::Reply;
@@ -15,7 +15,7 @@ use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::engine::{key, slot};
 use crate::error::Error;
-use crate::id::VideoId;
+use crate::id::{UserId, VideoId};
 use crate::moderation;
 use crate::privacy::visibility::{self, Access, Audience};
 use crate::social::notification;
@@ -35,6 +35,9 @@ impl Publish {
             && let Some(reply) = import::earlier(&tx.db, author, &source.key)?
         {
             return Ok(reply);
+        }
+        if self.remix.is_some() {
+            self.properties.need = Need::Withheld;
         }
         let (status, task) = match self.properties.need {
             Need::Nothing => (Status::Ready, None),
@@ -81,17 +84,13 @@ impl Publish {
         for blob in [&self.video, &self.cover] {
             bucket::check_unreferenced(&tx.db, &blob.key)?;
         }
-        let daily = import::quota(self.import.as_ref(), tx.now);
-        quota::spend_upload(tx, author, self.video.bytes, daily)?;
-        if daily == Daily::Uploads {
-            // The mentions in an import notify nobody.
-            let text = if self.import.is_some() {
-                ""
-            } else {
-                &self.title
-            };
-            quota::spend_as_new(tx, author, text)?;
+        let mut remix = None;
+        if let Some(new) = self.remix {
+            let (admitted, labels) = remix::admit(&tx.db, author, new)?;
+            remix = Some(admitted);
+            self.labels = self.labels.union(labels);
         }
+        self.spend_quotas(tx, author)?;
         let mut chosen = self.sharing;
         if self.publish_at.is_some() {
             self.sharing.audience = Some(Audience::Private);
@@ -120,9 +119,11 @@ impl Publish {
             access,
             origin: Origin::Upload,
             schedule: None,
+            remix,
         };
         tx.db.put(&key::VideoById { video }, &record);
         dates::list(tx, video, &record)?;
+        remix::link(tx, video, &record);
         if let Some(source) = self.import {
             source.apply_to(tx, video, &mut record)?;
         }
@@ -140,5 +141,24 @@ impl Publish {
         }
         notification::shown(tx, video, &record)?;
         Ok((video, record.published))
+    }
+
+    fn spend_quotas(
+        &self,
+        tx: &mut Transaction<'_, impl View>,
+        author: UserId,
+    ) -> Result<(), Error> {
+        let daily = import::quota(self.import.as_ref(), tx.now);
+        quota::spend_upload(tx, author, self.video.bytes, daily)?;
+        if daily == Daily::Uploads {
+            // The mentions in an import notify nobody.
+            let text = if self.import.is_some() {
+                ""
+            } else {
+                &self.title
+            };
+            quota::spend_as_new(tx, author, text)?;
+        }
+        Ok(())
     }
 }

@@ -114,7 +114,7 @@ impl Oracle {
             Part::Comments => self.remove_comments(owner, self.ever.len()),
             Part::Spam | Part::Retired => self.purge_spam(owner),
             // Nobody can read an empty group.
-            Part::Group => {}
+            Part::Group | Part::Remix => {}
             Part::References => self.purges.retain(|it| it.part != part || it.owner < owner),
         }
         self.processing

@@ -26,7 +26,7 @@ impl Details {
     /// Uploads in histories have no texts besides their titles.
     pub(super) fn of_upload(it: &Publish) -> Self {
         Self {
-            allows_downloads: it.details.allows_downloads == Some(true),
+            allows_downloads: it.details.permissions.allows_downloads == Some(true),
             ..Self::default()
         }
     }
@@ -94,7 +94,10 @@ impl Oracle {
         details.description = changes.description.unwrap_or(old.description.clone());
         details.choices.0 = changes.language.unwrap_or(old.choices.0.clone());
         details.choices.1 = changes.is_opted_out.unwrap_or(old.choices.1);
-        details.allows_downloads = changes.allows_downloads.unwrap_or(old.allows_downloads);
+        details.allows_downloads = changes
+            .permissions
+            .allows_downloads
+            .unwrap_or(old.allows_downloads);
         let is_changed = *details != old;
         let (language, is_opted_out) = details.choices.clone();
         let has_new_text = ![&old.description, ""].contains(&&*details.description);

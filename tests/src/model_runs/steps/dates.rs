@@ -32,7 +32,7 @@ impl Steps {
                 let created = (kind > 0).then_some(created);
                 publish.import = (kind < 3).then_some(Source { key, created });
                 publish.is_current = true;
-                publish.details.allows_downloads = rng.in_thousand(300).then_some(true);
+                publish.details.permissions.allows_downloads = rng.in_thousand(300).then_some(true);
                 publish.publish_at = (kind > 1).then_some(at);
                 publish.into()
             }

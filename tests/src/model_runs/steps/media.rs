@@ -237,7 +237,10 @@ fn details_operation(rng: &mut Rng, video: VideoId, node: NodeId) -> Operation {
         description: text(["", "a", "b"]),
         language: text(["", "en", "de"]),
         is_opted_out: [None, Some(false), Some(true)][rng.index(3)],
-        allows_downloads: [None, None, Some(false), Some(true)][rng.index(4)],
+        permissions: model::video::details::Permissions {
+            allows_downloads: [None, None, Some(false), Some(true)][rng.index(4)],
+            allows_remixes: None,
+        },
     };
     let edit = EditVideo::title(video, None);
     let captions = captions(rng);

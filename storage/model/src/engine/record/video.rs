@@ -1,7 +1,7 @@
 //! The records of videos.
 use serde::{Deserialize, Serialize};
 
-use super::{Record, encode_as, is_default, read_body, unknown_version};
+use super::{Record, encode_as, is_default, read_body, split_version, unknown_version};
 use crate::engine::compat;
 use crate::error::Fault;
 use crate::id::UserId;
@@ -10,6 +10,7 @@ use crate::time::Timestamp;
 use crate::video::BlobRef;
 use crate::video::dates::Origin;
 use crate::video::media::Media;
+use crate::video::remix::Remix;
 use crate::video::schedule::Schedule;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,6 +19,7 @@ pub struct Video {
     pub title: String,
     /// The original. Its key is empty once it is released; see [`Self::source`].
     pub video: BlobRef,
+    /// Its key is empty while a remix has none, after its source was removed.
     pub cover: BlobRef,
     pub published: Timestamp,
     /// `None` until the file has been cleaned. This field came with version 2, and was extended in version 4.
@@ -28,18 +30,24 @@ pub struct Video {
     pub origin: Origin,
     /// Only a private video has one.
     pub schedule: Option<Schedule>,
+    /// This field and [`Access::is_source_unavailable`] came with version 6, which appends them.
+    #[serde(skip)]
+    pub remix: Option<Box<Remix>>,
 }
 
 /// The oldest version that has all fields with other values than their defaults is written.
 impl Record for Video {
-    const VERSION: u8 = 5;
+    const VERSION: u8 = 6;
 
     fn encode(&self) -> Vec<u8> {
         let files = (&self.video, &self.cover);
         let first = (self.author, &self.title, files, self.published);
         let media = self.media.clone().map(compat::Media::from);
-        if !is_default(&self.origin) || self.schedule.is_some() {
-            encode_as(Self::VERSION, self)
+        if let Some(remix) = &self.remix {
+            let is_unavailable = self.access.is_source_unavailable;
+            encode_as(Self::VERSION, &(self, remix, is_unavailable))
+        } else if !is_default(&self.origin) || self.schedule.is_some() {
+            encode_as(5, self)
         } else if media.clone().map(Media::from) != self.media {
             encode_as(4, &(first, &self.media, self.access))
         } else if !is_default(&self.access) {
@@ -51,6 +59,17 @@ impl Record for Video {
         }
     }
 
+    fn decode(bytes: &[u8]) -> Result<Self, Fault> {
+        let (version, body) = split_version(bytes)?;
+        if version != Self::VERSION {
+            return Self::migrate(version, body);
+        }
+        let (mut record, remix, is_unavailable): (Self, _, _) = read_body(body)?;
+        record.remix = Some(remix);
+        record.access.is_source_unavailable = is_unavailable;
+        Ok(record)
+    }
+
     fn migrate(version: u8, body: &[u8]) -> Result<Self, Fault> {
         let convert = |(first, media): (_, Option<compat::Media>)| (first, media.map(Media::from));
         let (((author, title, video, cover, published), media), access) = match version {
@@ -58,6 +77,7 @@ impl Record for Video {
             2 => (convert(read_body(body)?), Access::default()),
             3 => read_body(body).map(|(old, access)| (convert(old), access))?,
             4 => read_body(body)?,
+            5 => return read_body(body),
             _ => return Err(unknown_version(version, Self::VERSION)),
         };
         Ok(Self {
@@ -70,6 +90,7 @@ impl Record for Video {
             access,
             origin: Origin::Upload,
             schedule: None,
+            remix: None,
         })
     }
 }
@@ -83,4 +104,6 @@ pub struct VideoCounts {
     pub view_count: u64,
     /// This field came with version 3.
     pub guest_play_count: u64,
+    /// The number of published videos among its `RemixOf` keys. This field came with version 4.
+    pub remix_count: u64,
 }

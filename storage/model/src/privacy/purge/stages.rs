@@ -40,6 +40,7 @@ stages! {
         Details = 5,
         Statistics = 6,
         CommentLikes = 7,
+        Remixes = 8,
     }
     Account: AccountStage {
         Profile = 0,
@@ -98,6 +99,9 @@ stages! {
         Messages = 0,
         Name = 1,
     }
+    Remix: RemixStage {
+        Files = 0,
+    }
 }
 
 impl Stage {
@@ -105,6 +109,7 @@ impl Stage {
     pub(super) fn level(self) -> u32 {
         match self {
             Self::Account(stage) if stage >= AccountStage::EndedIds => level::V0_13,
+            Self::Video(VideoStage::Remixes) => level::V0_13,
             _ => level::UNSET,
         }
     }

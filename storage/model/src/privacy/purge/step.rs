@@ -1,8 +1,10 @@
 //! One step of a purge: what each of its [stages](super::stages) does.
 mod chat;
+mod remix;
 
 use super::stages::{
-    AccountStage, CommentsStage, GroupStage, ReferencesStage, SpamStage, Stage, VideoStage,
+    AccountStage, CommentsStage, GroupStage, ReferencesStage, RemixStage, SpamStage, Stage,
+    VideoStage,
 };
 use super::{Part, Pending, Position, PurgeId, first_held, hold, list};
 use crate::account::profile;
@@ -106,6 +108,7 @@ impl<V: View> Step<'_, '_, V> {
             Stage::Spam(stage) => self.spam_stage(owner, stage),
             Stage::Group(GroupStage::Messages) => self.group_messages(owner),
             Stage::Group(GroupStage::Name) => self.group_name(owner),
+            Stage::Remix(RemixStage::Files) => self.remix_files(video),
         };
         has_ended.map(Some)
     }
@@ -129,6 +132,7 @@ impl<V: View> Step<'_, '_, V> {
             VideoStage::CommentLikes => self.each(video, |step, key, ()| {
                 change::unlike(step.tx, &key).map(drop)
             }),
+            VideoStage::Remixes => self.remixes(video),
         }
     }
 
@@ -416,7 +420,12 @@ impl<V: View> Step<'_, '_, V> {
                 &PurgeId::of_user(Part::References, owner).key(),
                 &self.pending,
             ),
-            Part::Comments | Part::References | Part::Retired | Part::Spam | Part::Group => {
+            Part::Comments
+            | Part::References
+            | Part::Retired
+            | Part::Spam
+            | Part::Group
+            | Part::Remix => {
                 return Ok(());
             }
         }
@@ -448,6 +457,7 @@ impl record::Video {
                     arrived,
                 }),
             schedule: None,
+            remix: None,
             access: Access {
                 state: VideoState::Deleted,
                 ..Access::default()

@@ -1,6 +1,7 @@
 //! What the role of moderator adds to the visibility rule.
 use super::{
-    Access, Audience, Context, Role, UserState, VideoRef, VideoState, Viewpoint, standing,
+    Access, Audience, Context, Role, UserState, VideoRef, VideoState, Viewpoint, effective_access,
+    standing,
 };
 use crate::engine::read::Read;
 use crate::engine::view::View;
@@ -9,7 +10,7 @@ use crate::error::Fault;
 use crate::id::{UserId, VideoId};
 use crate::moderation::Subject;
 use crate::moderation::queue::Queue;
-use crate::video::consent;
+use crate::video;
 
 /// Returns whether `viewer` could open `video` only through the role of moderator.
 pub fn needs_role(view: &impl View, viewer: UserId, video: VideoRef) -> Result<bool, Fault> {
@@ -18,7 +19,7 @@ pub fn needs_role(view: &impl View, viewer: UserId, video: VideoRef) -> Result<b
     };
     let author = standing(view, record.author)?;
     let from = Viewpoint::of_video(view, Some(viewer), video.link, &record, &author)?;
-    let access = consent::restrict(record.access, record.media.as_ref());
+    let access = effective_access(view, &record)?;
     Ok(!from.sees_video(&access, &author, Context::Direct))
 }
 
@@ -35,13 +36,32 @@ pub(crate) fn is_reviewable(
     let subject = Subject::Video(video);
     let is_appealed = |action| view.has(&Queue::Appeals.key(action));
     Ok(
-        (audience == Audience::Public && !standing(view, record.author)?.privacy.is_private)
+        (is_public(view, record)? && has_public_sources(view, record)?)
             || (state == VideoState::Held && audience != Audience::Private)
             || view.has(&subject.open_case())?
             || view
                 .read(&subject.in_force())?
                 .map_or(Ok(false), is_appealed)?,
     )
+}
+
+/// Returns whether the author has made a video public, whatever moderators have decided since.
+fn is_public(view: &impl View, record: &record::Video) -> Result<bool, Fault> {
+    Ok(record.access.audience == Audience::Public
+        && !standing(view, record.author)?.privacy.is_private)
+}
+
+/// A remix must not show moderators what the author of a source has withdrawn from them.
+fn has_public_sources(view: &impl View, record: &record::Video) -> Result<bool, Fault> {
+    for source in record.remix_sources() {
+        let stored = video::named(view, source.video)?;
+        let is_deleted = stored.access.state == VideoState::Deleted
+            || standing(view, source.author)?.state == UserState::Deleted;
+        if is_deleted || !is_public(view, &stored)? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 pub(super) fn is_moderator(view: &impl View, viewer: Option<UserId>) -> Result<bool, Fault> {

@@ -222,6 +222,7 @@ fn still_mentions(
             unedited => return Ok(unedited.is_some()),
         },
         None => match video::record(view, video)? {
+            Some(record) if record.remixed_author() == Some(user) => return Ok(true),
             Some(record) => super::text_of(view, video, &record)?,
             None => return Ok(false),
         },

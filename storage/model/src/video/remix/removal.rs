@@ -1,0 +1,109 @@
+//! Takes a source out of a remix: for its author, who keeps the own part, or after the source's deletion.
+use serde::{Deserialize, Serialize};
+
+use super::{count, unlink};
+use crate::engine::command::Reply;
+use crate::engine::event::Event;
+use crate::engine::key;
+use crate::engine::record::Video;
+use crate::engine::transaction::{RuleResult, Transaction, down};
+use crate::engine::view::View;
+use crate::error::Fault;
+use crate::id::VideoId;
+use crate::moderation;
+use crate::privacy::visibility::Access;
+use crate::social::notification::{self, Kind};
+use crate::video::job::{self, Task};
+use crate::video::media::Status;
+use crate::video::{self, BlobRef, details, ladder};
+
+/// The reason in the [`Status`] of a remix that is purged.
+pub const SOURCE_DELETED: &str =
+    "a video that this remix contained was deleted: remove the source to keep your own part";
+
+/// The author makes a remix an ordinary video with only the own part. Its files are released now, and it is processing
+/// until it has new ones. It changes nothing unless the video is a remix.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RemoveSource {
+    pub video: VideoId,
+}
+
+impl RemoveSource {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let Self { video } = self;
+        tx.active_actor()?;
+        let mut record = video::own(tx, video)?;
+
+        if !record.remix_sources().is_empty() {
+            remove_source(tx, video, &mut record)?;
+            // The source may have covered the own sound when a moderator approved the video.
+            moderation::review_again(tx, video, &mut record)?;
+        }
+        Ok(Reply::Done)
+    }
+}
+
+/// Applies [`RemoveSource`] to a remix that has sources, and stores `record`.
+pub(crate) fn remove_source(
+    tx: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    record: &mut Video,
+) -> Result<(), Fault> {
+    if record.access.is_published() {
+        count(tx, record, down)?;
+    }
+    unlink(tx, video, record);
+    if let Some(remix) = &mut record.remix {
+        remix.sources.clear();
+        remix.is_purged = false;
+        details::remove_start(tx, video, remix.recipe.added_ms())?;
+    }
+    release_files(tx, video, record, Status::Processing)?;
+    job::enqueue(tx, Task::Transcode.of(record.author, video), None);
+    let access = Access {
+        is_source_unavailable: false,
+        ..record.access
+    };
+    video::set_access(tx, video, record, access)
+}
+
+/// Releases all files of an unavailable remix except its upload, and notifies its author.
+pub(crate) fn purge(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Result<(), Fault> {
+    let mut record = video::named(&tx.db, video)?;
+    unlink(tx, video, &record);
+    if let Some(remix) = &mut record.remix {
+        remix.is_purged = true;
+    }
+    let status = Status::Failed(SOURCE_DELETED.to_owned());
+    release_files(tx, video, &mut record, status)?;
+    notification::add(tx, record.author, Kind::Upload.about(Some(video), 0), None)
+}
+
+/// Releases what was made from the source: renditions, covers and automatic captions. It cancels the jobs that make
+/// them, and stores `record` with this `status`.
+fn release_files(
+    tx: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    record: &mut Video,
+    status: Status,
+) -> Result<(), Fault> {
+    for task in Task::ALL {
+        // These two keep no content, and a bar needs them.
+        if !matches!(task, Task::Fingerprint | Task::Compare) {
+            job::cancel(tx, task.of(record.author, video))?;
+        }
+    }
+    let state = record.access.state;
+    if let Some(media) = &mut record.media {
+        let renditions = std::mem::take(&mut media.renditions);
+        ladder::release(tx, video, state, renditions)?;
+        media.status = status;
+        media.is_current = false;
+    }
+    ladder::release_cover(tx, video, record, BlobRef::default())?;
+    details::remove_transcript(tx, video)?;
+    tx.db.put(&key::VideoById { video }, record);
+    moderation::track(tx, video, record)?;
+    tx.emit(Event::VideoEdited { video });
+    Ok(())
+}

@@ -1,0 +1,198 @@
+//! Copies the availability of remixes to their records, in bounded steps.
+//!
+//! The visibility rule does not wait for a review to hide a remix. A review removes it from the feed, the indexes, the
+//! counters, the CDN and other servers, and returns it there. It also passes on the labels of its sources.
+use serde::{Deserialize, Serialize};
+
+use super::is_available;
+use crate::engine::command::Reply;
+use crate::engine::event::Event;
+use crate::engine::key::{self, Key as _};
+use crate::engine::read::Read;
+use crate::engine::transaction::{RuleResult, Transaction};
+use crate::engine::view::View;
+use crate::error::Fault;
+use crate::id::{UserId, VideoId};
+use crate::page::next_keys;
+use crate::privacy::visibility::{Standing, UserState};
+use crate::video;
+
+/// The maximum number of remixes that one step visits.
+pub const REVIEW_MAX: u32 = 200;
+/// The number of remixes that the command which queues a review visits itself.
+const FIRST_STEP: usize = 50;
+
+/// Continues the queued reviews for at most `limit` remixes, which is clamped to 1 to [`REVIEW_MAX`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReviewRemixes {
+    pub limit: u32,
+}
+
+/// Which remixes a review visits.
+#[derive(Clone, Copy)]
+enum Scope {
+    Site,
+    Source(VideoId),
+    /// Those of all videos by this user.
+    SourceAuthor(UserId),
+    /// Those of the first user's videos that the second has made.
+    Pair(UserId, UserId),
+}
+
+impl Scope {
+    fn key(self) -> key::QueuedRemixReview {
+        let (source, source_author, author) = match self {
+            Self::Site => (VideoId(0), UserId(0), UserId(0)),
+            Self::Source(source) => (source, UserId(0), UserId(0)),
+            Self::SourceAuthor(user) => (VideoId(0), user, UserId(0)),
+            Self::Pair(source_author, author) => (VideoId(0), source_author, author),
+        };
+        key::QueuedRemixReview {
+            source,
+            source_author,
+            author,
+        }
+    }
+
+    fn of(key: &key::QueuedRemixReview) -> Self {
+        match (key.source, key.source_author, key.author) {
+            (VideoId(0), UserId(0), _) => Self::Site,
+            (VideoId(0), user, UserId(0)) => Self::SourceAuthor(user),
+            (VideoId(0), source_author, author) => Self::Pair(source_author, author),
+            (source, ..) => Self::Source(source),
+        }
+    }
+
+    /// Returns the prefix of the keys that list its remixes.
+    fn prefix(self) -> Vec<u8> {
+        match self {
+            Self::Site => key::RemixOfAuthor::prefix(()),
+            Self::Source(source) => key::RemixOf::prefix(source),
+            Self::SourceAuthor(user) => key::RemixOfAuthor::prefix(user),
+            Self::Pair(source_author, author) => {
+                key::RemixOfAuthor::prefix((source_author, author))
+            }
+        }
+    }
+
+    /// Returns the next remixes; see [`next_keys`].
+    fn next_remixes(
+        self,
+        view: &impl View,
+        from: &mut Vec<u8>,
+        budget: &mut usize,
+    ) -> Result<Vec<VideoId>, Fault> {
+        let keys: Vec<key::RemixOfAuthor> = match self {
+            Self::Source(source) => {
+                let keys = next_keys::<key::RemixOf>(view, source, from, budget)?;
+                // Oldest first, so that a chain returns in one pass.
+                return Ok(keys.iter().rev().map(|it| it.remix.0).collect());
+            }
+            Self::Site => next_keys(view, (), from, budget)?,
+            Self::SourceAuthor(user) => next_keys(view, user, from, budget)?,
+            Self::Pair(one, other) => next_keys(view, (one, other), from, budget)?,
+        };
+        Ok(keys.iter().map(|it| it.remix).collect())
+    }
+}
+
+/// Returns whether [`ReviewRemixes`] has work to do.
+pub fn is_due(view: &impl View) -> Result<bool, Fault> {
+    let first = view.list::<key::QueuedRemixReview>((), None).next();
+    Ok(first.transpose()?.is_some())
+}
+
+/// Queues a review of all remixes, if there are any. A restore needs this, because it does not [`follow_events`].
+pub(crate) fn enqueue_site(tx: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
+    enqueue(tx, Scope::Site).map(drop)
+}
+
+/// Queues the reviews that the running command makes necessary, and does their first step.
+pub(crate) fn follow_events(tx: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
+    let mut seen = 0;
+    let mut budget = FIRST_STEP;
+    // A remix that a step changes may be a source itself.
+    while enqueue_for_events(tx, &mut seen)? && budget > 0 {
+        run(tx, &mut budget)?;
+    }
+    Ok(())
+}
+
+/// Queues the reviews for the events from the index `seen` on, and advances that. Returns whether it has queued any.
+fn enqueue_for_events(
+    tx: &mut Transaction<'_, impl View>,
+    seen: &mut usize,
+) -> Result<bool, Fault> {
+    let is_public = |it: Standing| it.state == UserState::Active && !it.privacy.is_private;
+    let mut is_queued = false;
+    while let Some(event) = tx.events.get(*seen) {
+        *seen += 1;
+        match *event {
+            Event::VideoAccessChanged { video, old, new }
+                if old.is_published() != new.is_published() || old.labels != new.labels =>
+            {
+                is_queued |= enqueue(tx, Scope::Source(video))?;
+            }
+            Event::StandingChanged { user, old, new } if is_public(old) != is_public(new) => {
+                is_queued |= enqueue(tx, Scope::SourceAuthor(user))?;
+            }
+            Event::BarrierChanged { user, other } => {
+                is_queued |= enqueue(tx, Scope::Pair(user, other))?;
+                is_queued |= enqueue(tx, Scope::Pair(other, user))?;
+            }
+            _ => {}
+        }
+    }
+    Ok(is_queued)
+}
+
+/// Queues a review, unless it has no remixes, and returns whether it did. An unfinished one starts again.
+fn enqueue(tx: &mut Transaction<'_, impl View>, scope: Scope) -> Result<bool, Fault> {
+    let prefix = scope.prefix();
+    let first = tx.db.scan(&prefix, &[]).next().transpose()?;
+    if first.is_some() {
+        tx.db.put(&scope.key(), &Vec::new());
+    }
+    Ok(first.is_some())
+}
+
+fn run(tx: &mut Transaction<'_, impl View>, budget: &mut usize) -> Result<(), Fault> {
+    while *budget > 0 {
+        let first = tx.db.list::<key::QueuedRemixReview>((), None).next();
+        let Some((key, mut from)) = first.transpose()? else {
+            break;
+        };
+        for remix in Scope::of(&key).next_remixes(&tx.db, &mut from, budget)? {
+            update(tx, remix)?;
+        }
+        match from.is_empty() {
+            true => tx.db.delete(&key),
+            false => tx.db.put(&key, &from),
+        }
+    }
+    Ok(())
+}
+
+/// Gives a remix that is not deleted the availability and the labels of its sources.
+pub(crate) fn update(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Result<(), Fault> {
+    let mut record = video::named(&tx.db, video)?;
+    let mut access = record.access;
+    access.is_source_unavailable = !is_available(&tx.db, &record)?;
+    for source in record.remix_sources() {
+        let labels = video::named(&tx.db, source.video)?.access.labels;
+        access.labels = access.labels.union(labels);
+    }
+    if access == record.access && access.is_published() {
+        // Federation may have withdrawn it during a withdrawal that ended before this visit, and follows written keys.
+        tx.db.put(&key::VideoById { video }, &record);
+    }
+    video::set_access(tx, video, &mut record, access)
+}
+
+impl ReviewRemixes {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let mut budget = self.limit.clamp(1, REVIEW_MAX) as usize;
+        run(tx, &mut budget)?;
+        Ok(Reply::Done)
+    }
+}
