@@ -31,6 +31,7 @@ mod privacy;
 pub(crate) mod problem;
 mod publish;
 mod push;
+mod remix;
 mod report;
 mod saved;
 mod scalar;
@@ -164,6 +165,8 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Write,  Required,  WRITE,    || handler!(video::unlike_video)),
     endpoint(Read,   Optional,  READ,     || handler!(video::list_user_videos)),
     endpoint(Read,   Optional,  READ,     || handler!(video::list_user_likes)),
+    endpoint(Read,   Optional,  READ,     || handler!(remix::list_remixes)),
+    endpoint(Write,  Required,  UPLOAD,   || handler!(remix::remove_source)),
     endpoint(Write,  Required,  WRITE,    || handler!(pin::pin_video)),
     endpoint(Write,  Required,  WRITE,    || handler!(pin::unpin_video)),
     endpoint(Read,   Optional,  READ,     || handler!(pin::list_user_pins)),

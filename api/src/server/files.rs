@@ -245,7 +245,7 @@ fn locate(
     };
     let is_named = |blob: &&BlobRef| url::tag(blob) == tag.as_bytes();
     let (found, best) = if kind == "cover" {
-        (record.covers().find(is_named), &record.cover)
+        (record.covers().find(is_named), record.covers().next())
     } else {
         let best = model::video::media::playable(&record.video, record.media.as_ref());
         // Its URL was the `play_url` until there was a rendition.
@@ -257,12 +257,17 @@ fn locate(
                 .first()
                 .map(|it| Located::ReplacedBy(it.file.clone())));
         }
-        (record.sources().find(is_named), best)
+        // A remix whose source was removed has former files, but none to serve yet.
+        let is_unavailable = record.media.as_ref().is_some_and(|it| it.is_unavailable());
+        (
+            record.sources().find(is_named),
+            (!is_unavailable).then_some(best),
+        )
     };
     Ok(match (found, u64::from_str_radix(tag, 16)) {
         (Some(blob), _) => Some(Located::Current(blob.clone(), None)),
         (None, Ok(tag)) if model::video::media::is_former(view, id, tag)? => {
-            Some(Located::ReplacedBy(best.clone()))
+            best.cloned().map(Located::ReplacedBy)
         }
         (None, _) => None,
     })

@@ -5,11 +5,12 @@ use std::net::{IpAddr, Ipv4Addr};
 use api_common::http::error::ApiError;
 use api_common::http::trace::RequestTrace;
 use api_common::limits::scheduler::parallel;
+use api_video::upload::edit::Edit;
 use api_video::upload::video::IncomingVideo;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use model::video::BlobRef;
-use model::video::media::{Properties, Trim};
+use model::video::media::Properties;
 
 use crate::service::account::password::imported;
 use crate::service::app::App;
@@ -90,7 +91,7 @@ impl Importer {
         let stored = video
             .end()
             .await?
-            .store(&app.uploads, &trace, &options, Trim::default(), can_consent)
+            .store(&app.uploads, &trace, &options, Edit::default(), can_consent)
             .await?;
         Ok((stored.video, stored.cover, stored.properties))
     }

@@ -6,6 +6,7 @@ pub(crate) mod dates;
 pub(crate) mod details;
 pub(crate) mod form;
 pub(crate) mod media_access;
+mod remix;
 pub(crate) mod resumable;
 pub mod views;
 
@@ -24,6 +25,7 @@ use api_common::options::{UPLOAD_TIMEOUT, UploadOptions};
 use api_common::runtime;
 use api_video::delivery::outage;
 use api_video::upload::body::UploadBody;
+use api_video::upload::edit::Edit;
 use api_video::upload::pieces;
 use api_video::upload::video::{IncomingVideo, ReceivedVideo, StoredVideo};
 use axum::extract::Request;
@@ -34,6 +36,7 @@ use model::engine::level;
 use model::id::UserId;
 use model::privacy::visibility::Labels;
 use model::privacy::{Sharing, WithLink};
+use model::video::details::Permissions;
 use model::video::media::Need;
 use model::video::{Publish, VideoItem};
 use raft::interface::Written;
@@ -367,7 +370,10 @@ impl<F: UploadForm> Upload<F> {
         let trim = self.form.trim()?;
         let changes = self.form.details()?;
         let mut details = serde_json::to_vec(&changes).expect("texts are JSON");
-        details.extend(changes.allows_downloads.map(u8::from));
+        let extended = (changes.permissions, self.form.remix()?);
+        if extended != Default::default() {
+            details.extend(serde_json::to_vec(&extended).expect("numbers are JSON"));
+        }
         let dates = self.form.dates()?;
         if dates != Dates::default() {
             details.extend(serde_json::to_vec(&dates).expect("dates are JSON"));
@@ -418,10 +424,18 @@ impl<F: UploadForm> Upload<F> {
         let trim = self.form.trim()?;
         let audience = sharing.audience.unwrap_or_default();
         call.require_level(audience.level()).await?;
-        if details.allows_downloads.is_some() {
+        if details.permissions != Permissions::default() {
             call.require_level(level::V0_13).await?;
         }
         dates.check(call, caller, None, sharing).await?;
+        let remix = match self.form.remix()? {
+            Some(sent) => Some(remix::checked(call, caller, sent).await?),
+            None => None,
+        };
+        let edit = Edit {
+            trim,
+            remix: remix.map(|it| it.recipe),
+        };
         let source = dates.import.as_ref();
         let video = match (self.video.take(), self.resumable) {
             (Some(video), _) => video,
@@ -430,12 +444,12 @@ impl<F: UploadForm> Upload<F> {
         };
         // The command sees only the hash of the cleaned file, and cleaning changes a rendition.
         check_bar(call, video.sha256()).await?;
-        let captions = details::embedded(&call.app, &video, trim, &details).await?;
+        let captions = details::embedded(&call.app, &video, edit, &details).await?;
         let options = call.app.options().upload.clone();
         let has_consent = call.has_level(level::V0_13).await?;
         let can_consent = F::CAN_CONSENT && has_consent;
         let stored = video
-            .store(&call.app.uploads, &call.trace, &options, trim, can_consent)
+            .store(&call.app.uploads, &call.trace, &options, edit, can_consent)
             .await?;
         labels.is_ai_generated |= stored.declares_ai;
         sharing.link = new_link(&call.app);
@@ -454,6 +468,7 @@ impl<F: UploadForm> Upload<F> {
             captions,
             import: dates.import,
             publish_at: dates.publish_at,
+            remix,
         };
         if !has_consent && video.properties.need == Need::Undecided {
             video.properties.need = Need::Withheld;

@@ -75,6 +75,7 @@ fn lists() -> Vec<(&'static str, List)> {
         ("Queue", all::<Queue>()),
         ("Reason", all::<Reason>()),
         ("Registration", words(REGISTRATION.kind)),
+        ("RemixKind", all::<model::video::remix::Kind>()),
         ("Role", all::<Role>()),
         ("Scope", all::<Scope>()),
         ("SettingGroup", all::<SettingGroup>()),

@@ -11,9 +11,10 @@ use bytes::Bytes;
 use model::engine::command::Reply;
 use model::privacy::Sharing;
 use model::privacy::visibility::Labels;
-use model::video::details::Changes;
+use model::video::details::{Changes, Permissions};
 use model::video::import::Source;
 use model::video::media::Trim;
+use model::video::remix::NewRemix;
 use raft::interface::Written;
 use serde::Deserialize;
 use utoipa::ToSchema;
@@ -23,10 +24,10 @@ use crate::service::call::session::Caller;
 use crate::service::video::dates::{self, Dates};
 use crate::service::video::form::UploadForm;
 use crate::service::video::{publish, publish_resumable};
-use crate::v1::V1;
 use crate::v1::call::{V1Call, created, not_utf8};
-use crate::v1::scalar::{choose, parse_id, parse_optional};
+use crate::v1::scalar::{choose, milliseconds, parse_id, parse_optional};
 use crate::v1::video::Video;
+use crate::v1::{V1, remix};
 
 /// A video to publish. The fields may be in any order, but `import_key` and `created_at` should precede `file`.
 #[derive(ToSchema)]
@@ -59,6 +60,9 @@ struct NewVideo {
     /// Whether viewers get a `download_url`. Default: `false`. `true` requires the feature `downloads`.
     #[schema(nullable = false)]
     downloads_enabled: Option<bool>,
+    /// Whether other users may make remixes of it. Default: `false`. `true` requires the feature `remixes`.
+    #[schema(nullable = false)]
+    remixes_enabled: Option<bool>,
     #[schema(nullable = false)]
     sensitive: Option<bool>,
     /// A file whose metadata declares it AI-generated gets this label regardless.
@@ -80,6 +84,25 @@ struct NewVideo {
     /// A future time in RFC 3339. The video is private until then, and then gets its `audience`.
     #[schema(nullable = false)]
     publish_at: Option<String>,
+    /// The id of a video that the site combines with the file, which has only your own part. That *source* must be ready
+    /// and public, and have `remixes_enabled` unless it is yours. Requires the feature `remixes`.
+    #[schema(nullable = false)]
+    remix_of: Option<String>,
+    /// Required with `remix_of`.
+    #[schema(nullable = false, pattern = "^({RemixKind})$")]
+    remix_kind: Option<String>,
+    /// Where the source begins; in a sound or a duet, together with `trim_start_ms` of the file. Default: 0.
+    #[schema(nullable = false)]
+    remix_start_ms: Option<u64>,
+    /// Where the source of a stitch ends: at most, and by default, 5,000 ms after `remix_start_ms`.
+    #[schema(nullable = false)]
+    remix_end_ms: Option<u64>,
+    /// The volume of your part of a remix. Default: 100. With 0, its sound is never published.
+    #[schema(nullable = false, maximum = 100)]
+    own_volume: Option<u64>,
+    /// The volume of the source. Default: 100.
+    #[schema(nullable = false, maximum = 100)]
+    source_volume: Option<u64>,
 }
 
 /// Like [`NewVideo`], for a resumable upload.
@@ -101,6 +124,13 @@ struct UploadedVideo {
     import_key: Option<String>,
     created_at: Option<String>,
     publish_at: Option<String>,
+    remixes_enabled: Option<bool>,
+    remix_of: Option<String>,
+    remix_kind: Option<String>,
+    remix_start_ms: Option<u64>,
+    remix_end_ms: Option<u64>,
+    own_volume: Option<u64>,
+    source_volume: Option<u64>,
 }
 
 struct Form {
@@ -138,6 +168,13 @@ impl UploadForm for Form {
         "import_key",
         "created_at",
         "publish_at",
+        "remixes_enabled",
+        "remix_of",
+        "remix_kind",
+        "remix_start_ms",
+        "remix_end_ms",
+        "own_volume",
+        "source_volume",
     ];
     const ALTERNATIVE: &'static str = ", or upload_id and title as application/json";
     const CAN_CONSENT: bool = true;
@@ -161,21 +198,25 @@ impl UploadForm for Form {
     }
 
     fn trim(&self) -> Result<Trim, ApiError> {
-        let invalid = |name, rule| {
-            ApiError::invalid(Code::NumberInvalid, name, format!("{name} must be {rule}"))
-        };
         let time = |name| {
-            let parsed = self.text(name)?.map(|it| it.trim().parse::<u64>());
-            parsed
+            self.text(name)?
+                .map(|it| milliseconds(name, it))
                 .transpose()
-                .map_err(|_| invalid(name, "a whole number of milliseconds, 0 or more"))
         };
         let start_ms = time("trim_start_ms")?.unwrap_or(0);
         let end_ms = time("trim_end_ms")?;
         match end_ms.is_some_and(|it| it <= start_ms) {
-            true => Err(invalid("trim_end_ms", "greater than trim_start_ms")),
+            true => Err(ApiError::invalid(
+                Code::NumberInvalid,
+                "trim_end_ms",
+                "trim_end_ms must be greater than trim_start_ms",
+            )),
             false => Ok(Trim { start_ms, end_ms }),
         }
+    }
+
+    fn remix(&self) -> Result<Option<NewRemix>, ApiError> {
+        remix::parse(|name| self.text(name))
     }
 
     fn dates(&self) -> Result<Dates, ApiError> {
@@ -205,7 +246,10 @@ impl UploadForm for Form {
             language: self.text("language")?.map(str::to_owned),
             is_opted_out: self.flag("automatic_captions")?.map(|is_on| !is_on),
             // The default is left out, so that it needs no feature level.
-            allows_downloads: self.flag("downloads_enabled")?.filter(|is_on| *is_on),
+            permissions: Permissions {
+                allows_downloads: self.flag("downloads_enabled")?.filter(|is_on| *is_on),
+                allows_remixes: self.flag("remixes_enabled")?.filter(|is_on| *is_on),
+            },
         })
     }
 
@@ -265,6 +309,7 @@ async fn publish_upload(api: &V1, request: Request) -> Result<(Form, Caller, Wri
     let video: UploadedVideo = call.json()?;
     let id = parse_id("upload_id", &video.upload_id)?;
     let flag = |value: Option<bool>| value.map(|it| it.to_string());
+    let number = |value: Option<u64>| value.map(|it| it.to_string());
     let texts = [
         ("title", Some(video.title)),
         ("description", video.description),
@@ -278,11 +323,15 @@ async fn publish_upload(api: &V1, request: Request) -> Result<(Form, Caller, Wri
         ("downloads_enabled", flag(video.downloads_enabled)),
         ("sensitive", flag(video.sensitive)),
         ("ai_generated", flag(video.ai_generated)),
-        (
-            "trim_start_ms",
-            video.trim_start_ms.map(|it| it.to_string()),
-        ),
-        ("trim_end_ms", video.trim_end_ms.map(|it| it.to_string())),
+        ("trim_start_ms", number(video.trim_start_ms)),
+        ("trim_end_ms", number(video.trim_end_ms)),
+        ("remixes_enabled", flag(video.remixes_enabled)),
+        ("remix_of", video.remix_of),
+        ("remix_kind", video.remix_kind),
+        ("remix_start_ms", number(video.remix_start_ms)),
+        ("remix_end_ms", number(video.remix_end_ms)),
+        ("own_volume", number(video.own_volume)),
+        ("source_volume", number(video.source_volume)),
     ];
     let texts = texts
         .into_iter()

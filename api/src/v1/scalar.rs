@@ -70,3 +70,11 @@ impl Serialize for Time {
         serializer.collect_str(&format_args!("{time:.3}"))
     }
 }
+
+/// Parses the form field `name`, a time within a video.
+pub(super) fn milliseconds(name: &'static str, text: &str) -> Result<u64, ApiError> {
+    text.trim().parse().map_err(|_| {
+        let message = format!("{name} must be a whole number of milliseconds, 0 or more");
+        ApiError::invalid(Code::NumberInvalid, name, message)
+    })
+}

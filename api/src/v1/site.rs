@@ -56,6 +56,7 @@ model::named! {
         AutomaticCaptions = "automatic_captions",
         Federation = "federation",
         Conversion = "conversion",
+        Remixes = "remixes",
         Reach = "reach",
     }
 }
@@ -197,6 +198,7 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
         .is_empty();
     let duration_s = call.app.options().upload.duration_s_max;
     let has_transcriber = !model::video::details::transcribers(&view)?.0.is_empty();
+    let has_remixes = can_convert && level >= level::V0_13;
     let has_mail = call.app.parts.mailer.is_some();
     let features = FEATURES
         .iter()
@@ -236,6 +238,7 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
             .chain(has_transcriber.then_some(Capability::AutomaticCaptions.name()))
             .chain(federation.map(|_| Capability::Federation.name()))
             .chain(can_convert.then_some(Capability::Conversion.name()))
+            .chain(has_remixes.then_some(Capability::Remixes.name()))
             .chain(model::privacy::reach::of_site(&view)?.then_some(Capability::Reach.name()))
             .collect(),
     }))

@@ -6,15 +6,14 @@ use model::engine::view::View;
 use model::error::Fault;
 use model::id::{UserId, VideoId};
 use model::page::Page;
-use model::privacy::visibility::{Labels, VideoRef, VideoState};
+use model::privacy::visibility::{Labels, VideoRef};
 use model::social::favorite::{self, Like, Unlike};
 use model::social::marks;
 use model::social::saved::{self, Saved};
-use model::time;
 use model::video::details::{self, Track};
 use model::video::job::{self, Task};
 use model::video::media::{Need, Status};
-use model::video::{self, VideoItem, consent};
+use model::video::{self, VideoItem};
 use raft::interface::Written;
 use serde::Serialize;
 use utoipa::ToSchema;
@@ -27,10 +26,13 @@ use crate::v1::call::{Link, V1Call, ok};
 use crate::v1::caption::{CaptionTrack, SpokenMatch};
 use crate::v1::discovery::FeedReason;
 use crate::v1::paging::{Paging, page};
+use crate::v1::remix::Remix;
 use crate::v1::scalar::{Id, Time};
 use crate::v1::source::{Source, sources};
 use crate::v1::user::User;
-use crate::v1::video_state::{Label, LabelReason, VideoStatus, VideoWarning, label_names};
+use crate::v1::video_state::{
+    Label, LabelReason, VideoStatus, VideoWarning, label_names, omit_files, status,
+};
 
 /// A published video.
 // The feeds' caches rely on the order of the members from `author` on, and on those after it being absent for guests.
@@ -93,6 +95,12 @@ pub(super) struct Video {
     /// Whether the author lets viewers save the video. Absent if not. It does not prevent copying `play_url`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     downloads_enabled: bool,
+    /// Whether other users may use its sound, and make duets and stitches of it.
+    remixes_enabled: bool,
+    /// Only if this video contains another.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    remix: Option<Box<Remix>>,
     /// Known values: `{Label}`.
     labels: Vec<&'static str>,
     /// Only in the response to publishing, if the video has the label `ai_generated` although the request did not set
@@ -104,7 +112,8 @@ pub(super) struct Video {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     progress_percent: Option<u64>,
-    /// Why processing has failed, with the status `failed` or `needs_consent`.
+    /// Why processing has failed, with the status `failed` or `needs_consent`. With `source_unavailable`, it is present
+    /// once a deleted source has been removed for good.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     failure_reason: Option<String>,
@@ -117,7 +126,7 @@ pub(super) struct Video {
     /// the viewer and expire after one to two hours.
     play_url: String,
     /// The file of `play_url` as an attachment, signed in the same way. Only for the author, or with `downloads_enabled`.
-    /// Absent while there is no file to save, and after a takedown.
+    /// Absent while there is no file to save, after a takedown, and in a remix of another user's video that may not be saved.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub(super) download_url: Option<String>,
@@ -142,6 +151,8 @@ pub(super) struct Video {
     like_count: u64,
     /// Includes replies.
     comment_count: u64,
+    /// The number of public videos that contain this one.
+    remix_count: u64,
     author: User,
     /// Whether the viewer likes this video. Absent without a token.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -221,9 +232,14 @@ impl Video {
         call: &Call,
         view: &impl View,
         urls: &MediaUrls,
-        item: VideoItem,
+        mut item: VideoItem,
         marks: Option<Marks>,
     ) -> Result<Self, Fault> {
+        let is_own = marks.is_some_and(|it| it.viewer == item.author.id);
+        let mut details = details::get(view, item.id)?;
+        if is_own && item.access.is_source_unavailable {
+            omit_files(&mut item, &mut details);
+        }
         let original = item
             .media
             .as_ref()
@@ -231,13 +247,11 @@ impl Video {
             .filter(|it| it.width > 0);
         let thumbnail = item.media.as_ref().and_then(|it| it.thumbnail.as_ref());
         let (status, failure_reason) = status(view, &item)?;
-        let details = details::get(view, item.id)?;
         let track = |it: &Track| CaptionTrack {
             language: it.language.clone(),
             url: urls.captions(call.site(), &item, it),
             automatic: it.is_automatic,
         };
-        let is_own = marks.is_some_and(|it| it.viewer == item.author.id);
         let schedule = item.schedule.filter(|_| is_own);
         let import_key = item.origin.import_key().filter(|_| is_own);
         let may_save = is_own || (details.allows_downloads && item.has_clean_file());
@@ -260,6 +274,7 @@ impl Video {
             audience: item.access.audience.name(),
             comments_enabled: !item.access.comments_off,
             downloads_enabled: details.allows_downloads,
+            remixes_enabled: details.allows_remixes,
             labels: label_names(item.access.labels),
             play_url: urls.url("video", &item, item.playable()),
             download_url: may_save
@@ -281,6 +296,8 @@ impl Video {
             guest_play_count: item.guest_play_count,
             like_count: item.favorite_count,
             comment_count: item.comment_count,
+            remix_count: item.remix_count,
+            remix: item.remix.map(|it| Box::new(Remix::new(call, *it))),
             author: User::new(call, item.author, marks.map(|it| it.follows_you)),
             liked: marks.map(|_| item.is_favorite),
             bookmarked: marks.map(|it| it.saved.bookmark != 0),
@@ -338,23 +355,6 @@ impl Video {
             ..video
         })
     }
-}
-
-/// Returns `status` and `failure_reason`.
-fn status(view: &impl View, item: &VideoItem) -> Result<(VideoStatus, Option<String>), Fault> {
-    let (status, reason) = match item.status() {
-        _ if item.access.state == VideoState::TakenDown => (VideoStatus::TakenDown, None),
-        Status::Ready if item.access.state == VideoState::Held => (VideoStatus::Held, None),
-        Status::Ready => (VideoStatus::Ready, None),
-        Status::Processing => (VideoStatus::Processing, None),
-        Status::Failed(cause) => (VideoStatus::Failed, Some(cause.clone())),
-    };
-    if let Some(media) = item.media.as_ref().filter(|it| it.is_undecided())
-        && consent::is_needed(view, &item.access, media, time::request_time(view)?)?
-    {
-        return Ok((VideoStatus::NeedsConsent, reason));
-    }
-    Ok((status, reason))
 }
 
 pub(super) fn owned(texts: Vec<&str>) -> Vec<String> {

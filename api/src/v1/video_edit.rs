@@ -14,7 +14,7 @@ use model::privacy::deletion::{DeleteVideo, ForceDelete};
 use model::privacy::visibility::{self, Context, Labels, Role, VideoState};
 use model::video::EditVideo;
 use model::video::consent::GiveConsent;
-use model::video::details::Changes;
+use model::video::details::{Changes, Permissions};
 use model::video::media::ChooseCover;
 use model::video::schedule::PublishAt;
 use serde::{Deserialize, Deserializer};
@@ -50,6 +50,10 @@ struct VideoUpdate {
     /// Whether viewers get a `download_url`. Requires the feature `downloads`.
     #[schema(nullable = false)]
     downloads_enabled: Option<bool>,
+    /// Whether other users may make new remixes. Existing ones stay until the video is hidden or deleted. Requires the
+    /// feature `remixes`.
+    #[schema(nullable = false)]
+    remixes_enabled: Option<bool>,
     /// `true` adds this label. Only a moderator can remove one, so `false` changes nothing.
     #[schema(nullable = false)]
     sensitive: Option<bool>,
@@ -93,7 +97,10 @@ pub(super) async fn update_video(call: V1Call) -> HandlerResult {
         description: update.description,
         language: update.language,
         is_opted_out: update.automatic_captions.map(|is_on| !is_on),
-        allows_downloads: update.downloads_enabled,
+        permissions: Permissions {
+            allows_downloads: update.downloads_enabled,
+            allows_remixes: update.remixes_enabled,
+        },
     };
     let publish_at = update.publish_at.as_deref().filter(|it| !it.is_empty());
     let publish_at = publish_at

@@ -33,6 +33,7 @@ use crate::delivery::faults::FileFaults;
 use crate::delivery::fetch::Fetcher;
 use crate::upload::Uploads;
 use crate::upload::blob_key::{self, BlobKind};
+use crate::upload::edit::Edit;
 use crate::upload::picture::read_cover;
 use crate::upload::video::{self, properties};
 
@@ -65,10 +66,12 @@ pub trait Processor: Send + Sync + 'static {
         video: &'a Video,
     ) -> BoxFuture<'a, Result<(Option<BlobRef>, Properties), ProcessError>>;
 
-    /// Examines the upload, makes the largest rendition if it needs one, and keeps `percent` current.
+    /// Examines the upload, makes the largest rendition if it needs one, and keeps `percent` current. `source` is
+    /// the direct source of a remix.
     fn transcode<'a>(
         &'a self,
         video: &'a Video,
+        source: Option<&'a Video>,
         percent: &'a AtomicU8,
     ) -> BoxFuture<'a, Result<Transcoded, ProcessError>>;
 
@@ -270,11 +273,16 @@ impl Processor for MediaProcessor {
     fn transcode<'a>(
         &'a self,
         video: &'a Video,
+        source: Option<&'a Video>,
         percent: &'a AtomicU8,
     ) -> BoxFuture<'a, Result<Transcoded, ProcessError>> {
         Box::pin(async move {
             let transcoder = self.transcoder()?;
             let media = media_of(video)?;
+            if video.remix.is_some() || source.is_some() {
+                let reason = "this node cannot render remixes".to_owned();
+                return Err(ProcessError::Permanent(reason));
+            }
             let input = self.download(&video.video).await?;
             let options = (self.options)();
             let path = input.to_path_buf();
@@ -301,7 +309,11 @@ impl Processor for MediaProcessor {
                 && (media.original.duration_ms == 0 || is_matroska)
             {
                 let duration_ms = transcoder.examine(&input).await?.duration_ms;
-                let checked = video::published_ms(duration_ms, media.trim, options.duration_s_max);
+                let edit = Edit {
+                    trim: media.trim,
+                    remix: None,
+                };
+                let checked = edit.published_ms(duration_ms, options.duration_s_max);
                 checked.map_err(|error| ProcessError::Permanent(error.message))?;
             }
             let target = self.target(media, need, Codec::H264);

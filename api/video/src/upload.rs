@@ -2,6 +2,7 @@
 //! deletes blobs that no video refers to.
 pub(crate) mod blob_key;
 pub mod body;
+pub mod edit;
 pub mod picture;
 pub mod piece_cache;
 pub mod pieces;

@@ -3,6 +3,7 @@
 pub mod freshness;
 mod job;
 pub mod purge;
+pub mod remixes;
 pub mod rotation;
 mod runner;
 pub mod schedule;

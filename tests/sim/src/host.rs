@@ -339,6 +339,11 @@ impl Boot {
             jobs::schedule::PublishScheduled::job(replica.clone(), self.clock.clone()),
             // So few keys per step that faults and other commands interrupt purges.
             Box::new(Purger::new(replica.clone(), Duration::from_millis(250), 5)),
+            Box::new(jobs::remixes::RemixReviewer {
+                replica: replica.clone(),
+                interval: Duration::from_millis(250),
+                limit: 2,
+            }),
             Box::new(BlobSweep {
                 sweeper: Sweeper {
                     cluster: CLUSTER.to_owned(),

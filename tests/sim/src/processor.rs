@@ -110,6 +110,7 @@ impl Processor for FakeProcessor {
     fn transcode<'a>(
         &'a self,
         video: &'a Video,
+        _: Option<&'a Video>,
         _: &'a AtomicU8,
     ) -> BoxFuture<'a, Result<Transcoded, ProcessError>> {
         Box::pin(async move {

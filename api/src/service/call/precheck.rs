@@ -38,12 +38,12 @@ impl Call {
     }
 
     /// Runs `check` on this node's state. That may be stale, so a rejection is confirmed on a current view.
-    pub(crate) async fn precheck(
+    pub(crate) async fn precheck<T>(
         &self,
-        check: impl Fn(&SharedView) -> Result<(), Error>,
-    ) -> Result<(), ApiError> {
-        if check(&self.read_locally().await?.view).is_ok() {
-            return Ok(());
+        check: impl Fn(&SharedView) -> Result<T, Error>,
+    ) -> Result<T, ApiError> {
+        if let Ok(found) = check(&self.read_locally().await?.view) {
+            return Ok(found);
         }
         check(&self.read_behind_barrier().await?.view).map_err(|error| match error {
             Error::Rejected(rejection) => rejection.into(),

@@ -122,6 +122,8 @@ pub(crate) struct SharedVideos {
     pub(crate) ids: Vec<VideoId>,
     /// The author of each video.
     pub(crate) authors: Vec<UserId>,
+    /// The authors of the sources of remixes, whom a block hides.
+    source_authors: Vec<UserId>,
     /// The labels of all of them.
     labels: Labels,
 }
@@ -133,9 +135,13 @@ impl SharedVideos {
             is_sensitive: items.iter().any(|it| it.access.labels.is_sensitive),
             is_ai_generated: items.iter().any(|it| it.access.labels.is_ai_generated),
         };
+        let sources = items
+            .iter()
+            .filter_map(|it| it.remix.as_ref()?.source.as_ref());
         Self {
             ids,
             authors,
+            source_authors: sources.map(|(_, author)| author.id).collect(),
             labels,
         }
     }
@@ -143,7 +149,10 @@ impl SharedVideos {
     /// Returns whether `viewer` gets the same videos. If not, the viewer's page must be read separately.
     pub(crate) fn are_for(&self, view: &impl View, viewer: Option<UserId>) -> Result<bool, Fault> {
         viewer.map_or(Ok(true), |viewer| {
-            Ok(viewing::muted_words(view, viewer)?.is_empty()
+            let sees_sources = self.source_authors.is_empty()
+                || feed::is_like_guests(view, viewer, &self.source_authors, Labels::default())?;
+            Ok(sees_sources
+                && viewing::muted_words(view, viewer)?.is_empty()
                 && feed::is_like_guests(view, viewer, &self.authors, self.labels)?)
         })
     }

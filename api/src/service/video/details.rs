@@ -2,9 +2,9 @@
 use api_common::http::error::ApiError;
 use api_common::options::WordAction;
 use api_video::captions;
+use api_video::upload::edit::Edit;
 use api_video::upload::video::ReceivedVideo;
 use model::video::details::{Captions, Changes};
-use model::video::media::Trim;
 
 use crate::service::app::App;
 use crate::service::text::lines;
@@ -32,7 +32,7 @@ pub(crate) fn checked(app: &App, sent: &Changes) -> Result<Changes, ApiError> {
         description: description.transpose()?,
         language: language.transpose()?,
         is_opted_out: sent.is_opted_out,
-        allows_downloads: sent.allows_downloads,
+        permissions: sent.permissions,
     })
 }
 
@@ -50,11 +50,17 @@ pub(crate) fn filtered(app: &App, mut captions: Captions) -> Result<Captions, Ap
 pub(crate) async fn embedded(
     app: &App,
     video: &ReceivedVideo,
-    trim: Trim,
+    edit: Edit,
     details: &Changes,
 ) -> Result<Vec<Captions>, ApiError> {
     let language = details.language.as_deref().unwrap_or_default();
-    let tracks = video.captions(&app.uploads, trim, language).await?;
+    let mut tracks = video.captions(&app.uploads, edit.trim, language).await?;
+    // A stitch begins with its source.
+    let delay_ms = edit.remix.map_or(0, |it| it.added_ms());
+    for cue in tracks.iter_mut().flat_map(|it| &mut it.cues.0) {
+        cue.start_ms = cue.start_ms.saturating_add(delay_ms);
+        cue.end_ms = cue.end_ms.saturating_add(delay_ms);
+    }
     tracks.into_iter().map(|it| masked(app, it)).collect()
 }
 

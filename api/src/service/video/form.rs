@@ -10,6 +10,7 @@ use model::privacy::Sharing;
 use model::privacy::visibility::Labels;
 use model::video::details::Changes;
 use model::video::media::Trim;
+use model::video::remix::NewRemix;
 
 use crate::service::call::Call;
 use crate::service::video::dates::Dates;
@@ -37,6 +38,9 @@ pub(crate) trait UploadForm: Send + Sync + 'static {
     }
     fn trim(&self) -> Result<Trim, ApiError> {
         Ok(Trim::default())
+    }
+    fn remix(&self) -> Result<Option<NewRemix>, ApiError> {
+        Ok(None)
     }
     fn dates(&self) -> Result<Dates, ApiError> {
         Ok(Dates::default())

@@ -110,12 +110,15 @@ impl MediaUrls {
         )
     }
 
-    /// Returns the URL that saves the playable file of `item`; `None` if no file is served.
+    /// Returns the URL that saves the playable file of `item`; `None` if no file is served, or if it contains a source
+    /// that may not be saved.
     ///
     /// It is on `site`, because a CDN may drop the parameter.
     pub(crate) fn download(&self, site: &BaseUrl, item: &VideoItem) -> Option<String> {
         let is_unavailable = item.media.as_ref().is_some_and(Media::is_unavailable);
-        if is_unavailable || item.access.state == VideoState::TakenDown {
+        let is_restricted = item.access.is_source_unavailable
+            || item.remix.as_ref().is_some_and(|it| !it.allows_downloads);
+        if is_unavailable || is_restricted || item.access.state == VideoState::TakenDown {
             return None;
         }
         let mut url = Vec::with_capacity(site.as_str().len() + 64);

@@ -13,8 +13,9 @@ use model::error::Fault;
 use model::id::{CommentId, UserId, VideoId};
 use model::moderation::action::{self, ActionItem};
 use model::moderation::{Target, report};
-use model::privacy::visibility::{self, Context, VideoRef};
+use model::privacy::visibility::{self, Context, VideoRef, VideoState};
 use model::social::notification;
+use model::video::remix::Remix;
 use model::video::{BlobRef, details, viewing};
 use model::{account, time};
 use serde_json::{Value, json};
@@ -211,6 +212,8 @@ pub(super) fn video(
         "audience": variant_name(record.access.audience),
         "comments_enabled": !record.access.comments_off,
         "downloads_enabled": stored.allows_downloads,
+        "remixes_enabled": stored.allows_remixes,
+        "remix": record.remix.as_deref().map(remix),
         "sensitive": record.access.labels.is_sensitive,
         "ai_generated": record.access.labels.is_ai_generated,
         "view_count": counts.view_count,
@@ -219,21 +222,42 @@ pub(super) fn video(
         "statistics": item.map(|it| VideoStats::read(view, &it, now)).transpose()?,
         "comment_count": counts.comment_count,
     });
-    let playable = visibility::video(view, Some(user), video, Context::Media)?;
-    let files =
-        playable.map(|it| vec![file("video", it.source().clone()), file("cover", it.cover)]);
-    Ok(Some((details, files.unwrap_or_default())))
+    let mut files = Vec::new();
+    if record.access.state != VideoState::TakenDown {
+        files.push(file("video", record.source().clone()));
+    }
+    // The cover of a remix contains its source.
+    if let Some(record) = visibility::video(view, Some(user), video, Context::Media)? {
+        files.extend(record.covers().next().map(|it| file("cover", it.clone())));
+    }
+    Ok(Some((details, files)))
+}
+
+/// Describes how an upload is, or was, combined with a source.
+fn remix(remix: &Remix) -> Value {
+    let recipe = remix.recipe;
+    json!({
+        "kind": recipe.kind.name(),
+        "source_id": remix.sources.first().map(|it| Id(it.video.0)),
+        "start_ms": recipe.start_ms,
+        "end_ms": recipe.end_ms,
+        "own_volume": recipe.own_volume,
+        "source_volume": recipe.source_volume,
+    })
 }
 
 /// Returns the names and the contents of a video's caption files. Like its other files, they end with a takedown.
+/// The automatic captions of a remix contain its source, so they are omitted while that is unavailable.
 pub(super) fn captions(
     view: &SharedView,
     user: UserId,
     video: VideoId,
 ) -> Result<Vec<(String, String)>, Fault> {
-    if visibility::video(view, Some(user), video, Context::Media)?.is_none() {
+    let record = visibility::video(view, Some(user), video, Context::Direct)?;
+    if record.is_none_or(|it| it.access.state == VideoState::TakenDown) {
         return Ok(Vec::new());
     }
+    let is_available = visibility::video(view, Some(user), video, Context::Media)?.is_some();
     let file = |details::Track { language, .. }| {
         let cues = details::cues(view, video, &language)?;
         Ok((
@@ -244,6 +268,7 @@ pub(super) fn captions(
     details::get(view, video)?
         .tracks
         .into_iter()
+        .filter(|it| is_available || !it.is_automatic)
         .map(file)
         .collect()
 }

@@ -127,7 +127,7 @@ pub(super) fn files_of(items: &[VideoItem]) -> impl Iterator<Item = (VideoId, &B
             smallest,
             thumbnail,
             Some(item.playable()),
-            Some(&item.cover),
+            Some(&item.cover).filter(|it| !it.key.is_empty()),
         ];
         files.into_iter().flatten().map(|file| (item.id, file))
     });

@@ -307,10 +307,11 @@ impl Worker {
         let processor = &self.shared.processor;
         Ok(match job.task {
             Task::Cover => processor.cover(video, cover_ms).await.map(JobResult::Cover),
-            Task::Transcode | Task::Backfill => processor
-                .transcode(video, percent)
-                .await
-                .map(|it| JobResult::Transcoded(Box::new(it))),
+            Task::Transcode | Task::Backfill => {
+                let source = self.source_of(video).await?;
+                let made = processor.transcode(video, source.as_ref(), percent).await;
+                made.map(|it| JobResult::Transcoded(Box::new(it)))
+            }
             Task::Downscale => processor.downscale(video).await.map(JobResult::Added),
             Task::Av1 => processor
                 .encode_av1(video)
@@ -336,6 +337,16 @@ impl Worker {
                 Err(error) => Err(error),
             },
         })
+    }
+
+    /// Returns the record of the direct source of a remix.
+    async fn source_of(&self, remix: &Video) -> Result<Option<Video>> {
+        let Some(source) = remix.remix_sources().first() else {
+            return Ok(None);
+        };
+        let view = self.shared.read().await?.view;
+        let record = video::record(&view, source.video)?;
+        Ok(Some(record.context("the source is not stored")?))
     }
 
     /// Returns the first removed video that the `samples` of `copy` match, and whose bar applies to it.

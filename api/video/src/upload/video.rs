@@ -19,7 +19,6 @@ use bytes::{Bytes, BytesMut};
 use futures_util::StreamExt;
 use media::{Clip, Input};
 use model::video::BlobRef;
-use model::video::consent::TOO_LONG;
 use model::video::details::Captions;
 use model::video::media::{Need, Properties, Trim};
 use sha2::{Digest, Sha256};
@@ -28,6 +27,7 @@ use tempfile::TempPath;
 use tokio::time::{self, Instant};
 use tokio_util::io::ReaderStream;
 
+use crate::upload::edit::Edit;
 use crate::upload::picture::{Container, Cover, SNIFF_BYTES, rejected, sniff};
 use crate::upload::spool::{SpoolWriter, SpooledFile};
 use crate::upload::{Uploads, blob_key, subtitles};
@@ -174,7 +174,7 @@ impl ReceivedVideo {
         uploads: &Uploads,
         trace: &RequestTrace,
         options: &UploadOptions,
-        trim: Trim,
+        edit: Edit,
         can_consent: bool,
     ) -> Result<StoredVideo, ApiError> {
         uploads.check_space(tokio::fs::metadata(&self.file.path).await?.len())?;
@@ -197,7 +197,7 @@ impl ReceivedVideo {
                 return Err(Code::HiddenContent.into());
             }
         }
-        let properties = trimmed(properties, trim, options.duration_s_max, self.can_convert)?;
+        let properties = edit.apply(properties, options.duration_s_max, self.can_convert)?;
         let [a, b, c, d, e, f, g, h, ..] = self.file.sha256;
         let seed = u64::from_be_bytes([a, b, c, d, e, f, g, h]);
         let cover = trace.time("cover", async {
@@ -279,60 +279,6 @@ pub(crate) fn properties(clip: &Clip, bytes: u64, height_max: u32) -> Properties
         duration_ms,
         need,
     }
-}
-
-/// Returns the properties of the part `trim` of an upload. A duration of 0 is unknown.
-fn trimmed(
-    whole: Properties,
-    trim: Trim,
-    duration_s_max: u64,
-    can_convert: bool,
-) -> Result<Properties, ApiError> {
-    let duration_ms = published_ms(whole.duration_ms, trim, duration_s_max)?;
-    if trim == Trim::default() || (1..=duration_ms).contains(&whole.duration_ms) {
-        return Ok(whole);
-    }
-    if !can_convert {
-        let message =
-            "this site cannot trim videos now: trim it with an editor, or publish all of it";
-        return Err(ApiError::invalid(
-            Code::NumberInvalid,
-            "trim_start_ms",
-            message,
-        ));
-    }
-    Ok(Properties {
-        duration_ms,
-        need: Need::Withheld,
-        ..whole
-    })
-}
-
-/// Returns the duration of the part `trim` of a video, if that is acceptable. A `duration_s_max` of 0 means no limit.
-pub(crate) fn published_ms(
-    duration_ms: u64,
-    trim: Trim,
-    duration_s_max: u64,
-) -> Result<u64, ApiError> {
-    if (1..=trim.start_ms).contains(&duration_ms) {
-        let message =
-            format!("trim_start_ms must be less than the video's duration of {duration_ms} ms");
-        return Err(ApiError::invalid(
-            Code::NumberInvalid,
-            "trim_start_ms",
-            message,
-        ));
-    }
-    let part_ms = duration_ms
-        .min(trim.end_ms.unwrap_or(u64::MAX))
-        .saturating_sub(trim.start_ms);
-    // Whole seconds, because a recording that was cut at the limit is often some milliseconds longer.
-    let seconds = part_ms / 1_000;
-    if duration_s_max > 0 && seconds > duration_s_max {
-        let message = format!("{TOO_LONG} {seconds} s: shorten it to {duration_s_max} s or less");
-        return Err(ApiError::new(Code::VideoTooLong, message));
-    }
-    Ok(part_ms)
 }
 
 /// Copies a local video to the bucket under a new key, or leaves nothing there. While the bucket is unavailable,

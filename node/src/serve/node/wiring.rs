@@ -7,6 +7,7 @@ use api::Https;
 use api::operator::Operator;
 use jobs::Job;
 use jobs::purge::Purger;
+use jobs::remixes::RemixReviewer;
 use jobs::rotation::KeyRotation;
 use jobs::schedule::PublishScheduled;
 use jobs::sweeps::ExpirySweep;
@@ -181,6 +182,11 @@ impl RunningNode {
             }),
             PublishScheduled::job(replica(), self.clock.clone()),
             Box::new(Purger::new(replica(), Duration::from_secs(1), 200)),
+            Box::new(RemixReviewer {
+                replica: replica(),
+                interval: Duration::from_secs(1),
+                limit: 50,
+            }),
             self.bucket.sweep_job(self.sweeper.clone()),
             ReportTraffic::job(me, replica(), feeds()),
             report::track_hour(me, replica(), self.clock.clone(), feeds()),
