@@ -61,6 +61,9 @@ pub(super) fn status(
 ) -> Result<(VideoStatus, Option<String>), Fault> {
     let (status, reason) = match item.status() {
         _ if item.access.state == VideoState::TakenDown => (VideoStatus::TakenDown, None),
+        _ if item.remix.as_ref().is_some_and(|it| it.awaits_removal) => {
+            (VideoStatus::Processing, None)
+        }
         Status::Failed(cause) if item.access.is_source_unavailable && cause == SOURCE_DELETED => {
             (VideoStatus::SourceUnavailable, Some(cause.clone()))
         }

@@ -20,7 +20,7 @@ pub mod remote;
 pub mod review;
 pub mod site;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use self::post::{Cause, Post};
 use self::review::Scope;
@@ -50,6 +50,11 @@ pub(crate) fn follow_writes(tx: &mut Transaction<'_, impl View>) -> Result<(), F
             inputs.insert(input);
         }
     }
+    for event in &tx.events {
+        if let Event::RemixReviewed { video } = *event {
+            inputs.insert(Input::Post(Post::video(video)));
+        }
+    }
     if inputs.is_empty() {
         return Ok(());
     }
@@ -60,17 +65,7 @@ fn reconcile(tx: &mut Transaction<'_, impl View>, inputs: BTreeSet<Input>) -> Re
     if !policy::is_on(&tx.db)? {
         return Ok(());
     }
-    let shared = BTreeSet::from_iter(tx.events.iter().filter_map(|event| match *event {
-        Event::CommentAdded { video, comment } if !tx.is_import() => {
-            Some(Post::comment(video, comment))
-        }
-        Event::VideoAccessChanged { video, old, new }
-            if new.is_published() && !old.is_published() =>
-        {
-            Some(Post::video(video))
-        }
-        _ => None,
-    }));
+    let causes = causes(tx);
     for input in inputs {
         match input {
             Input::Site => {
@@ -85,10 +80,10 @@ fn reconcile(tx: &mut Transaction<'_, impl View>, inputs: BTreeSet<Input>) -> Re
                     review::enqueue(tx, Scope::User(user));
                 }
             }
-            Input::Post(post) if shared.contains(&post) => {
-                post::reconcile(tx, post, Cause::Shared)?;
+            Input::Post(post) => {
+                let cause = causes.get(&post).copied().unwrap_or(Cause::Written);
+                post::reconcile(tx, post, cause)?;
             }
-            Input::Post(post) => post::reconcile(tx, post, Cause::Written)?,
         }
     }
     if tx
@@ -99,6 +94,28 @@ fn reconcile(tx: &mut Transaction<'_, impl View>, inputs: BTreeSet<Input>) -> Re
         review::run(tx, review::FIRST_STEP)?;
     }
     Ok(())
+}
+
+/// Returns the posts that the running command has not merely written.
+fn causes(tx: &Transaction<'_, impl View>) -> BTreeMap<Post, Cause> {
+    let mut causes = BTreeMap::new();
+    for event in &tx.events {
+        match *event {
+            Event::CommentAdded { video, comment } if !tx.is_import() => {
+                causes.insert(Post::comment(video, comment), Cause::Shared);
+            }
+            Event::VideoAccessChanged { video, old, new }
+                if new.is_published() && !old.is_published() && !old.is_source_unavailable =>
+            {
+                causes.insert(Post::video(video), Cause::Shared);
+            }
+            Event::RemixReviewed { video } => {
+                causes.entry(Post::video(video)).or_insert(Cause::Remixed);
+            }
+            _ => {}
+        }
+    }
+    causes
 }
 
 impl Input {

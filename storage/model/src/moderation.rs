@@ -174,6 +174,15 @@ fn reveal(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Result<(), Err
     Ok(outbox::push(tx, Hook::Moderation, subject)?)
 }
 
+/// Holds a remix that is available again if its file is barred, and queues its comparison with the fingerprints.
+pub(crate) fn check_returned(
+    tx: &mut Transaction<'_, impl View>,
+    video: VideoId,
+) -> Result<(), Error> {
+    bar::check(tx, video)?;
+    Ok(copies::compare(tx, video)?)
+}
+
 /// Checks an upload of `author`, and returns the state in which it starts.
 pub(crate) fn admit(
     tx: &Transaction<'_, impl View>,

@@ -112,6 +112,10 @@ pub enum Event {
         old: Access,
         new: Access,
     },
+    /// A review has visited a remix, because one of its sources has changed.
+    RemixReviewed {
+        video: VideoId,
+    },
     StandingChanged {
         user: UserId,
         old: Standing,

@@ -88,6 +88,8 @@ pub(super) enum Cause {
     Checked,
     /// A review looks for videos without a publication.
     Listed,
+    /// A source of the remix has changed. That is not its author's doing, so it counts as one withdrawal at most.
+    Remixed,
 }
 
 impl Post {
@@ -180,6 +182,7 @@ pub(crate) fn evaluate(view: &impl View, post: Post) -> Result<Option<Eligible>,
 fn evaluate_video(view: &impl View, video: VideoId) -> Result<Option<Eligible>, Fault> {
     if let Some(record) = visibility::video(view, None, video, Context::Feed(Labels::default()))?
         && member::is_federated(view, record.author)?
+        && !video::remix::is_reach_limited(view, &record)?
         && let Some(media) = &record.media
         && media.status == Status::Ready
         && playable(&record.video, media).next().is_some()

@@ -94,11 +94,16 @@ pub(crate) fn impose(
     if record.blobs().next().is_none() {
         return Ok(());
     }
-    let since = match tx.db.read(&key::BarOf { video })? {
+    let earlier = tx.db.read(&key::BarOf { video })?;
+    let since = match &earlier {
         Some(bar) => bar.since,
         None => latest_id(&tx.db)?,
     };
-    let files = BTreeSet::from_iter(record.sources().map(|it| it.sha256));
+    let mut files = BTreeSet::from_iter(record.sources().map(|it| it.sha256));
+    if let Some(bar) = earlier.filter(|_| record.remix.is_some()) {
+        // The renditions that a remix has lost with its source stay barred.
+        files.extend(bar.files);
+    }
     for &sha256 in &files {
         set(tx, &key::BarredFile { sha256, video }, true)?;
     }

@@ -46,7 +46,7 @@ pub enum Part {
     Spam,
     /// Removes the name and the message texts of a group that has no members. Its owner is the group.
     Group,
-    /// Releases the files of a remix that contain a deleted source. Its owner is the remix's author.
+    /// Releases the files of a remix that contain a deleted or removed source. Its owner is the remix's author.
     Remix,
 }
 
@@ -185,17 +185,22 @@ pub fn next(view: &impl View, part: Part, from: UserId) -> Result<Option<PurgeId
         .flat_map(|from| list(view, part, from))
     {
         let (id, pending) = entry?;
-        if hold(view, id, &pending)?.is_none() && !awaits_moderator(view, id, &pending)? {
+        if hold(view, id, &pending)?.is_none() && !awaits_moderator(view, id, pending.queued)? {
             return Ok(Some(id));
         }
     }
     Ok(None)
 }
 
+/// Returns whether a purge that is queued at the log time `now` would wait for a legal hold or a moderator.
+pub(crate) fn would_wait(view: &impl View, id: PurgeId, now: Timestamp) -> Result<bool, Fault> {
+    Ok(first_held(view, [id.owner])?.is_some() || awaits_moderator(view, id, now)?)
+}
+
 /// A reported video or account keeps its data for a tenth of the erasure deadline, or until its case is closed. Otherwise its
 /// author could destroy the evidence before a moderator can place a legal hold.
-fn awaits_moderator(view: &impl View, id: PurgeId, pending: &Pending) -> Result<bool, Fault> {
-    let waited_ms = time::log_time(view)?.0.saturating_sub(pending.queued.0);
+fn awaits_moderator(view: &impl View, id: PurgeId, queued: Timestamp) -> Result<bool, Fault> {
+    let waited_ms = time::log_time(view)?.0.saturating_sub(queued.0);
     let is_reported = match id.part {
         Part::Video | Part::Remix => {
             view.has(&Subject::Video(id.video).open_case())?

@@ -44,7 +44,11 @@ pub fn of_user(view: &impl View, user: UserId) -> Result<bool, Fault> {
 pub fn is_embeddable(view: &impl View, item: &VideoItem) -> Result<bool, Fault> {
     let is_playable = *item.status() == Status::Ready
         && !item.media.as_ref().is_some_and(|it| it.is_unavailable());
-    Ok(is_playable && !item.access.labels.is_sensitive && of_user(view, item.author.id)?)
+    let is_limited = item.remix.as_ref().is_some_and(|it| it.is_reach_limited);
+    Ok(is_playable
+        && !is_limited
+        && !item.access.labels.is_sensitive
+        && of_user(view, item.author.id)?)
 }
 
 /// Returns whether a video belongs in feeds, in the sitemap and in the indexes of search engines.
@@ -91,7 +95,12 @@ pub fn part(view: &impl View, number: u64) -> Result<Vec<VideoItem>, Fault> {
 
 impl LimitReach {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let key = key::LimitedReach { user: tx.actor()? };
+        let user = tx.actor()?;
+        let key = key::LimitedReach { user };
+        if tx.db.has(&key)? != self.is_on {
+            // Other servers follow the review.
+            crate::video::remix::review::enqueue_author(tx, user)?;
+        }
         match self.is_on {
             true => tx.db.put(&key, &()),
             false => tx.db.delete(&key),

@@ -113,7 +113,8 @@ fn is_blank(text: Option<&str>) -> bool {
     text.is_none_or(str::is_empty)
 }
 
-/// Returns whether there is a follow, a follow request, a conversation or a common group between the two users.
+/// Returns whether there is a follow, a follow request, a conversation or a common group between the two users, or
+/// `other` has remixed a video by `one`.
 fn are_in_contact(view: &impl View, one: UserId, other: UserId) -> Result<bool, Fault> {
     for (follower, followee) in [(one, other), (other, one)] {
         if view.has(&key::Follows { follower, followee })?
@@ -123,7 +124,8 @@ fn are_in_contact(view: &impl View, one: UserId, other: UserId) -> Result<bool, 
         }
     }
     let shares_group = !group::common(view, one, other)?.is_empty();
-    Ok(shares_group || view.has(&ConversationId::of(one, other).head())?)
+    let has_remixed = video::remix::has_remixed(view, other, one)?;
+    Ok(shares_group || has_remixed || view.has(&ConversationId::of(one, other).head())?)
 }
 
 fn only_restricts(view: &impl View, user: UserId, change: &SetPrivacy) -> Result<bool, Fault> {

@@ -185,8 +185,10 @@ pub(super) fn video<V: View>(
         schedule: later,
         remix,
     } = new;
-    if remix.is_some_and(|it| it.sources.is_empty()) && !record.remix_sources().is_empty() {
-        remix::remove_source(tx, key.video, &mut record)?;
+    match remix.filter(|_| !record.remix_sources().is_empty()) {
+        Some(it) if it.sources.is_empty() => remix::remove_source(tx, key.video, &mut record)?,
+        Some(it) if it.awaits_removal => remix::defer_removal(tx, key.video, &mut record)?,
+        _ => {}
     }
     // A schedule follows the author's latest choice. If the video was published since, it is published again.
     let Access { audience, link, .. } = access;

@@ -51,6 +51,7 @@ pub(super) fn video<V: View>(
         audit.compare(what("files"), &files, &vec![&record.video]);
     }
 
+    let awaits_removal = record.remix.as_ref().is_some_and(|it| it.awaits_removal);
     let mut has_sources = true;
     for source in record.remix_sources() {
         let stored = video::record(view, source.video)?;
@@ -60,7 +61,7 @@ pub(super) fn video<V: View>(
         has_sources &= author == Some(user) && view.has(&key::UserById { user })?;
         let is_gone = stored.is_some_and(|it| it.access.state == VideoState::Deleted)
             && !view.has(&PurgeId::of_video(user, source.video).key())?;
-        if is_gone && !record.is_purged_remix() {
+        if (is_gone || awaits_removal) && !record.is_purged_remix() {
             let purge = PurgeId::of_remix(record.author, video).key();
             audit.expect_that(key, &purge, "the purge of a remix", |_| true)?;
         }

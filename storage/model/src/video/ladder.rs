@@ -146,23 +146,6 @@ pub(super) fn release_cover(
     }
 }
 
-/// Releases former renditions of a video in this `state`. A takedown then bars only the files that it has.
-pub(super) fn release(
-    tx: &mut Transaction<'_, impl View>,
-    video: VideoId,
-    state: VideoState,
-    renditions: Vec<Rendition>,
-) -> Result<(), Fault> {
-    for Rendition { file, .. } in renditions {
-        if state == VideoState::TakenDown {
-            let sha256 = file.sha256;
-            tx.db.delete(&key::BarredFile { sha256, video });
-        }
-        media::detach(tx, video, file)?;
-    }
-    Ok(())
-}
-
 /// Appends renditions.
 pub(super) fn add(
     tx: &mut Transaction<'_, impl View>,
@@ -194,7 +177,15 @@ impl Transcoded {
         }
         let old = std::mem::take(&mut media.renditions);
         add(tx, video, media, self.largest)?;
-        release(tx, video, record.access.state, old)?;
+        for Rendition { file, .. } in old {
+            if record.access.state == VideoState::TakenDown {
+                tx.db.delete(&key::BarredFile {
+                    sha256: file.sha256,
+                    video,
+                });
+            }
+            media::detach(tx, video, file)?;
+        }
         let need = if media.is_withheld() {
             Need::Withheld
         } else {

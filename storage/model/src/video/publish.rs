@@ -86,9 +86,9 @@ impl Publish {
         }
         let mut remix = None;
         if let Some(new) = self.remix {
-            let (admitted, labels) = remix::admit(&tx.db, author, new)?;
+            let admitted = remix::admit(&tx.db, author, new)?;
+            self.labels = self.labels.union(admitted.source_labels);
             remix = Some(admitted);
-            self.labels = self.labels.union(labels);
         }
         self.spend_quotas(tx, author)?;
         let mut chosen = self.sharing;

@@ -12,10 +12,11 @@ pub mod review;
 use serde::{Deserialize, Serialize};
 
 pub use self::removal::{RemoveSource, SOURCE_DELETED};
-pub(crate) use self::removal::{purge, remove_source};
+pub(crate) use self::removal::{defer_removal, purge, remove_source};
 use crate::account::user::{self, Profile};
 use crate::engine::key::{self, Newest};
 use crate::engine::level;
+use crate::engine::read::Read;
 use crate::engine::record::Video;
 use crate::engine::transaction::Transaction;
 use crate::engine::view::View;
@@ -23,11 +24,11 @@ use crate::error::{Error, Fault, Rejection};
 use crate::id::{UserId, VideoId};
 use crate::page::Page;
 use crate::page::filter::{Filter, Rule, Subject};
-use crate::privacy::block;
 use crate::privacy::purge::PurgeId;
 use crate::privacy::visibility::{self, Access, Context, Labels, VideoRef, Viewpoint};
+use crate::privacy::{block, reach};
 use crate::video::media::Status;
-use crate::video::{self, VideoItem, consent, details};
+use crate::video::{self, VideoItem, consent, details, feed};
 
 /// The maximum number of videos that one remix contains, including the sources of its source.
 pub const SOURCES_MAX: usize = 4;
@@ -82,6 +83,10 @@ pub struct Remix {
     pub sources: Vec<Source>,
     /// A source was deleted, and the files that contained it were released.
     pub is_purged: bool,
+    /// Its author has sent [`RemoveSource`], which waits for a report or a legal hold. It is unavailable meanwhile.
+    pub awaits_removal: bool,
+    /// The labels of the sources at the latest review. Only others are added, so a moderator can remove these.
+    pub source_labels: Labels,
 }
 
 /// A remix's relation to its source, as one viewer sees it.
@@ -92,6 +97,10 @@ pub struct RemixItem {
     pub source: Option<(VideoId, Profile)>,
     /// Each source may be saved, or is by the remix's author.
     pub allows_downloads: bool,
+    /// The author of a source has [limited their reach](crate::privacy::reach).
+    pub is_reach_limited: bool,
+    /// See [`Remix::awaits_removal`].
+    pub awaits_removal: bool,
 }
 
 impl Recipe {
@@ -142,7 +151,7 @@ impl Source {
 }
 
 /// Returns the direct and indirect remixes of `source` that `viewer` may see, newest first; `None` if the source is
-/// missing or hidden. `after` is the id of a remix.
+/// missing or hidden. Like a feed, it omits muted users and hidden labels. `after` is the id of a remix.
 pub fn list(
     view: &impl View,
     viewer: Option<UserId>,
@@ -153,8 +162,9 @@ pub fn list(
     if visibility::video(view, viewer, source, Context::Direct)?.is_none() {
         return Ok(None);
     }
+    let context = Context::Following(feed::hidden_labels(view, viewer)?);
     let rule = Rule::Videos {
-        context: Context::List,
+        context,
         may_follow: viewer.is_some(),
     };
     let after = after.map(|id| key::RemixOf {
@@ -166,7 +176,7 @@ pub fn list(
         Subject::Video(key.remix.0)
     });
     let remixes = listed.map(|entry| entry.map(|(key, ())| (key.remix.0.0, key.remix.0)));
-    video::page(view, viewer, Context::List, remixes, limit).map(Some)
+    video::page(view, viewer, context, remixes, limit).map(Some)
 }
 
 /// Returns the records of the videos that a remix of `source` by `author` would contain, beginning with `source`.
@@ -212,12 +222,8 @@ fn is_usable(view: &impl View, video: VideoId, record: &Video) -> Result<bool, F
     )
 }
 
-/// Checks a new remix by `author`. Returns its part of the record, and the labels of its sources.
-pub(super) fn admit(
-    view: &impl View,
-    author: UserId,
-    new: NewRemix,
-) -> Result<(Box<Remix>, Labels), Error> {
+/// Checks a new remix by `author`, and returns its part of the record.
+pub(super) fn admit(view: &impl View, author: UserId, new: NewRemix) -> Result<Box<Remix>, Error> {
     let mut labels = Labels::default();
     let mut sources = Vec::new();
     for (video, record) in check_source(view, author, new.source)? {
@@ -231,8 +237,10 @@ pub(super) fn admit(
         recipe: new.recipe,
         sources,
         is_purged: false,
+        awaits_removal: false,
+        source_labels: labels,
     };
-    Ok((Box::new(remix), labels))
+    Ok(Box::new(remix))
 }
 
 /// Returns whether each source of `record` permits it now. It reads nothing unless `record` is a remix.
@@ -247,7 +255,8 @@ pub(crate) fn is_available(view: &impl View, record: &Video) -> Result<bool, Fau
             return Ok(false);
         }
     }
-    Ok(!has_block(view, record)?)
+    let awaits_removal = record.remix.as_ref().is_some_and(|it| it.awaits_removal);
+    Ok(!awaits_removal && !has_block(view, record)?)
 }
 
 /// Returns whether a block separates the author of a video from that of one of its sources.
@@ -290,7 +299,31 @@ pub(super) fn item(
         kind: remix.recipe.kind,
         source: author.map(|author| (direct.video, author)),
         allows_downloads,
+        is_reach_limited: is_reach_limited(view, record)?,
+        awaits_removal: remix.awaits_removal,
     })))
+}
+
+/// Returns whether the author of a source keeps their videos from other sites.
+pub(crate) fn is_reach_limited(view: &impl View, record: &Video) -> Result<bool, Fault> {
+    for source in record.remix_sources() {
+        if reach::is_limited(view, source.author)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// Returns whether `author` has made a remix of a video by `source_author`.
+pub(crate) fn has_remixed(
+    view: &impl View,
+    author: UserId,
+    source_author: UserId,
+) -> Result<bool, Fault> {
+    let first = view
+        .list::<key::RemixOfAuthor>((source_author, author), None)
+        .next();
+    Ok(first.transpose()?.is_some())
 }
 
 /// Stores the keys by which the sources of a new remix find it.

@@ -11,10 +11,11 @@ use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::VideoId;
 use crate::moderation;
+use crate::privacy::purge::{self as purges, PurgeId};
 use crate::privacy::visibility::Access;
 use crate::social::notification::{self, Kind};
 use crate::video::job::{self, Task};
-use crate::video::media::Status;
+use crate::video::media::{self, Status};
 use crate::video::{self, BlobRef, details, ladder};
 
 /// The reason in the [`Status`] of a remix that is purged.
@@ -23,6 +24,9 @@ pub const SOURCE_DELETED: &str =
 
 /// The author makes a remix an ordinary video with only the own part. Its files are released now, and it is processing
 /// until it has new ones. It changes nothing unless the video is a remix.
+///
+/// While a moderator may need those files, the remix is only hidden, and a [`purge`] does the rest. A rejection would
+/// reveal the report or the legal hold.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemoveSource {
     pub video: VideoId,
@@ -34,16 +38,38 @@ impl RemoveSource {
         tx.active_actor()?;
         let mut record = video::own(tx, video)?;
 
-        if !record.remix_sources().is_empty() {
-            remove_source(tx, video, &mut record)?;
-            // The source may have covered the own sound when a moderator approved the video.
-            moderation::review_again(tx, video, &mut record)?;
+        if record.remix_sources().is_empty() {
+            return Ok(Reply::Done);
+        }
+        let id = PurgeId::of_remix(record.author, video);
+        match !record.is_purged_remix() && purges::would_wait(&tx.db, id, tx.now)? {
+            true => defer_removal(tx, video, &mut record)?,
+            false => remove_source(tx, video, &mut record)?,
         }
         Ok(Reply::Done)
     }
 }
 
-/// Applies [`RemoveSource`] to a remix that has sources, and stores `record`.
+/// Hides a remix that is not purged, and queues the purge that takes out its sources. It stores `record`.
+pub(crate) fn defer_removal(
+    tx: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    record: &mut Video,
+) -> Result<(), Fault> {
+    let Some(remix) = record.remix.as_mut().filter(|it| !it.awaits_removal) else {
+        return Ok(());
+    };
+    remix.awaits_removal = true;
+    tx.db.put(&key::VideoById { video }, record);
+    purges::enqueue(tx, PurgeId::of_remix(record.author, video))?;
+    let access = Access {
+        is_source_unavailable: true,
+        ..record.access
+    };
+    video::set_access(tx, video, record, access)
+}
+
+/// Takes the sources out of a remix now, and stores `record`.
 pub(crate) fn remove_source(
     tx: &mut Transaction<'_, impl View>,
     video: VideoId,
@@ -56,6 +82,7 @@ pub(crate) fn remove_source(
     if let Some(remix) = &mut record.remix {
         remix.sources.clear();
         remix.is_purged = false;
+        remix.awaits_removal = false;
         details::remove_start(tx, video, remix.recipe.added_ms())?;
     }
     release_files(tx, video, record, Status::Processing)?;
@@ -64,12 +91,18 @@ pub(crate) fn remove_source(
         is_source_unavailable: false,
         ..record.access
     };
-    video::set_access(tx, video, record, access)
+    video::set_access(tx, video, record, access)?;
+    // The source may have covered the own sound when a moderator approved the video.
+    moderation::review_again(tx, video, record)
 }
 
-/// Releases all files of an unavailable remix except its upload, and notifies its author.
+/// Releases all files of an unavailable remix except its upload, and notifies its author. If the author has
+/// asked for that, it removes the source instead.
 pub(crate) fn purge(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Result<(), Fault> {
     let mut record = video::named(&tx.db, video)?;
+    if record.remix.as_ref().is_some_and(|it| it.awaits_removal) {
+        return remove_source(tx, video, &mut record);
+    }
     unlink(tx, video, &record);
     if let Some(remix) = &mut record.remix {
         remix.is_purged = true;
@@ -93,10 +126,10 @@ fn release_files(
             job::cancel(tx, task.of(record.author, video))?;
         }
     }
-    let state = record.access.state;
     if let Some(media) = &mut record.media {
-        let renditions = std::mem::take(&mut media.renditions);
-        ladder::release(tx, video, state, renditions)?;
+        for rendition in std::mem::take(&mut media.renditions) {
+            media::detach(tx, video, rendition.file)?;
+        }
         media.status = status;
         media.is_current = false;
     }

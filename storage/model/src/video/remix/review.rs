@@ -11,11 +11,11 @@ use crate::engine::key::{self, Key as _};
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
-use crate::error::Fault;
+use crate::error::{Error, Fault};
 use crate::id::{UserId, VideoId};
 use crate::page::next_keys;
-use crate::privacy::visibility::{Standing, UserState};
-use crate::video;
+use crate::privacy::visibility::{Labels, Standing, UserState};
+use crate::{moderation, video};
 
 /// The maximum number of remixes that one step visits.
 pub const REVIEW_MAX: u32 = 200;
@@ -63,6 +63,25 @@ impl Scope {
         }
     }
 
+    /// Returns the reviews that `event` makes necessary.
+    fn of_event(event: &Event) -> [Option<Self>; 2] {
+        let is_public = |it: Standing| it.state == UserState::Active && !it.privacy.is_private;
+        match *event {
+            Event::VideoAccessChanged { video, old, new }
+                if old.is_published() != new.is_published() || old.labels != new.labels =>
+            {
+                [Some(Self::Source(video)), None]
+            }
+            Event::StandingChanged { user, old, new } if is_public(old) != is_public(new) => {
+                [Some(Self::SourceAuthor(user)), None]
+            }
+            Event::BarrierChanged { user, other } => {
+                [Some(Self::Pair(user, other)), Some(Self::Pair(other, user))]
+            }
+            _ => [None, None],
+        }
+    }
+
     /// Returns the prefix of the keys that list its remixes.
     fn prefix(self) -> Vec<u8> {
         match self {
@@ -107,43 +126,36 @@ pub(crate) fn enqueue_site(tx: &mut Transaction<'_, impl View>) -> Result<(), Fa
     enqueue(tx, Scope::Site).map(drop)
 }
 
-/// Queues the reviews that the running command makes necessary, and does their first step.
-pub(crate) fn follow_events(tx: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
-    let mut seen = 0;
-    let mut budget = FIRST_STEP;
-    // A remix that a step changes may be a source itself.
-    while enqueue_for_events(tx, &mut seen)? && budget > 0 {
-        run(tx, &mut budget)?;
-    }
-    Ok(())
+/// Queues a review of the remixes of a user's videos.
+pub(crate) fn enqueue_author(
+    tx: &mut Transaction<'_, impl View>,
+    user: UserId,
+) -> Result<(), Fault> {
+    enqueue(tx, Scope::SourceAuthor(user)).map(drop)
 }
 
-/// Queues the reviews for the events from the index `seen` on, and advances that. Returns whether it has queued any.
-fn enqueue_for_events(
-    tx: &mut Transaction<'_, impl View>,
-    seen: &mut usize,
-) -> Result<bool, Fault> {
-    let is_public = |it: Standing| it.state == UserState::Active && !it.privacy.is_private;
-    let mut is_queued = false;
-    while let Some(event) = tx.events.get(*seen) {
-        *seen += 1;
-        match *event {
-            Event::VideoAccessChanged { video, old, new }
-                if old.is_published() != new.is_published() || old.labels != new.labels =>
-            {
-                is_queued |= enqueue(tx, Scope::Source(video))?;
+/// Queues the reviews that the running command makes necessary, and does their first step. Older reviews do not delay
+/// that.
+pub(crate) fn follow_events(tx: &mut Transaction<'_, impl View>) -> Result<(), Error> {
+    let mut budget = FIRST_STEP;
+    let mut seen = 0;
+    // A step adds events, because a remix that it changes may be a source itself.
+    while let Some(event) = tx.events.get(seen) {
+        seen += 1;
+        let scopes = Scope::of_event(event);
+        if let Event::VideoAccessChanged { video, old, new } = *event
+            && old.is_source_unavailable
+            && !new.is_source_unavailable
+        {
+            moderation::check_returned(tx, video)?;
+        }
+        for scope in scopes.into_iter().flatten() {
+            if enqueue(tx, scope)? && budget > 0 {
+                step(tx, scope, &mut budget)?;
             }
-            Event::StandingChanged { user, old, new } if is_public(old) != is_public(new) => {
-                is_queued |= enqueue(tx, Scope::SourceAuthor(user))?;
-            }
-            Event::BarrierChanged { user, other } => {
-                is_queued |= enqueue(tx, Scope::Pair(user, other))?;
-                is_queued |= enqueue(tx, Scope::Pair(other, user))?;
-            }
-            _ => {}
         }
     }
-    Ok(is_queued)
+    Ok(())
 }
 
 /// Queues a review, unless it has no remixes, and returns whether it did. An unfinished one starts again.
@@ -156,43 +168,65 @@ fn enqueue(tx: &mut Transaction<'_, impl View>, scope: Scope) -> Result<bool, Fa
     Ok(first.is_some())
 }
 
-fn run(tx: &mut Transaction<'_, impl View>, budget: &mut usize) -> Result<(), Fault> {
-    while *budget > 0 {
-        let first = tx.db.list::<key::QueuedRemixReview>((), None).next();
-        let Some((key, mut from)) = first.transpose()? else {
-            break;
-        };
-        for remix in Scope::of(&key).next_remixes(&tx.db, &mut from, budget)? {
-            update(tx, remix)?;
-        }
-        match from.is_empty() {
-            true => tx.db.delete(&key),
-            false => tx.db.put(&key, &from),
+/// Continues a queued review as far as `budget` allows, which must not be 0.
+fn step(
+    tx: &mut Transaction<'_, impl View>,
+    scope: Scope,
+    budget: &mut usize,
+) -> Result<(), Fault> {
+    let key = scope.key();
+    let mut from = tx.db.read(&key)?.unwrap_or_default();
+    let remixes = scope.next_remixes(&tx.db, &mut from, budget)?;
+    match from.is_empty() {
+        true => tx.db.delete(&key),
+        false => tx.db.put(&key, &from),
+    }
+    for remix in remixes {
+        let is_changed = update(tx, remix)?;
+        // Another review may have hidden its remixes for a block that has ended before this visit.
+        if matches!(scope, Scope::Pair(..)) && !is_changed {
+            enqueue(tx, Scope::Source(remix))?;
         }
     }
     Ok(())
 }
 
-/// Gives a remix that is not deleted the availability and the labels of its sources.
-pub(crate) fn update(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Result<(), Fault> {
+/// Gives a remix that is not deleted the availability and the new labels of its sources. Returns whether it has thereby
+/// become available or unavailable.
+pub(crate) fn update(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Result<bool, Fault> {
     let mut record = video::named(&tx.db, video)?;
-    let mut access = record.access;
-    access.is_source_unavailable = !is_available(&tx.db, &record)?;
+    let mut labels = Labels::default();
     for source in record.remix_sources() {
-        let labels = video::named(&tx.db, source.video)?.access.labels;
-        access.labels = access.labels.union(labels);
+        labels = labels.union(video::named(&tx.db, source.video)?.access.labels);
     }
-    if access == record.access && access.is_published() {
-        // Federation may have withdrawn it during a withdrawal that ended before this visit, and follows written keys.
+    let old = record.access;
+    let mut new = old;
+    new.is_source_unavailable = !is_available(&tx.db, &record)?;
+    if let Some(remix) = record
+        .remix
+        .as_mut()
+        .filter(|it| it.source_labels != labels)
+    {
+        let known = std::mem::replace(&mut remix.source_labels, labels);
+        new.labels.is_sensitive |= labels.is_sensitive && !known.is_sensitive;
+        new.labels.is_ai_generated |= labels.is_ai_generated && !known.is_ai_generated;
         tx.db.put(&key::VideoById { video }, &record);
     }
-    video::set_access(tx, video, &mut record, access)
+    video::set_access(tx, video, &mut record, new)?;
+    tx.emit(Event::RemixReviewed { video });
+    Ok(old.is_source_unavailable != new.is_source_unavailable)
 }
 
 impl ReviewRemixes {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let mut budget = self.limit.clamp(1, REVIEW_MAX) as usize;
-        run(tx, &mut budget)?;
+        let limit = self.limit.clamp(1, REVIEW_MAX) as usize;
+        let queued = tx.db.list::<key::QueuedRemixReview>((), None).take(limit);
+        let scopes = queued.map(|entry| entry.map(|(key, _)| Scope::of(&key)));
+        let scopes = scopes.collect::<Result<Vec<_>, _>>()?;
+        for &scope in &scopes {
+            // Equal shares, so that a review that keeps starting again does not stop the others.
+            step(tx, scope, &mut (limit / scopes.len()))?;
+        }
         Ok(Reply::Done)
     }
 }
