@@ -266,7 +266,7 @@ async fn every_list_is_covered() {
     });
     let lists: BTreeSet<_> = lists.map(|(path, _)| &path["/v1".len()..]).collect();
     let covered = LISTS.map(|(route, _)| route.split('?').next().unwrap());
-    // `muted_words.rs`, `search.rs` and `admin.rs` page through these.
+    // `muted_words.rs`, `search.rs`, `admin.rs` and `remixes.rs` page through these.
     let covered = covered.into_iter().chain([
         "/me/bookmarks",
         "/me/reposts",
@@ -274,6 +274,7 @@ async fn every_list_is_covered() {
         "/search/tags",
         "/tags/{tag}/videos",
         "/admin/setting-changes",
+        "/videos/{id}/remixes",
     ]);
     let covered = covered.chain(FIXED).chain(DISCOVERY).collect();
     assert_eq!(lists, covered, "add the new list to LISTS");

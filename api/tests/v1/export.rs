@@ -39,6 +39,16 @@ impl Api {
         paths.map(|path| export.json(path))
     }
 
+    /// Returns the names of the files in one folder of an export, sorted.
+    pub(super) async fn exported_names(&self, password: &str, folder: &str) -> Vec<String> {
+        let export = Export::of(self, &self.export_url(password).await).await;
+        let entries = std::fs::read_dir(export.0.path().join(folder)).unwrap();
+        let names = entries.map(|it| it.unwrap().file_name().into_string().unwrap());
+        let mut names = Vec::from_iter(names);
+        names.sort();
+        names
+    }
+
     /// Starts a download from this client's node, without a token.
     async fn download_export(&self, url: &str) -> reqwest::Result<Response> {
         let route = format!("GET {}", url.split_once("/v1").unwrap().1);

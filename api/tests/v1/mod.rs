@@ -28,6 +28,7 @@ mod pins;
 mod push;
 mod ranking;
 mod reach;
+mod remixes;
 mod renaming;
 mod renditions;
 mod saved;

@@ -372,7 +372,9 @@ async fn check_video(case: &Case, viewer: &Api, letter: char) {
         }
         assert_eq!(got.status, 200, "{what} {route}");
         assert!(
-            got.text.contains(&case.name) || route.ends_with("/replies"),
+            got.text.contains(&case.name)
+                || route.ends_with("/replies")
+                || route.ends_with("/remixes"),
             "{what} {route}"
         );
         if route == "/v1/videos/{id}" {

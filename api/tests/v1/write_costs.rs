@@ -562,7 +562,7 @@ async fn beyond_the_limit_a_user_can_remove_each_thing_once_and_owes_no_more() {
     member.put("/me/avatar", IMAGE).await.is(200);
     anna.send("PATCH /me", json!({"bio": "b"})).await.is(200);
     let edit = format!("PATCH {video}");
-    let additions = json!({"description": "d", "downloads_enabled": true});
+    let additions = json!({"description": "d", "downloads_enabled": true, "remixes_enabled": true});
     anna.send(&edit, additions).await.is(200);
     member.run_into_debt().await;
     let wait_s = member.wait_s().await;
@@ -581,6 +581,7 @@ async fn beyond_the_limit_a_user_can_remove_each_thing_once_and_owes_no_more() {
         ("PUT /me/reach-limit".to_owned(), json!({})),
         (edit.clone(), json!({"description": ""})),
         (edit.clone(), json!({"downloads_enabled": false})),
+        (edit.clone(), json!({"remixes_enabled": false})),
     ];
     let deleted = undone.into_iter().chain([
         "/me/avatar".to_owned(),

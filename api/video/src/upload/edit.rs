@@ -75,3 +75,30 @@ impl Edit {
         Ok(total_ms)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use model::video::remix::Kind;
+
+    use super::*;
+
+    #[test]
+    fn the_duration_limit_applies_to_a_whole_stitch() {
+        let stitch = |end_ms| Edit {
+            trim: Trim {
+                start_ms: 1_000,
+                end_ms: None,
+            },
+            remix: Some(Recipe {
+                kind: Kind::Stitch,
+                start_ms: 500,
+                end_ms: Some(end_ms),
+                own_volume: 100,
+                source_volume: 100,
+            }),
+        };
+        assert_eq!(stitch(2_499).published_ms(10_000, 10), Ok(10_999));
+        let error = stitch(2_500).published_ms(10_000, 10).unwrap_err();
+        assert_eq!(error.code, Code::VideoTooLong);
+    }
+}
