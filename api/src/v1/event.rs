@@ -1,7 +1,7 @@
 //! `GET /v1/events`: one stream of server-sent events for each client.
 //!
 //! A stream is a function of the replicated state, so any node can continue it: see [`cursor`]. This file decides
-//! when to read, and when a stream ends. A stream holds no view between reads, and at most two batches of events.
+//! when to read, and when a stream ends. A stream holds no view between reads, and at most one batch of events.
 mod cursor;
 
 use std::io;
@@ -21,8 +21,8 @@ use bytes::Bytes;
 use http::Version;
 use http::header::CONTENT_TYPE;
 use raft::interface::Consistency;
-use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{self, Instant};
 
 use self::cursor::{Cursor, EventId};
@@ -56,8 +56,22 @@ struct Stream {
     listener: Listener,
     cursor: Cursor,
     body: mpsc::Sender<io::Result<Bytes>>,
+    /// Has one permit, which the [`Batch`] that is being sent holds.
+    sending: Arc<Semaphore>,
     /// The connection, unless it is shared with other requests.
     connection: Option<Arc<Usage>>,
+}
+
+/// Encoded events. The server drops them once the connection has accepted them, which lets the stream read the next.
+struct Batch {
+    text: Box<[u8]>,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl AsRef<[u8]> for Batch {
+    fn as_ref(&self) -> &[u8] {
+        &self.text
+    }
 }
 
 /// Follow your messages and notifications
@@ -116,6 +130,7 @@ pub(super) async fn stream_events(State(api): State<V1>, request: Request) -> Ha
         listener,
         cursor,
         body,
+        sending: Arc::new(Semaphore::new(1)),
         connection,
     };
     tokio::spawn(async move {
@@ -157,6 +172,11 @@ impl Stream {
         let mut scan_at = Instant::now();
         let mut recount_at = Instant::now() + RECOUNT_EVERY;
         loop {
+            let Ok(Ok(permit)) =
+                time::timeout(STALL_MAX, Arc::clone(&self.sending).acquire_owned()).await
+            else {
+                return Ok(());
+            };
             let changes = self.listener.take_changes();
             let now = Instant::now();
             if changes.has_ended {
@@ -177,8 +197,11 @@ impl Stream {
             let batch = self.cursor.next(&self.call, &reader, may_scan, may_ping)?;
             drop(reader);
             if !batch.is_empty() {
-                let sent = self.body.send_timeout(Ok(batch.into()), STALL_MAX).await;
-                if sent.is_err() {
+                let batch = Bytes::from_owner(Batch {
+                    text: batch.into(),
+                    _permit: permit,
+                });
+                if self.body.send(Ok(batch)).await.is_err() {
                     return Ok(());
                 }
                 ping_at = Instant::now() + PING_EVERY;

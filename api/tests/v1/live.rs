@@ -1,7 +1,8 @@
 //! Notifications, shared videos, read marks, and the event stream.
 use model::privacy::visibility::Role;
 use serde_json::{Value, json};
-use tokio::io::AsyncWriteExt as _;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{Api, id, start};
@@ -325,6 +326,37 @@ async fn slow_a_stream_ends_with_its_session_at_a_drain_and_in_a_partition() {
     assert_eq!(late.next("message").await["text"], "secret");
     cluster.nodes[0].stop().await.unwrap().unwrap();
     assert_eq!(isolated.until("message").await, Err(true));
+}
+
+#[tokio::test]
+async fn a_backlog_of_long_messages_is_sent_in_small_batches() {
+    let (cluster, guest) = start(1).await;
+    let ann = guest.register("ann").await;
+    let bob = guest.register("bob").await;
+    let last_id = ann.event_id().await;
+    let text = "😀".repeat(500);
+    for _ in 0..30 {
+        bob.send_message(&ann, json!({"text": text})).await;
+    }
+    let mut socket = TcpStream::connect(cluster.first().address).await.unwrap();
+    let token = &ann.user.as_ref().unwrap().token;
+    let head =
+        format!("GET /v1/events?after={last_id} HTTP/1.1\r\nAuthorization: Bearer {token}\r\n\r\n");
+    socket.write_all(head.as_bytes()).await.unwrap();
+
+    // Each batch is a chunk, which begins with its size. The unread counts follow the last message.
+    let mut received = Vec::new();
+    while !received.windows(13).any(|it| it == b"event: unread") {
+        let read = timeout(TIMEOUT, socket.read_buf(&mut received)).await;
+        assert_ne!(read.unwrap().unwrap(), 0);
+    }
+    let received = String::from_utf8_lossy(&received);
+    assert_eq!(received.matches(&text).count(), 30);
+    let sizes = received
+        .split("\r\n")
+        .map(|it| usize::from_str_radix(it, 16));
+    let largest = sizes.flatten().max().unwrap();
+    assert!(largest < 20_000, "{largest}");
 }
 
 #[tokio::test]

@@ -26,6 +26,8 @@ use crate::v1::video::Video;
 
 /// Maximum number of messages, and of notifications, in one batch.
 const BATCH_MAX: usize = 32;
+/// A batch of this size gets no further message or notification. A stalled client keeps its batch in memory.
+const BATCH_BYTES_MAX: usize = 16 << 10;
 /// Read marks have no position. After a gap, a stream repeats those of this many of the latest conversations.
 const MARKS_REPEATED: usize = 8;
 
@@ -253,6 +255,10 @@ impl Cursor {
         let messages = found.unwrap_or_default();
         self.awaits_messages = messages.len() == BATCH_MAX;
         for message in messages {
+            if self.batch.len() >= BATCH_BYTES_MAX {
+                self.awaits_messages = true;
+                break;
+            }
             self.id.message = message.id;
             let peer = message.peer(user);
             let folder = Some(conversation::folder(view, user, peer)?.name());
@@ -330,7 +336,12 @@ impl Cursor {
         }
         let items = notification::changed_since(view, user, self.id.sequence, BATCH_MAX)?;
         self.awaits_notifications = items.len() == BATCH_MAX;
-        for item in items {
+        for (index, item) in items.into_iter().enumerate() {
+            // The first always fits, so that messages cannot delay notifications for ever.
+            if index > 0 && self.batch.len() >= BATCH_BYTES_MAX {
+                self.awaits_notifications = true;
+                break;
+            }
             if let Some(video) = item.video.clone().filter(|_| item.kind == Kind::Upload) {
                 let video = Video::of(call, reader, video)?;
                 self.push(EventKind::Video, |it| it.video = Some(video));
