@@ -76,19 +76,41 @@ declare global {
   type Resource<P extends string> = Result<"GET", "/v1/", P>;
   type Entry<P extends string> = Resource<P> extends { items: (infer T)[] } ? T : any;
 
-  /** What the recorder knows of a recording: the picture's ratio, and whether a limit of the site has ended it. */
-  type Recording = { ratio: number; isAtLimit?: boolean };
+  /** What the recorder knows of a recording: the picture's ratio, whether it lacks sound, and whether a limit ended it. */
+  type Recording = { ratio: number; isSilent?: boolean; isAtLimit?: boolean };
+
+  /** The fields of `POST /v1/videos` that make an upload a remix. Only a stitch has an end. */
+  type Recipe = {
+    remix_of: string;
+    remix_kind: string;
+    remix_start_ms: number;
+    remix_end_ms?: number;
+    own_volume: number;
+    source_volume: number;
+  };
+
+  /** The source of a remix, as lib/remix_source.js loads it. */
+  type LoadedSource = {
+    video: Schemas["Video"] | null;
+    /** A `blob:` URL, once the download has ended. */
+    url: string | null;
+    percent: number;
+    /** The video is not visible, does not allow remixes, or could not be loaded. */
+    problem: "gone" | "closed" | "failed" | null;
+    /** Reads the video again, and repeats a failed download. */
+    load: () => Promise<void>;
+  };
 
   /** A video that is not posted yet, as lib/drafts.js stores it. */
   interface Draft {
     /** `null` while there is nothing to store. */
     id: string | null;
     title: string;
-    /** The other fields that the user has changed, and the trim, as the API names them. */
+    /** The other fields that the user has changed, and the trim, as the API names them. `access` includes a `Recipe`. */
     access: Record<string, any>;
     trim: Record<string, number>;
     /** Describes the file. A recording that is running, or was interrupted, has no `size`. */
-    source: { name: string; type?: string; size?: number; recording?: Recording } | null;
+    source: { name: string; type?: string; size?: number; recording?: Recording; hasPhotos?: boolean } | null;
     /** The upload in the cluster. If it `isPosted`, it may have become a video. */
     stored: { id: string; fingerprint: string; isPosted?: boolean } | null;
   }
@@ -216,6 +238,8 @@ declare global {
     was_unlisted?: boolean;
     /** The file may have parts that the author had trimmed away. */
     may_be_uncut?: boolean;
+    /** The file is the author's part of a remix, and may have a microphone that was muted there. */
+    is_own_part?: boolean;
   };
 
   interface Navigator {
