@@ -128,6 +128,7 @@ function Audiences({ videos, choices }) {
   `;
   return html`
     ${videos.some((it) => it.may_be_uncut) && html`<${Warning} text=${t("import.uncut")} />`}
+    ${videos.some((it) => it.is_own_part) && html`<${Warning} text=${t("import.ownParts")} />`}
     ${choice("unknown", videos.filter((it) => it.audience === "unknown").length, offered)}
     ${choice("followers", videos.filter((it) => it.was_for_followers).length, ["followers", "private"])}
   `;

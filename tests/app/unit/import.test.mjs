@@ -220,6 +220,17 @@ test("a video for friends stays so, unless it is hidden otherwise or the site la
   assert.deepEqual(await sent([]), ["public", "private"]);
 });
 
+test("the own part of a remix is private, whatever the user chooses", async () => {
+  for (const trim of [{}, { trim_start_ms: null, trim_end_ms: null }]) {
+    const { files } = fixture("yin-0.10");
+    for (const id of [1, 2]) Object.assign(files[`videos/${id}/video.json`], trim, { remix: { own_volume: 0 } });
+    const { videos } = await found(files);
+    const sent = videos.map((video) => fieldsOf(video, { unknown: "public", followers: "followers" }).audience);
+    assert.deepEqual(sent, ["private", "private"]);
+    assert.deepEqual(column(videos, "is_own_part"), [true, true]);
+  }
+});
+
 test("only a video whose export says so may be saved", async () => {
   const { files } = fixture("yin-0.10");
   files["videos/2/video.json"].downloads_enabled = true;

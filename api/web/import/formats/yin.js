@@ -30,7 +30,9 @@ function addVideo(scan, row, paths, isPrivate) {
   if (!trim.every((ms) => Number.isSafeInteger(ms ?? 0) && !(ms < 0))) return scan.skip("damaged", title, file);
   // Until 0.10.0, exports had the whole file, and no sign of a trim.
   const may_be_uncut = trim.includes(undefined);
-  const stated = row.status === "live" && !row.publish_at ? row.audience : "private";
+  // Such a file has the microphone at its full volume, even if the author had muted it.
+  const is_own_part = Boolean(row.remix);
+  const stated = row.status === "live" && !row.publish_at && !is_own_part ? row.audience : "private";
   const isForFollowers = stated === "followers" || (stated === "public" && isPrivate === true);
   const open = may_be_uncut ? "unknown" : stated;
   const restricted = stated === "friends" && !may_be_uncut ? "friends" : "private";
@@ -54,5 +56,6 @@ function addVideo(scan, row, paths, isPrivate) {
     trim_start_ms,
     trim_end_ms,
     may_be_uncut,
+    ...(is_own_part && { is_own_part }),
   });
 }
