@@ -29,7 +29,7 @@ export function canRecord() {
 /**
  * The value has `step` (`"ready"`, `"recording"`, `"paused"` or `"finished"`), the recorded `ms`, the picture's `ratio`,
  * the `pauses` in ms, the seconds left of a `countdown`, a `problem`, and the flags `isLive`, `isSilent`,
- * `isMirrored` and `canSwitch`.
+ * `wantsSound`, `isMirrored` and `canSwitch`. It `isStarting` during the run-up of a take.
  */
 export class Camera extends Store {
   #canvas = document.createElement("canvas");
@@ -37,6 +37,12 @@ export class Camera extends Store {
   #isAtLimit = false;
   /** Whether the recording continues after a switch of cameras. A pause during the switch cancels that. */
   #shouldResume = false;
+  #accompaniment = null;
+  /** The time at which the recording would have begun without pauses. */
+  #beganAt = 0;
+  #options;
+  /** The constraints that have selected the camera. */
+  #choice;
   #preview;
   #picture;
   #sound;
@@ -44,8 +50,30 @@ export class Camera extends Store {
   #timer;
   #countdownTimer;
 
-  constructor() {
-    super({ step: "ready", ms: 0, pauses: [], countdown: 0, ratio: 9 / 16 });
+  /** `isUpright`: the picture is so on every screen. `addedMs`: the posted video will be this much longer. */
+  constructor({ wantsSound = true, isUpright = false, addedMs = 0 } = {}) {
+    super({ step: "ready", ms: 0, pauses: [], countdown: 0, ratio: 9 / 16, wantsSound });
+    this.#options = { isUpright, addedMs };
+  }
+
+  /** The longest recording that the site accepts. */
+  get limitMs() {
+    return (site.value?.max_duration_ms ?? Infinity) - this.#options.addedMs;
+  }
+
+  /** Plays an `Accompaniment` during each take. */
+  accompany(accompaniment) {
+    this.#accompaniment = accompaniment;
+    accompaniment.onPaused(() => this.value.step === "recording" && this.pause(), this.#closed.signal);
+  }
+
+  /** Turns the microphone on or off. A recording cannot change its tracks, so this works only before it starts. */
+  setSound(wantsSound) {
+    if (this.#recorder) return;
+    this.#sound?.stop();
+    this.#sound = undefined;
+    this.#set({ wantsSound, isSilent: true });
+    if (wantsSound) this.connect(this.#choice);
   }
 
   /** Shows the camera in the <video> element `preview`. */
@@ -59,12 +87,13 @@ export class Camera extends Store {
 
   /** `choice` selects the camera. Without a microphone, the recording has no sound. */
   async connect(choice = /** @type {MediaTrackConstraints} */ ({ facingMode: "user" })) {
+    this.#choice = choice;
     this.#set({ isLive: false, problem: null });
     // Phones open only one camera at a time.
     this.#picture?.stop();
     const request = (audio) => navigator.mediaDevices.getUserMedia({ video: { ...PICTURE, ...choice }, audio });
     try {
-      const needsMicrophone = !this.#sound && !this.#recorder;
+      const needsMicrophone = this.value.wantsSound && !this.#sound && !this.#recorder;
       const stream = await (needsMicrophone ? request(SOUND).catch(() => request(false)) : request(false));
       [this.#picture] = stream.getVideoTracks();
       this.#sound ??= stream.getAudioTracks()[0];
@@ -99,36 +128,36 @@ export class Camera extends Store {
   /** Calls `record` after a countdown, which `pause` cancels. */
   recordAfter(seconds) {
     clearTimeout(this.#countdownTimer);
+    if (seconds > this.value.countdown) this.#accompaniment?.allowPlayback();
     this.#set({ countdown: seconds });
     if (seconds === 0) this.record();
     else this.#countdownTimer = setTimeout(() => this.recordAfter(seconds - 1), 1_000);
   }
 
   /** Starts or resumes the recording. */
-  record() {
-    if (!this.value.isLive || !["ready", "paused"].includes(this.value.step)) return;
-    this.#draw();
-    if (this.#recorder) this.#recorder.resume();
-    else this.#start();
-    const began = performance.now() - this.value.ms;
-    this.#set({ step: "recording" });
-    this.#timer = setInterval(() => {
-      this.#draw();
-      this.#set({ ms: performance.now() - began });
-      if (this.value.ms >= (site.value?.max_duration_ms ?? Infinity) - SPARE_MS) this.#finishAtLimit();
-    }, 1_000 / FRAME_RATE);
+  async record() {
+    const { isLive, isStarting, step, ms } = this.value;
+    if (!isLive || isStarting || !["ready", "paused"].includes(step)) return;
+    if (!this.#accompaniment) return this.#beginTake();
+    this.#set({ isStarting: true });
+    const isInStep = await this.#accompaniment.runUp(ms).catch(() => this.#fail("sourceFailed"));
+    if (isInStep) this.#beginTake();
+    this.#set({ isStarting: false });
   }
 
   pause() {
     this.#shouldResume = false;
     clearTimeout(this.#countdownTimer);
-    this.#set({ countdown: 0 });
+    this.#accompaniment?.pause();
+    this.#set({ countdown: 0, isStarting: false });
     if (this.value.step !== "recording") return;
     clearInterval(this.#timer);
     this.#recorder.pause();
+    // The timer's last value is up to a frame old, and the error of each take would add up.
+    const ms = performance.now() - this.#beganAt;
     // A phone may discard the page during the pause.
     this.#recorder.requestData();
-    this.#set({ step: "paused", pauses: [...this.value.pauses, this.value.ms] });
+    this.#set({ step: "paused", ms, pauses: [...this.value.pauses, ms] });
   }
 
   /** Turns the camera off. What was recorded becomes the draft's file. */
@@ -136,9 +165,23 @@ export class Camera extends Store {
     clearTimeout(this.#countdownTimer);
     clearInterval(this.#timer);
     this.#closed.abort();
+    this.#accompaniment?.pause();
     this.#recorder?.stop();
     this.#release();
-    this.#set({ step: "finished", countdown: 0, isLive: false });
+    this.#set({ step: "finished", countdown: 0, isStarting: false, isLive: false });
+  }
+
+  #beginTake() {
+    this.#draw();
+    if (this.#recorder) this.#recorder.resume();
+    else this.#start();
+    this.#beganAt = performance.now() - this.value.ms;
+    this.#set({ step: "recording" });
+    this.#timer = setInterval(() => {
+      this.#draw();
+      this.#set({ ms: performance.now() - this.#beganAt });
+      if (this.value.ms >= this.limitMs - SPARE_MS) this.#finishAtLimit();
+    }, 1_000 / FRAME_RATE);
   }
 
   #start() {
@@ -147,7 +190,7 @@ export class Camera extends Store {
     const mimeType = TYPES.find((type) => MediaRecorder.isTypeSupported(type));
     let bytes = 0;
     this.#recorder = new MediaRecorder(stream, { mimeType, videoBitsPerSecond: BITS_PER_SECOND });
-    const draft = beginRecording(mimeType, this.value.ratio);
+    const draft = beginRecording(mimeType, { ratio: this.value.ratio, isSilent: !this.#sound });
     this.#recorder.addEventListener("dataavailable", ({ data }) => {
       draft.add(data);
       bytes += data.size;
@@ -167,7 +210,8 @@ export class Camera extends Store {
   #fit() {
     const { videoWidth, videoHeight } = this.#preview;
     if (this.#recorder || !videoHeight) return;
-    const width = innerWidth < innerHeight ? Math.min(videoWidth, (videoHeight * 9) / 16) : videoWidth;
+    const isUpright = this.#options.isUpright || innerWidth < innerHeight;
+    const width = isUpright ? Math.min(videoWidth, (videoHeight * 9) / 16) : videoWidth;
     // Encoders need even sizes.
     Object.assign(this.#canvas, { width: width & ~1, height: videoHeight & ~1 });
     this.#set({ ratio: width / videoHeight });

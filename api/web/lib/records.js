@@ -36,6 +36,11 @@ const PLAIN_VIDEO = {
   reposted: false,
   publish_at: null,
   publish_audience: null,
+  failure_reason: null,
+  sources: [],
+  remix: null,
+  remixes_enabled: false,
+  remix_count: 0,
 };
 
 /** For each record, the logical time of each field. A response to an earlier request does not replace the field. */

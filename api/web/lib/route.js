@@ -22,6 +22,8 @@
 //   #/admin                health and a checklist; also /settings, /settings/site.name, /history
 //   #/about                /about leads here; also /terms and /privacy
 //   #/upload               also /record
+//   #/remix/7/duet         the first step of a duet with this video; also /stitch and /sound
+//   #/sound/7              the sound of a video, and its remixes; /9 watches them from this one on
 //   #/import               videos from other sites
 //   #/videos               one's own videos, to change many at once
 //   #/me

@@ -8,6 +8,7 @@ import { announce, onChanges } from "./changes.js";
 import { deleteDraft, listDrafts, lockDraft, readFile, saveDraft, savePart, watchDraft } from "./drafts.js";
 import { newKey } from "./keys.js";
 import { cacheVideo } from "./records.js";
+import { withRecipe } from "./remixes.js";
 import { Failure } from "./server.js";
 import { site } from "./site.js";
 import { Store, readStored } from "./store.js";
@@ -19,6 +20,10 @@ import { showNotice } from "../ui/notice.js";
 /** How long a node may take to check and store a video, before another one is asked. */
 const CHECK_MS = 60_000;
 export const NOT_A_VIDEO = 3008;
+/** The code of the failure when the source of a remix is no longer visible. */
+export const SOURCE_GONE = 3002;
+/** The codes with which the server rejects a source: it is gone, does not allow remixes, or has too many sources. */
+const SOURCE_REJECTED = [SOURCE_GONE, 3034, 3035];
 /** The `text` of the failure when neither this browser nor the cluster has the whole file. */
 export const FILE_MISSING = "draft.missing";
 /** The `text` of the failure when a post got no response, and the cluster has forgotten its upload since. */
@@ -52,8 +57,9 @@ export async function restore(preferredId) {
   // The upload of a finished recording may have more than the browser has kept.
   const isInterrupted = source.recording && !isWhole && !(source.size && stored);
   if (isInterrupted) await inBackground(() => recoverRecording(file, signal));
-  // A recording leaves the device only when the user has accepted it.
-  if (!signal.aborted && (stored || !source.recording)) inBackground(() => resume(file, signal));
+  // A recording leaves the device only when the user has accepted it, and photos when they are posted.
+  const isHeldBack = source.recording || (source.hasPhotos && isWhole);
+  if (!signal.aborted && (stored || !isHeldBack)) inBackground(() => resume(file, signal));
 }
 
 /** Changes the draft's `title`, `access` or `trim`. */
@@ -63,13 +69,44 @@ export function edit(changes) {
   save({ ...changes, failure: ["title", "description"].includes(failure?.field) ? null : failure });
 }
 
+/** Makes the draft a remix with this recipe, or with `null` an ordinary video. */
+export function setRecipe(recipe) {
+  const { access, failure } = upload.value;
+  const isSolved = isSourceRejected() && recipe?.remix_of !== access.remix_of;
+  save({ access: withRecipe(access, recipe), failure: isSolved ? null : failure });
+}
+
+/** Returns whether the last post has failed because of the remix's source. */
+export function isSourceRejected() {
+  return SOURCE_REJECTED.includes(upload.value.failure?.code);
+}
+
+/** Begins a draft with this recipe. A video that the tab has stays stored as a draft of its own. */
+export function beginRemix(recipe) {
+  const { source, step } = upload.value;
+  if (source) showNotice(t("draft.setAside"));
+  if (source || step === "done") resetUpload();
+  setRecipe(recipe);
+}
+
+/** Returns whether `beginRemix` would interrupt a post, or lose a file that the browser has not stored. */
+export function wouldLoseVideo() {
+  return isPosting() || Boolean(upload.value.file && upload.value.isKept === false);
+}
+
+/** Makes the `file` of lib/photos.js the draft's video. It is sent only with the post, as each edit replaces it. */
+export function choosePhotos(file) {
+  const { name, size, type } = file;
+  forgetStored();
+  keepFile(replaceVideo({ file, source: { name, size, type, hasPhotos: true } }), file);
+}
+
 /** Makes `file` the draft's video, and sends it. If it is the same video again, its upload and its trim remain. */
 export function choose(file) {
   const { name, size, type } = file;
   const { source, trim } = upload.value;
   const id = replaceVideo({ file, source: { name, size, type }, trim: source?.size === size ? trim : {} });
-  const saving = isTooLarge() ? Promise.resolve(false) : savePart(id, 0, file);
-  saving.then((isKept) => upload.value.id === id && set({ isKept }));
+  keepFile(id, file);
   beginUpload();
 }
 
@@ -77,8 +114,8 @@ export function choose(file) {
  * Makes a new recording of the media `type` the draft's video. `add` stores its next chunk, `finish` ends it, and
  * `abort` removes it. They do nothing once the draft is gone.
  */
-export function beginRecording(type, ratio) {
-  const source = { name: type.replace("video/", "recording."), type, recording: { ratio } };
+export function beginRecording(type, recording) {
+  const source = { name: type.replace("video/", "recording."), type, recording };
   const id = replaceVideo({ source, step: "recording" });
   const isCurrent = () => upload.value.id === id;
   const chunks = [];
@@ -91,7 +128,7 @@ export function beginRecording(type, ratio) {
   const finish = async ({ isAtLimit }) => {
     if (!isCurrent()) return;
     const file = new File(chunks, source.name, { type });
-    save({ file, source: { ...source, size: file.size, recording: { ratio, isAtLimit } }, step: "editing" });
+    save({ file, source: { ...source, size: file.size, recording: { ...recording, isAtLimit } }, step: "editing" });
     await saving;
     if (isCurrent()) set({ isKept: upload.value.isKept ?? true });
   };
@@ -186,6 +223,11 @@ function replaceVideo(changes) {
   if (id) deleteDraft(id);
   save({ ...blank(), title, access, stored, ...changes });
   return upload.value.id;
+}
+
+function keepFile(id, file) {
+  const saving = isTooLarge() ? Promise.resolve(false) : savePart(id, 0, file);
+  saving.then((isKept) => upload.value.id === id && set({ isKept }));
 }
 
 /** Runs `task`, and shows its failure in the form. */
@@ -284,10 +326,11 @@ async function postUpload(fields, signal, mayRestart = true) {
     return await persistently(post, { signal, report: set });
   } catch (failure) {
     signal.throwIfAborted();
-    if (attempts > 1) throw failure.status === 404 ? failureOf(MAYBE_POSTED) : failure;
+    const hasExpired = failure.status === 404 && failure.code !== SOURCE_GONE;
+    if (attempts > 1) throw hasExpired ? failureOf(MAYBE_POSTED) : failure;
     // The only attempt was rejected, so there is no video.
     save({ stored });
-    if (failure.status !== 404 || !mayRestart) throw failure;
+    if (!hasExpired || !mayRestart) throw failure;
     forgetExpired();
     set({ step: "sending" });
     return postUpload(fields, signal, false);

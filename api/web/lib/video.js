@@ -11,7 +11,10 @@ export const STATUSES = {
   needs_consent: ["warning", "consent.needed"],
   held: ["clock", "inReview"],
   taken_down: ["ban", "takenDown"],
+  source_unavailable: ["eyeOff", "remix.unavailable"],
 };
+/** The kinds of remixes, and their icons. */
+export const REMIX_ICONS = { sound: "note", duet: "duet", stitch: "stitch" };
 
 /** Returns the icon and text for the reason why other users cannot see a video yet, if there is one. */
 export function statusOf(video) {
@@ -22,9 +25,15 @@ export function isOwn(video) {
   return video.author.id === account.value?.id;
 }
 
-/** The author of a video that was taken down still sees its entry, but the server withholds its files. */
+/** The author of a video that was taken down, or has lost its source, sees its entry. The server withholds its files. */
 export function isWithheld(video) {
-  return video.status === "taken_down" && isOwn(video);
+  return video.status === "source_unavailable" || (video.status === "taken_down" && isOwn(video));
+}
+
+/** Returns the name of the text that explains the status `source_unavailable`. */
+export function whyUnavailable(video) {
+  if (!isOwn(video)) return "remix.unavailable";
+  return video.failure_reason ? "remix.sourceDeleted" : "remix.sourceHidden";
 }
 
 /** A sensitive video is hidden behind a warning until the viewer reveals it. */

@@ -7,6 +7,7 @@ import { elapse, load, reply, serve, silence, within } from "./browser.mjs";
 const app = await load("lib/account", "lib/store", "lib/uploads", "lib/webm");
 const TUS = { "Tus-Resumable": "1.0.0" };
 const FILE = new File(["a video"], "a.mp4");
+const RECIPE = { remix_of: "7", remix_kind: "duet", own_volume: 0 };
 const draftNames = () => app.storedNames().filter((name) => name.startsWith("draft."));
 
 /** The uploads and the posts of a site. Requests with the method `silent` are applied, but get no response. */
@@ -14,6 +15,8 @@ class Site {
   uploads = new Map();
   posts = [];
   silent = null;
+  /** The id of a video that can no longer be remixed. */
+  withdrawn = null;
   #created = 0;
 
   constructor() {
@@ -41,6 +44,7 @@ class Site {
   #post(fields) {
     const upload = this.uploads.get(fields.upload_id);
     if (!upload) return reply(404, { code: 3093 });
+    if (fields.remix_of === this.withdrawn) return reply(404, { code: app.SOURCE_GONE });
     upload.video ??= { id: `${this.posts.push(fields)}`, share_url: "http://a/v/1" };
     return reply(201, upload.video);
   }
@@ -144,6 +148,36 @@ scene("another tab's video leaves the draft alone, and discarding deletes only i
   await until(({ stored }) => stored);
   await within(0, app.discard());
   assert.deepEqual([draftNames(), [...site.uploads.keys()]], [before, ["1"]]);
+});
+
+scene("a remix keeps its recipe through a reload and another file", async (site) => {
+  app.setRecipe(RECIPE);
+  await reload();
+  app.choose(new File(["another video"], "b.mp4"));
+  await app.publish({});
+  assert.deepEqual(site.posts, [{ title: "Dunes", audience: "private", ...RECIPE, upload_id: "2" }]);
+});
+
+scene("a remix whose source is gone keeps its upload, and is not posted without its recipe", async (site) => {
+  site.withdrawn = "7";
+  app.setRecipe(RECIPE);
+  await app.publish({});
+  assert.equal(app.upload.value.failure.code, app.SOURCE_GONE);
+  await reload();
+  await app.publish({});
+  assert.deepEqual([site.posts, [...site.uploads.keys()]], [[], ["1"]]);
+  app.setRecipe({ ...RECIPE, remix_of: "8" });
+  assert.equal(app.upload.value.failure, null);
+  await app.publish({});
+  const [{ remix_of, own_volume, upload_id }] = site.posts;
+  assert.deepEqual([remix_of, own_volume, upload_id], ["8", 0, "1"]);
+});
+
+scene("a new remix leaves the tab's draft stored, without the recipe", async () => {
+  const [name] = draftNames();
+  app.beginRemix(RECIPE);
+  assert.deepEqual([app.upload.value.source, app.upload.value.access], [null, RECIPE]);
+  assert.deepEqual(app.readStored(name).access, { audience: "private" });
 });
 
 scene("a draft of release 0.12.0 can be posted", async (site) => {

@@ -1,0 +1,65 @@
+// Plays the source of a remix during each take of a recording.
+//
+// An element needs a varying time to start, so starting it together with the recorder drifts by up to 2 s in ten takes.
+// Instead, each take has a run-up: the source starts early, and the take begins when it passes the recorded length.
+
+const RUN_UP_S = 0.5;
+const POLL_MS = 4;
+/** If a busy page notices the position later than this, the run-up is repeated. */
+const LATE_S = 0.04;
+const ATTEMPTS_MAX = 3;
+
+export class Accompaniment {
+  #element;
+  #startS;
+  /** Changes with each `pause`, which cancels a run-up. */
+  #take = 0;
+
+  /** `element` has the source, whose position `startMs` coincides with the recording's beginning. */
+  constructor(element, startMs) {
+    this.#element = element;
+    this.#startS = startMs / 1_000;
+  }
+
+  /** Call this during a tap that starts a countdown. Safari lets an element play later only after that. */
+  allowPlayback() {
+    if (!this.#element.paused) return;
+    this.#element.play().catch(() => {});
+    this.#element.pause();
+  }
+
+  /**
+   * Plays the source, and returns true when it reaches the end of the `recordedMs`, or has ended before that. Returns
+   * false if it is paused first. Throws if it cannot play.
+   */
+  async runUp(recordedMs) {
+    const element = this.#element;
+    const take = this.#take;
+    const target = this.#startS + recordedMs / 1_000;
+    if (target >= element.duration) return true;
+    for (let attempt = 1; ; attempt++) {
+      element.currentTime = Math.max(0, target - RUN_UP_S);
+      const isInterrupted = () => take !== this.#take || (element.paused && !element.ended);
+      await element.play().catch((error) => {
+        if (error.name !== "AbortError") throw error;
+      });
+      while (!isInterrupted() && !element.ended && element.currentTime <= target) {
+        if (element.error) throw element.error;
+        await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+      }
+      if (isInterrupted()) return false;
+      if (element.currentTime - target <= LATE_S || attempt === ATTEMPTS_MAX) return true;
+    }
+  }
+
+  pause() {
+    this.#take += 1;
+    this.#element.pause();
+  }
+
+  /** Calls `listener` when the browser pauses the source, as it does when headphones are unplugged. */
+  onPaused(listener, signal) {
+    const element = this.#element;
+    element.addEventListener("pause", () => element.paused && !element.ended && listener(), { signal });
+  }
+}

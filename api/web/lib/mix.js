@@ -1,0 +1,142 @@
+// Plays a draft together with its source, as the server will combine them. The own part is the clock.
+import { FULL_VOLUME } from "./remixes.js";
+import { Store } from "./store.js";
+
+const TICK_MS = 30;
+/** The source is moved if it is further off than this. A smaller error is removed by its speed, which has no gap. */
+const SEEK_S = 0.4;
+const IN_STEP_S = 0.03;
+const SPEED_CHANGE = 0.1;
+
+/** The value has `isPlaying`, and `showsSource` during the first part of a stitch. */
+export class MixPlayer extends Store {
+  /** @type {{ recipe: Recipe | null, trim: Record<string, number> }} */
+  settings = { recipe: null, trim: {} };
+  #own;
+  #origin;
+  #durationMs;
+  #source;
+  #timer;
+  /** The position of the own part at the last tick. */
+  #lastMs = 0;
+
+  /**
+   * `preview` is a <video> element that loops, or behaves like one. `origin` is its `currentTime` at the beginning.
+   * `source` is the element with the source, or `null`.
+   */
+  constructor({ preview, origin, durationMs }, source) {
+    super({ isPlaying: false, showsSource: false });
+    this.#own = preview;
+    this.#origin = origin;
+    this.#durationMs = durationMs;
+    this.#source = source;
+  }
+
+  /** Begins to control the elements. */
+  open() {
+    this.#timer = setInterval(() => this.#tick(), TICK_MS);
+    if (this.#isStitch) this.#showSource(!this.#own.paused);
+    this.#tick();
+  }
+
+  close() {
+    clearInterval(this.#timer);
+    this.#source?.pause();
+  }
+
+  play() {
+    const { showsSource } = this.value;
+    // Safari lets an element play later only if it has played during a tap.
+    this.#start(this.#own);
+    if (this.#source) this.#start(this.#source);
+    if (this.#isStitch) (showsSource ? this.#own : this.#source).pause();
+    this.#tick();
+  }
+
+  pause() {
+    this.#own.pause();
+    this.#source?.pause();
+    this.#tick();
+  }
+
+  get #isStitch() {
+    return Boolean(this.#source) && this.settings.recipe?.remix_kind === "stitch";
+  }
+
+  get #ownMs() {
+    return (this.#own.currentTime - this.#origin) * 1_000;
+  }
+
+  #tick() {
+    const { recipe } = this.settings;
+    setVolume(this.#own, recipe?.own_volume);
+    if (this.#source) setVolume(this.#source, recipe?.source_volume);
+    if (this.#isStitch) this.#alternate();
+    else this.#accompany();
+    this.#lastMs = this.#ownMs;
+    this.#set({ isPlaying: !(this.value.showsSource ? this.#source : this.#own).paused });
+  }
+
+  #accompany() {
+    const { recipe, trim } = this.settings;
+    const { trim_start_ms: start = 0, trim_end_ms: end = Infinity } = trim;
+    const source = this.#source;
+    if (!this.#own.paused && (this.#ownMs >= end || this.#ownMs < start - TICK_MS)) this.#rewind();
+    if (!source || !recipe || source.seeking || source.readyState === 0) return;
+    const target = Math.min(source.duration, Math.max(0, recipe.remix_start_ms + this.#ownMs - start) / 1_000);
+    const lag = target - source.currentTime;
+    const isStill = this.#own.paused || target >= source.duration - IN_STEP_S;
+    if (Math.abs(lag) > (isStill || source.paused ? IN_STEP_S : SEEK_S)) source.currentTime = target;
+    else source.playbackRate = Math.abs(lag) > IN_STEP_S ? 1 + Math.sign(lag) * SPEED_CHANGE : 1;
+    if (isStill) source.pause();
+    // An element that has ended would start from its beginning.
+    else if (source.paused && !source.ended) this.#start(source);
+  }
+
+  #alternate() {
+    const { recipe, trim } = this.settings;
+    const source = this.#source;
+    if (!this.value.showsSource) {
+      const end = trim.trim_end_ms ?? this.#durationMs;
+      const isOver = this.#ownMs >= end - TICK_MS || this.#ownMs < this.#lastMs - TICK_MS;
+      if (isOver && !this.#own.paused) this.#showSource(true);
+      return;
+    }
+    // The trimmer plays and moves the own part.
+    const isTrimmed = !this.#own.paused || Math.abs(this.#ownMs - this.#lastMs) > TICK_MS;
+    if (!isTrimmed && !source.ended && source.currentTime * 1_000 < recipe.remix_end_ms) return;
+    source.pause();
+    this.#set({ showsSource: false });
+    if (isTrimmed) return;
+    this.#rewind();
+    this.#start(this.#own);
+  }
+
+  #showSource(isPlaying) {
+    this.#own.pause();
+    this.#rewind();
+    this.#lastMs = this.#ownMs;
+    this.#source.currentTime = this.settings.recipe.remix_start_ms / 1_000;
+    this.#set({ showsSource: true });
+    if (isPlaying) this.#start(this.#source);
+  }
+
+  #rewind() {
+    this.#own.currentTime = this.#origin + (this.settings.trim.trim_start_ms ?? 0) / 1_000;
+  }
+
+  #start(element) {
+    element.play().catch((error) => error.name === "AbortError" || this.pause());
+  }
+
+  #set(changes) {
+    const isSame = Object.entries(changes).every(([name, value]) => this.value[name] === value);
+    if (!isSame) this.value = { ...this.value, ...changes };
+  }
+}
+
+/** An iPhone ignores `volume`, but not `muted`. */
+function setVolume(element, volume = FULL_VOLUME) {
+  element.volume = volume / FULL_VOLUME;
+  element.muted = volume === 0;
+}

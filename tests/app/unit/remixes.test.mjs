@@ -1,0 +1,150 @@
+// The file of a photo post, the run-up of a take, and the preview of a remix.
+import { strict as assert } from "node:assert";
+import { test } from "node:test";
+
+import { elapse, load, within } from "./browser.mjs";
+
+const app = await load("lib/accompaniment", "lib/avi", "lib/mix", "lib/remixes");
+const RECIPE = { remix_of: "7", remix_kind: "duet", remix_start_ms: 0, own_volume: 100, source_volume: 100 };
+
+/** A <video> element that needs `delayMs` to start. */
+class Element {
+  paused = true;
+  #positionS = 0;
+  #movesAt = 0;
+  #rate = 1;
+
+  constructor({ duration, delayMs = 0, loop = false }) {
+    Object.assign(this, { duration, delayMs, loop });
+  }
+
+  get currentTime() {
+    const elapsedS = this.paused ? 0 : Math.max(0, performance.now() - this.#movesAt) / 1_000;
+    const position = this.#positionS + elapsedS * this.#rate;
+    return this.loop ? position % this.duration : Math.min(position, this.duration);
+  }
+
+  set currentTime(seconds) {
+    this.#positionS = seconds;
+    this.#movesAt = performance.now() + this.delayMs;
+  }
+
+  set playbackRate(rate) {
+    this.#positionS = this.currentTime;
+    this.#movesAt = Math.max(this.#movesAt, performance.now());
+    this.#rate = rate;
+  }
+
+  get ended() {
+    return this.currentTime >= this.duration;
+  }
+
+  async play() {
+    if (!this.paused) return;
+    this.paused = false;
+    this.#movesAt = performance.now() + this.delayMs;
+  }
+
+  pause() {
+    this.#positionS = this.currentTime;
+    this.paused = true;
+  }
+}
+
+function assertNear(seconds, expected, tolerance) {
+  assert.ok(Math.abs(seconds - expected) <= tolerance, `${seconds} is not ${expected}`);
+}
+
+/** Returns a player that has been started, with an own part of 8 s. */
+function playMix(context, recipe, source, trim = {}) {
+  const own = new Element({ duration: 8, loop: true });
+  const player = new app.MixPlayer({ preview: own, origin: 0, durationMs: 8_000 }, source);
+  player.settings = { recipe: { ...RECIPE, ...recipe }, trim };
+  player.open();
+  player.play();
+  context.after(() => player.close());
+  return { own, player };
+}
+
+test("an AVI file returns its frames, also those of an odd size", async () => {
+  const frames = ["odd", "LIST", "00dc?"];
+  const file = app.writeAvi(
+    frames.map((text) => new Blob([text])),
+    { width: 720, height: 1280, frameMs: 3_000 },
+  );
+  assert.equal(Buffer.from(await file.arrayBuffer()).readUInt32LE(4), file.size - 8);
+  assert.deepEqual(await Promise.all((await app.readAvi(file)).map((frame) => frame.text())), frames);
+});
+
+test("each take begins where the recording ends, however long the source needs to start", async () => {
+  const element = new Element({ duration: 60 });
+  const accompaniment = new app.Accompaniment(element, 2_000);
+  for (let take = 0; take < 10; take++) {
+    element.delayMs = 90 * take;
+    const recordedMs = 700 * take;
+    const position = accompaniment.runUp(recordedMs).then(() => element.currentTime);
+    assertNear(await within(2_000, position), 2 + recordedMs / 1_000, 0.005);
+    accompaniment.pause();
+  }
+});
+
+test("a pause cancels a run-up, and a source that has ended needs none", async () => {
+  const element = new Element({ duration: 3 });
+  const accompaniment = new app.Accompaniment(element, 0);
+  const runUp = accompaniment.runUp(2_000);
+  await elapse(100);
+  accompaniment.pause();
+  assert.equal(await within(10, runUp), false);
+  assert.equal(await within(0, accompaniment.runUp(3_000)), true);
+  assert.ok(element.paused);
+});
+
+test("the preview keeps a slow source in step with the trimmed own part, at both volumes", async (context) => {
+  const source = new Element({ duration: 60, delayMs: 150 });
+  const recipe = { remix_start_ms: 10_000, own_volume: 0, source_volume: 40 };
+  const { own } = playMix(context, recipe, source, { trim_start_ms: 1_000, trim_end_ms: 5_000 });
+  // The second round follows a jump of both.
+  for (const ms of [3_000, 4_000]) {
+    await elapse(ms);
+    assertNear(source.currentTime, 10 + own.currentTime - 1, 0.035);
+  }
+  assert.deepEqual([own.muted, source.muted, source.volume], [true, false, 0.4]);
+});
+
+test("in the preview, a shorter source waits at its end", async (context) => {
+  const source = new Element({ duration: 2 });
+  const { player } = playMix(context, {}, source);
+  await elapse(5_000);
+  assert.deepEqual([source.paused, player.value.isPlaying], [true, true]);
+  assertNear(source.currentTime, 2, 0.05);
+  await elapse(4_000);
+  assertNear(source.currentTime, 1, 0.05);
+});
+
+test("the preview of a stitch alternates between the source's part and the own one", async (context) => {
+  const source = new Element({ duration: 60 });
+  const { own, player } = playMix(
+    context,
+    { remix_kind: "stitch", remix_start_ms: 4_000, remix_end_ms: 6_000 },
+    source,
+  );
+  for (const [ms, playing, position] of [
+    [1_000, source, 5],
+    [4_000, own, 3],
+    [6_000, source, 5],
+  ]) {
+    await elapse(ms);
+    assert.deepEqual([player.value.showsSource, !source.paused], [playing === source, playing === source]);
+    assert.equal(own.paused, playing === source);
+    assertNear(playing.currentTime, position, 0.1);
+  }
+});
+
+test("only a file with sound can be louder than its author wants", () => {
+  const isLowered = (source, own_volume) => app.isOwnSoundLowered({ source, access: { ...RECIPE, own_volume } });
+  assert.deepEqual([isLowered({}, 0), isLowered({}, 95), isLowered({}, 100)], [true, true, false]);
+  assert.deepEqual(
+    [isLowered({ hasPhotos: true }, 0), isLowered({ recording: { isSilent: true } }, 0)],
+    [false, false],
+  );
+});
