@@ -37,6 +37,8 @@ const ENTRANCES = ["oidc", "reset-password", "verify-email"];
 /** The component and the title of each page, by the first part of its route. */
 const PAGES = new Map([
   ["upload", ["pages/upload#Upload", "upload"]],
+  ["remix", ["pages/remix#Remix", "upload"]],
+  ["sound", ["pages/sound#Sound", "sound.original"]],
   ["import", ["import/page#Import", "import"]],
   ["videos", ["pages/own_videos#OwnVideos", "own"]],
   ["captions", ["pages/edit_captions#EditCaptions", "captions"]],

@@ -1,4 +1,4 @@
-// The fields for a video's audience, schedule, comments, saving and labels, at upload and later.
+// The fields for a video's audience, schedule, comments, saving, remixes and labels, at upload and later.
 import { me } from "../lib/me.js";
 import { useFeature } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
@@ -16,6 +16,7 @@ export function accessOf({
   publish_audience = undefined,
   comments_enabled = true,
   downloads_enabled = false,
+  remixes_enabled = false,
   labels = [],
 }) {
   const sensitive = labels.includes("sensitive");
@@ -25,6 +26,7 @@ export function accessOf({
     publish_at,
     comments_enabled,
     downloads_enabled,
+    remixes_enabled,
     sensitive,
     ai_generated,
   };
@@ -32,11 +34,12 @@ export function accessOf({
 
 /**
  * `onChange` gets an object with the changed field. `savedLabels` are locked, because only a moderator can remove a
- * label. With `canSchedule`, `publish_at` becomes a time or `undefined`. `wrap` gets all fields but the audience.
+ * label. With `canSchedule`, `publish_at` becomes a time or `undefined`. `wrap` gets the rare fields.
  */
 export function AccessFields({ access, savedLabels = [], canSchedule, onChange, disabled, wrap = (it) => it }) {
   const hasSchedule = canSchedule && (access.audience !== "private" || access.publish_at);
   const hasDownloads = useFeature("downloads");
+  const hasRemixes = useFeature("remixes");
   const toggle = (name, hint) => html`
     <${Switch} label=${t(`access.${name}`)} hint=${hint} isOn=${access[name]} disabled=${disabled || savedLabels.includes(name)}
       onChange=${(isOn) => onChange({ [name]: isOn })} />
@@ -55,7 +58,8 @@ export function AccessFields({ access, savedLabels = [], canSchedule, onChange, 
       ${(access.sensitive || access.ai_generated) && html`<small>${t("labelsStay")}</small>`}
     </div>
   `;
-  return html`${audience}${wrap(others)}`;
+  const remixes = hasRemixes && html`<div class="switches">${toggle("remixes_enabled", t("remix.allowHint"))}</div>`;
+  return html`${audience}${remixes}${wrap(others)}`;
 }
 
 /** Returns the audiences that the site offers. They include `chosen`, even before the site is loaded. */

@@ -1,4 +1,4 @@
-// Plays and saves the file of a draft, for the upload form and the recorder.
+// Chooses, plays and saves the file of a draft, for the upload form and the recorder.
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 
 import { t } from "../lib/texts.js";
@@ -17,9 +17,9 @@ export function useFileUrl(file) {
 
 /**
  * Plays a local file in a loop. `onMeasured` gets the element as `preview`, its `durationMs`, and as `origin` its
- * `currentTime` at the file's beginning. Another `src` needs another `key`.
+ * `currentTime` at the file's beginning. With `isPaused`, it does not start by itself. Another `src` needs another `key`.
  */
-export function FileVideo({ controls, onMeasured, ...video }) {
+export function FileVideo({ controls, isPaused, onMeasured, ...video }) {
   const origin = useRef(null);
   // Until then, the controls would show the target of the seek.
   const [isSettled, setSettled] = useState(false);
@@ -27,7 +27,7 @@ export function FileVideo({ controls, onMeasured, ...video }) {
     // Chromium keeps the times of a file that does not begin at 0. Only a video that has not played shows that.
     if (origin.current === null) {
       origin.current = target.currentTime;
-      target.play().catch(() => {});
+      if (!isPaused) target.play().catch(() => {});
     }
     // A browser's recording has no duration until its end has been read.
     if (target.duration === Infinity) {
@@ -39,6 +39,16 @@ export function FileVideo({ controls, onMeasured, ...video }) {
     onMeasured({ preview: target, origin: origin.current, durationMs: (target.duration - origin.current) * 1_000 });
   };
   return html`<video loop playsinline controls=${controls && isSettled} onDurationChange=${measure} ...${video}></video>`;
+}
+
+/** A hidden input for a label. `onChosen` gets the file. */
+export function VideoInput({ onChosen, disabled }) {
+  const take = ({ target }) => {
+    if (target.files[0]) onChosen(target.files[0]);
+    // Otherwise, choosing the same file again would be no change.
+    target.value = "";
+  };
+  return html`<input type="file" accept="video/*,.mkv,.mts,.m2ts,.gif" class="off-screen" disabled=${disabled} onChange=${take} />`;
 }
 
 /** With `isRound`, it shows only its icon. */

@@ -34,9 +34,15 @@ export function EditVideo({ video }) {
     if (Object.keys(body).length === 0) return;
     const saved = await asUser(() => call("PATCH", `videos/${video.id}`, { body, key: newKey() }));
     if (!saved) return;
-    const edited = ["title", "description", "audience", "comments_enabled", "labels", "share_url"].filter(
-      (name) => name in saved,
-    );
+    const edited = [
+      "title",
+      "description",
+      "audience",
+      "comments_enabled",
+      "remixes_enabled",
+      "labels",
+      "share_url",
+    ].filter((name) => name in saved);
     change(cacheVideo(saved), Object.fromEntries(edited.map((name) => [name, saved[name]])));
     if (video.audience !== "public") announce({ kind: `video_withdrawn ${video.id}`, isOwn: true });
     showNotice(t("saved"));

@@ -2,9 +2,13 @@
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 
 import { FileVideo, SaveLink, useFileUrl } from "./draft_file.js";
+import { MixPreview, SourceState } from "./mix.js";
 import { QuotaWarning } from "./quota.js";
+import { Accompaniment } from "../lib/accompaniment.js";
 import { Camera, DURATION_MIN_MS, canRecord } from "../lib/recording.js";
-import { goBack } from "../lib/route.js";
+import { useRemixSource } from "../lib/remix_source.js";
+import { addedMsOf, nameOfRemix, recipeOf } from "../lib/remixes.js";
+import { go, goBack } from "../lib/route.js";
 import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
@@ -19,6 +23,8 @@ import { confirmFirst } from "../ui/menu.js";
 const COUNTDOWNS = [0, 3, 10];
 /** The progress bar spans the first of these that the recording has not reached, and then the site's limit. */
 const SPANS_MS = [15_000, 60_000, 180_000];
+/** The shape of a duet: two upright tiles. */
+const DUET_RATIO = 9 / 8;
 
 /** Over plain HTTP, pages get no camera. Phones then open their camera app. */
 export function RecordButton() {
@@ -41,6 +47,8 @@ export function RecordButton() {
 
 export function Recorder() {
   const current = useStore(upload);
+  const recipe = recipeOf(current);
+  const original = useRemixSource(recipe?.remix_of);
   const [attempt, setAttempt] = useState(0);
   // Only a retake starts the camera again. If the draft ends otherwise, also in another tab, the recorder closes.
   const isCameraWanted = useRef(true);
@@ -60,19 +68,31 @@ export function Recorder() {
       removeVideo();
     });
   if (isOver) return html`<div class="recorder"></div>`;
-  if (current.file) return html`<${Review} ...${current} onRetake=${retake} onClose=${close} />`;
+  if (current.file)
+    return html`<${Review} ...${current} recipe=${recipe} original=${original} onRetake=${retake} onClose=${close} />`;
   if (!canRecord()) return html`<div class="page"><${Empty} icon="camera" title=${t("record.unsupported")} /></div>`;
-  return html`<${Live} key=${attempt} isKept=${current.isKept} restart=${() => setAttempt(attempt + 1)} onClose=${close} />`;
+  return html`
+    <${Live} key=${attempt} isKept=${current.isKept} recipe=${recipe} original=${original}
+      restart=${() => setAttempt(attempt + 1)} onClose=${close} />
+  `;
 }
 
-function Live({ isKept, restart, onClose }) {
-  const camera = useMemo(() => new Camera(), []);
-  const { step, ms, pauses, countdown, ratio, problem, isLive, isSilent, isMirrored } = useStore(camera);
-  const limit = useStore(site)?.max_duration_ms;
+function Live({ isKept, recipe, original, restart, onClose }) {
+  const kind = recipe?.remix_kind;
+  const options = { wantsSound: kind !== "sound", isUpright: kind === "duet", addedMs: addedMsOf(recipe) };
+  const camera = useMemo(() => new Camera(options), []);
+  const { step, ms, pauses, countdown, ratio, problem, isLive, isStarting, isMirrored } = useStore(camera);
+  useStore(site);
   const [delay, setDelay] = useState(0);
   const preview = useRef(null);
+  const source = useRef(null);
+  // The source of a stitch comes before the recording.
+  const isAccompanied = kind === "sound" || kind === "duet";
+  const isRejected = ["gone", "closed"].includes(original?.problem);
+  const lacksSource = (isAccompanied && !original.url) || (isRejected && step === "ready");
   useLayoutEffect(() => {
     camera.open(preview.current);
+    if (isAccompanied) camera.accompany(new Accompaniment(source.current, recipe.remix_start_ms));
     // If the user opens another page, the recording waits for their return.
     return () => camera.finish();
   }, []);
@@ -82,43 +102,77 @@ function Live({ isKept, restart, onClose }) {
     else onClose();
   };
   const isRecording = step === "recording";
-  const isIdle = isLive && !isRecording && countdown === 0;
+  const isIdle = isLive && !isRecording && !isStarting && countdown === 0;
+  const limit = camera.limitMs;
   const status = [
-    step === "paused" && t("record.paused"),
-    isSilent && t("record.silent"),
+    ...statusOf(camera.value, recipe, original),
     step !== "ready" && isKept === false && t("record.notKept"),
   ];
+  const tools = html`
+    <${CountdownChoice} seconds=${delay} onChange=${setDelay} />
+    ${isAccompanied && step === "ready" && html`<${MicrophoneChoice} camera=${camera} />`}
+  `;
   return html`
-    <${Frame} isRecording=${isRecording} onClose=${close} time=${clock(ms) + (limit ? ` / ${clock(limit)}` : "")}
-      status=${status} tool=${isIdle && html`<${CountdownChoice} seconds=${delay} onChange=${setDelay} />`}>
+    <${Frame} variant=${isRecording ? "is-recording" : ""} onClose=${close} status=${status} tool=${isIdle && tools}
+      time=${clock(ms) + (limit < Infinity ? ` / ${clock(limit)}` : "")}>
       <div class="view">
-        <div class="stage" style=${{ "--ratio": ratio }}>
+        <${Stage} ratio=${ratio} recipe=${recipe}>
           <video class=${isMirrored ? "is-mirrored" : ""} muted playsinline ref=${preview} hidden=${Boolean(problem)}></video>
+          ${isAccompanied && html`<video class="source" src=${original?.url} preload="auto" playsinline ref=${source} hidden=${Boolean(problem)}></video>`}
           ${step !== "ready" && html`<${Takes} ms=${ms} pauses=${pauses} limit=${limit} />`}
           ${step === "ready" && !problem && html`<${QuotaWarning} />`}
-        </div>
+        <//>
         <p class="countdown" aria-live="assertive">${countdown || null}</p>
         ${!isLive && !problem && html`<${Spinner} />`}
-        ${
-          problem &&
-          html`
-          <div class="empty" role="alert">
-            <${Icon} name="camera" />
-            <h2>${t(`record.${problem}`)}</h2>
-            <p>${t(`record.${problem}Hint`)}</p>
-            <button class="button" onClick=${() => (step === "finished" ? restart() : camera.connect())}>${t("retry")}</button>
-          </div>
-        `
-        }
+        ${lacksSource && !problem && html`<${SourceState} original=${original} />`}
+        ${problem && html`<${Problem} name=${problem} onRetry=${() => (step === "finished" ? restart() : camera.connect())} />`}
       </div>
-      <${Controls} camera=${camera} delay=${delay} />
+      <${Controls} camera=${camera} delay=${delay} canStart=${!lacksSource} />
     <//>
   `;
 }
 
-function Controls({ camera, delay }) {
-  const { step, ms, countdown, isLive, canSwitch } = useStore(camera);
-  const isRunning = step === "recording" || countdown > 0;
+/** Returns the texts for the state of a `Camera`. */
+function statusOf({ step, ms, isStarting, isSilent, wantsSound }, recipe, original) {
+  if (isStarting) return [t("record.getReady")];
+  const texts = [step === "paused" && t("record.paused"), isSilent && wantsSound && t("record.silent")];
+  if (!recipe) return texts;
+  const isAccompanied = recipe.remix_kind !== "stitch";
+  const hasEnded = isAccompanied && recipe.remix_start_ms + ms >= original.video?.duration_ms;
+  return [
+    step === "ready" && nameOfRemix(recipe.remix_kind, original.video?.author),
+    ...texts,
+    step === "ready" && isAccompanied && isSilent === false && t("record.headphones"),
+    step === "ready" && !wantsSound && t("record.microphoneOff"),
+    hasEnded && t("record.sourceEnded"),
+  ];
+}
+
+function Problem({ name, onRetry }) {
+  return html`
+    <div class="empty" role="alert">
+      <${Icon} name="camera" />
+      <h2>${t(`record.${name}`)}</h2>
+      <p>${t(`record.${name}Hint`)}</p>
+      <button class="button" onClick=${onRetry}>${t("retry")}</button>
+    </div>
+  `;
+}
+
+function MicrophoneChoice({ camera }) {
+  const { wantsSound } = camera.value;
+  const label = t("record.microphone");
+  return html`
+    <button class="round" aria-label=${label} title=${label} aria-pressed=${wantsSound} onClick=${() => camera.setSound(!wantsSound)}>
+      <${Icon} name=${wantsSound ? "microphone" : "microphoneOff"} />
+    </button>
+  `;
+}
+
+function Controls({ camera, delay, canStart }) {
+  const { step, ms, countdown, isStarting, isLive, canSwitch } = useStore(camera);
+  const isCounting = countdown > 0 || isStarting;
+  const isRunning = step === "recording" || isCounting;
   const action = { ready: "record.start", recording: "record.pause" }[step] ?? "record.resume";
   return html`
     <footer>
@@ -130,8 +184,8 @@ function Controls({ camera, delay }) {
         </button>
       `
       }
-      <button class="shutter ${countdown > 0 ? "is-counting" : ""}" aria-label=${t(countdown > 0 ? "cancel" : action)}
-        disabled=${!isLive} onClick=${() => (isRunning ? camera.pause() : camera.recordAfter(delay))}></button>
+      <button class="shutter ${isCounting ? "is-counting" : ""}" aria-label=${t(isCounting ? "cancel" : action)}
+        disabled=${!isLive || !(canStart || isRunning)} onClick=${() => (isRunning ? camera.pause() : camera.recordAfter(delay))}></button>
       ${
         step !== "ready" &&
         html`
@@ -154,7 +208,7 @@ function CountdownChoice({ seconds, onChange }) {
 }
 
 /** The progress bar, with a mark at each pause. */
-function Takes({ ms, pauses, limit = Infinity }) {
+function Takes({ ms, pauses, limit }) {
   const span = Math.min(limit, ...SPANS_MS.filter((it) => it > ms));
   return html`
     <div class="takes" aria-hidden="true">
@@ -164,26 +218,33 @@ function Takes({ ms, pauses, limit = Infinity }) {
   `;
 }
 
-function Review({ file, source, isKept, onRetake, onClose }) {
+function Review({ file, source, trim, isKept, recipe, original, onRetake, onClose }) {
   const { ratio, isAtLimit } = source.recording;
   const url = useFileUrl(file);
   const [measured, setMeasured] = useState(null);
   const use = () => {
     beginUpload();
-    leave();
+    // The previous page of a remix may be its first step.
+    if (recipe) go("/upload", { isReplacing: true });
+    else leave();
   };
   const status = [
     isAtLimit && t("record.limit"),
+    original?.problem && t(`remix.${original.problem}`),
     !source.size && t("record.interrupted"),
     isKept === false && t("record.notKept"),
   ];
   return html`
-    <${Frame} onClose=${onClose} time=${measured && clock(measured.durationMs)} status=${status}
+    <${Frame} onClose=${onClose} time=${measured && clock(measured.durationMs + addedMsOf(recipe))} status=${status}
       tool=${html`<${SaveLink} url=${url} name=${file.name} isRound />`}>
       <div class="view">
-        <div class="stage" style=${{ "--ratio": ratio }}>
-          <${FileVideo} key=${url} src=${url} controls controlslist="nodownload" onMeasured=${setMeasured} />
-        </div>
+        <${Stage} ratio=${ratio} recipe=${recipe}>
+          ${
+            recipe
+              ? html`<${MixPreview} key=${url} url=${url} recipe=${recipe} trim=${trim} original=${original} autoplay onMeasured=${setMeasured} />`
+              : html`<${FileVideo} key=${url} src=${url} controls controlslist="nodownload" onMeasured=${setMeasured} />`
+          }
+        <//>
       </div>
       <footer class="halves">
         <button class="button" onClick=${onRetake}>${t("record.retake")}</button>
@@ -193,13 +254,21 @@ function Review({ file, source, isKept, onRetake, onClose }) {
   `;
 }
 
-/** `status` is a list of texts, of which falsy ones are skipped. `tool` is a button for the upper right corner. */
-function Frame({ isRecording, time, status, tool, onClose, children }) {
+function Stage({ ratio, recipe, children }) {
+  const isDuet = recipe?.remix_kind === "duet";
+  return html`<div class="stage ${isDuet ? "is-duet" : ""}" style=${{ "--ratio": isDuet ? DUET_RATIO : ratio }}>${children}</div>`;
+}
+
+/** `status` is a list of texts, of which falsy ones are skipped. `tool` has the buttons for the upper right corner. */
+export function Frame({ title = t("record"), variant = "", time, status, tool, onClose, children }) {
   return html`
-    <div class="recorder ${isRecording ? "is-recording" : ""}">
-      <h1 class="off-screen">${t("record")}</h1>
+    <div class="recorder ${variant}">
+      <h1 class="off-screen">${title}</h1>
       <button class="leave round" aria-label=${t("close")} onClick=${onClose}><${Icon} name="close" /></button>
-      <header><p role="timer">${time}</p><p role="status">${status.filter(Boolean).join(" · ") || null}</p></header>
+      <header>
+        ${time && html`<p role="timer">${time}</p>`}
+        <p role="status">${status.filter(Boolean).join("\n") || null}</p>
+      </header>
       <div class="tool">${tool}</div>
       ${children}
     </div>

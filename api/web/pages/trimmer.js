@@ -12,9 +12,19 @@ const FRAME_PX = 96;
 
 /**
  * `preview` is the <video> element with the file, and `origin` its `currentTime` at the file's beginning. `trim` has the
- * API's fields, each only if it cuts something.
+ * API's fields, each only if it cuts something. A handle pulls the other along to keep the part within `partMaxMs`.
+ * Without `hasEnd`, there is only the first handle.
  */
-export function Trimmer({ preview, origin, durationMs, trim, onChange, disabled }) {
+export function Trimmer({
+  preview,
+  origin,
+  durationMs,
+  trim,
+  onChange,
+  disabled,
+  partMaxMs = Infinity,
+  hasEnd = true,
+}) {
   const max = Math.ceil(durationMs / STEP_MS) * STEP_MS;
   const { trim_start_ms: start = 0, trim_end_ms: end = max } = trim;
   const strip = useRef(null);
@@ -32,7 +42,8 @@ export function Trimmer({ preview, origin, durationMs, trim, onChange, disabled 
     (isStart) =>
     ({ target }) => {
       const ms = isStart ? Math.min(target.value, end - PART_MIN_MS) : Math.max(target.value, start + PART_MIN_MS);
-      const [from, to] = isStart ? [ms, end] : [start, ms];
+      const from = isStart ? ms : Math.max(start, ms - partMaxMs);
+      const to = isStart ? Math.min(end, ms + partMaxMs) : ms;
       target.value = ms;
       preview.pause();
       preview.currentTime = origin + (isStart ? ms : ms - 1) / 1_000;
@@ -45,12 +56,12 @@ export function Trimmer({ preview, origin, durationMs, trim, onChange, disabled 
   `;
   return html`
     <div class="trimmer" role="group" aria-label=${t("trim")}>
-      <div class="strip" style=${{ "--start": start / max, "--end": end / max }}>
+      <div class="strip ${hasEnd ? "" : "has-no-end"}" style=${{ "--start": start / max, "--end": end / max }}>
         <canvas ref=${strip} width=${FRAMES * FRAME_PX} height=${FRAME_PX}></canvas>
-        ${handle(true, start)}${handle(false, end)}
+        ${handle(true, start)}${hasEnd && handle(false, end)}
       </div>
       <small>${seconds(start)}</small>
-      <small>${end - start < max ? t("trim.kept", { time: seconds(end - start) }) : t("trim.hint")}</small>
+      <small>${end - start < max ? t("trim.kept", { time: seconds(end - start) }) : t(hasEnd ? "trim.hint" : "trim.startHint")}</small>
       <small>${seconds(end)}</small>
     </div>
   `;

@@ -3,7 +3,9 @@ import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 
 import { AccessFields, accessOf } from "./access.js";
 import { DescriptionField, LanguageFields, TITLE_MAX } from "./details.js";
-import { FileVideo, SaveLink, useFileUrl } from "./draft_file.js";
+import { FileVideo, SaveLink, VideoInput, useFileUrl } from "./draft_file.js";
+import { MixFields, MixPreview } from "./mix.js";
+import { PhotoList, PhotoProblems, pickPhotos, usePhotos } from "./photos.js";
 import { CoverChooser, Processing, useProcessing } from "./processing.js";
 import { QuotaWarning } from "./quota.js";
 import { RecordButton, Recorder } from "./recorder.js";
@@ -12,14 +14,18 @@ import { Trimmer } from "./trimmer.js";
 import { account } from "../lib/account.js";
 import { onChanges } from "../lib/changes.js";
 import { useMe } from "../lib/me.js";
+import { FRAME, addPhotos, adding, photosMax, stopAdding } from "../lib/photos.js";
+import { useRemixSource } from "../lib/remix_source.js";
+import { recipeOf } from "../lib/remixes.js";
 import { site } from "../lib/site.js";
 import { persistentStore, useStore } from "../lib/store.js";
 import { explain, sizeOf, t } from "../lib/texts.js";
-import { moment } from "../lib/times.js";
+import { clock, moment } from "../lib/times.js";
 import {
   FILE_MISSING,
   MAYBE_POSTED,
   NOT_A_VIDEO,
+  SOURCE_GONE,
   cancel,
   choose,
   discard,
@@ -27,6 +33,7 @@ import {
   publish,
   resetUpload,
   restore,
+  setRecipe,
   upload,
 } from "../lib/uploads.js";
 import { CompletingArea } from "../ui/completion.js";
@@ -44,6 +51,7 @@ const OUTCOMES = {
   needs_consent: ["eyeOff", "consent.waiting"],
   held: ["clock", "waitingForReview", "waitingForReviewHint"],
   taken_down: ["ban", "takenDown"],
+  source_unavailable: ["eyeOff", "notPublished"],
 };
 /** The language and the choice of automatic captions at the last upload. */
 const habits = persistentStore("draft.habits", null);
@@ -62,6 +70,9 @@ function Editor({ wantsCamera }) {
   const current = useStore(upload);
   const { source, file, step } = current;
   const isRestored = useRestored(current.id, wantsCamera);
+  useLayoutEffect(() => {
+    if (isRestored && !wantsCamera) forgetUnusedRecipe();
+  }, [isRestored]);
   const canReview = step === "editing" && file && source.recording;
   if (isRestored && wantsCamera && (!source || step === "recording" || canReview)) return html`<${Recorder} />`;
   if (!isRestored || step === "recording") return html`<div class="later"><${Spinner} /></div>`;
@@ -78,7 +89,7 @@ function Editor({ wantsCamera }) {
           : html`
           ${!source && html`<${QuotaWarning} />`}
           <div class="sheet">
-            ${source ? html`<${Preview} key=${current.id} ...${current} />` : html`<${Chooser} />`}
+            ${source ? html`<${Preview} key=${source.hasPhotos ? "photos" : current.id} ...${current} />` : html`<${Chooser} draft=${current} />`}
             <${Form} ...${current} />
           </div>
         `
@@ -101,12 +112,23 @@ function useRestored(id, wantsCamera) {
   return isRestored;
 }
 
+/** A user who has left the recorder without a take does not expect the next video to be a remix. */
+function forgetUnusedRecipe() {
+  if (upload.value.source || adding.value.left > 0) return;
+  stopAdding();
+  if (recipeOf(upload.value)) setRecipe(null);
+}
+
 function useConversion() {
   return useStore(site)?.features.includes("conversion");
 }
 
-function Chooser() {
+function Chooser({ draft }) {
   const canConvert = useConversion();
+  const recipe = recipeOf(draft);
+  const original = useRemixSource(recipe?.remix_of);
+  const isAdding = useStore(adding).left > 0;
+  const allowsPhotos = canConvert && photosMax() > 0 && (recipe?.remix_kind ?? "sound") === "sound";
   const [isOver, setOver] = useState(false);
   const drag = (isOver) => (event) => {
     event.preventDefault();
@@ -114,72 +136,87 @@ function Chooser() {
   };
   const drop = (event) => {
     drag(false)(event);
-    chooseFirst(event.dataTransfer.files);
+    const files = [...event.dataTransfer.files];
+    if (allowsPhotos && files.length > 0 && files.every(isPhoto)) addPhotos(files);
+    else if (files.length > 0) choose(files[0]);
   };
+  if (isAdding) return html`<div class="picker empty"><${Spinner} /><${PhotoProblems} /></div>`;
   return html`
     <div class="picker">
+      <${PhotoProblems} />
+      ${recipe && html`<${MixFields} draft=${draft} original=${original} />`}
       <label class="chooser ${isOver ? "is-over" : ""}"
         onDragOver=${drag(true)} onDragLeave=${drag(false)} onDrop=${drop}>
-        <${FileInput} />
+        <${VideoInput} onChosen=${choose} />
         <${Icon} name="film" />
         <b>${t("chooseVideo")}</b>
         <span class="for-mouse">${t("dropVideo")}</span>
         <small>${t(canConvert ? "videoKindsConverted" : "videoKinds")}</small>
       </label>
       <${RecordButton} />
+      ${allowsPhotos && html`<button class="button for-photos" onClick=${() => pickPhotos(addPhotos)}><${Icon} name="photo" />${t("photos.post")}</button>`}
     </div>
   `;
 }
 
-function FileInput() {
-  const take = ({ target }) => {
-    chooseFirst(target.files);
-    // Otherwise, choosing the same file again would be no change.
-    target.value = "";
-  };
-  return html`<input type="file" accept="video/*,.mkv,.mts,.m2ts,.gif" class="off-screen" onChange=${take} />`;
-}
-
-function chooseFirst([file]) {
-  if (file) choose(file);
+/** A GIF is posted as a video. */
+function isPhoto({ type }) {
+  return type.startsWith("image/") && type !== "image/gif";
 }
 
 function Preview(current) {
   const { file, source, step, trim } = current;
-  const url = useFileUrl(file);
+  const url = useFileUrl(source.hasPhotos ? null : file);
+  const photos = usePhotos(current);
+  const recipe = recipeOf(current);
+  const original = useRemixSource(recipe?.remix_of);
   const [measured, setMeasured] = useState(null);
   const [isUnknown, setUnknown] = useState(false);
   useLayoutEffect(() => setUnknown(false), [url]);
-  const canTrim = useConversion() && !isUnknown && measured?.preview.src === url && measured.durationMs >= 500;
+  const isMeasured = url && measured?.preview.src === url;
+  const canTrim = useConversion() && !isUnknown && isMeasured && measured.durationMs >= 500;
+  const disabled = step !== "editing";
+  const events = {
+    onMeasured: setMeasured,
+    onError: () => setUnknown(true),
+    onLoadedData: ({ target }) => setUnknown(target.videoWidth === 0),
+  };
+  const showPhoto = (index) => {
+    if (measured) measured.preview.currentTime = (index * FRAME.frameMs) / 1_000;
+  };
+  let picture = html`<${PreviewVideo} key=${url} src=${url} ...${events} />`;
+  if (isUnknown || !(url || photos)) {
+    picture = html`<div class="no-picture" role="img" aria-label=${t("noPreview")}><${Icon} name=${source.hasPhotos ? "photo" : "film"} /></div>`;
+  } else if (recipe || photos) {
+    picture = html`<${MixPreview} key=${url} url=${url} photos=${photos} recipe=${recipe} trim=${trim} original=${original} ...${events} />`;
+  }
   return html`
     <div class="preview picked">
-      ${
-        isUnknown || !file
-          ? html`<div class="no-picture" role="img" aria-label=${t("noPreview")}><${Icon} name="film" /></div>`
-          : html`<${PreviewVideo} key=${url} src=${url} onError=${() => setUnknown(true)}
-            onMeasured=${setMeasured} onLoadedData=${({ target }) => setUnknown(target.videoWidth === 0)} />`
-      }
+      ${picture}
       <div class="details">
-        ${
-          file && source.recording && step === "editing"
-            ? html`<a class="file" href="#/upload/record"><b>${t("record.review")}</b><${Icon} name="forward" /></a>`
-            : html`<b class="file">${source.name}</b>`
-        }
+        <${FileName} ...${current} photos=${photos} />
         <${Progress} ...${current} />
-        ${step === "editing" && html`<${DraftButtons} source=${source} url=${url} />`}
+        ${!disabled && html`<${DraftButtons} source=${source} url=${url} />`}
       </div>
-      ${
-        canTrim &&
-        html`
-        <${Trimmer} ...${measured} trim=${trim} disabled=${step !== "editing"} onChange=${(trim) => edit({ trim })} />
-      `
-      }
+      ${canTrim && html`<${Trimmer} ...${measured} trim=${trim} disabled=${disabled} onChange=${(trim) => edit({ trim })} />`}
+      ${photos && html`<${PhotoList} photos=${photos} disabled=${disabled} onSelect=${showPhoto} />`}
+      ${source.hasPhotos && html`<${PhotoProblems} />`}
+      <${MixFields} draft=${current} original=${original} />
       <${DraftState} ...${current} />
     </div>
   `;
 }
 
-function DraftButtons({ source: { name, recording }, url }) {
+function FileName({ file, source, step, photos }) {
+  if (file && source.recording && step === "editing") {
+    return html`<a class="file" href="#/upload/record"><b>${t("record.review")}</b><${Icon} name="forward" /></a>`;
+  }
+  if (!source.hasPhotos) return html`<b class="file">${source.name}</b>`;
+  const count = photos?.length;
+  return html`<b class="file">${photos ? `${t("photos.count", { count })} · ${clock(count * FRAME.frameMs)}` : t("photos")}</b>`;
+}
+
+function DraftButtons({ source: { name, recording, hasPhotos }, url }) {
   const confirm = () =>
     confirmFirst({
       title: t("draft.confirmDiscard"),
@@ -189,7 +226,7 @@ function DraftButtons({ source: { name, recording }, url }) {
     });
   return html`
     <div class="buttons">
-      ${!recording && html`<label class="button small"><${FileInput} />${t("otherVideo")}</label>`}
+      ${!recording && !hasPhotos && html`<label class="button small"><${VideoInput} onChosen=${choose} />${t("otherVideo")}</label>`}
       ${url && html`<${SaveLink} url=${url} name=${name} isRound=${!recording} />`}
       <button class="round" aria-label=${t("draft.discard")} title=${t("draft.discard")} onClick=${confirm}>
         <${Icon} name="trash" />
@@ -240,6 +277,7 @@ function Form({ source, title, access, step, failure }) {
   const limit = useStore(site)?.max_upload_bytes ?? Infinity;
   const isTooLarge = source?.size > limit;
   const isRejected = isTooLarge || failure?.code === NOT_A_VIDEO || failure?.text === FILE_MISSING;
+  const isAdding = useStore(adding).left > 0;
   const isInDoubt = failure?.text === MAYBE_POSTED;
   const action = access.publish_at ? "schedule" : "publish";
   // Without this field, the server applies the account's default.
@@ -276,7 +314,7 @@ function Form({ source, title, access, step, failure }) {
         ${isInDoubt && html`<a class="button" href="#/videos">${t("own")}</a>`}
         ${
           isEditing
-            ? html`<button class="button main" disabled=${!source || isRejected}>${t(isInDoubt ? "draft.postAgain" : action)}</button>`
+            ? html`<button class="button main" disabled=${!source || isRejected || isAdding}>${t(isInDoubt ? "draft.postAgain" : action)}</button>`
             : html`
             <div class="posting">
               <p role="status">${t(step === "checking" ? "upload.posting" : "upload.willPost")}</p>
@@ -290,6 +328,8 @@ function Form({ source, title, access, step, failure }) {
 }
 
 function describe(failure, source) {
+  if (failure.code === SOURCE_GONE) return t("remix.notPosted");
+  if (failure.text === FILE_MISSING && source.hasPhotos) return t("draft.missingPhotos");
   if (failure.text === FILE_MISSING) return t(source.recording ? "draft.missingRecording" : FILE_MISSING, source);
   return failure.isUnreadable ? t("upload.unreadable") : explain(failure, "uploads");
 }
@@ -317,7 +357,7 @@ function MoreOptions({ access, children }) {
 /** @param {Props} props */
 function Done({ video }) {
   useProcessing(video);
-  const isReady = !["processing", "failed", "needs_consent"].includes(video.status);
+  const isReady = !["processing", "failed", "needs_consent", "source_unavailable"].includes(video.status);
   // Once the user has seen the outcome, the next visit begins with an empty form.
   useEffect(
     () => () => {

@@ -13,7 +13,7 @@ import { shareLink } from "../playback/scheduler.js";
 
 /** After this time without the code, the user can try again. */
 const TIMEOUT_MS = 20_000;
-const STYLES = ["pages", "community", "discovery", "chat"];
+const STYLES = ["pages", "community", "discovery", "chat", "remix"];
 
 const modules = new Map();
 let styles = null;
