@@ -4,8 +4,10 @@ import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { FeedCaptions } from "./captions.js";
 import { canFillScreen, isFullscreen, isWide, toggleFullscreen } from "./fullscreen.js";
 import { GONE, UNREACHABLE, autoplay } from "./players.js";
+import { SoundLink } from "./sound_link.js";
 import { beginPress, speed } from "./speed.js";
 import { Timeline } from "./timeline.js";
+import { Unplayable, isUnplayable } from "./unplayable.js";
 import { account } from "../lib/account.js";
 import { importModule } from "../lib/code.js";
 import { bookmark, follow, like } from "../lib/reactions.js";
@@ -181,15 +183,7 @@ function measure(video, { naturalWidth, naturalHeight }) {
 
 /** @param {Props} props */
 function State({ name, video, player }) {
-  if (isWithheld(video)) {
-    return html`
-      <div class="failure">
-        <p>${t("told.take_down")}</p>
-        <a class="button" href="#/settings/status">${t("seeWhy")}</a>
-      </div>
-    `;
-  }
-  if (video.status === "needs_consent" && isOwn(video)) return html`<${Undecided} video=${video} player=${player} />`;
+  if (isUnplayable(video)) return html`<${Unplayable} video=${video} player=${player} />`;
   if (name === "playing") return null;
   if (name === "loading") return html`<div class="spinner" aria-hidden="true"></div>`;
   if (name === "paused") {
@@ -216,25 +210,6 @@ function save(video) {
     ({ saveVideo }) => saveVideo(video),
     () => showNotice(t("videoNotSaved")),
   );
-}
-
-/**
- * Replaces a video that has no file to play until its author has agreed.
- * @param {Props} props
- */
-function Undecided({ video, player }) {
-  useEffect(
-    () => () => {
-      if (video.status !== "needs_consent" && player.video === video) player.retry();
-    },
-    [video, player],
-  );
-  return html`
-    <div class="failure">
-      <p>${t("consent.waiting")}</p>
-      <button class="button" onClick=${() => showDialog("pages/consent#ConsentDialog", { video })}>${t("consent.decide")}</button>
-    </div>
-  `;
 }
 
 /**
@@ -283,6 +258,7 @@ function Caption({ video, reason, reposter, children }) {
         </button>
       `
       }
+      <${SoundLink} video=${video} />
     </div>
   `;
 }

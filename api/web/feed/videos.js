@@ -56,6 +56,7 @@ const WRITES = {
   bookmarks: ["* videos/*/bookmark"],
   reposts: ["* videos/*/repost"],
   history: ["DELETE me/history"],
+  remixes: ["DELETE videos/*/remix"],
 };
 
 export const forYou = new List((cursor) => pageOf("feeds/for-you", cursor, RECOMMENDED), {

@@ -1,7 +1,7 @@
 // The notifications, and their settings.
 import { useEffect, useState } from "preact/hooks";
 
-import { call } from "../lib/account.js";
+import { account, call } from "../lib/account.js";
 import { activity, routeOf, timeOf } from "../lib/activity.js";
 import { closeNotifications, pushEndpoint, pushObstacle, setPush } from "../lib/push.js";
 import { nameOf, useRecords } from "../lib/records.js";
@@ -119,9 +119,10 @@ function Row({ item, isFresh }) {
  * "Ann and 12 others liked your video."
  * @param {Props} props
  */
-function Sentence({ kind, action_kind, role, alert, actor, actor_count, video }) {
+function Sentence({ kind, action_kind, role, alert, actor, actor_count, video, comment }) {
   if (alert) return term("pushed", alert);
   if (kind === "upload" && video?.status === "needs_consent") return t("notified.needs_consent");
+  if (kind === "upload" && video?.status === "source_unavailable") return t("notified.source_unavailable");
   if (kind === "upload") return t(video?.status === "failed" ? "notified.failed" : "notified.upload");
   if (kind === "moderation") {
     const names = [
@@ -132,9 +133,15 @@ function Sentence({ kind, action_kind, role, alert, actor, actor_count, video })
     ];
     return t(names.find((name) => name in locale.value.texts));
   }
+  const deed = kind === "mention" && !comment && showsOwnVideo(video) ? video.remix.kind : kind;
   const count = actor_count - 1;
   const others = count > 0 ? t("andOthers", { count, short: short(count) }) : " ";
-  return html`<${UserLine} as="b" text=${actor ? nameOf(actor) : t("someone")} />${others}${t(`notified.${kind}`)}`;
+  return html`<${UserLine} as="b" text=${actor ? nameOf(actor) : t("someone")} />${others}${t(`notified.${deed}`)}`;
+}
+
+/** Returns whether `video` is a duet or a stitch with one of the account's videos. */
+function showsOwnVideo(video) {
+  return ["duet", "stitch"].includes(video?.remix?.kind) && video.remix.source_author?.id === account.value?.id;
 }
 
 export function NotificationSettings() {

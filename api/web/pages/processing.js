@@ -2,6 +2,7 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 
 import { Consent } from "./consent.js";
+import { OwnPartButton } from "./own_part.js";
 import { asUser, call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { useRecords } from "../lib/records.js";
@@ -10,7 +11,7 @@ import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { seconds } from "../lib/times.js";
-import { reloadVideo } from "../lib/video.js";
+import { reloadVideo, whyUnavailable } from "../lib/video.js";
 import { Form } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { showNotice } from "../ui/notice.js";
@@ -29,13 +30,19 @@ export function useProcessing(video) {
 }
 
 /**
- * Shows the progress of a video that is processing, why it has failed, or what its author must decide.
+ * Shows the progress of a video that is processing, why it has failed or is unavailable, or what its author must decide.
  * @param {Props} props
  */
 export function Processing({ video, onDeleted }) {
   if (video.status === "needs_consent") return html`<${Consent} video=${video} onDeleted=${onDeleted} />`;
   if (video.status === "failed") {
-    return html`<p class="problem" role="alert">${t("processingFailed")}<br />${video.failure_reason}</p>`;
+    return html`
+      <p class="problem" role="alert">${t("processingFailed")}<br />${video.failure_reason}</p>
+      <${OwnPartButton} video=${video} />
+    `;
+  }
+  if (video.status === "source_unavailable") {
+    return html`<p class="problem" role="alert">${t(whyUnavailable(video))}</p><${OwnPartButton} video=${video} />`;
   }
   if (video.status !== "processing") return null;
   const percent = video.progress_percent || undefined;

@@ -1,16 +1,19 @@
-// The menu of a video: playback and saving; pinning, editing and deletion for its author; reporting and blocking for others.
+// The menu of a video: remixing, playback and saving; pinning, editing and deletion for its author; reporting and blocking for others.
 import { confirmDelete } from "./delete_video.js";
+import { ownPartItem } from "./own_part.js";
 import { usePinItem } from "./pin_video.js";
 import { embedItem } from "./reach.js";
 import { recommendationItems } from "./recommendations.js";
 import { blockItem, muteItem } from "./relations.js";
 import { showReport } from "./report.js";
 import { saveItem } from "./save_video.js";
+import { startRemix } from "./sound.js";
 import { canFillScreen, isFullscreen, toggleFullscreen } from "../feed/fullscreen.js";
 import { SPEEDS, speed } from "../feed/speed.js";
+import { canRemix } from "../lib/remixes.js";
 import { go } from "../lib/route.js";
 import { t } from "../lib/texts.js";
-import { isOwn } from "../lib/video.js";
+import { REMIX_ICONS, isOwn, isVeiled, isWithheld } from "../lib/video.js";
 import { Choice } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { showDialog } from "../ui/later.js";
@@ -25,6 +28,7 @@ export function VideoMenu({ video, reason }) {
   const pinItem = usePinItem(video);
   const choose = () => showDialog("pages/details#CaptionChoice", { video });
   const items = [
+    ...remixItems(video),
     video.captions.length > 0 && { icon: "captions", text: t("captions"), run: choose },
     canFillScreen(video) &&
       !isFullscreen.value && { icon: "expand", text: t("fullscreen"), run: () => toggleFullscreen(video) },
@@ -47,6 +51,12 @@ export function VideoMenu({ video, reason }) {
   `;
 }
 
+function remixItems(video) {
+  if (!canRemix(video) || isVeiled(video)) return [];
+  const item = (kind) => ({ icon: REMIX_ICONS[kind], text: t(`remix.${kind}`), run: () => startRemix(video.id, kind) });
+  return ["duet", "stitch"].map(item);
+}
+
 function ownItems(video) {
   const edit = () => showDialog("pages/edit_video#EditVideo", { video });
   return [
@@ -54,11 +64,12 @@ function ownItems(video) {
     { icon: "pencil", text: t("editVideoAndPrivacy"), run: edit },
     { icon: "chart", text: t("statistics"), run: () => go(`/statistics/${video.id}`) },
     embedItem(video),
-    video.status !== "taken_down" && {
+    !isWithheld(video) && {
       icon: "list",
       text: t("captions.edit"),
       run: () => go(`/captions/${video.id}`),
     },
+    ownPartItem(video),
     { icon: "trash", text: t("deleteVideo"), run: () => confirmDelete(video), isGrave: true },
   ];
 }

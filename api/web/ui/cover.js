@@ -18,6 +18,8 @@ export function Cover({ video, alt = "", isLarge = false, ...image }) {
     addEventListener("online", retry);
     return () => removeEventListener("online", retry);
   }, [failed]);
+  // A video that is processing may get its cover at the same URL.
+  useEffect(() => () => setFailed(null), [video.status]);
   const src = reachable((!isLarge && video.thumbnail_url) || video.cover_url);
   if (src === failed || isWithheld(video)) {
     return html`<div class="no-cover"><small class="off-screen">${alt}</small></div>`;

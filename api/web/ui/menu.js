@@ -59,9 +59,13 @@ export async function attemptOnce(name, run) {
 }
 
 /** Asks before calling `run`. `action` is the text of its button. If `run` fails, the dialog stays and reports why. */
-export function confirmFirst({ title, text, action, run }) {
-  modal.value = html`
-    <${Dialog} title=${title} key="question">
+export function confirmFirst(question) {
+  modal.value = html`<${Confirmation} key="question" ...${question} />`;
+}
+
+export function Confirmation({ title, text, action, run }) {
+  return html`
+    <${Dialog} title=${title}>
       <${Form} action=${action} onSubmit=${() => run()} onDone=${closeModal}>
         ${text && html`<p class="hint">${text}</p>`}
       <//>
