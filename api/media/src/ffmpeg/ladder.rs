@@ -25,6 +25,13 @@ pub enum Codec {
     Av1,
 }
 
+/// What an encoded file is used for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Purpose {
+    Largest,
+    Smaller,
+}
+
 /// The settings of one encode.
 pub(super) struct Encoder {
     pub(super) codec: Codec,
@@ -34,7 +41,7 @@ pub(super) struct Encoder {
     pub(super) frame_rate: i64,
     /// Reordering frames of very different durations leaves holes in a Media Source buffer.
     pub(super) may_reorder: bool,
-    pub(super) is_largest: bool,
+    pub(super) purpose: Purpose,
 }
 
 impl Codec {
@@ -56,9 +63,9 @@ impl Encoder {
         let options = match self.codec {
             Codec::H264 => {
                 // A small buffer keeps the first fragments of the small sizes small.
-                let (lookahead, buffer) = match self.is_largest {
-                    true => (30, 2 * kbps),
-                    false => (10, *kbps),
+                let (lookahead, buffer) = match self.purpose {
+                    Purpose::Largest => (30, 2 * kbps),
+                    Purpose::Smaller => (10, *kbps),
                 };
                 format!(
                     "-preset veryfast -crf 25 -trellis 1 -aq-strength 0.6 -rc-lookahead {lookahead} -bf {b_frames} \

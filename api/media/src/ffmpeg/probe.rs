@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use super::error::TranscodeError;
 use super::jitter::{AudioFrames, Timing};
@@ -50,8 +50,8 @@ pub(super) struct Frame {
 }
 
 /// A source, and what ffmpeg's description says about it.
-pub(super) struct Source<'a> {
-    pub(super) path: &'a Path,
+pub(super) struct Source {
+    pub(super) path: PathBuf,
     pub(super) input: Input,
     /// The description of the video stream.
     pub(super) video: String,
@@ -183,7 +183,7 @@ impl Packets {
     }
 }
 
-impl Source<'_> {
+impl Source {
     /// Returns the arguments that open the source, with `options` applied to it.
     pub(super) fn args(&self, options: &str) -> String {
         // ffmpeg's own decoders ignore the alpha channel of WebM.
@@ -304,7 +304,7 @@ impl Transcoder {
         })
     }
 
-    pub(super) async fn open<'a>(&self, path: &'a Path) -> Result<Source<'a>, TranscodeError> {
+    pub(super) async fn open(&self, path: &Path) -> Result<Source, TranscodeError> {
         let owned = path.to_owned();
         let input = in_background(move || Input::inspect(&owned)).await?;
         // Without `-map`, ffmpeg prefers the largest track.
@@ -349,7 +349,7 @@ impl Transcoder {
         Ok(Source {
             is_sideways: found.is_sideways,
             pauses,
-            path,
+            path: path.to_owned(),
             input,
             video,
             audio,
@@ -361,7 +361,7 @@ impl Transcoder {
     /// Lists the packets. With `sound`, also writes that part of the audio, in that channel layout, to that file.
     pub(super) async fn packets(
         &self,
-        source: &Source<'_>,
+        source: &Source,
         sound: Option<(&Range<i64>, &str, &Path)>,
     ) -> Result<Packets, TranscodeError> {
         let exact = vec![Timing::Exact; source.audio.len()];
@@ -384,7 +384,7 @@ impl Transcoder {
     /// Runs ffmpeg once. The decoded frames of a track are collected only if it is among `audio_frames`.
     async fn list_packets(
         &self,
-        source: &Source<'_>,
+        source: &Source,
         sound: Option<(&Range<i64>, &str, &Path)>,
         timings: &[Timing],
         audio_frames: Vec<AudioFrames>,
@@ -407,7 +407,7 @@ impl Transcoder {
                 let args = format!("{listing} {audio} {extraction}");
                 (invocation(&args, OutputAccess::ByPath), file)
             }
-            None => (invocation(&listing, OutputAccess::None), source.path),
+            None => (invocation(&listing, OutputAccess::None), &*source.path),
         };
         let mut packets = Packets {
             time_bases: BTreeMap::new(),
@@ -417,7 +417,7 @@ impl Transcoder {
             loudness: Loudness::SILENT,
             audio_frames,
         };
-        self.run_job(&invocation, [source.path, output], |line| {
+        self.run_job(&invocation, [&source.path, output], |line| {
             _ = packets.read_line(line);
         })
         .await?;

@@ -1,4 +1,4 @@
-//! The sound of a rendition: its timing, its loudness, and the mix of several tracks.
+//! The sound of a rendition: its timing and its loudness.
 //!
 //! The tracks are first decoded to a file in one fixed format. Otherwise a change of the format midway, such as from
 //! stereo to 5.1, would restart the filter that pads the beginning.
@@ -35,10 +35,15 @@ impl Loudness {
         }
     }
 
+    /// Returns whether this is more than the noise of a quiet room.
+    pub(super) fn is_audible(self) -> bool {
+        self.0 >= -50.0
+    }
+
     /// Returns the gain towards -16 LUFS. Quiet recordings get at most 10 dB, and near silence gets none, because
     /// more would only amplify noise. ffmpeg's `loudnorm` does that, and fails on silence.
     pub(super) fn gain_db(self) -> f64 {
-        match self.0 >= -50.0 {
+        match self.is_audible() {
             true => (-16.0 - self.0).clamp(-30.0, 10.0),
             false => 0.0,
         }
@@ -82,24 +87,6 @@ pub(super) fn extraction_args<'a>(
     )
 }
 
-/// Returns the options that mix the `tracks` of the second input into exactly the part `span_us`.
-pub(super) fn mix_args(tracks: &[usize], span_us: &Range<i64>, gain_db: f64) -> String {
-    let start = span_us.start;
-    let duration = span_us.end - span_us.start;
-    let count = tracks.len();
-    let resampler = resampler(OFFSET_ERROR_MAX);
-    let align = |it| {
-        format!("[1:{it}]asetpts=PTS-({start}/1000000/TB),{resampler}:first_pts=0,apad[a{it}];")
-    };
-    let aligned: String = tracks.iter().map(align).collect();
-    let names: String = tracks.iter().map(|it| format!("[a{it}]")).collect();
-    format!(
-        "-filter_complex_threads 1 -filter_complex {aligned}{names}amix=inputs={count}:normalize=0,\
-         volume={gain_db:.1}dB,alimiter=limit=0.84:level=0:latency=1,asetpts=N/SR/TB,atrim=end={duration}us[sound] \
-         -map [sound]"
-    )
-}
-
 /// Returns the filters that fill the gaps of a stream with silence, drop its overlaps, and resample its drift.
 fn placement_filters(timing: &Timing) -> String {
     match timing {
@@ -115,7 +102,7 @@ fn placement_filters(timing: &Timing) -> String {
 }
 
 /// Returns the filter that keeps samples within `error_max_us` of their timestamps.
-fn resampler(error_max_us: i64) -> String {
+pub(super) fn resampler(error_max_us: i64) -> String {
     format!("aresample=48000:async=1:min_hard_comp={error_max_us}/{SECOND}")
 }
 

@@ -65,6 +65,12 @@ impl Timeline {
         self.span.end - self.span.start
     }
 
+    /// Returns how much of the span precedes `time`, from 0 to 99.
+    pub(super) fn percent(&self, time: i64) -> u8 {
+        let percent = (time - self.span.start) * 100 / self.duration();
+        u8::try_from(percent.min(99)).unwrap_or(0)
+    }
+
     fn intervals(&self) -> impl Iterator<Item = i64> {
         self.frames.windows(2).map(|pair| pair[1] - pair[0])
     }
