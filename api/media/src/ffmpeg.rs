@@ -1,8 +1,10 @@
 //! Runs ffmpeg in a sandbox. Versions 5.1 and later are supported.
 //!
 //! The server starts its own executable with an `Invocation`. That child limits its resources, enters the
-//! sandbox and executes ffmpeg. `rendition` and `cover` build the invocations. `whisper` runs its program likewise.
+//! sandbox and executes ffmpeg. `plan`, `collage` and `cover` build the invocations. `whisper`
+//! runs its program likewise.
 
+mod collage;
 mod color_tags;
 mod cover;
 mod error;
@@ -15,6 +17,7 @@ mod mix;
 mod part;
 mod plan;
 mod probe;
+mod remix;
 mod rendition;
 mod sound;
 mod subtitles;
@@ -27,6 +30,7 @@ pub use self::error::TranscodeError;
 pub use self::ladder::{Codec, DEFAULT_HEIGHT_MAX, smaller_heights};
 pub use self::plan::Target;
 pub use self::probe::Dimensions;
+pub use self::remix::{Remix, RemixKind, RemixSource, Remixed};
 pub use self::rendition::Rendition;
 pub use self::subtitles::Subtitles;
 pub use self::transcoder::Transcoder;

@@ -38,8 +38,8 @@ pub use container::Container;
 pub use cover::cover;
 pub use cover_outcome::CoverError;
 pub use ffmpeg::{
-    Codec, DEFAULT_HEIGHT_MAX, Dimensions, MODEL_FILES, Rendition, Speech, Subtitles, Target,
-    TranscodeError, Transcoder, Whisper, smaller_heights,
+    Codec, DEFAULT_HEIGHT_MAX, Dimensions, MODEL_FILES, Remix, RemixKind, RemixSource, Remixed,
+    Rendition, Speech, Subtitles, Target, TranscodeError, Transcoder, Whisper, smaller_heights,
 };
 pub use inspect::{Input, inspect, inspect_file};
 pub use invalid::InvalidVideo;

@@ -8,6 +8,8 @@ use crate::clip::Clip;
 /// The default height of the largest rendition.
 pub const DEFAULT_HEIGHT_MAX: u32 = 720;
 pub(super) const AUDIO_KBPS: u64 = 128;
+/// The bit rate of a [`Purpose::Tile`] is at most this multiple of a rendition's.
+pub(super) const TILE_RATE_FACTOR: u64 = 4;
 /// The smaller renditions: height, and the highest bit rates of video and audio in kbit/s.
 const SMALLER: [(u32, u64, u64); 4] = [
     (720, 2_400, AUDIO_KBPS),
@@ -30,6 +32,8 @@ pub enum Codec {
 pub(super) enum Purpose {
     Largest,
     Smaller,
+    /// It is encoded again as a part of a remix, so speed and quality matter more than size.
+    Tile,
 }
 
 /// The settings of one encode.
@@ -60,19 +64,21 @@ impl Encoder {
             kbps, frame_rate, ..
         } = self;
         let b_frames = if self.may_reorder { 5 } else { 0 };
-        let options = match self.codec {
-            Codec::H264 => {
-                // A small buffer keeps the first fragments of the small sizes small.
-                let (lookahead, buffer) = match self.purpose {
-                    Purpose::Largest => (30, 2 * kbps),
-                    Purpose::Smaller => (10, *kbps),
-                };
-                format!(
-                    "-preset veryfast -crf 25 -trellis 1 -aq-strength 0.6 -rc-lookahead {lookahead} -bf {b_frames} \
-                     -maxrate {kbps}k -bufsize {buffer}k -keyint_min 4000 -forced-idr 1 -x264-params fps={frame_rate}"
-                )
-            }
-            Codec::Av1 => format!(
+        let h264 = |lookahead: u8, buffer: u64| {
+            format!(
+                "-preset veryfast -crf 25 -trellis 1 -aq-strength 0.6 -rc-lookahead {lookahead} -bf {b_frames} \
+                 -maxrate {kbps}k -bufsize {buffer}k -keyint_min 4000 -forced-idr 1 -x264-params fps={frame_rate}"
+            )
+        };
+        let options = match (self.codec, self.purpose) {
+            (Codec::H264, Purpose::Largest) => h264(30, 2 * kbps),
+            // A small buffer keeps the first fragments of the small sizes small.
+            (Codec::H264, Purpose::Smaller) => h264(10, *kbps),
+            (Codec::H264, Purpose::Tile) => format!(
+                "-preset ultrafast -crf 16 -maxrate {0}k -bufsize {0}k -x264-params fps={frame_rate}",
+                TILE_RATE_FACTOR * kbps
+            ),
+            (Codec::Av1, _) => format!(
                 "-preset 8 -crf 37 -svtav1-params lp=1:enable-force-key-frames=1:fps-num={frame_rate}:fps-denom=1"
             ),
         };
@@ -131,6 +137,16 @@ pub(super) fn fit(size: (u32, u32), height: u32) -> (u32, u32) {
     let factor = (f64::from(height) / short)
         .min(f64::from(height) * 16.0 / 9.0 / long)
         .min(1.0);
+    scaled(size, factor)
+}
+
+/// Returns the largest even sides in the proportions of `size` within `frame`, whose sides are even.
+pub(super) fn contain(size: (u32, u32), frame: (u32, u32)) -> (u32, u32) {
+    let ratio = |frame: u32, side: u32| f64::from(frame) / f64::from(side.max(1));
+    scaled(size, ratio(frame.0, size.0).min(ratio(frame.1, size.1)))
+}
+
+fn scaled(size: (u32, u32), factor: f64) -> (u32, u32) {
     #[expect(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,

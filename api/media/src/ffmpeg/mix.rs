@@ -42,6 +42,7 @@ pub(super) struct Mix {
 }
 
 impl Level {
+    pub(super) const MUTED: Self = Self::Volume(0);
     pub(super) const FULL: Self = Self::Volume(100);
 
     /// Returns the factor for the amplitude, from 0 to 1.

@@ -166,7 +166,15 @@ impl Plan {
         args.extend(mix.input_args());
         let audio = mix.output_args(1, timeline.duration());
         let trim = timeline.trim_filter(self.shift);
-        let (moved, timing) = timeline.output(self.shift);
+        let mut limits = limits(self.picture.0, timeline, self.seek, target);
+        let (moved, timing) = match self.purpose {
+            Purpose::Largest | Purpose::Smaller => timeline.output(self.shift),
+            // Filling pauses twice would also round the times of frames twice.
+            Purpose::Tile => {
+                limits.file_bytes *= ladder::TILE_RATE_FACTOR;
+                timeline.variable_output(self.shift)
+            }
+        };
         args.extend([
             "-vf".to_owned(),
             format!("{SHOW_FRAMES},{trim},{},{moved}", self.picture_filters()),
@@ -178,7 +186,7 @@ impl Plan {
         let table = self.table.iter().map(|it| it.file.0.clone());
         Invocation {
             args,
-            limits: limits(self.picture.0, timeline, self.seek, target),
+            limits,
             output: OutputAccess::ByPath,
             readable: table.chain(mix.files()).collect(),
         }

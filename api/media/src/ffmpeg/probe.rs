@@ -63,6 +63,8 @@ pub(super) struct Source {
     /// Of the video stream and of each audio stream; see [`crate::mp4::pauses_us`].
     pauses: Vec<Vec<Range<i64>>>,
     pub(super) has_alpha: bool,
+    /// If set, only the packets around this part are read, and their times count from its start.
+    pub(super) window: Option<Range<i64>>,
 }
 
 #[derive(Default)]
@@ -355,6 +357,7 @@ impl Transcoder {
             audio,
             first,
             has_alpha: (found.has_alpha && !is_opaque) || first.has_alpha,
+            window: None,
         })
     }
 
@@ -394,9 +397,11 @@ impl Transcoder {
             .iter()
             .map(|(index, _)| format!(" -map 0:{index}"))
             .collect();
+        let seek = |it: &Range<i64>| format!("-ss {}us -t {}us", it.start, it.end - it.start);
+        let seek = source.window.as_ref().map(seek).unwrap_or_default();
         let listing = format!(
             "{} -map 0:V:0 {audio} -c copy -f framecrc pipe:1",
-            source.args("")
+            source.args(&seek)
         );
         let (invocation, output) = match sound.filter(|_| !audio.is_empty()) {
             Some((span, layout, file)) => {

@@ -7,7 +7,7 @@ use std::path::Path;
 use super::error::TranscodeError;
 use super::ladder::{self, AUDIO_KBPS, Codec, DEFAULT_HEIGHT_MAX, Purpose};
 use super::mix::{AAC, Level, Mix};
-use super::part::micros;
+use super::part::{Extent, micros};
 use super::plan::{MUXER, Plan, Target, encoder, limits};
 use super::probe::{self, Dimensions};
 use super::sound::{self, Loudness};
@@ -53,7 +53,9 @@ impl Transcoder {
             false => Level::FULL,
         };
         let span = micros(target.span_ms.start)..micros(target.span_ms.end);
-        let mut part = self.read_part(input, &span, level, output).await?;
+        let mut part = self
+            .read_part(input, &span, Extent::Whole, level, output)
+            .await?;
         let timeline = part.timeline(&span)?;
         let mix = Mix::new([part.take_sound(&timeline.span)]);
         let plan = Plan::new(part, timeline, target.clone(), Purpose::Largest, output).await?;

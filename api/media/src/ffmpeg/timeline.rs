@@ -61,6 +61,16 @@ impl Timeline {
         })
     }
 
+    /// Returns `count` frames, at least one, with `rate` of them per second.
+    pub(super) fn constant(count: i64, rate: i64) -> Self {
+        let count = count.max(1);
+        Self {
+            span: 0..count * SECOND / rate,
+            frames: (0..count).map(|it| it * SECOND / rate).collect(),
+            limit: RateLimit::FULL,
+        }
+    }
+
     pub(super) fn duration(&self) -> i64 {
         self.span.end - self.span.start
     }
@@ -149,17 +159,25 @@ impl Timeline {
         )
     }
 
-    /// Returns the last filters, which make the rendition begin at 0, and the output options that belong to them.
-    pub(super) fn output(&self, shift: i64) -> (String, String) {
+    /// Returns an expression for a frame's time in the rendition. The decoder's times are later by `shift`.
+    fn moved(&self, shift: i64) -> String {
         let first = self.frames[0] + shift + ROUNDING;
         let start = self.span.start + shift;
-        let moved = format!("if(lt(PTS,{first}),0,max(0,PTS-({start})))");
+        format!("if(lt(PTS,{first}),0,max(0,PTS-({start})))")
+    }
+
+    /// Like [`Self::output`], but does not fill pauses.
+    pub(super) fn variable_output(&self, shift: i64) -> (String, String) {
+        let filters = format!("settb=AVTB,setpts='{}'", self.moved(shift));
+        (filters, self.variable_rate_args())
+    }
+
+    /// Returns the last filters, which make the rendition begin at 0, and the output options that belong to them.
+    pub(super) fn output(&self, shift: i64) -> (String, String) {
         if !self.has_pauses() {
-            return (
-                format!("settb=AVTB,setpts='{moved}'"),
-                self.variable_rate_args(),
-            );
+            return self.variable_output(shift);
         }
+        let moved = self.moved(shift);
         // A frame takes the next step if that is near. Rounding alone would drop and repeat frames that jitter.
         let step = self.output_interval();
         let aligned = format!(

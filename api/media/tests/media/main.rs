@@ -14,6 +14,7 @@ mod hostile;
 mod phones;
 mod provenance;
 mod recipes;
+mod remix;
 mod sandbox;
 mod sync;
 mod tags;
