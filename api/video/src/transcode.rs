@@ -5,6 +5,7 @@ mod cleaning;
 mod download;
 mod error;
 pub mod jobs;
+mod remix;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -183,6 +184,23 @@ impl MediaProcessor {
         self.store_picture(&output).await
     }
 
+    /// Fails permanently if the video that is made from the upload `input` would exceed the site's limit.
+    async fn check_duration(&self, video: &Video, input: &Path) -> Result<(), ProcessError> {
+        let duration_s_max = (self.options)().duration_s_max;
+        if duration_s_max == 0 {
+            return Ok(());
+        }
+        let duration_ms = self.transcoder()?.examine(input).await?.duration_ms;
+        let edit = Edit {
+            trim: media_of(video)?.trim,
+            remix: remix::recipe_with_source(video),
+        };
+        match edit.published_ms(duration_ms, duration_s_max) {
+            Ok(_) => Ok(()),
+            Err(error) => Err(ProcessError::Permanent(error.message)),
+        }
+    }
+
     fn target(&self, media: &Media, need: Need, codec: Codec) -> Target {
         Target {
             height_max: (self.options)().rendition_height_max,
@@ -279,10 +297,6 @@ impl Processor for MediaProcessor {
         Box::pin(async move {
             let transcoder = self.transcoder()?;
             let media = media_of(video)?;
-            if video.remix.is_some() || source.is_some() {
-                let reason = "this node cannot render remixes".to_owned();
-                return Err(ProcessError::Permanent(reason));
-            }
             let input = self.download(&video.video).await?;
             let options = (self.options)();
             let path = input.to_path_buf();
@@ -304,31 +318,30 @@ impl Processor for MediaProcessor {
                 _ => Need::Withheld,
             };
             // The entry node had no ffmpeg, or has relied on what a header claims.
-            if media.status == Status::Processing
-                && options.duration_s_max > 0
-                && (media.original.duration_ms == 0 || is_matroska)
-            {
-                let duration_ms = transcoder.examine(&input).await?.duration_ms;
-                let edit = Edit {
-                    trim: media.trim,
-                    remix: None,
-                };
-                let checked = edit.published_ms(duration_ms, options.duration_s_max);
-                checked.map_err(|error| ProcessError::Permanent(error.message))?;
+            let is_unchecked = media.original.duration_ms == 0 || is_matroska;
+            if media.status == Status::Processing && is_unchecked {
+                self.check_duration(video, &input).await?;
             }
             let target = self.target(media, need, Codec::H264);
             let output = self.uploads.spool.scratch()?;
             let report = |done| percent.store(done, Ordering::Relaxed);
-            let made = transcoder
-                .transcode(&input, &target, &output, &report)
-                .await?;
+            let (made, own_start_ms) = if let Some(remix) = &video.remix {
+                let files = [&*input, &*output];
+                let made = self.render_remix(remix, source, files, &target, &report);
+                made.await.map(|it| (it.rendition, it.own_start_ms))?
+            } else {
+                let made = transcoder.transcode(&input, &target, &output, &report);
+                (made.await?, 0)
+            };
             let media::Dimensions {
                 width,
                 height,
                 duration_ms,
             } = made.source;
+            // The cover of a stitch shows its author's part.
+            let cover_ms = (own_start_ms > 0).then_some(own_start_ms);
             let cover = match media.is_unavailable() {
-                true => Some(self.cover_of(&output, None).await?),
+                true => Some(self.cover_of(&output, cover_ms).await?),
                 false => None,
             };
             let largest = self.store_rendition(&output, made).await?;
