@@ -1,4 +1,6 @@
 //! Media jobs with real processes: transcoding under failures, and replaced files in backups.
+mod remix;
+
 use std::time::Instant;
 
 use harness::client::{Login, clip, expect_response};
