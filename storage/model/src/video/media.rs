@@ -366,8 +366,12 @@ impl ChooseCover {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let Self { video, time_ms } = self;
         let author = tx.active_actor()?;
-        video::own(tx, video)?;
+        let record = video::own(tx, video)?;
 
+        // A remix may have lost its renditions since the request was checked, and its upload must not be shown.
+        if record.remix.is_some() && record.media.is_some_and(|it| it.is_unavailable()) {
+            return Ok(Reply::Done);
+        }
         let task = Task::Cover;
         job::enqueue(
             tx,

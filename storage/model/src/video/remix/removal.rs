@@ -1,7 +1,7 @@
 //! Takes a source out of a remix: for its author, who keeps the own part, or after the source's deletion.
 use serde::{Deserialize, Serialize};
 
-use super::{count, unlink};
+use super::{count, review, unlink};
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
 use crate::engine::key;
@@ -77,6 +77,8 @@ pub(crate) fn remove_source(
 ) -> Result<(), Fault> {
     if record.access.is_published() {
         count(tx, record, down)?;
+        // A block that no review has recorded yet may be hiding its own remixes, and ends for them now.
+        review::enqueue_source(tx, video)?;
     }
     unlink(tx, video, record);
     if let Some(remix) = &mut record.remix {

@@ -126,6 +126,14 @@ pub(crate) fn enqueue_site(tx: &mut Transaction<'_, impl View>) -> Result<(), Fa
     enqueue(tx, Scope::Site).map(drop)
 }
 
+/// Queues a review of the remixes of a video.
+pub(super) fn enqueue_source(
+    tx: &mut Transaction<'_, impl View>,
+    source: VideoId,
+) -> Result<(), Fault> {
+    enqueue(tx, Scope::Source(source)).map(drop)
+}
+
 /// Queues a review of the remixes of a user's videos.
 pub(crate) fn enqueue_author(
     tx: &mut Transaction<'_, impl View>,
