@@ -101,6 +101,7 @@ fn world() -> World {
     crate::remote::add_data(&mut world, users[2], videos[5]);
     add_examination(&mut world, videos[5]);
     crate::chat::add_data(&mut world);
+    crate::remix::add_data(&mut world);
     world
 }
 
@@ -295,6 +296,7 @@ const ALONE: &[&str] = &[
     "FederationSite",
     "KnownHost",
     "QueuedChange",
+    "QueuedRemixReview",
     "QueuedReview",
     "ReachEnded",
     "WithdrawnVideo",
@@ -359,8 +361,8 @@ fn a_sound_state_has_no_differences_and_every_kind_of_key() {
     let world = world();
     let report = world.recount();
     let expected = Report {
-        users: 11,
-        videos: 11,
+        users: 13,
+        videos: 13,
         comments: 22,
         follows: 11,
         favorites: 18,

@@ -3,7 +3,9 @@ use model::engine::command::{Operation, Reply};
 use model::error::Rejection;
 use model::id::{NodeId, VideoId};
 use model::video::EditVideo;
-use model::video::details::{self, AnnounceTranscriber, Captions, Changes, Cue, Cues, SetCaptions};
+use model::video::details::{
+    self, AnnounceTranscriber, Captions, Changes, Cue, Cues, Permissions, SetCaptions,
+};
 use model::video::schedule::PublishAt;
 
 use crate::scripts::line::Args;
@@ -27,7 +29,7 @@ pub(crate) fn operations(video: VideoId) -> [Operation; 3] {
         description: Some("d".to_owned()),
         language: Some("de".to_owned()),
         is_opted_out: Some(true),
-        allows_downloads: None,
+        permissions: Permissions::default(),
     };
     let edit = EditVideo::title(video, None);
     let captions = captions("en", Some("c"));
@@ -42,13 +44,17 @@ pub(crate) fn operations(video: VideoId) -> [Operation; 3] {
     ]
 }
 
-/// Returns the two forms that have the download permission, each with all earlier fields.
-pub(crate) fn download_operations(video: VideoId) -> [Operation; 2] {
+/// Returns the two forms that have the permissions, each with all earlier fields.
+pub(crate) fn permission_operations(video: VideoId) -> [Operation; 2] {
     let mut publish = crate::dates::dated("k", Some(300), Some(400));
-    publish.details.allows_downloads = Some(true);
+    publish.details.permissions.allows_downloads = Some(true);
+    publish.remix = Some(crate::remix::stitch(video));
     let changes = Changes {
         description: Some("d".to_owned()),
-        allows_downloads: Some(false),
+        permissions: Permissions {
+            allows_downloads: Some(false),
+            allows_remixes: Some(true),
+        },
         ..Changes::default()
     };
     let edit = EditVideo {
@@ -62,12 +68,12 @@ pub(crate) fn download_operations(video: VideoId) -> [Operation; 2] {
 pub(crate) fn operation(word: &str, args: &Args, video: VideoId) -> Option<Operation> {
     let text = |name| args.option(name).map(str::to_owned);
     Some(match word {
-        "edit_details" | "edit_downloads" => {
+        "edit_details" | "edit_permissions" => {
             let changes = Changes {
                 description: text("description"),
                 language: text("language"),
                 is_opted_out: args.option("automatic").map(|it| it == "no"),
-                allows_downloads: args.option("downloads").map(|it| it == "yes"),
+                permissions: permissions(args),
             };
             EditVideo {
                 details: Some(changes),
@@ -83,6 +89,14 @@ pub(crate) fn operation(word: &str, args: &Args, video: VideoId) -> Option<Opera
         "announce_transcriber" => AnnounceTranscriber { node: NodeId(1) }.into(),
         _ => return None,
     })
+}
+
+pub(crate) fn permissions(args: &Args) -> Permissions {
+    let flag = |name| args.option(name).map(|it| it == "yes");
+    Permissions {
+        allows_downloads: flag("downloads"),
+        allows_remixes: flag("remixes"),
+    }
 }
 
 pub(crate) fn add_data(world: &mut World, author: &str, video: VideoId) {
@@ -108,6 +122,8 @@ pub(crate) fn records(out: &mut String) {
     let mut details = details::get(&world.memory, video).unwrap();
     crate::formats::line(out, "Details", &details);
     details.allows_downloads = true;
+    crate::formats::line(out, "Details", &details);
+    details.allows_remixes = true;
     crate::formats::line(out, "Details", &details);
     crate::formats::line(
         out,

@@ -175,6 +175,7 @@ fn records_are_encoded_as_before() {
     crate::federation::records(&mut out);
     crate::remote::records(&mut out);
     crate::chat::records(&mut out);
+    crate::remix::records(&mut out);
     for row in TABLE {
         let has_line = out
             .lines()
@@ -263,6 +264,7 @@ fn media_records(out: &mut String) {
     let video = record::Video {
         origin: Default::default(),
         schedule: None,
+        remix: None,
         author: UserId(1025),
         title: "t".to_owned(),
         video: samples::blob("v", "video/mp4"),
@@ -473,6 +475,7 @@ fn content_records(out: &mut String) {
     let video = record::Video {
         origin: Default::default(),
         schedule: None,
+        remix: None,
         author: UserId(1025),
         title: "t".to_owned(),
         video: samples::blob("v", "video/mp4"),
@@ -571,7 +574,7 @@ fn an_older_record_migrates_when_it_is_read() {
 #[test]
 fn a_record_of_a_newer_version_is_a_fault() {
     let newer = record::VideoCounts::decode(&[9, 1, 1]).unwrap_err();
-    expect!["this replica cannot read its state: a record has version 9, but this build supports at most 3: was it downgraded?"]
+    expect!["this replica cannot read its state: a record has version 9, but this build supports at most 4: was it downgraded?"]
         .assert_eq(&newer.to_string());
 }
 
@@ -580,7 +583,7 @@ fn values_can_be_described_as_text() {
     let key = [0x21, 0, 0, 0, 0, 0, 0, 8, 1];
     let words = (row(&key).unwrap().describe_value)(&[1, 2, 3]);
     expect![
-        "VideoCounts { favorite_count: 2, comment_count: 3, view_count: 0, guest_play_count: 0 }"
+        "VideoCounts { favorite_count: 2, comment_count: 3, view_count: 0, guest_play_count: 0, remix_count: 0 }"
     ]
     .assert_eq(&words.unwrap());
     assert_eq!((row(&key).unwrap().describe_value)(&[1, 2]), None);

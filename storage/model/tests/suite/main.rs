@@ -40,6 +40,8 @@ mod provider;
 mod push;
 mod rebootstrap;
 mod regain;
+mod remix;
+mod remix_laws;
 mod remote;
 mod samples;
 mod saved;

@@ -93,6 +93,7 @@ pub(crate) fn records(out: &mut String) {
     let video = record::Video {
         origin: Default::default(),
         schedule: None,
+        remix: None,
         author: UserId(1025),
         title: "t".to_owned(),
         video: blob("v", "video/mp4"),
@@ -105,6 +106,7 @@ pub(crate) fn records(out: &mut String) {
             link: 300,
             comments_off: false,
             labels: SENSITIVE,
+            is_source_unavailable: false,
         },
     };
     line(out, "Video", &video);

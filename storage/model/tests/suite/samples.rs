@@ -230,8 +230,9 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.push(crate::messages::keeping_unread(UserId(4), Some(VideoId(2))));
     operations.push(model::video::original::ConfirmRenditions { video: VideoId(2) }.into());
     operations.push(crate::pins::pin(VideoId(2)));
-    operations.extend(crate::details::download_operations(VideoId(2)));
+    operations.extend(crate::details::permission_operations(VideoId(2)));
     operations.extend(crate::chat::operations());
+    operations.extend(crate::remix::operations());
     operations
 }
 
@@ -611,6 +612,7 @@ pub(crate) fn rejections() -> Vec<Rejection> {
     all.push(Rejection::OwnMessagesRestricted);
     all.push(Rejection::TooManyPins);
     all.extend(crate::chat::REJECTIONS);
+    all.extend([Rejection::RemixNotAllowed, Rejection::TooManySources]);
     all
 }
 

@@ -8,7 +8,8 @@
 //! first token has the user's name. Users are called by their names, videos `v1`, `v2` in the order
 //! of publishing, comments `c1`, messages `m1`. The output is the reply, the events and the changed
 //! keys. `show all` also shows the remembered reply and the totals. `> again` repeats the last
-//! request. A group is called by its first name. `> actor: idempotent key word …` is a write with a client's own key.
+//! request. `show replies` omits events and keys. A group is called by its first name.
+//! `> actor: idempotent key word …` is a write with a client's own key.
 //!
 //! A script runs at the current feature level. One that contains `raise_level` starts without a level.
 use std::collections::BTreeSet;
@@ -27,6 +28,7 @@ pub(crate) mod line;
 pub(crate) mod media;
 mod moderation;
 pub(crate) mod player;
+mod remix;
 
 use line::Line;
 use player::Player;
@@ -198,8 +200,12 @@ fn transcript(outcome: &Outcome, shows_all: bool) -> String {
         ", scopes: Scopes(0)",
         ", provider_only_since: None",
         ", allows_downloads: false",
+        ", allows_remixes: false",
+        ", remix: None",
+        ", remix_count: 0",
         &format!(", standing: {:?}", Standing::default()),
         &format!(", access: {:?}", Access::default()),
+        ", is_source_unavailable: false",
     ];
     let text = lines.join("\n");
     let text = text.replace(", kind: Ordinary, reply_to: None, reactions: []", "");

@@ -28,6 +28,7 @@ pub(super) fn operation(
         ("purge", Some(part)) => {
             let id = match part {
                 Part::Video => PurgeId::of_video(author, video),
+                Part::Remix => PurgeId::of_remix(author, video),
                 _ => PurgeId::of_user(part, user),
             };
             let limit = args.number("limit").unwrap_or(100).try_into().unwrap();

@@ -16,6 +16,7 @@ pub(crate) enum Line {
     /// Sets the clock, in milliseconds.
     At(u64),
     ShowAll,
+    ShowReplies,
 }
 
 /// Words, and options as `name=value`.
@@ -30,6 +31,9 @@ impl Line {
     pub(crate) fn parse(line: &str) -> Option<Self> {
         if line == "show all" {
             return Some(Self::ShowAll);
+        }
+        if line == "show replies" {
+            return Some(Self::ShowReplies);
         }
         if let Some(time) = line.strip_prefix("at ") {
             return Some(Self::At(time.parse().expect("a time in milliseconds")));

@@ -75,7 +75,6 @@ pub(super) fn operation(
             FinishJob { job, lease, result }.into()
         }
         "publish_video" if !args.words.is_empty() => publish_video(args).into(),
-        "publish_with_downloads" => publish_video(args).into(),
         "publish_video" => crate::ladder::trimmed(),
         "queue_jobs" => crate::ladder::retry(video),
         "settle_jobs" => SettleJobs {}.into(),
@@ -104,12 +103,12 @@ fn result(args: &Args, task: Task) -> JobResult {
     }
 }
 
-fn publish_video(args: &Args) -> Publish {
+pub(super) fn publish_video(args: &Args) -> Publish {
     Publish {
         is_current: true,
         details: Changes {
             description: args.option("description").map(str::to_owned),
-            allows_downloads: args.option("downloads").map(|it| it == "yes"),
+            permissions: crate::details::permissions(args),
             ..Changes::default()
         },
         ..publish(args)

@@ -44,8 +44,9 @@ use crate::world::{World, idempotency_key, token as token_of};
 pub(crate) struct Player {
     pub(crate) world: World,
     shows_all: bool,
+    shows_only_replies: bool,
     last: Option<Command>,
-    users: BTreeMap<String, UserId>,
+    pub(super) users: BTreeMap<String, UserId>,
     videos: Vec<VideoId>,
     comments: Vec<CommentId>,
     messages: Vec<MessageId>,
@@ -76,12 +77,20 @@ impl Player {
                 self.shows_all = true;
                 String::new()
             }
+            Line::ShowReplies => {
+                self.shows_only_replies = true;
+                String::new()
+            }
             Line::Command { actor, word, args } => self.command(actor.as_deref(), &word, &args),
             Line::Query { word, .. } if word == "backup" => self.world.back_up(),
             Line::Query { word, args } if word == "restore" => {
-                transcript(&self.world.restore_with(args.has("undelete")), false)
+                let outcome = self.world.restore_with(args.has("undelete"));
+                self.shortened(transcript(&outcome, false))
             }
-            Line::Query { word, args } => self.query(&word, &args) + "\n",
+            Line::Query { word, args } => {
+                let out = self.remix_query(&word, &args);
+                out.unwrap_or_else(|| self.query(&word, &args)) + "\n"
+            }
         };
         self.named(out)
     }
@@ -133,7 +142,14 @@ impl Player {
         {
             self.world.remove_media(*video);
         }
-        transcript(&outcome, self.shows_all)
+        self.shortened(transcript(&outcome, self.shows_all))
+    }
+
+    fn shortened(&self, transcript: String) -> String {
+        match transcript.split_once('\n') {
+            Some((reply, _)) if self.shows_only_replies => format!("{reply}\n"),
+            _ => transcript,
+        }
     }
 
     /// Names the objects that a command created.
@@ -377,7 +393,8 @@ impl Player {
                 let record = video::record(&self.world.memory, video).unwrap();
                 let author = record.map_or(UserId(999), |it| it.author);
                 let (post, comment, user, message) = self.subject(args);
-                super::media::operation(word, args, video, author)
+                self.remix_operation(word, args, video)
+                    .or_else(|| super::media::operation(word, args, video, author))
                     .or_else(|| crate::push::operation(word, args, self.user(name)))
                     .or_else(|| crate::upload::operation(word, args))
                     .or_else(|| crate::remote::operation(word, args, post, user))
