@@ -89,7 +89,9 @@ pub(crate) fn records(out: &mut String) {
 /// Adds two users, a remix, and an unfinished review.
 pub(crate) fn add_data(world: &mut World) {
     let [source, remix] = add_remix(world);
-    for video in [source, remix] {
+    // The recount cannot miss these jobs, or details without captions.
+    for (author, video) in [("singer", source), ("dancer", remix)] {
+        crate::details::add_data(world, author, video);
         crate::ladder::finish(world, video, Task::Compare, JobResult::Compared(None));
     }
     let review = key::QueuedRemixReview {

@@ -7,6 +7,7 @@ mod readers;
 mod reference;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use harness::rng::Rng;
 use model::engine::command::{Operation, Reply};
@@ -20,6 +21,7 @@ use model::moderation::Subject;
 use model::moderation::action::Measure;
 use model::privacy::visibility::{self, Context, Role};
 use model::privacy::{journal, purge};
+use model::time::{AdvanceClock, Timestamp};
 use model::video::details::AnnounceTranscriber;
 use model::video::job::JobId;
 use model::video::remix::review;
@@ -229,13 +231,16 @@ impl History {
         for user in self.users.clone() {
             self.decide(Subject::User(user), Measure::ReleaseHold);
         }
-        // Reports delay a purge by some days, and withdrawals a return to other servers by one.
-        self.world.now += 30 * DAY_MS;
-        self.operate(model::time::AdvanceClock {
-            to: model::time::Timestamp(self.world.now),
-            is_ordered: true,
-        });
-        work::settle(&mut self.world);
+        // Reports delay the purge of an account, and then those of its videos. Returns to other servers wait too.
+        for _ in 0..3 {
+            self.world.now += 10 * DAY_MS;
+            let to = Timestamp(self.world.now);
+            self.operate(AdvanceClock {
+                to,
+                is_ordered: true,
+            });
+            work::settle(&mut self.world);
+        }
         self.check();
         let viewers = Vec::from_iter(self.users.iter().copied().map(Some).chain([None]));
         self.check_readers(&viewers);
@@ -301,28 +306,48 @@ impl History {
     }
 }
 
-/// Returns how often each situation occurred.
-fn assert_laws_hold(histories: u64) -> BTreeMap<&'static str, u64> {
+/// Runs the histories with these numbers, and returns how often each situation occurred.
+fn assert_laws_hold(numbers: Range<u64>) -> BTreeMap<&'static str, u64> {
     let first = harness::tier::seed() << 20;
     let mut counts = BTreeMap::new();
-    for (situation, count) in (first..first + histories).flat_map(History::run) {
+    for (situation, count) in numbers.flat_map(|it| History::run(first + it)) {
         *counts.entry(situation).or_default() += count;
     }
     counts
 }
 
-#[test]
-fn slow_the_laws_hold() {
-    assert_laws_hold(8);
+/// The 2,000 histories are four tests, so that they run in parallel.
+fn assert_laws_hold_in_quarter(quarter: u64) {
+    let counts = assert_laws_hold(quarter * 500..(quarter + 1) * 500);
+    println!("{counts:?}");
+    assert!(counts.len() == 9 && counts.values().all(|it| *it >= 25));
 }
 
 #[test]
-#[ignore = "long: 2,000 histories"]
-fn the_laws_hold_in_2000_histories() {
-    let counts = assert_laws_hold(2_000);
-    println!("{counts:#?}");
-    assert!(
-        counts.len() == 9 && counts.values().all(|it| *it >= 100),
-        "{counts:?}"
-    );
+fn slow_the_laws_hold() {
+    assert_laws_hold(0..8);
+}
+
+#[test]
+#[ignore = "long: 500 of 2,000 histories"]
+fn the_laws_hold_in_2000_histories_1() {
+    assert_laws_hold_in_quarter(0);
+}
+
+#[test]
+#[ignore = "long: 500 of 2,000 histories"]
+fn the_laws_hold_in_2000_histories_2() {
+    assert_laws_hold_in_quarter(1);
+}
+
+#[test]
+#[ignore = "long: 500 of 2,000 histories"]
+fn the_laws_hold_in_2000_histories_3() {
+    assert_laws_hold_in_quarter(2);
+}
+
+#[test]
+#[ignore = "long: 500 of 2,000 histories"]
+fn the_laws_hold_in_2000_histories_4() {
+    assert_laws_hold_in_quarter(3);
 }
