@@ -176,6 +176,8 @@ fn any_video() -> impl Strategy<Value = VideoItem> {
             access: Default::default(),
             origin: Default::default(),
             schedule: None,
+            remix: None,
+            remix_count: 0,
         })
 }
 
