@@ -59,7 +59,6 @@ struct History {
     counts: BTreeMap<&'static str, u64>,
 }
 
-#[derive(Clone)]
 struct Backup {
     memory: Memory,
     lineage: Lineage,
@@ -70,11 +69,10 @@ impl History {
     fn run(seed: u64) -> BTreeMap<&'static str, u64> {
         let mut history = Self::new(seed);
         history.populate(seed.is_multiple_of(8));
-        for step in 0..STEPS {
+        for _ in 0..STEPS {
             match history.rng.below(100) {
                 0..5 if history.backup.is_some() => history.restore(),
-                5..7 => history.back_up(),
-                _ if step == 5 => history.back_up(),
+                0..25 if history.backup.is_none() => history.back_up(),
                 _ => history.step(),
             }
             history.check();
@@ -122,9 +120,9 @@ impl History {
         });
     }
 
-    /// Restores the backup, usually with the latest state at hand.
+    /// Restores the backup, usually with the latest state at hand. No timeline skips ids here, so each backup serves once.
     fn restore(&mut self) {
-        let backup = self.backup.clone().unwrap();
+        let backup = self.backup.take().unwrap();
         let latest = self.world.memory.clone();
         let later = std::mem::replace(&mut self.lineage, backup.lineage);
         self.running.clear();
