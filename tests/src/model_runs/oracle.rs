@@ -22,6 +22,7 @@ mod pins;
 mod privacy;
 mod push;
 mod regain;
+mod remix;
 mod saved;
 mod secrets;
 mod site;
@@ -80,6 +81,7 @@ pub(super) struct Video {
     schedule: Option<(Timestamp, model::privacy::Sharing)>,
     is_dated: bool,
     pub(super) details: details::Details,
+    remix: Option<remix::Remix>,
 }
 
 #[derive(Debug)]
@@ -258,6 +260,7 @@ impl Oracle {
             match self.act(command, now, request_time) {
                 Ok(reply) => {
                     self.follow_standings(standings);
+                    self.follow_sources();
                     self.follow_identities();
                     self.clock = self.clock.max(now);
                     self.stamped = command.stamp.0;
@@ -329,6 +332,7 @@ impl Oracle {
             other => self
                 .act_on_media(other, &actor, (now, request_time))
                 .or_else(|| self.act_on_details(other, &actor, request_time))
+                .or_else(|| self.act_on_remixes(other, &actor, now))
                 .or_else(|| self.act_on_chat(other, &actor, stamp))
                 .or_else(|| push::act(other, &actor))
                 .or_else(|| self.act_on_uploads(command, now, request_time))

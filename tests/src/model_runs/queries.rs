@@ -337,11 +337,8 @@ impl Query<'_> {
         self.details(item.id)?;
         let files = known.map(|it| (it.original(), it.covers.last(), &it.media));
         let original = Some(&item.video.key).filter(|it| !it.is_empty());
-        same(
-            "media",
-            &Some((original, Some(&item.cover.key), &item.media)),
-            &files,
-        )?;
+        let cover = Some(&item.cover.key).filter(|it| !it.is_empty());
+        same("media", &Some((original, cover, &item.media)), &files)?;
         let blobs = (item.video.clone(), item.cover.clone());
         same("videos", &video::blobs(view, item.id), &Ok(Some(blobs)))
     }
@@ -359,11 +356,10 @@ impl Query<'_> {
             &Some((&stored.description, &captions)),
             &known.map(|it| (&it.details.description, &it.details.captions)),
         )?;
-        let allows_downloads = known.map(|it| it.details.allows_downloads);
         same(
-            "downloads",
-            &Some(stored.allows_downloads),
-            &allows_downloads,
+            "permissions",
+            &Some((stored.allows_downloads, stored.allows_remixes)),
+            &known.map(|it| (it.details.allows_downloads, it.details.allows_remixes)),
         )
     }
 

@@ -12,12 +12,13 @@ use model::federation::member;
 use model::federation::post::{self, Post};
 use model::id::UserId;
 use model::moderation::action;
-use model::privacy::visibility::{self, Audience, Context, Role, UserState, VideoRef};
+use model::privacy::visibility::{self, Audience, Context, Role, UserState, VideoRef, VideoState};
 use model::privacy::{journal, reach};
 use model::restore::Comparison;
 use model::time::Timestamp;
 use model::verify;
-use model::video::{details, viewing};
+use model::video::remix::Source;
+use model::video::{self, details, viewing};
 
 use super::{Broken, same};
 
@@ -124,12 +125,15 @@ fn grants(state: &Memory, earlier: &Memory, users: &[UserId]) -> Result<BTreeSet
         grant(published.is_some(), format!("a peer sees {id} as {published:?}"));
         let Some(it) = visibility::video(state, Some(old.author), id, Context::Direct)? else { continue };
         let details = details::get(state, id)?;
-        grant(true, format!("{id} has cover {}", it.cover.key));
+        // Nobody gets the cover of such a remix, and its purge runs again.
+        let is_deleted = |it: &Source| video::record(state, it.video).is_ok_and(|it| it.is_some_and(|it| it.access.state == VideoState::Deleted));
+        grant(!it.remix_sources().iter().any(is_deleted), format!("{id} has cover {}", it.cover.key));
         // A schedule may stay for a video that was published since.
         let is_shared = it.schedule.is_some() || it.access.audience != Audience::Private;
         grant(is_shared, format!("somebody sees {id} now or later"));
         grant(!it.access.comments_off, format!("{id} takes comments"));
         grant(details.allows_downloads, format!("{id} can be saved"));
+        grant(details.allows_remixes, format!("{id} can be remixed"));
         details.tracks.iter().for_each(|it| grant(true, format!("{id} has captions {} {}", it.language, it.tag)));
         texts.extend([(format!("title of {id}"), it.title), (format!("description of {id}"), details.description)]);
         texts.extend(all::<key::CommentOn>(state).filter(|it| it.0.video == id).map(|(key, it)| (format!("{key:?}"), it.text)));

@@ -9,6 +9,7 @@ mod media;
 mod moderation;
 mod privacy;
 mod push;
+mod remix;
 mod secrets;
 mod site;
 mod social;
@@ -124,6 +125,8 @@ impl Steps {
             self.cluster_operation(rng, oracle)
         } else if rng.in_thousand(70) {
             self.dated_operation(rng, oracle, me)
+        } else if rng.in_thousand(70) {
+            self.remix_operation(rng, oracle, me)
         } else if rng.in_thousand(60) {
             federation::operation(rng, oracle)
         } else if rng.in_thousand(40) {

@@ -35,7 +35,9 @@ impl Oracle {
     pub(super) fn is_reviewable(&self, video: &Video) -> bool {
         let audience = video.access.audience;
         let subject = Subject::Video(video.id);
-        audience == Audience::Public && !self.standing(video.author).privacy.is_private
+        audience == Audience::Public
+            && !self.standing(video.author).privacy.is_private
+            && self.has_public_sources(video)
             || audience != Audience::Private && video.access.state == VideoState::Held
             || self.is_reported(subject)
             || self.is_appealed(subject)

@@ -7,7 +7,7 @@ use model::error::Rejection;
 use model::id::{UserId, VideoId};
 use model::privacy::deletion::ForceDelete;
 use model::privacy::purge::{Part, PurgeId};
-use model::privacy::visibility::{Audience, Privacy, Role, UserState, VideoState};
+use model::privacy::visibility::{Audience, Labels, Privacy, Role, UserState, VideoState};
 
 use super::{Expected, Oracle};
 
@@ -53,6 +53,7 @@ impl Oracle {
         video.access.state = VideoState::Deleted;
         let author = video.author;
         self.processing.jobs.retain(|job, _| job.video != id);
+        self.purges.remove(&PurgeId::of_remix(author, id));
         self.purges.insert(PurgeId::of_video(author, id));
         Ok(Reply::Done)
     }
@@ -75,11 +76,14 @@ impl Oracle {
         let mut files = Vec::new();
         match part {
             Part::Video => {
+                self.queue_remix_purges(video);
                 self.likes.retain(|like| like.1 != video);
                 self.comment_likes.retain(|it| it.1 != video);
                 self.comments.retain(|it| it.video != video);
                 for it in self.videos.iter_mut().filter(|it| it.id == video) {
                     it.access.audience = Audience::Public;
+                    it.access.labels = Labels::default();
+                    it.remix = None;
                     let renditions = it.media.iter().flat_map(|media| &media.renditions);
                     files.extend(renditions.map(|it| it.file.key.clone()));
                     files.extend(it.covers.last().into_iter().chain(it.original()).cloned());
@@ -114,7 +118,8 @@ impl Oracle {
             Part::Comments => self.remove_comments(owner, self.ever.len()),
             Part::Spam | Part::Retired => self.purge_spam(owner),
             // Nobody can read an empty group.
-            Part::Group | Part::Remix => {}
+            Part::Group => {}
+            Part::Remix => self.purge_remix(video, now)?,
             Part::References => self.purges.retain(|it| it.part != part || it.owner < owner),
         }
         self.processing

@@ -20,6 +20,7 @@ pub(in super::super) struct Details {
     choices: (String, bool),
     is_transcribed: bool,
     pub(in super::super) allows_downloads: bool,
+    pub(in super::super) allows_remixes: bool,
 }
 
 impl Details {
@@ -27,6 +28,7 @@ impl Details {
     pub(super) fn of_upload(it: &Publish) -> Self {
         Self {
             allows_downloads: it.details.permissions.allows_downloads == Some(true),
+            allows_remixes: it.details.permissions.allows_remixes == Some(true),
             ..Self::default()
         }
     }
@@ -38,6 +40,11 @@ impl Details {
                 .entry(it.language.clone())
                 .or_insert((true, it.cues.clone()));
         }
+    }
+
+    pub(super) fn remove_transcript(&mut self) {
+        self.is_transcribed &= !self.captions.values().any(|it| it.0);
+        self.captions.retain(|_, it| !it.0);
     }
 
     fn wants_transcript(&self) -> bool {
@@ -94,10 +101,9 @@ impl Oracle {
         details.description = changes.description.unwrap_or(old.description.clone());
         details.choices.0 = changes.language.unwrap_or(old.choices.0.clone());
         details.choices.1 = changes.is_opted_out.unwrap_or(old.choices.1);
-        details.allows_downloads = changes
-            .permissions
-            .allows_downloads
-            .unwrap_or(old.allows_downloads);
+        let permissions = changes.permissions;
+        details.allows_downloads = permissions.allows_downloads.unwrap_or(old.allows_downloads);
+        details.allows_remixes = permissions.allows_remixes.unwrap_or(old.allows_remixes);
         let is_changed = *details != old;
         let (language, is_opted_out) = details.choices.clone();
         let has_new_text = ![&old.description, ""].contains(&&*details.description);

@@ -1,17 +1,18 @@
 //! The oracle's rules for renditions, jobs and replaced blobs.
+mod original;
+
 use std::collections::BTreeMap;
 
 use model::engine::command::{Operation, Reply};
 use model::error::Rejection;
 use model::id::{NodeId, UserId, VideoId};
-use model::moderation::Subject;
-use model::privacy::visibility::{UserState, VideoState};
+use model::privacy::visibility::VideoState;
 use model::time::Timestamp;
 use model::video::job::{ClaimJob, GIVEN_UP, JobId, JobResult, Task};
 use model::video::ladder::QueueJobs;
 use model::video::media::{Media, Need, Properties, RecordCleaning, Status};
 
-use super::{DAY_MS, Expected, MINUTE_MS, Oracle, User, Video};
+use super::{Expected, MINUTE_MS, Oracle, Video};
 
 #[derive(Debug, Default)]
 pub(super) struct Processing {
@@ -23,7 +24,7 @@ pub(super) struct Processing {
     /// The videos of which a file or a cover was replaced.
     changed: Vec<VideoId>,
     /// The videos that were served as uploaded when level 14 began, and have not been cleaned since.
-    unexamined: Vec<VideoId>,
+    pub(super) unexamined: Vec<VideoId>,
     /// Until when a node transcribes.
     pub(super) transcribing: u64,
     transcoders: BTreeMap<NodeId, u64>,
@@ -49,7 +50,9 @@ impl Video {
 
     pub(in super::super) fn has_redundant_original(&self) -> bool {
         let is_converted = |it: &Media| it.is_current && !it.renditions.is_empty();
-        self.original().is_some() && self.media.as_ref().is_some_and(is_converted)
+        self.sources().is_empty()
+            && self.original().is_some()
+            && self.media.as_ref().is_some_and(is_converted)
     }
 }
 
@@ -69,6 +72,10 @@ impl Oracle {
             Operation::RecordCleaning(it) => self.record_cleaning(it, now),
             Operation::ChooseCover(it) => actor.and_then(|actor| {
                 self.owns(actor, it.video)?;
+                let video = self.video(it.video)?;
+                if video.remix.is_some() && video.has_file_with(Need::Withheld) {
+                    return Ok(());
+                }
                 self.enqueue(Task::Cover, it.video)?;
                 let job = Task::Cover.of(actor, it.video);
                 self.processing.chosen_covers.push(job);
@@ -109,7 +116,7 @@ impl Oracle {
         found.ok_or(Rejection::VideoNotFound)
     }
 
-    fn has_transcoder(&self, time: u64) -> bool {
+    pub(super) fn has_transcoder(&self, time: u64) -> bool {
         self.processing
             .transcoders
             .values()
@@ -170,14 +177,22 @@ impl Oracle {
     ) -> Expected {
         let reply = self.publish(author, it, stamp)?;
         if let Reply::Published { video, .. } = reply {
-            let waits = it.properties.need == Need::Playable && self.has_transcoder(time)
-                || [Need::Withheld, Need::Undecided].contains(&it.properties.need);
+            let need = it.remix.map_or(it.properties.need, |_| Need::Withheld);
+            let waits = need == Need::Playable && self.has_transcoder(time)
+                || [Need::Withheld, Need::Undecided].contains(&need);
             let status = if waits {
                 Status::Processing
             } else {
                 Status::Ready
             };
-            self.describe(video, it.properties, status)?;
+            self.describe(
+                video,
+                Properties {
+                    need,
+                    ..it.properties
+                },
+                status,
+            )?;
             if it.needs_cover {
                 self.enqueue(Task::Cover, video)?;
             }
@@ -271,40 +286,12 @@ impl Oracle {
         Ok(())
     }
 
-    fn confirm_renditions(&mut self, id: VideoId, now: u64, time: u64) -> Result<(), Rejection> {
-        let retention_ms = match self.site_setting("media.release_originals_after") {
-            Some("0d") => 0,
-            Some("1d") => DAY_MS,
-            _ => return Err(Rejection::JobTaken),
-        };
-        let video = self.video(id).map_err(|_| Rejection::JobTaken)?;
-        let author = video.author;
-        let file = video.file.clone();
-        let is_redundant = video.access.state == VideoState::Live && video.has_redundant_original();
-        let is_active = |it: &User| it.id == author && it.standing.state == UserState::Active;
-        let downscale = Task::Downscale.of(author, id);
-        if !is_redundant
-            || !self.users.iter().any(is_active)
-            || self.processing.jobs.contains_key(&downscale)
-            || self.is_reported(Subject::Video(id))
-            || self.is_reported(Subject::User(author))
-        {
-            return Err(Rejection::JobTaken);
-        }
-        let verified = *self.processing.verified.entry(id).or_insert(time);
-        if time - verified >= retention_ms {
-            let upload = &mut self.media(id)?.original;
-            let was_withheld = upload.need == Need::Withheld;
-            upload.need = Need::Released { was_withheld };
-            self.processing.replaced.insert(file, now);
-            self.processing.changed.push(id);
-        }
-        Ok(())
-    }
-
     /// Covers are small and views are few in histories, so only a backfill or a transcript can be missing.
     fn queue_jobs(&mut self, it: &QueueJobs) -> Expected {
         let video = self.video(it.video)?;
+        if video.is_purged_remix() {
+            return Ok(Reply::Swept { removed: 0 });
+        }
         let backfill = Task::Backfill.of(video.author, video.id);
         let is_up = video.access.state != VideoState::TakenDown;
         let is_old = video
@@ -414,9 +401,10 @@ impl Oracle {
                 let media = self.media(job.video)?;
                 let old =
                     std::mem::replace(&mut media.renditions, Vec::from_iter(it.largest.clone()));
-                match media.is_withheld() {
-                    true => media.original.need = Need::Withheld,
-                    false => media.original = it.properties,
+                let is_withheld = media.is_withheld();
+                media.original = it.properties;
+                if is_withheld {
+                    media.original.need = Need::Withheld;
                 }
                 media.status = Status::Ready;
                 media.is_current = true;

@@ -184,7 +184,7 @@ impl Oracle {
             ..
         } = video.access;
         let is_own = viewer == Some(video.author);
-        let waits = video.has_file_with(Need::Undecided);
+        let waits = video.has_file_with(Need::Undecided) || video.access.is_source_unavailable;
         let is_invited = match audience {
             Audience::Public => self.is_inside(viewer, video.author),
             Audience::Followers => viewer.is_some_and(|me| self.is_follower(me, video.author)),
@@ -223,6 +223,7 @@ impl Oracle {
         let video = self.open(Some(self.active(me)?), id)?;
         let is_usable = self.shows(Some(me), video)
             && self.reach(me, video.author).is_ok()
+            && !video.access.is_source_unavailable
             && video.access.state != VideoState::TakenDown;
         is_usable.then_some(video).ok_or(Rejection::VideoNotFound)
     }

@@ -48,7 +48,8 @@ impl Oracle {
             let mut media = video.media.iter();
             let waits = match video.access.state {
                 VideoState::Live => {
-                    media.any(|it| it.status != Status::Ready || it.is_unavailable())
+                    video.access.is_source_unavailable
+                        || media.any(|it| it.status != Status::Ready || it.is_unavailable())
                 }
                 VideoState::Held => true,
                 VideoState::TakenDown => is_appealed,

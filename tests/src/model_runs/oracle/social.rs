@@ -22,6 +22,8 @@ impl Oracle {
         if keys.iter().any(is_gone) {
             return Err(Rejection::BlobRetired);
         }
+        let remix = it.remix.map(|new| self.admit_remix(author, new));
+        let remix = remix.transpose()?;
         let spent = self.site.actions.len();
         let created = it.import.as_ref().and_then(|it| it.created);
         let is_old = created.is_some_and(|it| it.0 + 7 * super::DAY_MS < self.site.now);
@@ -57,6 +59,7 @@ impl Oracle {
             schedule: None,
             is_dated: self.is_dated(author),
             details: Details::of_upload(it),
+            remix,
         });
         Ok(Reply::Published { video, published })
     }

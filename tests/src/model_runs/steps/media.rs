@@ -10,7 +10,9 @@ use model::privacy::erasure::{Place, ReportErasure};
 use model::time::Timestamp;
 use model::video::BlobRef;
 use model::video::consent::GiveConsent;
-use model::video::details::{AnnounceTranscriber, Captions, Changes, Cue, Cues, SetCaptions};
+use model::video::details::{
+    AnnounceTranscriber, Captions, Changes, Cue, Cues, Permissions, SetCaptions,
+};
 use model::video::job::{
     AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
 };
@@ -237,9 +239,9 @@ fn details_operation(rng: &mut Rng, video: VideoId, node: NodeId) -> Operation {
         description: text(["", "a", "b"]),
         language: text(["", "en", "de"]),
         is_opted_out: [None, Some(false), Some(true)][rng.index(3)],
-        permissions: model::video::details::Permissions {
+        permissions: Permissions {
             allows_downloads: [None, None, Some(false), Some(true)][rng.index(4)],
-            allows_remixes: None,
+            allows_remixes: [None, None, Some(false), Some(true)][rng.index(4)],
         },
     };
     let edit = EditVideo::title(video, None);
@@ -284,7 +286,7 @@ fn result(rng: &mut Rng, file: BlobRef, properties: Properties) -> JobResult {
     }
 }
 
-fn transcoded(rng: &mut Rng, file: BlobRef, properties: Properties) -> JobResult {
+pub(super) fn transcoded(rng: &mut Rng, file: BlobRef, properties: Properties) -> JobResult {
     let largest = Rendition {
         file,
         width: 16,
