@@ -49,6 +49,8 @@ pub const ALL: &[&str] = &[
     "purge-keeps-count",
     "resume-skips-event",
     "lagging-peer-forgotten",
+    "remix-waits-for-review",
+    "remix-keeps-source",
 ];
 
 /// Returns whether this mutant is switched on in this process.

@@ -125,6 +125,9 @@ pub(crate) const ASSIGNED: &[Assigned] = &[
     by(Finder::Sim, "purge-keeps-count"),
     by(Finder::Chaos("partition-one"), "resume-skips-event"),
     by(Finder::Federation, "lagging-peer-forgotten"),
+    // Its histories have so few remixes that only a restore leaves a review unfinished.
+    by(Finder::Model, "remix-waits-for-review"),
+    by(Finder::Model, "remix-keeps-source"),
 ];
 
 #[cfg(test)]
