@@ -158,7 +158,12 @@ impl History {
             if has_only_journal && !reference.has_removed_source(video) {
                 continue;
             }
-            for viewer in self.users.iter().copied().map(Some).chain([None]) {
+            let users = self.users.iter().copied();
+            for viewer in users
+                .filter(|it| !reference.is_user_deleted(*it))
+                .map(Some)
+                .chain([None])
+            {
                 let plays = |view| {
                     visibility::video(view, viewer, video, Context::Media)
                         .unwrap()
