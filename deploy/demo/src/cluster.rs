@@ -81,6 +81,15 @@ impl Cluster {
         self.save()
     }
 
+    pub(crate) fn needs_remixes(&self) -> bool {
+        self.state.needs_remixes
+    }
+
+    pub(crate) fn set_remixes_added(&mut self) -> anyhow::Result<()> {
+        self.state.needs_remixes = false;
+        self.save()
+    }
+
     pub(crate) fn is_all_running(&self) -> anyhow::Result<bool> {
         for part in Part::ALL {
             if self.running(part)?.is_none() {

@@ -12,7 +12,7 @@ mod progress;
 mod sample;
 mod state;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::Context;
@@ -129,7 +129,7 @@ async fn run(command: Command) -> anyhow::Result<()> {
             detach,
         } => {
             let cluster = Cluster::open(place.layout()?, Some(yin))?;
-            up(cluster, &catalog::read(&clips, videos)?, detach).await
+            up(cluster, &clips, videos, detach).await
         }
         Command::Stop { place } => Cluster::open(place.layout()?, None)?.stop().await,
         Command::Kill { place, node } => {
@@ -145,11 +145,18 @@ async fn run(command: Command) -> anyhow::Result<()> {
 }
 
 /// Starts everything. After an error or Ctrl-C it stops what it started.
-async fn up(mut cluster: Cluster, clips: &[Clip], detach: bool) -> anyhow::Result<()> {
+async fn up(
+    mut cluster: Cluster,
+    folder: &Path,
+    videos: Option<usize>,
+    detach: bool,
+) -> anyhow::Result<()> {
+    let clips = catalog::read(folder, videos)?;
+    let api = http::Api::new(cluster.layout())?;
     let mut stop_requested = StopSignals::new()?;
     let was_running = cluster.is_all_running()?;
     let made_ready = tokio::select! {
-        made = make_ready(&mut cluster, clips) => made,
+        made = make_ready(&mut cluster, &api, &clips) => made,
         () = stop_requested.received() => Err(anyhow::anyhow!("interrupted")),
     };
     if let Err(error) = made_ready {
@@ -163,11 +170,19 @@ async fn up(mut cluster: Cluster, clips: &[Clip], detach: bool) -> anyhow::Resul
     }
     guide::print(&cluster, detach || was_running);
     if detach || was_running {
+        tokio::select! {
+            () = add_remixes(&mut cluster, &api, folder) => {}
+            () = stop_requested.received() => {}
+        }
         return Ok(());
     }
+    let running = async {
+        add_remixes(&mut cluster, &api, folder).await;
+        cluster.report_ends().await;
+    };
     tokio::select! {
         () = stop_requested.received() => print_line("\nstopping (press Ctrl-C again to force)"),
-        () = cluster.report_ends() => print_line("all processes have exited"),
+        () = running => print_line("all processes have exited"),
     }
     tokio::select! {
         stopped = cluster.stop() => stopped,
@@ -176,15 +191,14 @@ async fn up(mut cluster: Cluster, clips: &[Clip], detach: bool) -> anyhow::Resul
 }
 
 /// Starts everything. The sample data is added while the second and third node join.
-async fn make_ready(cluster: &mut Cluster, clips: &[Clip]) -> anyhow::Result<()> {
-    let api = http::Api::new(cluster.layout())?;
-    cluster.start_members(&api).await?;
+async fn make_ready(cluster: &mut Cluster, api: &http::Api, clips: &[Clip]) -> anyhow::Result<()> {
+    cluster.start_members(api).await?;
     let seeding = async {
         if cluster.is_seeded() {
             return Ok(());
         }
         let progress = Progress::new();
-        sample::seed(&api, clips, &progress)
+        sample::seed(api, clips, &progress)
             .await
             .context("loading the sample data")?;
         cluster.appoint_admin(sample::ADMIN).await?;
@@ -194,11 +208,25 @@ async fn make_ready(cluster: &mut Cluster, clips: &[Clip]) -> anyhow::Result<()>
         progress.finish();
         Ok(())
     };
-    tokio::try_join!(cluster.join_others(&api), seeding)?;
+    tokio::try_join!(cluster.join_others(api), seeding)?;
     cluster.set_seeded()?;
-    sample::verify(&api)
+    sample::verify(api)
         .await
         .context("requesting the feed from each node")
+}
+
+/// Adds the sample remixes once. This follows the guide, so that it does not delay the start. The demo works without
+/// them, and its next start tries again.
+async fn add_remixes(cluster: &mut Cluster, api: &http::Api, folder: &Path) {
+    let adding = async {
+        if cluster.needs_remixes() && sample::remixes::add(api, folder).await? {
+            cluster.set_remixes_added()?;
+        }
+        anyhow::Ok(())
+    };
+    if let Err(error) = adding.await {
+        eprintln!("demo: the sample remixes were not added: {error:#}");
+    }
 }
 
 /// Signals that ask the demo to stop: Ctrl-C, `kill`, and a closed terminal.

@@ -3,6 +3,7 @@
 //!
 //! After an interrupted run, only the plays of guests can be added twice.
 mod group;
+pub(crate) mod remixes;
 
 use anyhow::{Context, ensure};
 use jiff::{SignedDuration, Timestamp};
@@ -111,6 +112,8 @@ const MESSAGES: [(usize, usize, &str); 8] = [
     (5, 4, "Cats for ever."),
     (1, 3, "How close did the whales come?"),
 ];
+
+const VERIFY_TRIES: usize = 5;
 
 /// One registered person.
 struct Person {
@@ -238,6 +241,16 @@ fn named<'a>(people: &'a [Person], name: &str) -> anyhow::Result<&'a Person> {
 /// Checks that every node shows the same clips in the feed, and that each can be fetched.
 pub(crate) async fn verify(api: &Api) -> anyhow::Result<()> {
     let viewer = login(api, PEOPLE[0]).await?;
+    // A video that was processing, such as a sample remix, may become ready between two requests.
+    for _ in 1..VERIFY_TRIES {
+        if compare_feeds(api, &viewer).await.is_ok() {
+            return Ok(());
+        }
+    }
+    compare_feeds(api, &viewer).await
+}
+
+async fn compare_feeds(api: &Api, viewer: &Person) -> anyhow::Result<()> {
     let mut first = None;
     for node in 0..NODES {
         // With a token, because an anonymous reader may get a slightly older feed.
@@ -292,7 +305,10 @@ async fn publish(api: &Api, author: &Person, clip: &Clip) -> anyhow::Result<Stri
     if let Some(id) = published(api, author, title).await? {
         return Ok(id);
     }
-    let mut fields = vec![("title", title.clone())];
+    let mut fields = vec![
+        ("title", title.clone()),
+        ("remixes_enabled", "true".to_owned()),
+    ];
     if let Some(days) = clip.days_ago {
         let created = Timestamp::now() - SignedDuration::from_hours(24 * i64::from(days));
         fields.extend([

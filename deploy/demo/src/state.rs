@@ -17,6 +17,9 @@ pub(crate) struct State {
     pub(crate) s3_access_key: String,
     pub(crate) s3_secret_key: String,
     pub(crate) is_seeded: bool,
+    /// The sample remixes are still to be added. An earlier version's data gets none, because its videos forbid them.
+    #[serde(default)]
+    pub(crate) needs_remixes: bool,
 }
 
 impl State {
@@ -27,6 +30,7 @@ impl State {
             s3_access_key: random_hex()?,
             s3_secret_key: random_hex()?,
             is_seeded: false,
+            needs_remixes: true,
         })
     }
 

@@ -8,6 +8,7 @@ use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use harness::client::provide_tls;
+use harness::cluster::query;
 use harness::ports::free_address;
 use harness::process::{run, yin};
 use harness::tier;
@@ -275,17 +276,46 @@ fn code_block(file: &str, needle: &str) -> String {
     block.split_once('\n').unwrap().1.to_owned()
 }
 
+/// Checks a demo that has just started with `clips` sample videos.
+fn assert_remixes_are_added_once(demo: &Demo, clips: usize) {
+    // As if the first start had been interrupted after the uploads.
+    let file = demo.folder.path().join("data/demo/state.json");
+    let mut state: Value = serde_json::from_slice(&std::fs::read(&file).unwrap()).unwrap();
+    assert_eq!(state["needs_remixes"], false);
+    state["needs_remixes"] = true.into();
+    std::fs::write(&file, state.to_string()).unwrap();
+    let again = demo.run(&["up", "--detach"]);
+    assert!(
+        again.status.success() && again.stderr.is_empty(),
+        "{again:?}"
+    );
+
+    let node = demo.folder.path().join("data/node1");
+    eventually("the end of all transcodes", || {
+        let queue = &query(&node, "jobs/backlog").unwrap()["queues"][0];
+        queue["waiting"] == 0 && queue["running"] == 0
+    });
+    for node in 0..3 {
+        demo.shows(node, clips + 2);
+    }
+    let feed = demo.example("sh", "curl -s localhost:8080/v1/feeds/latest");
+    let feed: Value = serde_json::from_str(&feed).unwrap();
+    let videos = feed["items"].as_array().unwrap();
+    assert!(videos.iter().all(|it| it["remixes_enabled"] == true));
+    let mut kinds = Vec::from_iter(videos.iter().filter_map(|it| it["remix"]["kind"].as_str()));
+    kinds.sort_unstable();
+    assert_eq!(kinds, ["duet", "sound"]);
+}
+
 #[test]
 fn slow_the_documented_examples_work() {
-    if tier::lacks(&["curl", "python3"]) {
+    if tier::lacks(&["curl", "python3", "ffmpeg"]) {
         return;
     }
     let demo = Demo::new();
-    // The oldest of these is an import.
+    // The oldest of these is an import. They include the sources of both remixes.
     let guide = demo.succeeds(&["up", "--detach", "--videos", "13"]);
-    for node in 0..3 {
-        demo.shows(node, 13);
-    }
+    assert_remixes_are_added_once(&demo, 13);
     assert!(!guide.contains("127.0.0.1"), "{guide}");
     let login = guide.lines().find(|it| it.contains("token=$(")).unwrap();
     let as_admin = r#"-H "Authorization: Bearer $token""#;
@@ -336,9 +366,9 @@ fn slow_the_documented_examples_work() {
         assert_eq!(printed.matches("\n@").count(), videos, "{printed}");
     };
     // Each tutorial adds one video.
-    run_client(15);
+    run_client(17);
     demo.succeeds(&["kill", "1"]);
-    run_client(16);
+    run_client(18);
 }
 
 #[test]
