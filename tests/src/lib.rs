@@ -10,5 +10,6 @@ pub mod corruption;
 pub mod disk_runs;
 pub mod fuzz;
 pub mod model_runs;
+pub mod peer;
 pub mod process;
 pub mod processors;

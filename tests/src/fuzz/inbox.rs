@@ -1,26 +1,20 @@
 //! Fuzzes the ActivityPub inbox as another server: the request, the activity behind a valid signature, and the actor's
 //! document that a node then fetches.
-use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::Arc;
+use std::net::Ipv4Addr;
 
-use activitypub::key::PrivateKey;
-use activitypub::{MEDIA_TYPE, Url, signature};
 use futures_util::future::join_all;
 use harness::client::{clip, expect_response};
 use harness::cluster::Node;
 use harness::rng::Rng;
 use harness::wait::{self, TIMEOUT};
-use parking_lot::Mutex;
-use reqwest::Method;
 use serde_json::{Value, json};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpListener;
 
 use crate::fuzz::REQUEST_TIMEOUT;
 use crate::fuzz::http::{evaluate, exchange};
 use crate::fuzz::mutate::{end, mutate};
 use crate::fuzz::record::Record;
 use crate::fuzz::requests::odd_value;
+use crate::peer::{self, get};
 
 pub const INBOX: &str = "inbox";
 const DOCUMENTS: &str = "actors";
@@ -30,13 +24,10 @@ const BATCH: usize = 32;
 const ACTORS: usize = 16;
 const ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 3, 1);
 
-/// Another server. It responds to every request with `document`.
+/// Another server that sends mutated activities.
 pub struct Peer {
-    address: SocketAddr,
-    document: Arc<Mutex<Vec<u8>>>,
-    key: PrivateKey,
-    /// The site's inbox, and the `Note` of a video there.
-    inbox: Url,
+    server: peer::Peer,
+    /// The `Note` of a video of the site.
     video: Value,
 }
 
@@ -47,17 +38,9 @@ impl Peer {
     /// If the cluster rejects any of that.
     pub async fn start(node: &Node) -> Self {
         let video = publish(node).await;
-        let id = Url::parse(video["id"].as_str().expect("an id")).expect("a URL");
-        let listener = TcpListener::bind((ADDRESS, 0)).await.expect("a free port");
-        let peer = Self {
-            address: listener.local_addr().expect("it is bound"),
-            document: Arc::default(),
-            key: PrivateKey::for_tests(0),
-            inbox: id.join("/ap/inbox").expect("a URL"),
-            video,
-        };
-        tokio::spawn(serve(listener, peer.document.clone()));
-        peer
+        let id = video["id"].as_str().expect("an id");
+        let server = peer::Peer::start(ADDRESS, id).await;
+        Self { server, video }
     }
 
     /// Runs `rounds` rounds. Each batch of mutated activities follows a valid one, which must be accepted.
@@ -73,18 +56,18 @@ impl Peer {
                 let is_limited = String::from_utf8_lossy(&response).contains("rate_limited");
                 (response.starts_with(b"HTTP/1.1 202") || is_limited).then_some(())
             };
-            let actor = format!("http://{}/{round}", self.address);
+            let actor = format!("http://{}/{round}", self.server.address);
             for number in 0..ACTORS {
                 let actor = format!("{actor}-{number}");
-                let document = mutated(&self.actor(&actor), rng);
+                let document = mutated(&self.server.actor(&actor), rng);
                 record.sent(DOCUMENTS, &document);
-                *self.document.lock() = document;
+                *self.server.document.lock() = document;
                 let follow = self.activities(&actor)[0].to_string();
-                send(self.request(&actor, follow.as_bytes()), TIMEOUT).await;
+                send(self.server.request(&actor, follow.as_bytes()), TIMEOUT).await;
             }
-            *self.document.lock() = self.actor(&actor).to_string().into_bytes();
+            *self.server.document.lock() = self.server.actor(&actor).to_string().into_bytes();
             for activity in self.activities(&actor) {
-                let valid = self.request(&actor, activity.to_string().as_bytes());
+                let valid = self.server.request(&actor, activity.to_string().as_bytes());
                 if wait::within(TIMEOUT, || send(valid.clone(), TIMEOUT))
                     .await
                     .is_none()
@@ -93,7 +76,7 @@ impl Peer {
                 }
                 let batch = (0..BATCH).map(|_| {
                     if rng.in_thousand(700) {
-                        return self.request(&actor, &mutated(&activity, rng));
+                        return self.server.request(&actor, &mutated(&activity, rng));
                     }
                     let mut request = valid.clone();
                     mutate(&mut request, rng);
@@ -111,14 +94,6 @@ impl Peer {
         if nodes[0].v1("", &route, Value::Null).await.1["follower_count"] == 0 {
             record.fault("no Follow took effect".to_owned());
         }
-    }
-
-    fn actor(&self, id: &str) -> Value {
-        let key = json!({"id": format!("{id}#key"), "owner": id, "publicKeyPem": self.key.public_key().to_pem()});
-        json!({
-            "type": "Person", "id": id, "preferredUsername": "ann", "name": "安", "summary": "<p>a bio</p>",
-            "url": id, "inbox": id, "endpoints": {"sharedInbox": id}, "publicKey": key,
-        })
     }
 
     fn activities(&self, actor: &str) -> [Value; 11] {
@@ -140,57 +115,16 @@ impl Peer {
             activity("Undo", &activity("Follow", author)["id"]),
             activity("Delete", &json!({"type": "Tombstone", "id": note["id"]})),
             activity("Block", author),
-            activity("Update", &self.actor(actor)),
+            activity("Update", &self.server.actor(actor)),
             activity("Delete", &json!(actor)),
         ]
-    }
-
-    fn request(&self, actor: &str, body: &[u8]) -> Vec<u8> {
-        let now_ms = jiff::Timestamp::now().as_millisecond().unsigned_abs();
-        let headers = signature::sign(
-            &self.key,
-            &format!("{actor}#key"),
-            &self.inbox,
-            Some(body),
-            now_ms,
-        );
-        let lines = Vec::from_iter(
-            headers
-                .iter()
-                .map(|(name, value)| format!("{name}: {value}")),
-        );
-        message(
-            &format!("POST /ap/inbox HTTP/1.1\r\n{}", lines.join("\r\n")),
-            body,
-        )
     }
 }
 
 /// Returns the `Note` of a new video.
 async fn publish(node: &Node) -> Value {
-    node.yin(&[
-        "config",
-        "set",
-        "federation.allow_private_addresses",
-        "true",
-    ])
-    .await;
-    node.yin(&["config", "set", "federation.mode", "open"])
-        .await;
+    peer::enable_federation(node).await;
     let client = node.client();
-    let get = async |path: &str| {
-        wait::until(path, TIMEOUT, || async {
-            let response = client
-                .raw(Method::GET, path)
-                .header("accept", MEDIA_TYPE)
-                .send()
-                .await
-                .ok()?;
-            response.error_for_status().ok()?.json::<Value>().await.ok()
-        })
-        .await
-    };
-    get("/ap/actor").await;
     let login = client.register("creator").await;
     node.call(
         &login.token,
@@ -200,28 +134,8 @@ async fn publish(node: &Node) -> Value {
     )
     .await;
     expect_response("publish", client.publish(&login, "a clip", clip()).await);
-    let list = get(&format!("/douyin/publish/list/?user_id={}", login.id)).await;
-    get(&format!("/v/{}", list["video_list"][0]["id"])).await
-}
-
-async fn serve(listener: TcpListener, document: Arc<Mutex<Vec<u8>>>) {
-    let head = format!("HTTP/1.1 200 OK\r\ncontent-type: {MEDIA_TYPE}");
-    while let Ok((mut stream, _)) = listener.accept().await {
-        let response = message(&head, &document.lock());
-        tokio::spawn(async move {
-            stream.read_u8().await?;
-            stream.write_all(&response).await?;
-            stream.read_to_end(&mut Vec::new()).await
-        });
-    }
-}
-
-fn message(head: &str, body: &[u8]) -> Vec<u8> {
-    let head = format!(
-        "{head}\r\ncontent-length: {}\r\nconnection: close\r\n\r\n",
-        body.len()
-    );
-    [head.as_bytes(), body].concat()
+    let list = get(node, &format!("/douyin/publish/list/?user_id={}", login.id)).await;
+    get(node, &format!("/v/{}", list["video_list"][0]["id"])).await
 }
 
 /// Changes one member of a document, and sometimes its syntax too.
