@@ -24,7 +24,7 @@ use model::privacy::{journal, purge};
 use model::time::{AdvanceClock, Timestamp};
 use model::video::details::AnnounceTranscriber;
 use model::video::job::JobId;
-use model::video::remix::review;
+use model::video::remix::review::{self, ReviewRemixes};
 use model::video::statistics::DAY_MS;
 
 use self::reference::{Lineage, Reference};
@@ -142,11 +142,21 @@ impl History {
             return;
         }
         self.count("restores by comparison");
+        let reviewed = self.reviewed();
         self.world.restore();
         self.peers
             .retain(|it| self.lineage.videos.contains_key(&it.0));
         self.lineage.repeat_removals(later, &latest);
-        self.check_restored(&latest, false);
+        self.check_restored(&reviewed, false);
+    }
+
+    /// Returns the state after the queued reviews of remixes, which include those that return with their sources.
+    fn reviewed(&mut self) -> Memory {
+        let before = self.world.memory.clone();
+        while review::is_due(&self.world.memory).unwrap() {
+            assert!(self.operate(ReviewRemixes { limit: 200 }));
+        }
+        std::mem::replace(&mut self.world.memory, before)
     }
 
     /// Checks that nobody plays more than in the `latest` state. The journal alone knows only deletions, takedowns and
