@@ -21,7 +21,6 @@ use bytes::Bytes;
 use http::Version;
 use http::header::CONTENT_TYPE;
 use raft::interface::Consistency;
-use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{self, Instant};
 
@@ -158,9 +157,11 @@ impl Stream {
             Ok(()) => {}
         }
         time::sleep(ABORT_AFTER).await;
-        let aborted = self.body.try_send(Err(io::Error::other("the stream ends")));
+        // This fails only if the client has left or stalled.
+        let _ = self.body.try_send(Err(io::Error::other("the stream ends")));
         // A connection that is not being read never polls its body.
-        if let (Err(TrySendError::Full(_)), Some(connection)) = (aborted, self.connection) {
+        let is_stalled = self.sending.available_permits() == 0;
+        if is_stalled && let Some(connection) = self.connection {
             connection.close();
         }
     }

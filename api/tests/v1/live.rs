@@ -364,20 +364,32 @@ async fn slow_a_client_that_does_not_read_is_disconnected() {
     let (cluster, guest) = start(1).await;
     let ann = guest.register("ann").await;
     let bob = guest.register("bob").await;
-    let socket = tokio::net::TcpSocket::new_v4().unwrap();
-    socket.set_recv_buffer_size(4_096).unwrap();
-    let mut socket = socket.connect(cluster.first().address).await.unwrap();
-    let token = &ann.user.as_ref().unwrap().token;
-    let head = format!("GET /v1/events HTTP/1.1\r\nAuthorization: Bearer {token}\r\n\r\n");
-    socket.write_all(head.as_bytes()).await.unwrap();
+    let connect = async |last_id: &str, buffer_bytes| {
+        let socket = tokio::net::TcpSocket::new_v4().unwrap();
+        socket.set_recv_buffer_size(buffer_bytes).unwrap();
+        let mut socket = socket.connect(cluster.first().address).await.unwrap();
+        let token = &ann.user.as_ref().unwrap().token;
+        let request = format!("GET /v1/events?after={last_id} HTTP/1.1");
+        let head = format!("{request}\r\nAuthorization: Bearer {token}\r\n\r\n");
+        socket.write_all(head.as_bytes()).await.unwrap();
+        socket
+    };
+    let last_id = ann.event_id().await;
+    let mut sockets = vec![connect(&last_id, 4_096).await];
     for _ in 0..200 {
         bob.send_message(&ann, json!({"text": "😀".repeat(500)}))
             .await;
     }
+    // These get full batches. Their buffers differ, so the server is left with different parts of the last one.
+    for kilobytes in 2..20 {
+        sockets.push(connect(&last_id, kilobytes << 10).await);
+    }
     // Writing to a closed connection fails, even though its data is still unread.
     let mut ticks = tokio::time::interval(TIMEOUT / 100);
     let deadline = Instant::now() + 2 * TIMEOUT;
-    while socket.write_all(b"\r\n").await.is_ok() {
-        assert!(ticks.tick().await < deadline, "it is still open");
+    for mut socket in sockets {
+        while socket.write_all(b"\r\n").await.is_ok() {
+            assert!(ticks.tick().await < deadline, "it is still open");
+        }
     }
 }
