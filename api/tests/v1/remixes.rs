@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use super::consent::start_before_upgrade;
 use super::renditions::{claim, done, fetch, store};
+use super::site::set;
 use super::{Api, id, start};
 use crate::support::client::TestResponse;
 use crate::support::clip::H264;
@@ -547,4 +548,34 @@ async fn the_list_of_remixes_omits_muted_users() {
         .run(format!("PUT /users/{}/mute", site.bert.id()))
         .await;
     assert!(site.anna.list(&remixes, "/id").await.is_empty());
+}
+
+#[tokio::test]
+async fn the_approval_of_a_remix_does_not_cover_its_own_part_alone() {
+    let site = Site::start().await;
+    let moderator = site
+        .guest
+        .register_as(&site.cluster, "mo", Role::Moderator)
+        .await;
+    set(&site.cluster, &[("review", "all")]).await;
+    let duet = site.duet().await;
+    let seen = moderator.queue("review").await[0]["version"].take();
+    site.bert.run(format!("DELETE {}/remix", path(&duet))).await;
+    let approval =
+        json!({"kind": "approve", "video_id": id(&duet), "reason": "r", "version": seen});
+    let response = moderator.send("POST /moderation/actions", approval).await;
+    response.problem(409, "subject_changed", "");
+}
+
+#[tokio::test]
+async fn an_edit_with_a_used_key_is_not_taken_for_a_withdrawal_of_a_permission() {
+    let site = Site::start().await;
+    for name in ["remixes_enabled", "downloads_enabled"] {
+        for (is_on, status) in [(true, 200), (true, 200), (false, 422)] {
+            let request = site.anna.request(&format!("PATCH {}", path(&site.source)));
+            let request = request.header("idempotency-key", name);
+            let request = request.body(json!({name: is_on}).to_string());
+            site.anna.client.send(request).await.is(status);
+        }
+    }
 }

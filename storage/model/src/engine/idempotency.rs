@@ -139,9 +139,14 @@ pub fn fingerprint(operation: &Operation) -> u64 {
             let comments_off = it.sharing.comments_off;
             let edit = hash(&(it.video, &it.title, audience, comments_off, it.labels));
             let edit = it.publish_at.map_or(edit, |at| hash(&(at, edit)));
-            it.details
-                .as_ref()
-                .map_or(edit, |changes| hash(&(edit, changes)))
+            match &it.details {
+                None => edit,
+                // The encoding of `changes` omits the permissions.
+                Some(changes) if changes.permissions == Default::default() => {
+                    hash(&(edit, changes))
+                }
+                Some(changes) => hash(&(edit, changes, changes.permissions)),
+            }
         }
         other => hash(other),
     }

@@ -84,8 +84,14 @@ pub fn version(view: &impl View, Target { user, subject }: Target) -> Result<u64
     let content = match subject {
         Subject::Video(video) => match video::record(view, video)? {
             Some(it) => {
+                let is_separated = it.remix.is_some() && it.remix_sources().is_empty();
                 let text = video::details::written(view, video, it.title)?;
-                hash(&Some((text, it.access.labels, it.access.state)))
+                let shown = hash(&Some((text, it.access.labels, it.access.state)));
+                // The source of a remix may have covered the own sound.
+                match is_separated {
+                    true => hash(&shown),
+                    false => shown,
+                }
             }
             None => 0,
         },
