@@ -1,6 +1,7 @@
 // The settings that require the password: a new password, new recovery codes, and the email address.
 import { useEffect, useRef, useState } from "preact/hooks";
 
+import { unsentLosses } from "./log_out.js";
 import { verifyEmail } from "./recovery.js";
 import { SLOW, call } from "../lib/account.js";
 import { changePassword, newRecoveryCodes, secureAccount, secureProviderAccount } from "../lib/credentials.js";
@@ -39,6 +40,7 @@ export function Password({ me }) {
 export function SecureAccount({ me }) {
   const [keepsEmail, setKeepsEmail] = useState(false);
   const usesProvider = useStore(site)?.provider_only && !me.has_password;
+  const losses = unsentLosses().join(" ");
   // A dialog, because the new session replaces this page.
   const show = (codes) => {
     const done = () => {
@@ -56,6 +58,7 @@ export function SecureAccount({ me }) {
   return html`
     <${Form} action=${t("secureAccount")} onSubmit=${save}>
       <p class="hint">${t(usesProvider ? "providerSecureHint" : "secureHint")}</p>
+      ${losses && html`<div class="warning"><${Icon} name="warning" /><p>${losses}</p></div>`}
       <input hidden autocomplete="username" value=${me.name} />
       <${OwnPassword} label=${t("currentPassword")} name="old_password" />
       ${!usesProvider && html`<${PasswordField} label=${t("newPassword")} name="new_password" isNew />`}
