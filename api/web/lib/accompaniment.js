@@ -8,6 +8,21 @@ const POLL_MS = 4;
 /** If a busy page notices the position later than this, the run-up is repeated. */
 const LATE_S = 0.04;
 const ATTEMPTS_MAX = 3;
+/** A playing element is moved if it is further off than this. A smaller error is removed by its speed, without a gap. */
+const SEEK_S = 0.4;
+/** The speed changes when the error exceeds the first of these, until it is below the second. */
+const OUT_OF_STEP_S = 0.05;
+const IN_STEP_S = 0.02;
+const SPEED_CHANGE = 0.1;
+
+/** Brings a playing element closer to the position `targetS`. Call this repeatedly. */
+export function keepInStep(element, targetS) {
+  if (element.seeking) return;
+  const lag = targetS - element.currentTime;
+  const tolerance = element.playbackRate === 1 ? OUT_OF_STEP_S : IN_STEP_S;
+  if (Math.abs(lag) > SEEK_S) element.currentTime = targetS;
+  else element.playbackRate = Math.abs(lag) > tolerance ? 1 + Math.sign(lag) * SPEED_CHANGE : 1;
+}
 
 export class Accompaniment {
   #element;
@@ -37,6 +52,7 @@ export class Accompaniment {
     const take = this.#take;
     const target = this.#startS + recordedMs / 1_000;
     if (target >= element.duration) return true;
+    element.playbackRate = 1;
     for (let attempt = 1; ; attempt++) {
       element.currentTime = Math.max(0, target - RUN_UP_S);
       const isInterrupted = () => take !== this.#take || (element.paused && !element.ended);
@@ -50,6 +66,11 @@ export class Accompaniment {
       if (isInterrupted()) return false;
       if (element.currentTime - target <= LATE_S || attempt === ATTEMPTS_MAX) return true;
     }
+  }
+
+  /** Call this during a take. On a busy device, the source stalls, and would stay behind until the next take. */
+  follow(recordedMs) {
+    if (!this.#element.paused) keepInStep(this.#element, this.#startS + recordedMs / 1_000);
   }
 
   pause() {

@@ -1,12 +1,11 @@
 // Plays a draft together with its source, as the server will combine them. The own part is the clock.
+import { keepInStep } from "./accompaniment.js";
 import { FULL_VOLUME } from "./remixes.js";
 import { Store } from "./store.js";
 
 const TICK_MS = 30;
-/** The source is moved if it is further off than this. A smaller error is removed by its speed, which has no gap. */
-const SEEK_S = 0.4;
-const IN_STEP_S = 0.03;
-const SPEED_CHANGE = 0.1;
+/** About one frame. */
+const TOLERANCE_S = 0.03;
 
 /** The value has `isPlaying`, and `showsSource` during the first part of a stitch. */
 export class MixPlayer extends Store {
@@ -84,10 +83,9 @@ export class MixPlayer extends Store {
     if (!this.#own.paused && (this.#ownMs >= end || this.#ownMs < start - TICK_MS)) this.#rewind();
     if (!source || !recipe || source.seeking || source.readyState === 0) return;
     const target = Math.min(source.duration, Math.max(0, recipe.remix_start_ms + this.#ownMs - start) / 1_000);
-    const lag = target - source.currentTime;
-    const isStill = this.#own.paused || target >= source.duration - IN_STEP_S;
-    if (Math.abs(lag) > (isStill || source.paused ? IN_STEP_S : SEEK_S)) source.currentTime = target;
-    else source.playbackRate = Math.abs(lag) > IN_STEP_S ? 1 + Math.sign(lag) * SPEED_CHANGE : 1;
+    const isStill = this.#own.paused || target >= source.duration - TOLERANCE_S;
+    if (!isStill && !source.paused) keepInStep(source, target);
+    else if (Math.abs(target - source.currentTime) > TOLERANCE_S) source.currentTime = target;
     if (isStill) source.pause();
     // An element that has ended would start from its beginning.
     else if (source.paused && !source.ended) this.#start(source);

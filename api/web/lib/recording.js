@@ -180,6 +180,7 @@ export class Camera extends Store {
     this.#timer = setInterval(() => {
       this.#draw();
       this.#set({ ms: performance.now() - this.#beganAt });
+      this.#accompaniment?.follow(this.value.ms);
       if (this.value.ms >= this.limitMs - SPARE_MS) this.#finishAtLimit();
     }, 1_000 / FRAME_RATE);
   }

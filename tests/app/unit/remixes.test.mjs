@@ -29,6 +29,10 @@ class Element {
     this.#movesAt = performance.now() + this.delayMs;
   }
 
+  get playbackRate() {
+    return this.#rate;
+  }
+
   set playbackRate(rate) {
     this.#positionS = this.currentTime;
     this.#movesAt = Math.max(this.#movesAt, performance.now());
@@ -88,6 +92,21 @@ test("each take begins where the recording ends, however long the source needs t
   }
 });
 
+test("a source that stalls during a take catches up, and returns to its speed", async () => {
+  for (const stallS of [0.2, 2]) {
+    const element = new Element({ duration: 60 });
+    const accompaniment = new app.Accompaniment(element, 0);
+    await within(1_000, accompaniment.runUp(5_000));
+    const beganAt = performance.now() - element.currentTime * 1_000;
+    element.currentTime -= stallS;
+    const timer = setInterval(() => accompaniment.follow(performance.now() - beganAt), 33);
+    await elapse(3_000);
+    clearInterval(timer);
+    assertNear(element.currentTime, (performance.now() - beganAt) / 1_000, 0.02);
+    assert.equal(element.playbackRate, 1);
+  }
+});
+
 test("a pause cancels a run-up, and a source that has ended needs none", async () => {
   const element = new Element({ duration: 3 });
   const accompaniment = new app.Accompaniment(element, 0);
@@ -106,7 +125,7 @@ test("the preview keeps a slow source in step with the trimmed own part, at both
   // The second round follows a jump of both.
   for (const ms of [3_000, 4_000]) {
     await elapse(ms);
-    assertNear(source.currentTime, 10 + own.currentTime - 1, 0.035);
+    assertNear(source.currentTime, 10 + own.currentTime - 1, 0.05);
   }
   assert.deepEqual([own.muted, source.muted, source.volume], [true, false, 0.4]);
 });
