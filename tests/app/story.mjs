@@ -29,6 +29,7 @@ import { playbackStory } from "./playback.mjs";
 import { consentStory, processingStory } from "./processing.mjs";
 import { readingStory } from "./reading.mjs";
 import { reloadStory } from "./reload.mjs";
+import { remixesStory } from "./remixes.mjs";
 import { addSample } from "./sample.mjs";
 import { composeReadmeImages, screensStory } from "./screens.mjs";
 import { failingCodeStory, leavingStory } from "./state.mjs";
@@ -56,6 +57,7 @@ const STORIES = {
   processing: [processingStory],
   readme: [discoveryStory, screensStory, liveStory, composeReadmeImages],
   reload: [reloadStory],
+  remixes: [remixesStory],
   screens: [screensStory],
   state: [leavingStory, failingCodeStory],
   upgrade: [upgradeStory],

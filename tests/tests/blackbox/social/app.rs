@@ -78,6 +78,18 @@ async fn slow_drafts() {
     play("story.mjs", "drafts", 1, "chromium").await;
 }
 
+/// Only in Chromium, which has the fake cameras.
+#[tokio::test]
+async fn slow_remixes() {
+    play("story.mjs", "remixes", 1, "chromium").await;
+}
+
+#[tokio::test]
+#[ignore = "long: measures time"]
+async fn a_duet_of_ten_takes_ends_in_step_with_its_source() {
+    play("long-duet.mjs", "duet", 1, "chromium").await;
+}
+
 /// Only in Chromium, which Playwright can take offline.
 #[tokio::test]
 async fn slow_chat() {
