@@ -323,6 +323,7 @@ impl Boot {
             processor: Arc::new(FakeProcessor {
                 blobs: self.environment.blobs.clone(),
                 random: random.clone(),
+                watch: self.disk.disk_state.watch.clone(),
             }),
             random: random.clone(),
             // Shorter than many jobs and most faults, so that leases are renewed and expire.

@@ -1,4 +1,6 @@
 //! Stands in for ffmpeg and the cleaner: it takes a random time, sometimes fails, and stores made-up files.
+//!
+//! A file contains its key, which ends with the [marks](remixes) of the files that it was made from.
 use std::sync::Arc;
 use std::sync::atomic::AtomicU8;
 use std::time::Duration;
@@ -8,28 +10,36 @@ use api_video::transcode::{Capacity, ProcessError, Processor};
 use futures_util::future::BoxFuture;
 use model::engine::record::Video;
 use model::moderation::copies::FrameHash;
+use model::privacy::visibility::VideoState;
 use model::video::BlobRef;
 use model::video::details::{Captions, Cue, Cues};
 use model::video::ladder::Transcoded;
-use model::video::media::{Fragments, Need, Properties, Rendition};
+use model::video::media::{self, Fragments, Need, Properties, Rendition, Status};
 use storage::blob::Blobs;
 use storage::blob::memory::MemoryBlobs;
 
 use crate::host::CLUSTER;
+use crate::invariants::{Monitor, remixes};
 
 pub(crate) struct FakeProcessor {
     pub(crate) blobs: MemoryBlobs,
     pub(crate) random: Arc<dyn Random>,
+    pub(crate) watch: Monitor,
 }
 
 impl FakeProcessor {
-    async fn rendition(&self, codecs: &str, step_ms: u64) -> Result<Rendition, ProcessError> {
+    async fn rendition(
+        &self,
+        codecs: &str,
+        marks: &str,
+        step_ms: u64,
+    ) -> Result<Rendition, ProcessError> {
         let fragments = Some(Fragments {
             codecs: codecs.to_owned(),
             ..Fragments::default()
         });
         Ok(Rendition {
-            file: self.store(step_ms).await?,
+            file: self.store(marks, step_ms).await?,
             width: 16,
             height: 9,
             fragments,
@@ -37,7 +47,7 @@ impl FakeProcessor {
     }
 
     /// Takes up to 255 times `step_ms`.
-    async fn store(&self, step_ms: u64) -> Result<BlobRef, ProcessError> {
+    async fn store(&self, marks: &str, step_ms: u64) -> Result<BlobRef, ProcessError> {
         let mut sha256 = [0; 32];
         self.random.fill(&mut sha256);
         let [time, luck, name @ ..] = sha256;
@@ -46,12 +56,14 @@ impl FakeProcessor {
             return Err(ProcessError::Transient("bad luck".to_owned()));
         }
         let name: String = name[..8].iter().map(|byte| format!("{byte:02x}")).collect();
-        let key = format!("{CLUSTER}/v/{name}");
+        let key = format!("{CLUSTER}/v/{name}{marks}");
         let content_type = "video/mp4".to_owned();
-        self.blobs.put(&key, &content_type, "x".into()).await?;
+        self.blobs
+            .put(&key, &content_type, key.clone().into())
+            .await?;
         Ok(BlobRef {
+            bytes: key.len() as u64,
             key,
-            bytes: 1,
             sha256,
             content_type,
         })
@@ -84,7 +96,7 @@ impl Processor for FakeProcessor {
             let cue = Cue {
                 start_ms: 0,
                 end_ms: 1,
-                text: video.title.clone(),
+                text: format!("{}{}", video.title, played_marks(video)),
             };
             let language = "en".to_owned();
             let cues = Cues(vec![cue]);
@@ -94,7 +106,7 @@ impl Processor for FakeProcessor {
 
     fn clean<'a>(
         &'a self,
-        _: &'a Video,
+        video: &'a Video,
     ) -> BoxFuture<'a, Result<(Option<BlobRef>, Properties), ProcessError>> {
         Box::pin(async move {
             let properties = Properties {
@@ -103,25 +115,39 @@ impl Processor for FakeProcessor {
                 duration_ms: 1,
                 need: Need::Playable,
             };
-            Ok((Some(self.store(1).await?), properties))
+            let marks = remixes::marks(&video.video.key);
+            Ok((Some(self.store(marks, 1).await?), properties))
         })
     }
 
     fn transcode<'a>(
         &'a self,
         video: &'a Video,
-        _: Option<&'a Video>,
+        source: Option<&'a Video>,
         _: &'a AtomicU8,
     ) -> BoxFuture<'a, Result<Transcoded, ProcessError>> {
         Box::pin(async move {
+            let evaluated = remixes::check_source(video, source);
+            self.watch
+                .evaluate("a remix is made from its published source", evaluated);
+            let added = source.map_or(Ok(""), source_marks)?;
+            let marks = [remixes::marks(&video.source().key), added].concat();
+            // Remixes are quick, so that a short run has chains of them.
+            let step_ms = if video.remix.is_some() { 1 } else { 8 };
+            let largest = self.rendition("avc1", &marks, step_ms).await?;
+            let is_withheld = video.media.as_ref().is_some_and(|it| it.is_unavailable());
+            let cover = match is_withheld || video.cover.key.is_empty() {
+                true => Some(self.store(&marks, 0).await?),
+                false => None,
+            };
             Ok(Transcoded {
                 properties: video
                     .media
                     .as_ref()
                     .map(|it| it.original)
                     .unwrap_or_default(),
-                largest: Some(self.rendition("avc1", 8).await?),
-                cover: None,
+                largest: Some(largest),
+                cover,
                 needs_smaller: true,
             })
         })
@@ -129,13 +155,16 @@ impl Processor for FakeProcessor {
 
     fn downscale<'a>(
         &'a self,
-        _: &'a Video,
+        video: &'a Video,
     ) -> BoxFuture<'a, Result<Vec<Rendition>, ProcessError>> {
-        Box::pin(async move { Ok(vec![self.rendition("avc1", 2).await?]) })
+        Box::pin(async move { Ok(vec![self.rendition("avc1", played_marks(video), 2).await?]) })
     }
 
-    fn encode_av1<'a>(&'a self, _: &'a Video) -> BoxFuture<'a, Result<Rendition, ProcessError>> {
-        Box::pin(async move { self.rendition("av01", 2).await })
+    fn encode_av1<'a>(
+        &'a self,
+        video: &'a Video,
+    ) -> BoxFuture<'a, Result<Rendition, ProcessError>> {
+        Box::pin(self.rendition("av01", remixes::marks(&video.source().key), 2))
     }
 
     fn verify<'a>(&'a self, blob: &'a BlobRef) -> BoxFuture<'a, Result<(), ProcessError>> {
@@ -149,8 +178,8 @@ impl Processor for FakeProcessor {
         blob.key.starts_with(CLUSTER)
     }
 
-    fn thumbnail<'a>(&'a self, _: &'a Video) -> BoxFuture<'a, Result<BlobRef, ProcessError>> {
-        Box::pin(self.store(1))
+    fn thumbnail<'a>(&'a self, video: &'a Video) -> BoxFuture<'a, Result<BlobRef, ProcessError>> {
+        Box::pin(self.store(remixes::marks(&video.cover.key), 1))
     }
 
     fn frame_hashes<'a>(
@@ -163,9 +192,26 @@ impl Processor for FakeProcessor {
 
     fn cover<'a>(
         &'a self,
-        _: &'a Video,
+        video: &'a Video,
         _: Option<u64>,
     ) -> BoxFuture<'a, Result<BlobRef, ProcessError>> {
-        Box::pin(self.store(1))
+        Box::pin(self.store(played_marks(video), 1))
     }
+}
+
+/// Returns the marks that a remix gets from `source`. Like the product, it waits for a source that is rendered again.
+fn source_marks(source: &Video) -> Result<&str, ProcessError> {
+    let media = source.media.as_ref();
+    match media.filter(|_| source.access.state != VideoState::Deleted) {
+        Some(media) if !media.is_unavailable() => Ok(played_marks(source)),
+        Some(media) if media.status == Status::Processing => Err(ProcessError::Transient(
+            "the source is processing".to_owned(),
+        )),
+        _ => Err(ProcessError::Permanent("the source is lost".to_owned())),
+    }
+}
+
+/// Returns the marks of the file that viewers get.
+fn played_marks(video: &Video) -> &str {
+    remixes::marks(&media::playable(&video.video, video.media.as_ref()).key)
 }

@@ -100,10 +100,13 @@ fn fixed_seeds_pass() {
     assert!(total(&stdout, "deletions") > count, "hardly any deletions");
     assert!(total(&stdout, "views") > count, "hardly any views");
     assert!(total(&stdout, "uploads") > count, "hardly any uploads");
-    for name in ["group_changes", "group_reads"] {
+    for name in ["group_changes", "group_reads", "remixes"] {
         assert!(total(&stdout, name) > count, "hardly any {name}");
     }
     assert!(total(&stdout, "group_purges") > 0, "no group was purged");
+    for name in ["remix_chains", "remix_purges"] {
+        assert!(total(&stdout, name) > 0, "no {name}");
+    }
     let machines = passed(&sim(&[
         "--seed",
         "1",

@@ -44,5 +44,6 @@ impl Client {
         }
         self.read_subjects(node).await;
         self.read_groups(node).await;
+        self.read_remixes(node).await;
     }
 }

@@ -10,6 +10,7 @@ mod likes;
 mod linger;
 mod names;
 mod probes;
+pub(crate) mod remixes;
 mod settings;
 pub(crate) mod stage;
 mod uploads;
@@ -162,7 +163,8 @@ impl Client {
                     self.view(node).await;
                 }
                 3..=4 => self.follow(node).await,
-                5..=8 => self.comment(node).await,
+                5..=7 => self.comment(node).await,
+                8 => self.use_remixes(node).await,
                 9 => self.uncomment(node).await,
                 10..=11 => self.talk(node).await,
                 12 => self.use_groups(node).await,

@@ -14,6 +14,7 @@ use model::engine::command::{Operation, Reply as Replied, RequestId};
 use model::id::NodeId;
 use model::video::media::{Need, Properties};
 use model::video::{BlobRef, Publish};
+use parking_lot::Mutex;
 use raft::interface::{Error, Proposal, Written};
 use raft::replica::Replica;
 use serde_json::Value;
@@ -24,6 +25,7 @@ use transport::memory::address_of;
 use transport::network::PeerId;
 
 use super::groups::reference::USERS;
+use super::remixes::reference::{REMIXERS, Story};
 use super::{ClientContext, Reply, parse_reply, request};
 
 /// A user with a token.
@@ -38,6 +40,9 @@ pub(crate) struct Setup {
     pub(crate) videos: Vec<u64>,
     /// The users of all groups. They follow each other throughout the run.
     pub(crate) friends: Vec<User>,
+    pub(crate) remixers: Vec<User>,
+    /// `None` while a client continues it, and for ever after a change with an unknown outcome.
+    pub(crate) story: Mutex<Option<Story>>,
 }
 
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -82,10 +87,16 @@ impl ClientContext {
             videos.push(self.publish(&mut rng, &author, number).await?);
         }
         let friends = self.register_friends().await?;
+        let mut remixers = Vec::new();
+        for number in 0..REMIXERS {
+            remixers.push(self.register(&format!("remixer{number}")).await?);
+        }
         Ok(Setup {
             users,
             videos,
             friends,
+            remixers,
+            story: Mutex::new(Some(Story::default())),
         })
     }
 

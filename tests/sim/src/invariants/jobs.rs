@@ -8,8 +8,9 @@ use model::video::media::Rendition;
 
 #[derive(Default)]
 pub(super) struct Jobs {
-    /// By the key of a video. Each attempt stores its files under new keys.
-    finished: BTreeMap<Vec<u8>, Vec<Rendition>>,
+    /// By the key of a video and its number of sources, because a remix is rendered again after their removal. Each
+    /// attempt stores its files under new keys.
+    finished: BTreeMap<(Vec<u8>, usize), Vec<Rendition>>,
     /// The keys of the videos whose originals were released.
     released: BTreeSet<Vec<u8>>,
 }
@@ -31,9 +32,9 @@ impl Jobs {
             else {
                 continue;
             };
-            let media = Video::decode(value)
-                .map_err(|fault| fault.to_string())?
-                .media;
+            let video = Video::decode(value).map_err(|fault| fault.to_string())?;
+            let sources = video.remix_sources().len();
+            let media = video.media;
             if media.as_ref().is_some_and(|it| it.is_released()) {
                 self.released.insert(key.clone());
             }
@@ -46,7 +47,7 @@ impl Jobs {
             };
             let first = self
                 .finished
-                .entry(key.clone())
+                .entry((key.clone(), sources))
                 .or_insert_with(|| new.clone());
             // A replica that lags has fewer. The simulator makes two sizes.
             if first.iter().zip(&new).any(|(a, b)| a != b)
@@ -88,6 +89,7 @@ mod tests {
             access: Default::default(),
             origin: Default::default(),
             schedule: None,
+            remix: None,
             author: UserId(1),
             title: String::new(),
             video: file.clone(),

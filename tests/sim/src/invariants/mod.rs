@@ -11,6 +11,7 @@ mod log_matching;
 mod once;
 mod one_leader;
 mod quorum;
+pub(crate) mod remixes;
 mod same_state;
 mod votes;
 
@@ -66,6 +67,11 @@ pub struct Coverage {
     pub group_reads: u64,
     /// Empty groups whose purge was awaited at the end.
     pub group_purges: u64,
+    /// Acknowledged remixes, and those of them whose source is a remix.
+    pub remixes: u64,
+    pub remix_chains: u64,
+    /// Remixes that had lost a source to a deletion in the end.
+    pub remix_purges: u64,
     /// Copies of videos that other servers deleted on request.
     pub withdrawals: u64,
     /// Nodes that were started on an older copy of their disk.

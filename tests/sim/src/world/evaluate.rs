@@ -14,6 +14,7 @@ use model::engine::read::Read as _;
 use model::privacy::erasure;
 use model::privacy::purge::{self, Part};
 use model::time::{self, AdvanceClock, Timestamp};
+use model::video::remix::review;
 use raft::interface::Role;
 use storage::state::StateStore;
 
@@ -22,7 +23,7 @@ use crate::clients::Client;
 use crate::clients::stage::{Setup, proposal};
 use crate::clock;
 use crate::faults::FaultAction;
-use crate::invariants::Coverage;
+use crate::invariants::{Coverage, remixes};
 use crate::run_config::Profile;
 use crate::trace::note;
 
@@ -170,6 +171,7 @@ impl World {
             self.recount(id);
             self.evaluate_blobs(id);
         }
+        self.evaluate_remixes();
         self.evaluate_history();
         match self.watch.violation() {
             Some(_) => Err(Stop::Violated),
@@ -189,12 +191,14 @@ impl World {
         Ok(())
     }
 
-    /// Waits until no purge of a part that `is_due` is pending. Returns the number of the others.
+    /// Waits until no review of remixes and no purge of a part that `is_due` is pending. Returns the number of the other
+    /// purges.
     fn await_purges(&mut self, is_due: impl Fn(Part) -> bool) -> StepResult<usize> {
         let until = clock::now_ms() + CONVERGE_TIMEOUT_MS;
         while clock::now_ms() < until {
             if let Some(parts) = self.pending_purges()
                 && !parts.iter().copied().any(&is_due)
+                && self.has_pending_reviews() == Some(false)
             {
                 return Ok(parts.len());
             }
@@ -203,8 +207,9 @@ impl World {
             }
         }
         let pending = self.pending_purges();
+        let reviews = self.has_pending_reviews();
         let reason = format!(
-            "a purge is unfinished after {CONVERGE_TIMEOUT_MS} ms without faults: {pending:?}"
+            "unfinished after {CONVERGE_TIMEOUT_MS} ms without faults: purges {pending:?}, reviews {reviews:?}"
         );
         self.watch.evaluate("liveness", Err(reason));
         Err(Stop::Violated)
@@ -218,6 +223,12 @@ impl World {
         let empty = reading.view.list::<key::EmptyGroup>((), None);
         let waiting = empty.map(|entry| entry.ok().map(|_| Part::Group));
         queued.chain(waiting).collect()
+    }
+
+    /// Returns whether the leader has remixes to review, if there is a leader.
+    fn has_pending_reviews(&self) -> Option<bool> {
+        let reading = self.hosts[&self.leader()?].disk.state.read().ok()?;
+        review::is_due(&reading.view).ok()
     }
 
     /// Advances log time by a tenth of the erasure deadline, for which the purge of an empty group waits.
@@ -273,6 +284,23 @@ impl World {
         let keys = self.blobs.keys();
         let evaluated = crate::invariants::blobs(id, &reading.view, &keys);
         self.watch.evaluate("every video has its blob", evaluated);
+    }
+
+    /// All members have the same state, so this reads the leader's.
+    fn evaluate_remixes(&self) {
+        let story = self.stage.as_ref().and_then(|it| it.story.lock().take());
+        let reading = self.leader().map(|id| self.hosts[&id].disk.state.read());
+        let (Some(story), Some(Ok(reading))) = (story, reading) else {
+            return;
+        };
+        let evaluated = remixes::check_state(&story, &reading.view);
+        self.watch
+            .evaluate("a remix keeps only its upload after a deletion", evaluated);
+        let is_deleted = |number: &usize| story.clips[*number].is_deleted;
+        let clips = story.clips.iter();
+        let purged = clips.filter(|it| !it.is_deleted && it.sources.iter().any(is_deleted));
+        self.watch
+            .count(|it| it.remix_purges = purged.count() as u64);
     }
 
     fn evaluate_history(&self) {
