@@ -91,6 +91,7 @@ mod video {
     pub(crate) mod originals;
     pub(crate) mod playback;
     pub(crate) mod publish;
+    pub(crate) mod remixes;
     pub(crate) mod renditions;
     pub(crate) mod schedule;
     pub(crate) mod shared_bucket;
