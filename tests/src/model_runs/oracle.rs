@@ -284,14 +284,7 @@ impl Oracle {
             .is_some_and(|it| self.scopes.contains_key(&it));
         let actor = self.actor(command.actor, now);
         match &command.operation {
-            Operation::Logout(it) => {
-                let user = actor?;
-                let own = command.actor;
-                self.sessions.retain(|token, (whose, _)| {
-                    *whose != user || (!it.everywhere && Some(*token) != own)
-                });
-                Ok(Reply::Done)
-            }
+            Operation::Logout(it) => Ok(self.log_out(actor?, command, it.everywhere)),
             Operation::Like(it) => self.like(actor?, it.video, true),
             Operation::Unlike(it) => self.like(actor?, it.video, false),
             Operation::AddComment(it) => {
@@ -346,6 +339,13 @@ impl Oracle {
                 .or_else(|| self.act_on_deletion(other, &actor, now))
                 .unwrap_or_else(|| self.act_on_account(other, command.actor, actor, now)),
         }
+    }
+
+    fn log_out(&mut self, user: UserId, command: &Command, everywhere: bool) -> Reply {
+        let own = command.actor;
+        self.sessions
+            .retain(|token, (whose, _)| *whose != user || (!everywhere && Some(*token) != own));
+        Reply::Done
     }
 
     fn act_once(
