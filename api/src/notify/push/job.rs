@@ -16,8 +16,9 @@ use model::id::UserId;
 use model::moderation::action::Measure;
 use model::privacy::visibility::Role;
 use model::social::group;
-use model::social::notification;
+use model::social::notification::{self, NotificationItem};
 use model::social::push::{self, PushEntry, SETTLED_MAX, SettlePushes, Subject};
+use model::video::remix;
 use raft::interface::Consistency;
 use raft::replica::Replica;
 use serde::Serialize;
@@ -74,6 +75,8 @@ pub(super) struct Payload {
     action_kind: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     role: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    remix_kind: Option<&'static str>,
     #[serde(skip_serializing_if = "String::is_empty")]
     text: String,
     url: String,
@@ -195,6 +198,17 @@ fn tag(entry: PushEntry) -> String {
     }
 }
 
+/// Returns the kind of the duet or stitch of a video by `user` that a mention reports, if it reports one.
+fn remix_kind(item: &NotificationItem, user: UserId) -> Option<remix::Kind> {
+    let remix = item.video.as_ref()?.remix.as_ref()?;
+    let (_, source_author) = remix.source.as_ref()?;
+    let is_reported = item.kind == notification::Kind::Mention
+        && item.comment.is_none()
+        && source_author.id == user
+        && remix.kind != remix::Kind::Sound;
+    is_reported.then_some(remix.kind)
+}
+
 /// Returns what to push to `user` for an entry; `None` if it has been read or is no longer visible.
 fn payload(view: &SharedView, user: UserId, entry: PushEntry) -> Result<Option<Payload>> {
     let cut = |text: &str| -> String { text.chars().take(CHARACTERS_MAX).collect() };
@@ -216,6 +230,7 @@ fn payload(view: &SharedView, user: UserId, entry: PushEntry) -> Result<Option<P
                 actor_count: None,
                 action_kind: None,
                 role: None,
+                remix_kind: None,
                 text: cut(&message.text),
                 url: format!("/#/messages/{peer}"),
                 tag: tag(entry),
@@ -230,6 +245,7 @@ fn payload(view: &SharedView, user: UserId, entry: PushEntry) -> Result<Option<P
                     }
                     _ => "/#/inbox".to_owned(),
                 };
+                let remix_kind = remix_kind(&it, user).map(remix::Kind::name);
                 let comment = it.comment.map(|it| it.text);
                 let title = it.video.map(|it| it.title);
                 Payload {
@@ -239,6 +255,7 @@ fn payload(view: &SharedView, user: UserId, entry: PushEntry) -> Result<Option<P
                     actor_count: Some(it.actor_count),
                     action_kind: it.measure.map(Measure::name),
                     role: it.measure.and_then(Measure::role).map(Role::name),
+                    remix_kind,
                     text: cut(&comment.or(title).unwrap_or_default()),
                     url,
                     tag: tag(entry),
