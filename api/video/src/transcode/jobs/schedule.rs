@@ -10,8 +10,11 @@ use std::time::Duration;
 use model::engine::view::View;
 use model::error::Fault;
 use model::id::UserId;
+use model::privacy::visibility::VideoState;
+use model::time::Timestamp;
 use model::video::import::is_import;
 use model::video::job::{self, Job, JobId, Task};
+use model::video::media::Status;
 use model::{time, video};
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -263,14 +266,10 @@ impl Scheduler {
             if load_max_ms.is_some() && self.running.has(is_served) {
                 continue;
             }
-            // The lease of a running job expires while there is no leader.
-            let waiting =
-                jobs_of(view, task, author, is_deferred)?
-                    .into_iter()
-                    .find(|(id, job)| {
-                        job.valid_lease(now).is_none() && !self.running.has(|it, _| it == *id)
-                    });
-            let Some((job, _)) = waiting else { continue };
+            let jobs = jobs_of(view, task, author, is_deferred)?;
+            let Some(job) = self.first_claimable(view, jobs, now)? else {
+                continue;
+            };
             let rank = match (URGENT.contains(&task), is_deferred) {
                 (false, _) => Rank::Background,
                 (true, true) => Rank::Import,
@@ -288,6 +287,38 @@ impl Scheduler {
         }
         Ok(None)
     }
+
+    /// Returns the first of `jobs` that nobody works on at the request time `now`, and that has its inputs.
+    fn first_claimable(
+        &self,
+        view: &impl View,
+        jobs: Vec<(JobId, Job)>,
+        now: Timestamp,
+    ) -> Result<Option<JobId>, Fault> {
+        for (id, job) in jobs {
+            // The lease of a running job expires while there is no leader.
+            let is_free = job.valid_lease(now).is_none() && !self.running.has(|it, _| it == id);
+            if is_free && !awaits_source(view, id)? {
+                return Ok(Some(id));
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// Returns whether a job renders a remix whose source is being rendered again. A claim would only use up an attempt.
+fn awaits_source(view: &impl View, job: JobId) -> Result<bool, Fault> {
+    if !matches!(job.task, Task::Transcode | Task::Backfill) {
+        return Ok(false);
+    }
+    let remix = video::record(view, job.video)?;
+    let Some(source) = remix.and_then(|it| it.remix_sources().first().copied()) else {
+        return Ok(false);
+    };
+    let source = video::record(view, source.video)?;
+    let source = source.filter(|it| it.access.state != VideoState::Deleted);
+    let media = source.and_then(|it| it.media);
+    Ok(media.is_some_and(|it| it.status == Status::Processing && it.is_unavailable()))
 }
 
 /// Returns an author's first 100 deferred or ordinary jobs of one task. AV1 and the jobs of imports are deferred, except
@@ -337,9 +368,78 @@ fn load_ms(view: &impl View, author: UserId) -> Result<u64, Fault> {
 
 #[cfg(test)]
 mod tests {
+    use model::engine::key::{Key as _, VideoById};
+    use model::engine::memory::Memory;
+    use model::engine::record::{Record as _, Video};
     use model::id::VideoId;
+    use model::video::media::{Media, Need, Properties};
+    use model::video::remix::{Kind, Recipe, Remix, Source};
 
     use super::*;
+
+    fn withheld(status: Status, remix: Option<Box<Remix>>) -> Video {
+        let properties = Properties {
+            need: Need::Withheld,
+            ..Properties::default()
+        };
+        Video {
+            author: UserId(1),
+            title: String::new(),
+            video: Default::default(),
+            cover: Default::default(),
+            published: Timestamp(0),
+            media: Some(Media::new(properties, status)),
+            access: Default::default(),
+            origin: Default::default(),
+            schedule: None,
+            remix,
+        }
+    }
+
+    #[test]
+    fn a_remix_is_not_claimed_while_its_source_is_processing() {
+        let source = Source {
+            video: VideoId(1),
+            author: UserId(1),
+        };
+        let remix = Remix {
+            recipe: Recipe {
+                kind: Kind::Duet,
+                start_ms: 0,
+                end_ms: None,
+                own_volume: 100,
+                source_volume: 100,
+            },
+            sources: vec![source],
+            is_purged: false,
+            awaits_removal: false,
+            source_labels: Default::default(),
+        };
+        let remix = withheld(Status::Processing, Some(Box::new(remix)));
+        let id = Task::Transcode.of(UserId(1), VideoId(2));
+        let job = Job {
+            queued: Timestamp(0),
+            cover_ms: None,
+            attempts: 0,
+            lease: None,
+        };
+        let scheduler = Scheduler::new(Lane::Regular, &Running::new(1, 1));
+        for (status, expected) in [
+            (Status::Processing, None),
+            (Status::Failed(String::new()), Some(id)),
+        ] {
+            let records = [
+                (source.video, withheld(status, None)),
+                (id.video, remix.clone()),
+            ];
+            let stored =
+                records.map(|(video, it)| (VideoById { video }.encode(), Some(it.encode())));
+            let mut memory = Memory::default();
+            memory.commit(stored.into());
+            let found = scheduler.first_claimable(&memory, vec![(id, job.clone())], Timestamp(0));
+            assert_eq!(found, Ok(expected));
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn jobs_yield_to_a_lower_load_but_keep_a_share_of_the_time() {
