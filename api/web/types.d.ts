@@ -77,7 +77,13 @@ declare global {
   type Entry<P extends string> = Resource<P> extends { items: (infer T)[] } ? T : any;
 
   /** What the recorder knows of a recording: the picture's ratio, whether it lacks sound, and whether a limit ended it. */
-  type Recording = { ratio: number; isSilent?: boolean; isAtLimit?: boolean };
+  type Recording = {
+    ratio: number;
+    isSilent?: boolean;
+    isAtLimit?: boolean;
+    /** The video that played during the takes. */
+    original?: { id: string; durationMs: number };
+  };
 
   /** The fields of `POST /v1/videos` that make an upload a remix. Only a stitch has an end. */
   type Recipe = {
@@ -110,7 +116,17 @@ declare global {
     access: Record<string, any>;
     trim: Record<string, number>;
     /** Describes the file. A recording that is running, or was interrupted, has no `size`. */
-    source: { name: string; type?: string; size?: number; recording?: Recording; hasPhotos?: boolean } | null;
+    source: {
+      name: string;
+      type?: string;
+      size?: number;
+      recording?: Recording;
+      hasPhotos?: boolean;
+      /** The draft with the photos before the last edit. It is deleted once this file is stored. */
+      replaces?: string;
+    } | null;
+    /** Whether the user has switched the recorder's microphone on or off; `null` before that. */
+    wantsSound?: boolean | null;
     /** The upload in the cluster. If it `isPosted`, it may have become a video. */
     stored: { id: string; fingerprint: string; isPosted?: boolean } | null;
   }

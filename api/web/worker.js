@@ -17,9 +17,10 @@ function isolated(name) {
   return /^[ -~]*$/.test(name) ? name : `\u2068${name.replace(/[\u202a-\u202e\u2066-\u2069]/g, "")}\u2069`;
 }
 
-function show({ kind, role, action_kind, actor_name, actor_count = 1, group_name, text, url, tag }) {
+function show({ kind, role, action_kind, remix_kind, actor_name, actor_count = 1, group_name, text, url, tag }) {
   const actor = isolated(actor_name ?? t("someone"));
-  const precise = [`role.${role}`, `decision.${action_kind}`].find((name) => `pushed.${name}` in TEXTS);
+  const variants = [`role.${role}`, `decision.${action_kind}`, `remix.${remix_kind}`];
+  const precise = variants.find((name) => `pushed.${name}` in TEXTS);
   const sentence = t(precise ?? kind, {
     name: actor_count > 1 ? t("group", { name: actor, count: actor_count - 1 }) : actor,
   });

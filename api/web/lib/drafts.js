@@ -36,8 +36,8 @@ export function hasVideoDraft() {
 }
 
 /** @param {Draft} draft */
-export function saveDraft({ id, title, access, trim, source, stored }) {
-  const record = { id, title, access, trim, source, stored, savedAt: Date.now() };
+export function saveDraft({ id, title, access, trim, source, stored, wantsSound = null }) {
+  const record = { id, title, access, trim, source, stored, wantsSound, savedAt: Date.now() };
   keep(PREFIX + id, record);
   transact(["drafts"], "readwrite", (drafts) => drafts.put(record, id)).catch(console.warn);
 }

@@ -56,6 +56,11 @@ export async function addPhotos(files) {
   }
 }
 
+/** Returns whether `addPhotos` is running, or has left a result. */
+export function hasChosenPhotos() {
+  return adding.value !== IDLE;
+}
+
 /** Stops `addPhotos`, and forgets its problems. */
 export function stopAdding() {
   adding.value = IDLE;

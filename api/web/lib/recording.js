@@ -32,6 +32,8 @@ export function canRecord() {
  * `wantsSound`, `isMirrored` and `canSwitch`. It `isStarting` during the run-up of a take.
  */
 export class Camera extends Store {
+  /** @type {Recording["original"]} */
+  original;
   #canvas = document.createElement("canvas");
   #closed = new AbortController();
   #isAtLimit = false;
@@ -191,7 +193,11 @@ export class Camera extends Store {
     const mimeType = TYPES.find((type) => MediaRecorder.isTypeSupported(type));
     let bytes = 0;
     this.#recorder = new MediaRecorder(stream, { mimeType, videoBitsPerSecond: BITS_PER_SECOND });
-    const draft = beginRecording(mimeType, { ratio: this.value.ratio, isSilent: !this.#sound });
+    const draft = beginRecording(mimeType, {
+      ratio: this.value.ratio,
+      isSilent: !this.#sound,
+      original: this.original,
+    });
     this.#recorder.addEventListener("dataavailable", ({ data }) => {
       draft.add(data);
       bytes += data.size;

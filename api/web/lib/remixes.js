@@ -2,6 +2,9 @@
 //
 // A draft keeps its recipe among the fields of `access`. Every release stores and posts those as they are, so a tab
 // with an older app cannot post the upload without its recipe, which could publish a muted microphone.
+//
+// For a take that was recorded in step with its source, the stored start is that at the take's beginning, and
+// `recipeOf` adds the trim. So no trim can bring the two out of step, and a retake begins at the same place.
 import { hasFeature } from "./site.js";
 import { t } from "./texts.js";
 import { isOwn, isPublic } from "./video.js";
@@ -9,6 +12,8 @@ import { isOwn, isPublic } from "./video.js";
 /** The longest part of its source that a stitch may have. */
 export const STITCH_MAX_MS = 5_000;
 export const FULL_VOLUME = 100;
+/** A source starts at least this long before its end, so that a frame is left. */
+export const SOURCE_MIN_MS = 100;
 const FIELDS = ["remix_of", "remix_kind", "remix_start_ms", "remix_end_ms", "own_volume", "source_volume"];
 
 /** Returns whether the viewer, once logged in, may use a video as a source. The server also limits the chain. */
@@ -29,21 +34,30 @@ export function hasSound(video) {
 }
 
 /**
- * Returns a draft's recipe with its defaults, or `null` if the draft is no remix.
+ * Returns a draft's recipe as it is posted, or `null` if the draft is no remix.
  * @param {Draft} draft
  * @returns {Recipe | null}
  */
-export function recipeOf({ access }) {
+export function recipeOf(draft) {
+  const { access } = draft;
   if (!access.remix_of) return null;
   const given = Object.entries(access).filter(([name]) => FIELDS.includes(name));
-  const defaults = { remix_start_ms: 0, own_volume: FULL_VOLUME, source_volume: FULL_VOLUME };
-  return /** @type {Recipe} */ ({ ...defaults, ...Object.fromEntries(given) });
+  const defaults = { own_volume: FULL_VOLUME, source_volume: FULL_VOLUME };
+  return /** @type {Recipe} */ ({ ...defaults, ...Object.fromEntries(given), remix_start_ms: startOf(draft) });
 }
 
-/** Returns the fields `access` with another recipe, or with none if that is `null`. */
-export function withRecipe(access, recipe) {
-  const others = Object.entries(access).filter(([name]) => !FIELDS.includes(name));
-  return { ...Object.fromEntries(others), ...recipe };
+/**
+ * Returns a draft's fields `access` with another recipe, or with none if that is `null`.
+ * @param {Draft} draft
+ */
+export function withRecipe(draft, recipe) {
+  const others = Object.entries(draft.access).filter(([name]) => !FIELDS.includes(name));
+  const access = { ...Object.fromEntries(others), ...recipe };
+  if (!originalInStep(draft, recipe)) return access;
+  const { remix_start_ms: start = 0 } = recipe;
+  // The stored start may be outside the source, and must then survive a change of volume.
+  const isSame = recipe.remix_of === draft.access.remix_of && start === startOf(draft);
+  return { ...access, remix_start_ms: isSame ? draft.access.remix_start_ms : start - (draft.trim.trim_start_ms ?? 0) };
 }
 
 /** Returns how much longer a remix is than its own part. */
@@ -70,4 +84,18 @@ export function isOwnSoundLowered(draft) {
 /** Returns a text such as "Duet with @ann". Without `author`, it names only the kind. */
 export function nameOfRemix(kind, author) {
   return author ? t(`remix.with.${kind}`, { name: `@${author.name}` }) : t(`remix.${kind}`);
+}
+
+/** Returns the source of `recipe` if the draft was recorded in step with it. */
+function originalInStep({ source }, recipe) {
+  const original = source?.recording?.original;
+  return original?.id === recipe?.remix_of ? original : undefined;
+}
+
+function startOf(draft) {
+  const { remix_start_ms: start = 0 } = draft.access;
+  const original = originalInStep(draft, draft.access);
+  if (!original) return Math.max(0, start);
+  const shifted = start + (draft.trim.trim_start_ms ?? 0);
+  return Math.max(0, Math.min(shifted, original.durationMs - SOURCE_MIN_MS));
 }

@@ -8,7 +8,7 @@ import { announce, onChanges } from "./changes.js";
 import { deleteDraft, listDrafts, lockDraft, readFile, saveDraft, savePart, watchDraft } from "./drafts.js";
 import { newKey } from "./keys.js";
 import { cacheVideo } from "./records.js";
-import { withRecipe } from "./remixes.js";
+import { recipeOf, withRecipe } from "./remixes.js";
 import { Failure } from "./server.js";
 import { site } from "./site.js";
 import { Store, readStored } from "./store.js";
@@ -24,6 +24,8 @@ export const NOT_A_VIDEO = 3008;
 export const SOURCE_GONE = 3002;
 /** The codes with which the server rejects a source: it is gone, does not allow remixes, or has too many sources. */
 const SOURCE_REJECTED = [SOURCE_GONE, 3034, 3035];
+/** The statuses with which the server rejects the file or the fields of a post. */
+const REJECTIONS = [400, 403, 404, 413, 415, 422];
 /** The `text` of the failure when neither this browser nor the cluster has the whole file. */
 export const FILE_MISSING = "draft.missing";
 /** The `text` of the failure when a post got no response, and the cluster has forgotten its upload since. */
@@ -37,8 +39,8 @@ let sending = new AbortController();
 let transferring = null;
 /** The argument of the last `publish`. */
 let lastDefaults;
-/** Releases the lock of a draft that is being recorded or posted. */
-let unlock = null;
+/** The lock of the draft that other tabs must not open. */
+let lock = null;
 
 /** Opens a stored draft, if possible `preferredId`, and continues its upload. Does nothing if this tab has a draft. */
 export async function restore(preferredId) {
@@ -51,6 +53,11 @@ export async function restore(preferredId) {
   if (upload.value !== before) return;
   const { source, stored } = draft;
   const isWhole = file?.size > 0 && file.size === source.size;
+  if (drafts.some(({ id }) => id === source?.replaces)) {
+    // The page was closed during an edit of photos.
+    deleteDraft(isWhole ? source.replaces : draft.id);
+    if (!isWhole) return restore(source.replaces);
+  }
   set({ ...draft, file: isWhole ? file : null, isKept: isWhole });
   if (!source) return;
   const { signal } = sending;
@@ -62,7 +69,7 @@ export async function restore(preferredId) {
   if (!signal.aborted && (stored || !isHeldBack)) inBackground(() => resume(file, signal));
 }
 
-/** Changes the draft's `title`, `access` or `trim`. */
+/** Changes the draft's `title`, `access`, `trim` or `wantsSound`. */
 export function edit(changes) {
   const { failure } = upload.value;
   // A problem with the file remains.
@@ -71,9 +78,16 @@ export function edit(changes) {
 
 /** Makes the draft a remix with this recipe, or with `null` an ordinary video. */
 export function setRecipe(recipe) {
+  if (isMixLocked()) return;
   const { access, failure } = upload.value;
   const isSolved = isSourceRejected() && recipe?.remix_of !== access.remix_of;
-  save({ access: withRecipe(access, recipe), failure: isSolved ? null : failure });
+  save({ access: withRecipe(upload.value, recipe), failure: isSolved ? null : failure });
+}
+
+/** Returns whether the upload may have become a video. Posting it again would then ignore a new recipe or trim. */
+export function isMixLocked() {
+  const { stored, failure } = upload.value;
+  return Boolean(stored?.isPosted) && failure?.text !== MAYBE_POSTED;
 }
 
 /** Returns whether the last post has failed because of the remix's source. */
@@ -86,7 +100,15 @@ export function beginRemix(recipe) {
   const { source, step } = upload.value;
   if (source) showNotice(t("draft.setAside"));
   if (source || step === "done") resetUpload();
-  setRecipe(recipe);
+  // Another tab may show the draft that has the fields.
+  replaceVideo({ access: withRecipe(upload.value, recipe), wantsSound: null });
+}
+
+/** Removes the recipe and the choice of the microphone from a draft without a video. Returns whether it had any. */
+export function forgetPreparation() {
+  if (!isPrepared(upload.value)) return false;
+  save({ access: withRecipe(upload.value, null), wantsSound: null });
+  return true;
 }
 
 /** Returns whether `beginRemix` would interrupt a post, or lose a file that the browser has not stored. */
@@ -97,8 +119,10 @@ export function wouldLoseVideo() {
 /** Makes the `file` of lib/photos.js the draft's video. It is sent only with the post, as each edit replaces it. */
 export function choosePhotos(file) {
   const { name, size, type } = file;
+  const replaces = upload.value.source?.hasPhotos ? upload.value.id : undefined;
   forgetStored();
-  keepFile(replaceVideo({ file, source: { name, size, type, hasPhotos: true } }), file);
+  const id = replaceVideo({ file, source: { name, size, type, hasPhotos: true, replaces } });
+  keepFile(id, file).then(() => replaces && deleteDraft(replaces));
 }
 
 /** Makes `file` the draft's video, and sends it. If it is the same video again, its upload and its trim remain. */
@@ -116,7 +140,8 @@ export function choose(file) {
  */
 export function beginRecording(type, recording) {
   const source = { name: type.replace("video/", "recording."), type, recording };
-  const id = replaceVideo({ source, step: "recording" });
+  const access = withRecipe(upload.value, recipeOf(upload.value));
+  const id = replaceVideo({ source, access, step: "recording" });
   const isCurrent = () => upload.value.id === id;
   const chunks = [];
   let saving;
@@ -148,7 +173,7 @@ export function removeVideo() {
 
 /** Deletes the draft and its upload. */
 export function discard() {
-  set({ title: "", access: {} });
+  set({ title: "", access: {}, wantsSound: null });
   removeVideo();
 }
 
@@ -157,14 +182,13 @@ export function discard() {
  * After the failure `MAYBE_POSTED`, this is the user's decision to upload the video again.
  */
 export async function publish(defaults) {
-  const { id, title, access, trim, failure } = upload.value;
+  const { id, failure } = upload.value;
   const { signal } = sending;
   lastDefaults = defaults;
   if (failure?.text === MAYBE_POSTED) forgetExpired();
   set({ step: "sending", failure: null });
   try {
-    const fields = { title: title.trim(), ...defaults, ...access, ...trim };
-    const posted = await postUpload(fields, signal);
+    const posted = await postUpload(defaults, signal);
     stop();
     deleteDraft(id);
     upload.value = { ...blank(), step: "done", video: cacheVideo(posted.response) };
@@ -201,8 +225,11 @@ async function resume(file, signal) {
   }
   if (!stored?.isPosted) return;
   // If the upload has ended, posting it cannot publish anything, but returns the video that it has become.
-  const hasEnded = (await receivedBytes(stored.id, { signal, report: set })) === null;
-  if (hasEnded && upload.value.step === "editing" && !upload.value.failure) await publish({});
+  if ((await hasEnded(stored, signal)) && upload.value.step === "editing" && !upload.value.failure) await publish({});
+}
+
+async function hasEnded(stored, signal) {
+  return (await receivedBytes(stored.id, { signal, report: set })) === null;
 }
 
 /** Makes the stored `beginning` of a recording the draft's file. */
@@ -218,16 +245,16 @@ async function recoverRecording(beginning, signal) {
 
 /** Moves the fields to a new draft, and returns its id. The upload remains until the next file is known to differ. */
 function replaceVideo(changes) {
-  const { id, title, access, stored } = upload.value;
+  const { id, title, access, stored, wantsSound } = upload.value;
   stop();
-  if (id) deleteDraft(id);
-  save({ ...blank(), title, access, stored, ...changes });
+  if (id && id !== changes.source?.replaces) deleteDraft(id);
+  save({ ...blank(), title, access, stored, wantsSound, ...changes });
   return upload.value.id;
 }
 
 function keepFile(id, file) {
   const saving = isTooLarge() ? Promise.resolve(false) : savePart(id, 0, file);
-  saving.then((isKept) => upload.value.id === id && set({ isKept }));
+  return saving.then((isKept) => upload.value.id === id && set({ isKept }));
 }
 
 /** Runs `task`, and shows its failure in the form. */
@@ -309,10 +336,13 @@ async function sendCopy(failure, signal) {
   return sendFile(file, signal);
 }
 
-async function postUpload(fields, signal, mayRestart = true) {
-  const body = JSON.stringify({ ...fields, upload_id: await start() });
+async function postUpload(defaults, signal, mayRestart = true) {
+  const upload_id = await start();
   signal.throwIfAborted();
-  const { stored } = upload.value;
+  // Only now, because another tab may have changed the fields during the transfer.
+  const { title, access, trim, stored } = upload.value;
+  const fields = { title: title.trim(), ...defaults, ...access, ...recipeOf(upload.value), ...trim };
+  const body = JSON.stringify({ ...fields, upload_id });
   let attempts = stored.isPosted ? 1 : 0;
   save({ stored: { ...stored, isPosted: true }, step: "checking" });
   const post = (send) => {
@@ -327,13 +357,14 @@ async function postUpload(fields, signal, mayRestart = true) {
   } catch (failure) {
     signal.throwIfAborted();
     const hasExpired = failure.status === 404 && failure.code !== SOURCE_GONE;
-    if (attempts > 1) throw hasExpired ? failureOf(MAYBE_POSTED) : failure;
-    // The only attempt was rejected, so there is no video.
-    save({ stored });
+    if (attempts > 1 && hasExpired) throw failureOf(MAYBE_POSTED);
+    if (attempts > 1 && (!REJECTIONS.includes(failure.status) || (await hasEnded(stored, signal)))) throw failure;
+    // This attempt was rejected, and no earlier one has made a video.
+    save({ stored: { id: stored.id, fingerprint: stored.fingerprint } });
     if (!hasExpired || !mayRestart) throw failure;
     forgetExpired();
     set({ step: "sending" });
-    return postUpload(fields, signal, false);
+    return postUpload(defaults, signal, false);
   }
 }
 
@@ -369,7 +400,7 @@ function follow(draft) {
 
 /** @returns {Upload} */
 function blank() {
-  const draft = { id: null, title: "", access: {}, trim: {}, source: null, stored: null };
+  const draft = { id: null, title: "", access: {}, trim: {}, source: null, stored: null, wantsSound: null };
   const progress = { sent: 0, isMoving: false, isWaiting: false, failure: null };
   return { ...draft, ...progress, step: "editing", file: null, isKept: null };
 }
@@ -378,10 +409,12 @@ function set(changes) {
   upload.value = { ...upload.value, ...changes };
 }
 
-/** Like `set`, but also stores the draft, unless it is new and empty. */
+/** Like `set`, but also stores the draft. An empty one is deleted, as it would hide the others. */
 function save(changes) {
   const next = { ...upload.value, ...changes };
-  if (next.source || next.title || Object.keys(next.access).length > 0) next.id ??= newKey();
+  const isEmpty = !next.source && !next.title && Object.keys(next.access).length === 0 && !isPrepared(next);
+  if (isEmpty && next.id) deleteDraft(next.id);
+  next.id = isEmpty ? null : (next.id ?? newKey());
   upload.value = next;
   if (next.id && account.value) saveDraft(next);
 }
@@ -399,6 +432,11 @@ function isTooLarge() {
   return upload.value.source.size > site.value?.max_upload_bytes;
 }
 
+/** Returns whether a draft has settings for a video that is still to be recorded or chosen. */
+function isPrepared({ source, access, wantsSound = null }) {
+  return !source && (Boolean(access.remix_of) || wantsSound !== null);
+}
+
 function isPosting() {
   return ["sending", "checking"].includes(upload.value.step);
 }
@@ -407,11 +445,12 @@ onChanges(["left"], resetUpload);
 watchDraft(() => upload.value.id, follow);
 keepAwake(upload, () => upload.value.isMoving || isPosting());
 
-upload.subscribe(({ id, step }) => {
-  const isBusy = step === "recording" || isPosting();
-  if (isBusy === Boolean(unlock)) return;
-  unlock?.();
-  unlock = isBusy ? lockDraft(id) : null;
+upload.subscribe(({ id, step, source, file, isKept }) => {
+  const isStoringEdit = source?.replaces && file && isKept === null;
+  const isBusy = step === "recording" || isPosting() || isPrepared(upload.value) || isStoringEdit;
+  if (lock?.id === (isBusy ? id : undefined)) return;
+  lock?.release();
+  lock = isBusy ? { id, release: lockDraft(id) } : null;
 });
 
 addEventListener("beforeunload", (event) => {

@@ -25,9 +25,13 @@ export function isOwn(video) {
   return video.author.id === account.value?.id;
 }
 
-/** The author of a video that was taken down, or has lost its source, sees its entry. The server withholds its files. */
+/**
+ * The author of a video that was taken down, or has lost its source, sees its entry without its files. A moderator
+ * gets them, unless the remix has been purged.
+ */
 export function isWithheld(video) {
-  return video.status === "source_unavailable" || (video.status === "taken_down" && isOwn(video));
+  if (video.status === "source_unavailable") return isOwn(video) || Boolean(video.failure_reason);
+  return video.status === "taken_down" && isOwn(video);
 }
 
 /** Returns the name of the text that explains the status `source_unavailable`. */

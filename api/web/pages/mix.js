@@ -4,12 +4,12 @@ import { useEffect, useId, useLayoutEffect, useRef, useState } from "preact/hook
 import { FileVideo } from "./draft_file.js";
 import { Slideshow } from "./photos.js";
 import { MixPlayer } from "../lib/mix.js";
-import { FULL_VOLUME, hasOwnSound, isOwnSoundLowered, nameOfRemix, recipeOf } from "../lib/remixes.js";
+import { FULL_VOLUME, SOURCE_MIN_MS, hasOwnSound, isOwnSoundLowered, nameOfRemix, recipeOf } from "../lib/remixes.js";
 import { useFeature } from "../lib/site.js";
 import { Store, useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
-import { clock } from "../lib/times.js";
-import { isSourceRejected, setRecipe, upload } from "../lib/uploads.js";
+import { seconds } from "../lib/times.js";
+import { isMixLocked, isSourceRejected, setRecipe, upload } from "../lib/uploads.js";
 import { REMIX_ICONS } from "../lib/video.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
@@ -19,9 +19,8 @@ import { modal } from "../ui/modal.js";
 import { UserLine } from "../ui/text.js";
 
 const STOPPED = new Store({ isPlaying: false, showsSource: false });
-const START_STEP_MS = 100;
-/** A sound starts at least this long before its end. */
-const SOUND_MIN_MS = 1_000;
+/** Fine enough to correct the delay of wireless headphones. */
+const START_STEP_MS = 10;
 
 /**
  * Plays the file at `url`, or else the `photos`, with the source `original`. The other properties go to `FileVideo`.
@@ -81,7 +80,7 @@ export function PlayButton({ isPlaying, onClick }) {
  */
 export function MixFields({ draft, original }) {
   const recipe = recipeOf(draft);
-  const disabled = draft.step !== "editing";
+  const disabled = draft.step !== "editing" || isMixLocked();
   const canAdd = useFeature("remixes");
   // The server may know of a withdrawal that the app has not seen.
   useEffect(() => {
@@ -100,9 +99,8 @@ export function MixFields({ draft, original }) {
     <${Slider} label=${t(label)} value=${recipe[name]} disabled=${disabled} max=${FULL_VOLUME} step="5" format=${percent}
       ...${limits} onChange=${(value) => setRecipe({ ...recipe, [name]: value })} />
   `;
-  // A recording was made in step with its sound.
-  const hasStart = kind === "sound" && !draft.source?.recording && video?.duration_ms > SOUND_MIN_MS;
-  const startLimits = { max: video?.duration_ms - SOUND_MIN_MS, step: START_STEP_MS, format: clock };
+  const hasStart = kind !== "stitch" && video?.duration_ms > SOURCE_MIN_MS;
+  const startLimits = { max: video?.duration_ms - SOURCE_MIN_MS, step: START_STEP_MS, format: seconds };
   return html`
     <div class="mix-fields" role="group" aria-label=${t(`remix.${kind}`)}>
       <header>
@@ -170,7 +168,9 @@ function percent(value) {
 /** The own volume stays, so that another sound does not turn a muted microphone on. */
 function chooseSound() {
   const onChoose = (id) => {
-    const own_volume = recipeOf(upload.value)?.own_volume ?? FULL_VOLUME;
+    const recipe = recipeOf(upload.value);
+    if (recipe?.remix_of === id && recipe.remix_kind === "sound") return;
+    const own_volume = recipe?.own_volume ?? FULL_VOLUME;
     setRecipe({ remix_of: id, remix_kind: "sound", own_volume });
   };
   showDialog("pages/sound_picker#SoundPicker", { onChoose });

@@ -13,7 +13,7 @@ import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { clock } from "../lib/times.js";
-import { beginUpload, choose, discard, removeVideo, upload } from "../lib/uploads.js";
+import { beginUpload, choose, discard, edit, removeVideo, upload } from "../lib/uploads.js";
 import { html } from "../ui/html.js";
 import { Icon, Spinner } from "../ui/icon.js";
 import { Empty } from "../ui/lists.js";
@@ -72,14 +72,16 @@ export function Recorder() {
     return html`<${Review} ...${current} recipe=${recipe} original=${original} onRetake=${retake} onClose=${close} />`;
   if (!canRecord()) return html`<div class="page"><${Empty} icon="camera" title=${t("record.unsupported")} /></div>`;
   return html`
-    <${Live} key=${attempt} isKept=${current.isKept} recipe=${recipe} original=${original}
+    <${Live} key=${attempt} isKept=${current.isKept} choice=${current.wantsSound} recipe=${recipe} original=${original}
       restart=${() => setAttempt(attempt + 1)} onClose=${close} />
   `;
 }
 
-function Live({ isKept, recipe, original, restart, onClose }) {
+/** `choice` is whether the user has switched the microphone on or off, or else `null`. */
+function Live({ isKept, choice, recipe, original, restart, onClose }) {
   const kind = recipe?.remix_kind;
-  const options = { wantsSound: kind !== "sound", isUpright: kind === "duet", addedMs: addedMsOf(recipe) };
+  const wantsSound = choice ?? kind !== "sound";
+  const options = { wantsSound, isUpright: kind === "duet", addedMs: addedMsOf(recipe) };
   const camera = useMemo(() => new Camera(options), []);
   const { step, ms, pauses, countdown, ratio, problem, isLive, isStarting, isMirrored } = useStore(camera);
   useStore(site);
@@ -96,6 +98,10 @@ function Live({ isKept, recipe, original, restart, onClose }) {
     // If the user opens another page, the recording waits for their return.
     return () => camera.finish();
   }, []);
+  useLayoutEffect(() => {
+    const video = original?.video;
+    if (isAccompanied && video) camera.original = { id: video.id, durationMs: video.duration_ms };
+  }, [original?.video]);
   const close = () => {
     camera.pause();
     if (step === "ready") leave();
@@ -110,7 +116,7 @@ function Live({ isKept, recipe, original, restart, onClose }) {
   ];
   const tools = html`
     <${CountdownChoice} seconds=${delay} onChange=${setDelay} />
-    ${isAccompanied && step === "ready" && html`<${MicrophoneChoice} camera=${camera} />`}
+    ${(isAccompanied || choice !== null) && step === "ready" && html`<${MicrophoneChoice} camera=${camera} />`}
   `;
   return html`
     <${Frame} variant=${isRecording ? "is-recording" : ""} onClose=${close} status=${status} tool=${isIdle && tools}
@@ -136,14 +142,15 @@ function Live({ isKept, recipe, original, restart, onClose }) {
 function statusOf({ step, ms, isStarting, isSilent, wantsSound }, recipe, original) {
   if (isStarting) return [t("record.getReady")];
   const texts = [step === "paused" && t("record.paused"), isSilent && wantsSound && t("record.silent")];
-  if (!recipe) return texts;
+  const microphoneOff = step === "ready" && !wantsSound && t("record.microphoneOff");
+  if (!recipe) return [...texts, microphoneOff];
   const isAccompanied = recipe.remix_kind !== "stitch";
   const hasEnded = isAccompanied && recipe.remix_start_ms + ms >= original.video?.duration_ms;
   return [
     step === "ready" && nameOfRemix(recipe.remix_kind, original.video?.author),
     ...texts,
     step === "ready" && isAccompanied && isSilent === false && t("record.headphones"),
-    step === "ready" && !wantsSound && t("record.microphoneOff"),
+    microphoneOff,
     hasEnded && t("record.sourceEnded"),
   ];
 }
@@ -162,8 +169,12 @@ function Problem({ name, onRetry }) {
 function MicrophoneChoice({ camera }) {
   const { wantsSound } = camera.value;
   const label = t("record.microphone");
+  const toggle = () => {
+    edit({ wantsSound: !wantsSound });
+    camera.setSound(!wantsSound);
+  };
   return html`
-    <button class="round" aria-label=${label} title=${label} aria-pressed=${wantsSound} onClick=${() => camera.setSound(!wantsSound)}>
+    <button class="round" aria-label=${label} title=${label} aria-pressed=${wantsSound} onClick=${toggle}>
       <${Icon} name=${wantsSound ? "microphone" : "microphoneOff"} />
     </button>
   `;

@@ -14,7 +14,7 @@ import { Trimmer } from "./trimmer.js";
 import { account } from "../lib/account.js";
 import { onChanges } from "../lib/changes.js";
 import { useMe } from "../lib/me.js";
-import { FRAME, addPhotos, adding, photosMax, stopAdding } from "../lib/photos.js";
+import { FRAME, addPhotos, adding, hasChosenPhotos, photosMax, stopAdding } from "../lib/photos.js";
 import { useRemixSource } from "../lib/remix_source.js";
 import { recipeOf } from "../lib/remixes.js";
 import { site } from "../lib/site.js";
@@ -30,10 +30,11 @@ import {
   choose,
   discard,
   edit,
+  forgetPreparation,
+  isMixLocked,
   publish,
   resetUpload,
   restore,
-  setRecipe,
   upload,
 } from "../lib/uploads.js";
 import { CompletingArea } from "../ui/completion.js";
@@ -70,9 +71,8 @@ function Editor({ wantsCamera }) {
   const current = useStore(upload);
   const { source, file, step } = current;
   const isRestored = useRestored(current.id, wantsCamera);
-  useLayoutEffect(() => {
-    if (isRestored && !wantsCamera) forgetUnusedRecipe();
-  }, [isRestored]);
+  // The problems with photos are forgotten only after this page has shown them.
+  useLayoutEffect(() => () => adding.value.left === 0 && stopAdding(), []);
   const canReview = step === "editing" && file && source.recording;
   if (isRestored && wantsCamera && (!source || step === "recording" || canReview)) return html`<${Recorder} />`;
   if (!isRestored || step === "recording") return html`<div class="later"><${Spinner} /></div>`;
@@ -105,18 +105,13 @@ function useRestored(id, wantsCamera) {
   useLayoutEffect(() => {
     wasOpen = true;
     if (!isRestored) restore(history.state?.draft).finally(() => setRestored(true));
-  }, []);
+    // A user who has left the recorder without a take expects the previous draft, and no remix.
+    else if (!wantsCamera && !hasChosenPhotos() && forgetPreparation()) setRestored(false);
+  }, [isRestored]);
   useLayoutEffect(() => {
     if (id) history.replaceState({ ...history.state, draft: id }, "");
   }, [id]);
   return isRestored;
-}
-
-/** A user who has left the recorder without a take does not expect the next video to be a remix. */
-function forgetUnusedRecipe() {
-  if (upload.value.source || adding.value.left > 0) return;
-  stopAdding();
-  if (recipeOf(upload.value)) setRecipe(null);
 }
 
 function useConversion() {
@@ -198,9 +193,10 @@ function Preview(current) {
         <${Progress} ...${current} />
         ${!disabled && html`<${DraftButtons} source=${source} url=${url} />`}
       </div>
-      ${canTrim && html`<${Trimmer} ...${measured} trim=${trim} disabled=${disabled} onChange=${(trim) => edit({ trim })} />`}
+      ${canTrim && html`<${Trimmer} ...${measured} trim=${trim} disabled=${disabled || isMixLocked()} onChange=${(trim) => edit({ trim })} />`}
       ${photos && html`<${PhotoList} photos=${photos} disabled=${disabled} onSelect=${showPhoto} />`}
       ${source.hasPhotos && html`<${PhotoProblems} />`}
+      ${!disabled && isMixLocked() && html`<div class="note" role="status"><${Icon} name="info" />${t("draft.mixLocked")}</div>`}
       <${MixFields} draft=${current} original=${original} />
       <${DraftState} ...${current} />
     </div>

@@ -4,10 +4,10 @@ import { test } from "node:test";
 
 import { elapse, load, reply, serve, silence, within } from "./browser.mjs";
 
-const app = await load("lib/account", "lib/store", "lib/uploads", "lib/webm");
+const app = await load("lib/account", "lib/remixes", "lib/store", "lib/uploads", "lib/webm");
 const TUS = { "Tus-Resumable": "1.0.0" };
 const FILE = new File(["a video"], "a.mp4");
-const RECIPE = { remix_of: "7", remix_kind: "duet", own_volume: 0 };
+const RECIPE = { remix_of: "7", remix_kind: "duet", remix_start_ms: 0, own_volume: 0, source_volume: 100 };
 const draftNames = () => app.storedNames().filter((name) => name.startsWith("draft."));
 
 /** The uploads and the posts of a site. Requests with the method `silent` are applied, but get no response. */
@@ -84,6 +84,25 @@ async function postWithoutResponse(site) {
   site.silent = null;
 }
 
+/** Begins a duet from 1 s of a source of 10 s, and records it. */
+async function recordDuet() {
+  app.beginRemix({ ...RECIPE, remix_start_ms: 1_000 });
+  await record();
+}
+
+async function record() {
+  const take = app.beginRecording("video/mp4", { ratio: 1, original: { id: "7", durationMs: 10_000 } });
+  take.add(new Blob(["a take"]));
+  await take.finish({});
+}
+
+function changeInOtherTab(change) {
+  const name = `draft.video.${app.upload.value.id}`;
+  const draft = app.readStored(name);
+  app.keep(name, { ...draft, ...change(draft) });
+  dispatchEvent(Object.assign(new Event("storage"), { key: `yin.${name}` }));
+}
+
 scene("a complete upload is posted without its file, and its draft is deleted", async (site) => {
   assert.equal(app.upload.value.isKept, false);
   await reload();
@@ -132,11 +151,8 @@ scene("after a lost response and the upload's expiry, only the user can post aga
 });
 
 scene("a tab posts the upload that another tab has made for the same draft", async (site) => {
-  const [name] = draftNames();
-  const draft = app.readStored(name);
   site.uploads.set("9", { offset: FILE.size });
-  app.keep(name, { ...draft, stored: { ...draft.stored, id: "9" } });
-  dispatchEvent(Object.assign(new Event("storage"), { key: `yin.${name}` }));
+  changeInOtherTab(({ stored }) => ({ stored: { ...stored, id: "9" } }));
   await app.publish({});
   assert.equal(site.posts[0].upload_id, "9");
 });
@@ -178,6 +194,97 @@ scene("a new remix leaves the tab's draft stored, without the recipe", async () 
   app.beginRemix(RECIPE);
   assert.deepEqual([app.upload.value.source, app.upload.value.access], [null, RECIPE]);
   assert.deepEqual(app.readStored(name).access, { audience: "private" });
+});
+
+scene("a post has the volume that another tab has set while the file was sent", async (site) => {
+  app.setRecipe({ ...RECIPE, own_volume: 100 });
+  app.choose(new File(["another video"], "b.mp4"));
+  const posting = app.publish({});
+  changeInOtherTab(({ access }) => ({ access: { ...access, own_volume: 0 } }));
+  await posting;
+  assert.equal(site.posts[0].own_volume, 0);
+});
+
+scene("the recipe of a draft that may have been posted cannot change", async (site) => {
+  app.setRecipe({ ...RECIPE, own_volume: 100 });
+  await postWithoutResponse(site);
+  app.setRecipe(RECIPE);
+  assert.equal(app.upload.value.access.own_volume, 100);
+  site.uploads.clear();
+  await app.publish({});
+  app.setRecipe(RECIPE);
+  await app.publish({});
+  assert.equal(site.posts[1].own_volume, 0);
+});
+
+scene("a rejection frees the recipe only if no earlier attempt has made a video", async (site) => {
+  app.setRecipe(RECIPE);
+  await postWithoutResponse(site);
+  site.withdrawn = "7";
+  await app.publish({});
+  assert.ok(app.isMixLocked());
+  site.uploads.get("1").video = null;
+  await app.publish({});
+  assert.deepEqual([app.isMixLocked(), app.isSourceRejected()], [false, true]);
+});
+
+scene("a microphone stays off after a retake and a reload, but not for the next remix", async () => {
+  app.beginRemix(RECIPE);
+  app.edit({ wantsSound: false });
+  await record();
+  app.removeVideo();
+  const { id } = app.upload.value;
+  app.resetUpload();
+  await within(0, app.restore(id));
+  assert.equal(app.upload.value.wantsSound, false);
+  app.beginRemix(RECIPE);
+  assert.equal(app.upload.value.wantsSound, null);
+});
+
+scene("a remix without a take leaves nothing that hides the previous draft", async () => {
+  const before = draftNames();
+  app.beginRemix(RECIPE);
+  app.edit({ wantsSound: false });
+  assert.ok(app.forgetPreparation());
+  await within(0, app.restore());
+  assert.deepEqual([app.upload.value.title, draftNames()], ["Dunes", before]);
+});
+
+scene("a trimmed take stays in step with its source, which never starts after its end", async (site) => {
+  await recordDuet();
+  const startAfter = (trim_start_ms) => {
+    app.edit({ trim: { trim_start_ms } });
+    app.setRecipe({ ...app.recipeOf(app.upload.value), source_volume: 50 });
+    return app.recipeOf(app.upload.value).remix_start_ms;
+  };
+  assert.deepEqual([2_000, 20_000, 0, 2_000].map(startAfter), [3_000, 9_900, 1_000, 3_000]);
+  await app.publish({});
+  assert.equal(site.posts[0].remix_start_ms, 3_000);
+});
+
+scene("the start of a trimmed take can be corrected, and a retake is in step again", async () => {
+  const start = () => app.recipeOf(app.upload.value).remix_start_ms;
+  await recordDuet();
+  app.edit({ trim: { trim_start_ms: 2_000 } });
+  app.setRecipe({ ...RECIPE, remix_start_ms: 500 });
+  assert.equal(start(), 500);
+  app.removeVideo();
+  assert.equal(start(), 0);
+  await record();
+  app.edit({ trim: { trim_start_ms: 2_000 } });
+  assert.equal(start(), 2_000);
+  app.setRecipe({ remix_of: "8", remix_kind: "sound" });
+  assert.equal(start(), 0);
+});
+
+scene("edited photos replace the stored ones only when the browser has answered", async () => {
+  app.choosePhotos(new File(["one"], "photos.avi"));
+  await elapse(0);
+  const [name] = draftNames();
+  app.choosePhotos(new File(["one, two"], "photos.avi"));
+  assert.equal(app.readStored(name).source?.size, 3);
+  await elapse(0);
+  assert.deepEqual(draftNames(), [`draft.video.${app.upload.value.id}`]);
 });
 
 scene("a draft of release 0.12.0 can be posted", async (site) => {

@@ -4,7 +4,7 @@ import { test } from "node:test";
 
 import { elapse, load, within } from "./browser.mjs";
 
-const app = await load("lib/accompaniment", "lib/avi", "lib/mix", "lib/remixes");
+const app = await load("lib/accompaniment", "lib/account", "lib/avi", "lib/mix", "lib/remixes", "lib/video");
 const RECIPE = { remix_of: "7", remix_kind: "duet", remix_start_ms: 0, own_volume: 100, source_volume: 100 };
 
 /** A <video> element that needs `delayMs` to start. */
@@ -166,4 +166,11 @@ test("only a file with sound can be louder than its author wants", () => {
     [isLowered({ hasPhotos: true }, 0), isLowered({ recording: { isSilent: true } }, 0)],
     [false, false],
   );
+});
+
+test("a moderator can play a hidden remix until it is purged, but its author cannot", () => {
+  app.account.value = { id: "1", token: "a" };
+  const isWithheld = (id, failure_reason) =>
+    app.isWithheld({ status: "source_unavailable", author: { id }, failure_reason });
+  assert.deepEqual([isWithheld("1"), isWithheld("2"), isWithheld("2", "a source was deleted")], [true, false, true]);
 });
