@@ -37,6 +37,10 @@ pub(super) struct Remix {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     source_author: Option<User>,
+    /// Present if this video cannot be remixed whatever its `remixes_enabled`: a video in it no longer allows remixes by
+    /// other users, or it already contains four.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    closed: bool,
 }
 
 impl Remix {
@@ -46,6 +50,7 @@ impl Remix {
             kind: item.kind.name(),
             source_id: id.map(|it| Id(it.0)),
             source_author: author.map(|it| User::new(call, it, None)),
+            closed: !item.allows_remixes,
         }
     }
 }

@@ -579,3 +579,15 @@ async fn an_edit_with_a_used_key_is_not_taken_for_a_withdrawal_of_a_permission()
         }
     }
 }
+
+#[tokio::test]
+async fn a_remix_says_when_its_source_prevents_further_remixes() {
+    let site = Site::start().await;
+    let duet = site.duet().await;
+    assert_eq!(duet["remix"].get("closed"), None);
+    site.edit_source(json!({"remixes_enabled": false})).await;
+    assert_eq!(site.guest.get(&path(&duet)).await["remix"]["closed"], true);
+    let recipe = [("remix_of", id(&duet)), ("remix_kind", "duet")];
+    let response = site.bert.upload(form(&recipe)).await;
+    response.problem(403, "remix_not_allowed", "");
+}

@@ -16,10 +16,12 @@ export const FULL_VOLUME = 100;
 export const SOURCE_MIN_MS = 100;
 const FIELDS = ["remix_of", "remix_kind", "remix_start_ms", "remix_end_ms", "own_volume", "source_volume"];
 
-/** Returns whether the viewer, once logged in, may use a video as a source. The server also limits the chain. */
+/** Returns whether the viewer, once logged in, may use a video as a source. */
 export function canRemix(video) {
   const isAllowed = video.remixes_enabled || isOwn(video);
-  return hasFeature("remixes") && isAllowed && isPublic(video);
+  // The viewer's own source needs no consent.
+  const isClosed = video.remix?.closed && !(video.remix.source_author && isOwn({ author: video.remix.source_author }));
+  return hasFeature("remixes") && isAllowed && !isClosed && isPublic(video);
 }
 
 /** Returns the id of the video whose sound `video` has, or `undefined` if the viewer cannot see that. */

@@ -78,14 +78,14 @@ export function edit(changes) {
 
 /** Makes the draft a remix with this recipe, or with `null` an ordinary video. */
 export function setRecipe(recipe) {
-  if (isMixLocked()) return;
+  if (mayBePosted()) return;
   const { access, failure } = upload.value;
   const isSolved = isSourceRejected() && recipe?.remix_of !== access.remix_of;
   save({ access: withRecipe(upload.value, recipe), failure: isSolved ? null : failure });
 }
 
-/** Returns whether the upload may have become a video. Posting it again would then ignore a new recipe or trim. */
-export function isMixLocked() {
+/** Returns whether the upload may have become a video. Posting it again would then ignore every change. */
+export function mayBePosted() {
   const { stored, failure } = upload.value;
   return Boolean(stored?.isPosted) && failure?.text !== MAYBE_POSTED;
 }

@@ -8,8 +8,8 @@ import { FULL_VOLUME, SOURCE_MIN_MS, hasOwnSound, isOwnSoundLowered, nameOfRemix
 import { useFeature } from "../lib/site.js";
 import { Store, useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
-import { seconds } from "../lib/times.js";
-import { isMixLocked, isSourceRejected, setRecipe, upload } from "../lib/uploads.js";
+import { clock, seconds } from "../lib/times.js";
+import { mayBePosted, isSourceRejected, setRecipe, upload } from "../lib/uploads.js";
 import { REMIX_ICONS } from "../lib/video.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
@@ -21,6 +21,8 @@ import { UserLine } from "../ui/text.js";
 const STOPPED = new Store({ isPlaying: false, showsSource: false });
 /** Fine enough to correct the delay of wireless headphones. */
 const START_STEP_MS = 10;
+/** A shorter silence after the end of a sound gets no warning. */
+const SILENCE_MIN_MS = 1_000;
 
 /**
  * Plays the file at `url`, or else the `photos`, with the source `original`. The other properties go to `FileVideo`.
@@ -76,11 +78,12 @@ export function PlayButton({ isPlaying, onClick }) {
 
 /**
  * Names the draft's source `original`, and sets its start and both volumes. Without one, it offers a sound.
- * @param {{ draft: Upload, original: LoadedSource | null }} props
+ * `lengthMs` is that of the own part, or 0 if it is unknown.
+ * @param {{ draft: Upload, original: LoadedSource | null, lengthMs?: number }} props
  */
-export function MixFields({ draft, original }) {
+export function MixFields({ draft, original, lengthMs = 0 }) {
   const recipe = recipeOf(draft);
-  const disabled = draft.step !== "editing" || isMixLocked();
+  const disabled = draft.step !== "editing" || mayBePosted();
   const canAdd = useFeature("remixes");
   // The server may know of a withdrawal that the app has not seen.
   useEffect(() => {
@@ -100,6 +103,8 @@ export function MixFields({ draft, original }) {
       ...${limits} onChange=${(value) => setRecipe({ ...recipe, [name]: value })} />
   `;
   const hasStart = kind !== "stitch" && video?.duration_ms > SOURCE_MIN_MS;
+  const soundMs = video?.duration_ms - recipe.remix_start_ms;
+  const endsEarly = kind === "sound" && !isUnusable && soundMs + SILENCE_MIN_MS < lengthMs;
   const startLimits = { max: video?.duration_ms - SOURCE_MIN_MS, step: START_STEP_MS, format: seconds };
   return html`
     <div class="mix-fields" role="group" aria-label=${t(`remix.${kind}`)}>
@@ -123,6 +128,7 @@ export function MixFields({ draft, original }) {
       ${!isUnusable && hasStart && slider("remix_start_ms", "sound.start", startLimits)}
       ${hasOwnSound(draft) && slider("own_volume", "remix.ownVolume")}
       ${!isUnusable && slider("source_volume", kind === "sound" ? "remix.soundVolume" : "remix.sourceVolume")}
+      ${endsEarly && html`<small role="status">${t("sound.endsEarly", { time: clock(soundMs) })}</small>`}
     </div>
   `;
 }

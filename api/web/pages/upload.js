@@ -31,7 +31,7 @@ import {
   discard,
   edit,
   forgetPreparation,
-  isMixLocked,
+  mayBePosted,
   publish,
   resetUpload,
   restore,
@@ -171,6 +171,8 @@ function Preview(current) {
   const isMeasured = url && measured?.preview.src === url;
   const canTrim = useConversion() && !isUnknown && isMeasured && measured.durationMs >= 500;
   const disabled = step !== "editing";
+  const fileMs = isMeasured ? (trim.trim_end_ms ?? measured.durationMs) - (trim.trim_start_ms ?? 0) : 0;
+  const lengthMs = photos ? photos.length * FRAME.frameMs : fileMs;
   const events = {
     onMeasured: setMeasured,
     onError: () => setUnknown(true),
@@ -193,11 +195,11 @@ function Preview(current) {
         <${Progress} ...${current} />
         ${!disabled && html`<${DraftButtons} source=${source} url=${url} />`}
       </div>
-      ${canTrim && html`<${Trimmer} ...${measured} trim=${trim} disabled=${disabled || isMixLocked()} onChange=${(trim) => edit({ trim })} />`}
+      ${canTrim && html`<${Trimmer} ...${measured} trim=${trim} disabled=${disabled || mayBePosted()} onChange=${(trim) => edit({ trim })} />`}
       ${photos && html`<${PhotoList} photos=${photos} disabled=${disabled} onSelect=${showPhoto} />`}
       ${source.hasPhotos && html`<${PhotoProblems} />`}
-      ${!disabled && isMixLocked() && html`<div class="note" role="status"><${Icon} name="info" />${t("draft.mixLocked")}</div>`}
-      <${MixFields} draft=${current} original=${original} />
+      ${!disabled && mayBePosted() && html`<div class="note" role="status"><${Icon} name="info" />${t("draft.locked")}</div>`}
+      <${MixFields} draft=${current} original=${original} lengthMs=${lengthMs} />
       <${DraftState} ...${current} />
     </div>
   `;
@@ -270,6 +272,8 @@ function Progress({ file, source, step, sent, isMoving, isWaiting, failure }) {
 
 function Form({ source, title, access, step, failure }) {
   const isEditing = step === "editing";
+  // Posting again would return the earlier video, and ignore a new audience.
+  const isLocked = !isEditing || mayBePosted();
   const limit = useStore(site)?.max_upload_bytes ?? Infinity;
   const isTooLarge = source?.size > limit;
   const isRejected = isTooLarge || failure?.code === NOT_A_VIDEO || failure?.text === FILE_MISSING;
@@ -291,19 +295,19 @@ function Form({ source, title, access, step, failure }) {
   const fold = (fields) => html`
     <${MoreOptions} access=${access}>
       ${fields}
-      <${LanguageFields} values=${{ ...habits.value, ...access }} disabled=${!isEditing} onChange=${change} />
+      <${LanguageFields} values=${{ ...habits.value, ...access }} disabled=${isLocked} onChange=${change} />
     <//>
   `;
   return html`
     <form onSubmit=${submit}>
       <label>${t("title")} <small>${Array.from(title).length} / ${TITLE_MAX}</small>
         <${CompletingArea} aria-label=${t("title")} rows="2" ref=${titleField} required placeholder=${t("titleHint")}
-          value=${title} readonly=${!isEditing}
+          value=${title} readonly=${isLocked}
           onInput=${(event) => edit({ title: event.target.value.replace(/\n/g, " ") })} />
       </label>
       <${Excess} text=${title.trim()} max=${TITLE_MAX} />
-      <${DescriptionField} value=${access.description} disabled=${!isEditing} onChange=${change} />
-      <${AccessFields} access=${{ ...accessOf({ audience: audience ?? "public" }), ...access }} disabled=${!isEditing}
+      <${DescriptionField} value=${access.description} disabled=${isLocked} onChange=${change} />
+      <${AccessFields} access=${{ ...accessOf({ audience: audience ?? "public" }), ...access }} disabled=${isLocked}
         canSchedule onChange=${change} wrap=${fold} />
       <div class="dock">
         ${problem && html`<p class="problem" role="alert">${problem}</p>`}

@@ -222,10 +222,10 @@ scene("a rejection frees the recipe only if no earlier attempt has made a video"
   await postWithoutResponse(site);
   site.withdrawn = "7";
   await app.publish({});
-  assert.ok(app.isMixLocked());
+  assert.ok(app.mayBePosted());
   site.uploads.get("1").video = null;
   await app.publish({});
-  assert.deepEqual([app.isMixLocked(), app.isSourceRejected()], [false, true]);
+  assert.deepEqual([app.mayBePosted(), app.isSourceRejected()], [false, true]);
 });
 
 scene("a microphone stays off after a retake and a reload, but not for the next remix", async () => {

@@ -97,6 +97,8 @@ pub struct RemixItem {
     pub source: Option<(VideoId, Profile)>,
     /// Each source may be saved, or is by the remix's author.
     pub allows_downloads: bool,
+    /// Each source allows remixes, and a further one would not exceed [`SOURCES_MAX`].
+    pub allows_remixes: bool,
     /// The author of a source has [limited their reach](crate::privacy::reach).
     pub is_reach_limited: bool,
     /// See [`Remix::awaits_removal`].
@@ -292,13 +294,17 @@ pub(super) fn item(
         None => None,
     };
     let mut allows_downloads = true;
-    for source in remix.sources.iter().filter(|it| it.author != record.author) {
-        allows_downloads &= details::get(view, source.video)?.allows_downloads;
+    let mut allows_remixes = remix.sources.len() < SOURCES_MAX;
+    for source in &remix.sources {
+        let details = details::get(view, source.video)?;
+        allows_downloads &= details.allows_downloads || source.author == record.author;
+        allows_remixes &= details.allows_remixes;
     }
     Ok(Some(Box::new(RemixItem {
         kind: remix.recipe.kind,
         source: author.map(|author| (direct.video, author)),
         allows_downloads,
+        allows_remixes,
         is_reach_limited: is_reach_limited(view, record)?,
         awaits_removal: remix.awaits_removal,
     })))
