@@ -3,6 +3,7 @@
 //! Message ids and the sequence numbers of notifications increase in the order of the log. An event's id contains the
 //! last of each that the client has got, so no node needs to store events in order to continue a stream.
 use std::fmt;
+use std::ops::RangeInclusive;
 
 use api_common::http::error::ApiError;
 use model::cluster::timeline::{self, TimelineId};
@@ -26,8 +27,9 @@ use crate::v1::video::Video;
 
 /// Maximum number of messages, and of notifications, in one batch.
 const BATCH_MAX: usize = 32;
-/// A batch of this size gets no further message or notification. A stalled client keeps its batch in memory.
-const BATCH_BYTES_MAX: usize = 16 << 10;
+/// The range of the size from which a batch gets no further message or notification. A stalled client keeps its batch in
+/// memory, but small batches cost more reads, so the size grows with what the client has accepted.
+const BATCH_BYTES: RangeInclusive<usize> = (16 << 10)..=(96 << 10);
 /// Read marks have no position. After a gap, a stream repeats those of this many of the latest conversations.
 const MARKS_REPEATED: usize = 8;
 
@@ -111,6 +113,8 @@ pub(super) struct Cursor {
     edited: Vec<UserId>,
     /// The events that the next batch begins with.
     batch: Vec<u8>,
+    /// The size of all earlier batches.
+    sent_bytes: usize,
 }
 
 impl Event {
@@ -176,6 +180,7 @@ impl Cursor {
             reacted: Vec::new(),
             edited: Vec::new(),
             batch: Vec::new(),
+            sent_bytes: 0,
         };
         let is_lost = after.is_some() && known.is_none();
         cursor.push(
@@ -224,7 +229,7 @@ impl Cursor {
             self.messages(call, reader)?;
             if self.awaits_messages {
                 // The rest waits until the backlog is sent.
-                return Ok(std::mem::take(&mut self.batch));
+                return Ok(self.take_batch());
             }
             unread.count_messages(view, user)?;
         }
@@ -241,7 +246,17 @@ impl Cursor {
         if self.batch.is_empty() && may_ping {
             self.push(EventKind::Ping, |_| {});
         }
-        Ok(std::mem::take(&mut self.batch))
+        Ok(self.take_batch())
+    }
+
+    fn is_batch_full(&self) -> bool {
+        let limit = (self.sent_bytes / 4).clamp(*BATCH_BYTES.start(), *BATCH_BYTES.end());
+        self.batch.len() >= limit
+    }
+
+    fn take_batch(&mut self) -> Vec<u8> {
+        self.sent_bytes = self.sent_bytes.saturating_add(self.batch.len());
+        std::mem::take(&mut self.batch)
     }
 
     fn messages(&mut self, call: &Call, reader: &Reader) -> Result<(), ApiError> {
@@ -255,7 +270,7 @@ impl Cursor {
         let messages = found.unwrap_or_default();
         self.awaits_messages = messages.len() == BATCH_MAX;
         for message in messages {
-            if self.batch.len() >= BATCH_BYTES_MAX {
+            if self.is_batch_full() {
                 self.awaits_messages = true;
                 break;
             }
@@ -338,7 +353,7 @@ impl Cursor {
         self.awaits_notifications = items.len() == BATCH_MAX;
         for (index, item) in items.into_iter().enumerate() {
             // The first always fits, so that messages cannot delay notifications for ever.
-            if index > 0 && self.batch.len() >= BATCH_BYTES_MAX {
+            if index > 0 && self.is_batch_full() {
                 self.awaits_notifications = true;
                 break;
             }
