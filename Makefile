@@ -71,7 +71,7 @@ help:
 # (deploy/demo/Cargo.toml).
 DEMO_PARTS = -p node -p demo --bins
 demo: demo-deps rocksdb
-	@$(ENV); if [ ! -x $(DEMO) ]; then echo "building yin; the first build takes about 10 minutes on two cores"; fi; \
+	@$(ENV); if [ ! -x $(DEMO) ]; then echo "building yin; the first build takes about 11 minutes on two cores"; fi; \
 		$(HUGE_PAGES) cargo build --locked $(DEMO_PARTS)
 	@$(ENV); exec $(DEMO) up $(DEMO_FLAGS) $(if $(filter 1,$(DETACH)),--detach)
 
