@@ -19,9 +19,7 @@ const FIELDS = ["remix_of", "remix_kind", "remix_start_ms", "remix_end_ms", "own
 /** Returns whether the viewer, once logged in, may use a video as a source. */
 export function canRemix(video) {
   const isAllowed = video.remixes_enabled || isOwn(video);
-  // The viewer's own source needs no consent.
-  const isClosed = video.remix?.closed && !(video.remix.source_author && isOwn({ author: video.remix.source_author }));
-  return hasFeature("remixes") && isAllowed && !isClosed && isPublic(video);
+  return hasFeature("remixes") && isAllowed && !video.remix?.closed && isPublic(video);
 }
 
 /** Returns the id of the video whose sound `video` has, or `undefined` if the viewer cannot see that. */

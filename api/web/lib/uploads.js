@@ -122,7 +122,16 @@ export function choosePhotos(file) {
   const replaces = upload.value.source?.hasPhotos ? upload.value.id : undefined;
   forgetStored();
   const id = replaceVideo({ file, source: { name, size, type, hasPhotos: true, replaces } });
-  keepFile(id, file).then(() => replaces && deleteDraft(replaces));
+  keepPhotos(id, file, replaces);
+}
+
+/** Stores the file of the draft `id`, and then deletes the draft `replaces`, if there is one. */
+async function keepPhotos(id, file, replaces) {
+  await keepFile(id, file);
+  if (!replaces) return;
+  await deleteDraft(replaces);
+  // The browser may have had room for only one of the two.
+  if (upload.value.id === id && upload.value.isKept === false) await keepFile(id, file);
 }
 
 /** Makes `file` the draft's video, and sends it. If it is the same video again, its upload and its trim remain. */
@@ -358,7 +367,9 @@ async function postUpload(defaults, signal, mayRestart = true) {
     signal.throwIfAborted();
     const hasExpired = failure.status === 404 && failure.code !== SOURCE_GONE;
     if (attempts > 1 && hasExpired) throw failureOf(MAYBE_POSTED);
-    if (attempts > 1 && (!REJECTIONS.includes(failure.status) || (await hasEnded(stored, signal)))) throw failure;
+    if (attempts > 1 && !REJECTIONS.includes(failure.status)) throw failure;
+    // The server checks the fields first, so their rejection can hide that the upload has expired.
+    if (attempts > 1 && (await hasEnded(stored, signal))) throw failureOf(MAYBE_POSTED);
     // This attempt was rejected, and no earlier one has made a video.
     save({ stored: { id: stored.id, fingerprint: stored.fingerprint } });
     if (!hasExpired || !mayRestart) throw failure;

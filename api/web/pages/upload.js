@@ -196,7 +196,7 @@ function Preview(current) {
         ${!disabled && html`<${DraftButtons} source=${source} url=${url} />`}
       </div>
       ${canTrim && html`<${Trimmer} ...${measured} trim=${trim} disabled=${disabled || mayBePosted()} onChange=${(trim) => edit({ trim })} />`}
-      ${photos && html`<${PhotoList} photos=${photos} disabled=${disabled} onSelect=${showPhoto} />`}
+      ${photos && html`<${PhotoList} photos=${photos} disabled=${disabled || mayBePosted()} onSelect=${showPhoto} />`}
       ${source.hasPhotos && html`<${PhotoProblems} />`}
       ${!disabled && mayBePosted() && html`<div class="note" role="status"><${Icon} name="info" />${t("draft.locked")}</div>`}
       <${MixFields} draft=${current} original=${original} lengthMs=${lengthMs} />

@@ -43,9 +43,11 @@ class Site {
 
   #post(fields) {
     const upload = this.uploads.get(fields.upload_id);
-    if (!upload) return reply(404, { code: 3093 });
+    // In the order of the server's checks.
+    if (upload?.video) return reply(201, upload.video);
     if (fields.remix_of === this.withdrawn) return reply(404, { code: app.SOURCE_GONE });
-    upload.video ??= { id: `${this.posts.push(fields)}`, share_url: "http://a/v/1" };
+    if (!upload) return reply(404, { code: 3093 });
+    upload.video = { id: `${this.posts.push(fields)}`, share_url: "http://a/v/1" };
     return reply(201, upload.video);
   }
 }
@@ -217,15 +219,22 @@ scene("the recipe of a draft that may have been posted cannot change", async (si
   assert.equal(site.posts[1].own_volume, 0);
 });
 
-scene("a rejection frees the recipe only if no earlier attempt has made a video", async (site) => {
+scene("a rejection frees the recipe if no earlier attempt has made a video", async (site) => {
   app.setRecipe(RECIPE);
   await postWithoutResponse(site);
   site.withdrawn = "7";
-  await app.publish({});
-  assert.ok(app.mayBePosted());
   site.uploads.get("1").video = null;
   await app.publish({});
   assert.deepEqual([app.mayBePosted(), app.isSourceRejected()], [false, true]);
+});
+
+scene("a draft does not stay locked after its upload has expired and its source is withdrawn", async (site) => {
+  app.setRecipe(RECIPE);
+  await postWithoutResponse(site);
+  site.withdrawn = "7";
+  site.uploads.clear();
+  await app.publish({});
+  assert.deepEqual([app.mayBePosted(), app.upload.value.failure.text], [false, app.MAYBE_POSTED]);
 });
 
 scene("a microphone stays off after a retake and a reload, but not for the next remix", async () => {
@@ -277,7 +286,7 @@ scene("the start of a trimmed take can be corrected, and a retake is in step aga
   assert.equal(start(), 0);
 });
 
-scene("edited photos replace the stored ones only when the browser has answered", async () => {
+scene("edited photos replace the stored ones only when the browser has responded", async () => {
   app.choosePhotos(new File(["one"], "photos.avi"));
   await elapse(0);
   const [name] = draftNames();
