@@ -329,13 +329,13 @@ async fn slow_a_stream_ends_with_its_session_at_a_drain_and_in_a_partition() {
 }
 
 #[tokio::test]
-async fn a_backlog_of_long_messages_is_sent_in_small_batches() {
+async fn a_backlog_is_sent_in_batches_that_begin_small_and_grow() {
     let (cluster, guest) = start(1).await;
     let ann = guest.register("ann").await;
     let bob = guest.register("bob").await;
     let last_id = ann.event_id().await;
     let text = "😀".repeat(500);
-    for _ in 0..30 {
+    for _ in 0..80 {
         bob.send_message(&ann, json!({"text": text})).await;
     }
     let mut socket = TcpStream::connect(cluster.first().address).await.unwrap();
@@ -351,12 +351,13 @@ async fn a_backlog_of_long_messages_is_sent_in_small_batches() {
         assert_ne!(read.unwrap().unwrap(), 0);
     }
     let received = String::from_utf8_lossy(&received);
-    assert_eq!(received.matches(&text).count(), 30);
+    assert_eq!(received.matches(&text).count(), 80);
     let sizes = received
         .split("\r\n")
         .map(|it| usize::from_str_radix(it, 16));
-    let largest = sizes.flatten().max().unwrap();
-    assert!(largest < 20_000, "{largest}");
+    let sizes = Vec::from_iter(sizes.flatten());
+    assert!(sizes[..3].iter().all(|it| *it < 20_000), "{sizes:?}");
+    assert!(sizes.iter().any(|it| *it > 25_000), "{sizes:?}");
 }
 
 #[tokio::test]

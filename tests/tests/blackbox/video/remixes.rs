@@ -26,8 +26,6 @@ const REMIXERS_MAX: usize = 10;
 const CHAIN_LENGTH: usize = 3;
 /// The number of concurrent requests.
 const CONCURRENCY: usize = 4;
-/// A sweep deletes a released file at once.
-const NO_GRACE: &str = "[api.upload]\norphan_age_s = 0\n";
 
 /// A published video.
 struct Video {
@@ -106,7 +104,7 @@ async fn start(count: usize) -> (Cluster, Vec<Peer>, Vec<Login>) {
     let flags = words(&["--public-url", &url]);
     let cluster = Cluster::start_as(
         3,
-        NO_GRACE,
+        "",
         |dir, n| dir.join(format!("n{n}")),
         |_, node| node.extra.clone_from(&flags),
     );
