@@ -155,10 +155,18 @@ impl World {
             let reading = self
                 .outside
                 .spawn(async move { client.read_everything(node).await });
-            readings.push(reading);
+            readings.push((node, reading));
         }
-        for reading in readings {
-            self.wait_for(reading, READ_TIMEOUT_MS, "the last reads")?;
+        for (node, reading) in readings {
+            let task = reading.abort_handle();
+            let result = self.wait_for(reading, READ_TIMEOUT_MS, "the last reads");
+            let members = self.members();
+            // An earlier order may have removed it, and then each of its reads waits for a timeout.
+            let is_removed = !members.is_empty() && !members.contains(&node);
+            match result {
+                Err(Stop::Broken(_)) if is_removed && !task.is_finished() => task.abort(),
+                result => result?,
+            }
         }
         Ok(())
     }
