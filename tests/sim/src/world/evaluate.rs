@@ -159,12 +159,14 @@ impl World {
         }
         for (node, reading) in readings {
             let task = reading.abort_handle();
+            let until = clock::now_ms() + READ_TIMEOUT_MS;
             let result = self.wait_for(reading, READ_TIMEOUT_MS, "the last reads");
+            let has_timed_out = clock::now_ms() > until && !task.is_finished();
             let members = self.members();
             // An earlier order may have removed it, and then each of its reads waits for a timeout.
             let is_removed = !members.is_empty() && !members.contains(&node);
             match result {
-                Err(Stop::Broken(_)) if is_removed && !task.is_finished() => task.abort(),
+                Err(Stop::Broken(_)) if is_removed && has_timed_out => task.abort(),
                 result => result?,
             }
         }
