@@ -19,11 +19,9 @@ impl Spool {
     pub(crate) fn open(path: &Path) -> io::Result<Self> {
         std::fs::create_dir_all(path)?;
         for entry in std::fs::read_dir(path)? {
-            let left = entry?.path();
-            if left.extension().is_some_and(|extension| {
-                extension == EXTENSION || SCRATCH_EXTENSIONS.iter().any(|it| extension == *it)
-            }) {
-                std::fs::remove_file(left)?;
+            let entry = entry?;
+            if is_spooled(&entry.file_name().to_string_lossy()) {
+                std::fs::remove_file(entry.path())?;
             }
         }
         // A child process in another directory gets these paths.
@@ -53,8 +51,12 @@ impl Spool {
 }
 
 const EXTENSION: &str = "upload";
-/// Of the temporary files that `media` writes beside its output.
-const SCRATCH_EXTENSIONS: [&str; 4] = ["cube", "mka", "mp4", "wav"];
+
+/// Returns whether a file belongs to the spool. `media` names its temporary files by adding extensions to the name of
+/// its output.
+fn is_spooled(name: &str) -> bool {
+    name.split('.').skip(1).any(|it| it == EXTENSION)
+}
 
 pub(crate) struct SpoolWriter {
     file: BufWriter<File>,
@@ -118,11 +120,19 @@ mod tests {
     #[test]
     fn files_left_by_a_crash_are_removed_and_nothing_else() {
         let directory = tempfile::tempdir().unwrap();
-        std::fs::write(directory.path().join("a.upload"), "x").unwrap();
-        std::fs::write(directory.path().join("a.upload.cube"), "x").unwrap();
-        std::fs::write(directory.path().join("b.keep"), "x").unwrap();
+        let scratch = Spool::open(directory.path()).unwrap().scratch().unwrap();
+        let scratch = scratch.keep().unwrap();
+        for extension in ["cube", "own", "other", "other.source"] {
+            std::fs::write(scratch.with_added_extension(extension), "x").unwrap();
+        }
+        let kept = ["b.keep", "holiday.mp4", "upload.mp4"];
+        for name in kept {
+            std::fs::write(directory.path().join(name), "x").unwrap();
+        }
         Spool::open(directory.path()).unwrap();
-        let left: Vec<_> = std::fs::read_dir(directory.path()).unwrap().collect();
-        assert_eq!(left.len(), 1);
+        let entries = std::fs::read_dir(directory.path()).unwrap();
+        let mut left: Vec<_> = entries.map(|it| it.unwrap().file_name()).collect();
+        left.sort();
+        assert_eq!(left, kept);
     }
 }
