@@ -267,9 +267,9 @@ tests:
   - name: YinRequestsSlow
     interval: 1m
     input_series:
-      - { series: 'yin_http_request_seconds_bucket{job="yin",instance="n1",route="/douyin/feed",le="1"}', values: '0x25' }
-      - { series: 'yin_http_request_seconds_bucket{job="yin",instance="n1",route="/douyin/feed",le="2.5"}', values: '0+60x25' }
-      - { series: 'yin_http_request_seconds_bucket{job="yin",instance="n1",route="/douyin/feed",le="+Inf"}', values: '0+60x25' }
+      - { series: 'yin_http_request_seconds_bucket{job="yin",instance="n1",route="/v1/feeds/for-you",le="1"}', values: '0x25' }
+      - { series: 'yin_http_request_seconds_bucket{job="yin",instance="n1",route="/v1/feeds/for-you",le="2.5"}', values: '0+60x25' }
+      - { series: 'yin_http_request_seconds_bucket{job="yin",instance="n1",route="/v1/feeds/for-you",le="+Inf"}', values: '0+60x25' }
     promql_expr_test:
       - { expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 5m }
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'

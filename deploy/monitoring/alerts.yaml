@@ -232,7 +232,7 @@ groups:
       - alert: YinRequestsSlow
         expr: |
           histogram_quantile(0.99, sum by (job, instance, le) (
-            rate(yin_http_request_seconds_bucket{route=~"/douyin/.*",route!="/douyin/publish/action"}[5m])
+            rate(yin_http_request_seconds_bucket{route=~"/douyin/.*|/v1/.*",route!~"/douyin/publish/action|/v1/(videos|uploads.*|me/avatar|admin/icon)"}[5m])
           )) > 1
         for: 10m
         labels: { severity: warning }
@@ -296,7 +296,7 @@ groups:
           summary: "Deleted data of {{ $labels.job }} may outlast the erasure deadline"
           description: "`yin status` on any node says what prevents its removal."
 
-      # A failed backup is retried every five minutes. A single failure, such as a mistyped location, is ignored.
+      # A failed backup is retried every five minutes, and archiving every ten seconds. A single failure is ignored.
       - alert: YinBackupFails
         expr: increase(yin_backup_failures_total[15m]) >= 2
         labels: { severity: warning }
