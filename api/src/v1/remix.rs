@@ -1,7 +1,7 @@
 //! Remixes: videos that use the sound of another video, or show it as a duet or a stitch.
 use api_common::http::error::{ApiError, Code, HandlerResult};
 use model::id::VideoId;
-use model::privacy::visibility::{self, Context};
+use model::privacy::visibility::{self, Context, VideoState};
 use model::video::remix::{
     self, Kind, NewRemix, Recipe, RemixItem, RemoveSource, STITCH_MS_MAX, VOLUME_MAX,
 };
@@ -138,6 +138,11 @@ pub(super) async fn remove_source(call: V1Call) -> HandlerResult {
     });
     let (_, record) = found.await?;
     let is_own_remix = record.author == caller.user && !record.remix_sources().is_empty();
+    // An appeal must be decided on the video that was taken down.
+    if is_own_remix && record.access.state == VideoState::TakenDown {
+        let message = "this video was taken down: appeal that first, or delete the video";
+        return Err(ApiError::new(Code::RemixNotAllowed, message));
+    }
     if is_own_remix && !call.can_convert().await? {
         let message = "this site cannot convert videos now: try again later";
         return Err(ApiError::new(Code::RemixNotAllowed, message));

@@ -591,3 +591,25 @@ async fn a_remix_says_when_its_source_prevents_further_remixes() {
     let response = site.bert.upload(form(&recipe)).await;
     response.problem(403, "remix_not_allowed", "");
 }
+
+#[tokio::test]
+async fn a_remix_keeps_its_source_while_it_is_taken_down() {
+    let site = Site::start().await;
+    let moderator = site
+        .guest
+        .register_as(&site.cluster, "mo", Role::Moderator)
+        .await;
+    let duet = site.duet().await;
+    let removal = format!("DELETE {}/remix", path(&duet));
+    let decide = async |kind| {
+        let action = json!({"kind": kind, "video_id": id(&duet), "reason": "r"});
+        let response = moderator.send("POST /moderation/actions", action).await;
+        response.is(201);
+    };
+
+    decide("take_down").await;
+    let response = site.bert.call(&removal).await;
+    response.problem(403, "remix_not_allowed", "");
+    decide("restore").await;
+    site.bert.run(removal).await;
+}
