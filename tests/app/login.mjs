@@ -201,7 +201,14 @@ await step("a disabled member has no way in, except with the operator's code", a
   await cleo.reads("(access_denied)");
   assert.equal(provider.prompt, "login");
   await call(nodes[0], ...reset(yin("user", "reset-password", "cleo").trim()));
-  await call(nodes[0], null, "POST", "sessions", { name: "cleo", password: PASSWORD });
+  await cleo.open("/me");
+  await cleo.button("Log in").click();
+  await cleo.button("I have already set a password with a code").click();
+  await cleo.field("User name").fill("cleo");
+  await cleo.field("Password").fill(PASSWORD);
+  await glanceAt(cleo, "provider-only-password", out);
+  await cleo.press("Log in");
+  await cleo.page.getByRole("heading", { name: "cleo", exact: true }).waitFor();
   // Ada still awaits her second step, for which a passkey remains valid.
   await ada.button("Use a passkey").click();
   await ada.reads("Last used");

@@ -46,6 +46,8 @@ export function Login() {
   }, [isNew]);
   const reason = useStore(loginReason);
   const [ended] = useState(endedName.value);
+  // Under `provider_only`, a password that was set with the operator's code works for a while.
+  const [hasPassword, setHasPassword] = useState(false);
   const close = () => loginRequest.value?.();
   const adopt = (session) => {
     begin(session);
@@ -83,12 +85,16 @@ export function Login() {
       <button class="link" onClick=${() => setNew(!isNew)}>${t(isNew ? "logIn" : "register")}</button>
     </p>
   `;
-  if (provider && (provider_only || (isNew && registration === "provider"))) {
+  const operatorLinks = html`
+    <p class="other"><a class="link" href="#/reset-password" onClick=${close}>${t("useOperatorCode")}</a></p>
+    ${!isNew && html`<p class="other"><button class="link" onClick=${() => setHasPassword(true)}>${t("useOperatorPassword")}</button></p>`}
+  `;
+  if (provider && ((provider_only && !hasPassword) || (isNew && registration === "provider"))) {
     return html`
       <${Dialog} title=${isNew ? title : t(reason)} icon="logo" onClose=${close}>
         <p class="hint">${t(provider_only ? "providerOnly" : "providerSignUp", { provider })}</p>
         <${ProviderButton} purpose="login" isMain />
-        ${provider_only ? html`<p class="other"><a class="link" href="#/reset-password" onClick=${close}>${t("useOperatorCode")}</a></p>` : toggle}
+        ${provider_only ? operatorLinks : toggle}
       <//>
     `;
   }
@@ -97,7 +103,7 @@ export function Login() {
       ${isNew && registration === "closed" ? closed : form}
       ${!isNew && html`<${PasskeyButton} onSession=${adopt} />`}
       <${ProviderButton} purpose="login" />
-      ${toggle}
+      ${!provider_only && toggle}
     <//>
   `;
 }

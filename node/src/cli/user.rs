@@ -97,7 +97,8 @@ async fn reset_password(flags: &UserArgs) -> Result<()> {
     output::print(&flags.admin, &reset, |reset| reset.code.clone())?;
     // Not on standard output, so that a script gets only the code.
     eprintln!(
-        "give this code to the user, who enters it in the app under \"Forgot your password?\" within {} hours",
+        "give this code to the user, who enters it in the app within {} hours, under \"Forgot your password?\" or \
+         \"Use a code from the operator\"",
         reset.expires_in_s / 3_600
     );
     if let Some(link) = &reset.link {
