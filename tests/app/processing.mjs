@@ -146,6 +146,21 @@ export async function consentStory({ browser, home, out, sample, step }) {
     assert.deepEqual([ordinary.status, ordinary.warning], ["ready", undefined]);
   });
 
+  await step("she can undo a trim from the time when the site could convert videos", async () => {
+    await ada.button("Post another one").click();
+    await ada.page.locator("input[type=file]").setInputFiles(`${out}/ordinary.mp4`);
+    await ada.sees("Ready to post");
+    await untilStored(ada, ({ files }) => files > 0);
+    await ada.page.evaluate(() => {
+      const name = Object.keys(localStorage).find((it) => it.startsWith("yin.draft.video."));
+      localStorage[name] = JSON.stringify({ ...JSON.parse(localStorage[name]), trim: { trim_start_ms: 500 } });
+    });
+    await ada.page.reload();
+    await ada.field("Start").fill("0");
+    await post("Untrimmed");
+    await ada.sees("Your video is published.");
+  });
+
   await step("nobody can fetch what an editor has hidden, and she deletes that video", async () => {
     await ada.button("Post another one").click();
     await postEdited("Private ending");

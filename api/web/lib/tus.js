@@ -8,7 +8,7 @@ const CHUNK_BYTES = 8 << 20;
 /** When a proxy rejects a chunk as too large, its size is halved, down to this. */
 const CHUNK_BYTES_MIN = 1 << 18;
 const TOO_LARGE = 4003;
-const DISK_LOW = 5006;
+export const DISK_LOW = 5006;
 /** After this time without progress or a response, the connection counts as lost. */
 const STALL_MS = 15_000;
 /** The user is told earlier. */

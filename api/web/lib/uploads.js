@@ -13,7 +13,7 @@ import { Failure } from "./server.js";
 import { site } from "./site.js";
 import { Store, readStored } from "./store.js";
 import { t } from "./texts.js";
-import { abandon, fingerprintOf, persistently, receivedBytes, transfer } from "./tus.js";
+import { DISK_LOW, abandon, fingerprintOf, persistently, receivedBytes, transfer } from "./tus.js";
 import { completeSizeOf } from "./webm.js";
 import { showNotice } from "../ui/notice.js";
 
@@ -352,24 +352,30 @@ async function postUpload(defaults, signal, mayRestart = true) {
   const { title, access, trim, stored } = upload.value;
   const fields = { title: title.trim(), ...defaults, ...access, ...recipeOf(upload.value), ...trim };
   const body = JSON.stringify({ ...fields, upload_id });
-  let attempts = stored.isPosted ? 1 : 0;
+  // The attempts that may have made a video.
+  let inDoubt = stored.isPosted ? 1 : 0;
   save({ stored: { ...stored, isPosted: true }, step: "checking" });
-  const post = (send) => {
-    attempts += 1;
-    return send("POST", "v1/videos", { "Content-Type": "application/json" }, body, {
-      timeoutMs: CHECK_MS,
-      onProgress: () => set({ isWaiting: false }),
-    });
+  const post = async (send) => {
+    inDoubt += 1;
+    try {
+      return await send("POST", "v1/videos", { "Content-Type": "application/json" }, body, {
+        timeoutMs: CHECK_MS,
+        onProgress: () => set({ isWaiting: false }),
+      });
+    } catch (failure) {
+      if (failure.isRejection || failure.code === DISK_LOW) inDoubt -= 1;
+      throw failure;
+    }
   };
   try {
     return await persistently(post, { signal, report: set });
   } catch (failure) {
     signal.throwIfAborted();
     const hasExpired = failure.status === 404 && failure.code !== SOURCE_GONE;
-    if (attempts > 1 && hasExpired) throw failureOf(MAYBE_POSTED);
-    if (attempts > 1 && !REJECTIONS.includes(failure.status)) throw failure;
+    if (inDoubt > 0 && hasExpired) throw failureOf(MAYBE_POSTED);
+    if (inDoubt > 0 && !REJECTIONS.includes(failure.status)) throw failure;
     // The server checks the fields first, so their rejection can hide that the upload has expired.
-    if (attempts > 1 && (await hasEnded(stored, signal))) throw failureOf(MAYBE_POSTED);
+    if (inDoubt > 0 && (await hasEnded(stored, signal))) throw failureOf(MAYBE_POSTED);
     // This attempt was rejected, and no earlier one has made a video.
     save({ stored: { id: stored.id, fingerprint: stored.fingerprint } });
     if (!hasExpired || !mayRestart) throw failure;

@@ -169,7 +169,9 @@ function Preview(current) {
   const [isUnknown, setUnknown] = useState(false);
   useLayoutEffect(() => setUnknown(false), [url]);
   const isMeasured = url && measured?.preview.src === url;
-  const canTrim = useConversion() && !isUnknown && isMeasured && measured.durationMs >= 500;
+  // A draft may have been trimmed while the site could still convert videos.
+  const hasTrim = Object.keys(trim).length > 0;
+  const canTrim = (useConversion() || hasTrim) && !isUnknown && isMeasured && measured.durationMs >= 500;
   const disabled = step !== "editing";
   const fileMs = isMeasured ? (trim.trim_end_ms ?? measured.durationMs) - (trim.trim_start_ms ?? 0) : 0;
   const lengthMs = photos ? photos.length * FRAME.frameMs : fileMs;

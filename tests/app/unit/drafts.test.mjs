@@ -17,6 +17,7 @@ class Site {
   silent = null;
   /** The id of a video that can no longer be remixed. */
   withdrawn = null;
+  isFull = false;
   #created = 0;
 
   constructor() {
@@ -45,6 +46,7 @@ class Site {
     const upload = this.uploads.get(fields.upload_id);
     // In the order of the server's checks.
     if (upload?.video) return reply(201, upload.video);
+    if (this.isFull) return reply(503, { code: 5006 });
     if (fields.remix_of === this.withdrawn) return reply(404, { code: app.SOURCE_GONE });
     if (!upload) return reply(404, { code: 3093 });
     upload.video = { id: `${this.posts.push(fields)}`, share_url: "http://a/v/1" };
@@ -227,6 +229,16 @@ scene("a rejection frees the recipe if no earlier attempt has made a video", asy
   await app.publish({});
   assert.deepEqual([app.mayBePosted(), app.isSourceRejected()], [false, true]);
 });
+
+for (const hasLostResponse of [false, true]) {
+  scene(`a full disk leaves a draft as locked as it was: ${hasLostResponse}`, async (site) => {
+    if (hasLostResponse) await postWithoutResponse(site);
+    site.uploads.get("1").video = null;
+    site.isFull = true;
+    await within(60_000, app.publish({}));
+    assert.deepEqual([app.upload.value.failure.code, app.mayBePosted()], [5006, hasLostResponse]);
+  });
+}
 
 scene("a draft does not stay locked after its upload has expired and its source is withdrawn", async (site) => {
   app.setRecipe(RECIPE);
