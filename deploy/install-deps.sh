@@ -97,11 +97,16 @@ if has apt-get && "${as_root[@]}" true 2>/dev/null; then
     # One unreachable source fails the update, but the others may have all the packages.
     apt update || log "warning: some package lists could not be updated"
     if [ ${#required[@]} -gt 0 ] && apt_install "${required[@]}"; then required=(); fi
+    available=()
     for package in "${!optional[@]}"; do
         # On Ubuntu, `chromium` has no candidate: it only stands for a snap, which the tests cannot use.
-        if [[ $(LC_ALL=C apt-cache policy "$package") =~ Candidate:\ [0-9] ]] && apt_install "$package"; then
-            unset "optional[$package]"
-        fi
+        if [[ $(LC_ALL=C apt-cache policy "$package") =~ Candidate:\ [0-9] ]]; then available+=("$package"); fi
+    done
+    # One package that cannot be installed must not prevent the others.
+    has_all=false
+    if [ ${#available[@]} -gt 1 ] && apt_install "${available[@]}"; then has_all=true; fi
+    for package in "${available[@]}"; do
+        if $has_all || apt_install "$package"; then unset "optional[$package]"; fi
     done
 fi
 

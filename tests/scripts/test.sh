@@ -99,6 +99,8 @@ else
     echo "test: cargo-nextest could not be installed; using \`cargo test\`, which is slower"
     runner=(cargo test --no-fail-fast)
     export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$threads}
+    # Like cargo-nextest, omit the doctests. There are none, and rustdoc would read every library twice to find that.
+    [[ " $* " =~ \ --(lib|bins?|tests?)[\ =] ]] || set -- --tests "$@"
 fi
 
 # Build first, so that the timeout applies only to the tests.
