@@ -2,6 +2,7 @@
 use api_common::http::error::HandlerResult;
 use model::account::quota::{self, Daily, DailyUse};
 use model::cluster::site;
+use model::cluster::timeline::{self, Cause};
 use model::engine::level;
 use model::moderation::admin::ICON_SIDES;
 use model::time;
@@ -113,6 +114,11 @@ struct Site {
     max_duration_ms: Option<u64>,
     /// The minimum number of characters in a new password.
     min_password_length: u64,
+    /// An opaque id that changes when the site is restored or recovered, and so may have lost recent sessions and
+    /// writes. Absent until then.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    timeline: Option<String>,
     /// The available features. Known values: `{Feature}`, `{Capability}`. The feature `everyday` covers bookmarks,
     /// reposts, muted words, statistics, message requests, and changes to comments and messages. The feature `groups`
     /// also covers replies and reactions in chat, and muting and clearing a conversation.
@@ -206,6 +212,7 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
     let text = |spec| site::lines(&view, spec);
     let identity = Identity::read(&view)?;
     let federation = Urls::of(&view)?;
+    let timeline = timeline::current(&view)?;
     Ok(ok(&Site {
         icon_url: identity
             .icon_path(ICON_SIDES[0])
@@ -232,6 +239,7 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
         max_upload_bytes: call.app.options().upload.bytes_max,
         max_duration_ms: (duration_s > 0).then(|| duration_s.saturating_mul(1_000)),
         min_password_length: PASSWORD_CHARACTERS_MIN as u64,
+        timeline: (timeline.cause != Cause::Init).then(|| timeline.id.to_string()),
         features: features
             .map(|(name, _)| *name)
             .chain(has_transcoder.then_some(Capability::Transcoding.name()))

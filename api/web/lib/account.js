@@ -51,7 +51,7 @@ const OF_BROWSER = [
   "sound",
   "theme",
 ];
-/** The stored values that outlast an expired session. */
+/** The stored values that outlast a session that has expired, or that a restore has lost. */
 const UNSENT = /^(outbox\.|draft\.|owner$)/;
 /** How far this device's clock may be behind that of the cluster. */
 const CLOCK_ERROR_MS = 5 * 60_000;
@@ -84,14 +84,30 @@ export async function withToken(send) {
     // The node may have missed the login.
     if (failure.status === 401 && token && isCutOff.value) throw unavailable();
     if (failure.status === 401 && token && account.value?.token === token) {
-      const hasUnsent = storedNames().some((name) => name.startsWith("outbox."));
-      if (isExpiryDue()) keep("owner", { id: account.value.id, hasExpired: true });
-      endedName.value = account.value.name;
-      account.value = null;
-      textsLoaded.then(() => showNotice(t(hasUnsent ? "sessionEndedUnsent" : "sessionEnded")));
+      const keepsUnsent = isExpiryDue() || (mayKeepAfterRestore() && (await wasRestored()));
+      if (account.value?.token === token) endSession(keepsUnsent);
     }
     throw failure;
   }
+}
+
+function endSession(keepsUnsent) {
+  const hasUnsent = storedNames().some((name) => name.startsWith("outbox."));
+  if (keepsUnsent) keep("owner", { id: account.value.id, hasExpired: true });
+  endedName.value = account.value.name;
+  account.value = null;
+  textsLoaded.then(() => showNotice(t(hasUnsent ? "sessionEndedUnsent" : "sessionEnded")));
+}
+
+function mayKeepAfterRestore() {
+  const hasUnsent = storedNames().some((name) => name !== "owner" && UNSENT.test(name));
+  return hasUnsent && readStored("owner")?.timeline !== undefined;
+}
+
+/** Returns whether the site has gone back to an earlier state since it last accepted the session. */
+async function wasRestored() {
+  const { timeline } = await request("GET", "v1/site");
+  return timeline !== undefined && timeline !== readStored("owner")?.timeline;
 }
 
 /**
@@ -166,13 +182,17 @@ export function inOrder(name, send) {
   return task.finally(() => queues.get(name) === task && queues.delete(name));
 }
 
-/** Stores when the session expires, unless that is known. A 401 does not distinguish an expiry from a revocation. */
-export async function noteExpiry() {
-  if (readStored("owner")?.expiresAt && !isExpiryDue()) return;
+/**
+ * Stores when the session expires, and that it is valid in the site's `timeline`, unless both are known. A 401 does not
+ * distinguish an expiry or a restore from a revocation.
+ */
+export async function noteExpiry(timeline = null) {
+  const known = readStored("owner");
+  if (known?.expiresAt && known.timeline === timeline && !isExpiryDue()) return;
   const { items } = await read("me/sessions", { limit: 100 });
   const session = items.find((it) => it.current);
   const owner = readStored("owner");
-  if (session && owner) keep("owner", { ...owner, expiresAt: Date.parse(session.expires_at) });
+  if (session && owner) keep("owner", { ...owner, expiresAt: Date.parse(session.expires_at), timeline });
 }
 
 function isExpiryDue() {
@@ -266,7 +286,8 @@ function discardState() {
  * Erases what an earlier session has stored, unless another tab has done so: this one may have slept through a logout
  * and a login. `before` is the account that has just left this tab, if any.
  *
- * The stored value `owner` is `{ id, token, expiresAt }`, or `{ id, hasExpired }` until the login after an expiry.
+ * The stored value `owner` is `{ id, token, expiresAt, timeline }`, or `{ id, hasExpired }` until the login after an
+ * expiry or a restore.
  */
 function handOverStorage(before) {
   const own = account.value;

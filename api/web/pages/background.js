@@ -1,6 +1,7 @@
 // What runs on every page while an account is logged in.
 import { account, call, inOrder, noteExpiry } from "../lib/account.js";
 import { me } from "../lib/me.js";
+import { site } from "../lib/site.js";
 import { language, locale } from "../lib/texts.js";
 import "./suspension.js";
 import "../lib/live.js";
@@ -16,14 +17,15 @@ function sendLanguage() {
 }
 
 /** After a failure, the next load of the profile tries again. */
-function learnExpiry(loaded) {
-  if (loaded && !loaded.suspended) noteExpiry().catch(console.warn);
+function learnExpiry() {
+  if (me.value && !me.value.suspended && site.value) noteExpiry(site.value.timeline).catch(console.warn);
 }
 
 // Not at each start, because two devices would replace each other's choice.
 me.subscribe((loaded) => loaded && !loaded.language && !loaded.suspended && sendLanguage());
 locale.subscribe(sendLanguage);
 me.subscribe(learnExpiry);
+site.subscribe(learnExpiry);
 learnExpiry(me.value);
 
 /** Lets `Later` load this module. */

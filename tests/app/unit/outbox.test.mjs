@@ -151,6 +151,28 @@ test("a session that expires leaves its texts and drafts in the storage, until a
   }
 });
 
+test("a session that a restore has lost leaves its drafts, but one that is revoked later does not", async () => {
+  const expires_at = new Date(Date.now() + 9 * HOUR_MS).toISOString();
+  for (const [confirmedIn, current, expected] of [
+    [[undefined], "2.a", "recorded"],
+    [["2.a"], "3.b", "recorded"],
+    [[undefined, "2.a"], "2.a", null],
+    [[undefined], undefined, null],
+    // A node of 0.12.0 names no timeline.
+    [["2.a"], undefined, null],
+  ]) {
+    serve(() => reply(200, { items: [{ current: true, expires_at }] }));
+    for (const timeline of confirmedIn) await app.noteExpiry(timeline);
+    app.keep("draft.video.1", "recorded");
+    serve(({ path }) => (path === "site" ? reply(200, { timeline: current }) : reply(401, { code: 2002 })));
+    await assert.rejects(app.read("me"), { status: 401 });
+    assert.equal(app.account.value, null);
+    await elapse(1_000);
+    logIn("1");
+    assert.equal(app.readStored("draft.video.1"), expected, `${confirmedIn} and then ${current}`);
+  }
+});
+
 test("a tab that has slept through a logout and a login neither sends old texts nor erases new ones", async () => {
   cluster(silence);
   write("new");
