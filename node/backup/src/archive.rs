@@ -19,6 +19,7 @@ use crate::source::BackupSource;
 use crate::store::BackupStore;
 use crate::stored_file::Checksum;
 use crate::throttle::Throttle;
+use crate::unrecorded;
 
 /// A segment has about this many bytes at most, unless a single entry is longer.
 const SEGMENT_BYTES: usize = 8 << 20;
@@ -150,6 +151,7 @@ async fn copy(
         };
         source.check_space(&owned.store, bytes.len() as u64)?;
         throttle.pass(bytes.len()).await;
+        unrecorded::note_segment(source, &segment);
         owned.store.write_whole(&segment.path(), bytes).await?;
         first = segment.last;
         owned.catalog.segments.push(segment);

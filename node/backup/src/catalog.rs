@@ -198,6 +198,17 @@ impl Catalog {
         stored
     }
 
+    /// Returns the cluster ids in the ancestry of the latest timeline. An unrelated cluster may use another key, so
+    /// a timeline that cannot be read has none.
+    pub(crate) async fn ancestors(&self, store: &BackupStore) -> Vec<String> {
+        let Some((id, _)) = self.end() else {
+            return Vec::new();
+        };
+        let timeline = self.timeline(store, id).await;
+        let ancestors = timeline.map(|it| it.ancestors).unwrap_or_default();
+        ancestors.into_iter().map(|it| it.cluster_id).collect()
+    }
+
     /// Returns what belongs to the history of `timeline`. `cluster_id` is the cluster of this folder.
     pub fn history(&self, cluster_id: &str, timeline: &Timeline) -> History {
         // An ancestor is shared no further than any of its descendants.

@@ -29,7 +29,9 @@ use crate::source::BackupSource;
 use crate::store::BackupStore;
 use crate::stored_file::{Checksum, FILES, FileStream, StoredFile};
 use crate::throttle::Throttle;
-use crate::{archive, journal, manifest, ownership, retention, store, video_archive, videos};
+use crate::{
+    archive, journal, manifest, ownership, retention, store, unrecorded, video_archive, videos,
+};
 
 /// Where the links are while a backup is made, below the data directory.
 const WORK: &str = "checkpoint.tmp";
@@ -179,6 +181,7 @@ async fn announce(
         Err(error) if order.is_scheduled => return Err(error),
         Err(error) => {
             tracing::warn!(%error, "creating a backup without a quorum");
+            unrecorded::note_backup(source, id);
             let warning = "the cluster has no quorum, so it may delete videos and images that this backup \
                            references once they are replaced: back up to this location again later";
             progress.send_modify(|it| it.warnings.push(warning.to_owned()));

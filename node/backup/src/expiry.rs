@@ -1,12 +1,14 @@
 //! Deletes the backups that are too old for the erasure deadline. The latest backup always stays.
+use std::collections::BTreeSet;
+
 use anyhow::{Context as _, Result, bail, ensure};
+use model::cluster::timeline;
 use model::privacy::erasure::{Place, ReportErasure, Schedule};
 use model::time::{self, Timestamp};
 use yin_data::backup_location::BackupLocation;
 
-use crate::catalog::{Catalog, LOG};
+use crate::catalog::{BackupName, Catalog, LOG};
 use crate::manifest::BackupManifest;
-use crate::ownership::OwnedLocation;
 use crate::retention::Retention;
 use crate::source::BackupSource;
 use crate::throttle::Throttle;
@@ -66,7 +68,7 @@ pub(crate) async fn run(
             "the incomplete backup {name} may need any file: if it is not running, delete begun/{name}"
         );
     }
-    check_ancestors(source, location, &owned, schedule).await?;
+    check_relatives(source, location, 7 * schedule.step_ms()).await?;
     let retained = &times[expired..];
     let oldest = retained[0].unwrap_or(schedule.progress.since);
     let report = ReportErasure {
@@ -91,21 +93,42 @@ pub(crate) async fn remove_unfinished(
     removed.context("deleting incomplete log segments")
 }
 
-/// Fails if a cluster from which this one was restored has left old backups. Only an operator may delete them.
-async fn check_ancestors(
+/// Checks that no related cluster has a backup in `location` that is `age_max_ms` old or older, complete or not.
+///
+/// A restored cluster inherits `backup.to`, and uses a new folder there. So the folders of this cluster's ancestors,
+/// and of all other clusters that were restored from it or from them, have copies of its data.
+///
+/// # Errors
+/// When there is such a backup, which only an operator may delete. Also when the location fails.
+pub async fn check_relatives(
     source: &BackupSource,
     location: &BackupLocation,
-    owned: &OwnedLocation,
-    schedule: &Schedule,
+    age_max_ms: u64,
 ) -> Result<()> {
-    let now = time::log_time(&source.read_local().await?.view)?;
-    let clusters = owned.timeline.ancestors.iter().map(|it| &it.cluster_id);
-    for cluster in clusters.filter(|id| !id.is_empty() && **id != source.cluster_id) {
-        let catalog = Catalog::load(&source.access.open(location)?.folder(cluster)).await?;
-        let mut times = catalog.backups.iter().map(|name| name.written_s * 1_000);
+    let view = source.read_local().await?.view;
+    let now = time::log_time(&view)?;
+    let ancestors = timeline::current(&view)?.ancestors;
+    drop(view);
+    let mut lineage: BTreeSet<_> = ancestors.into_iter().map(|it| it.cluster_id).collect();
+    lineage.remove("");
+    lineage.insert(source.cluster_id.clone());
+
+    let root = source.access.open(location)?;
+    for (cluster, catalog) in Catalog::load_all(&root).await? {
+        let mut backups = catalog.backups.iter().chain(&catalog.begun);
+        let is_old = |name: &BackupName| now.0.saturating_sub(name.written_s * 1_000) >= age_max_ms;
+        if cluster == source.cluster_id || !backups.any(is_old) {
+            continue;
+        }
         ensure!(
-            times.all(|ms| now.0.saturating_sub(ms) < 7 * schedule.step_ms()),
+            !lineage.contains(&cluster),
             "the cluster from which this one was restored has left old backups: delete the folder {cluster}"
+        );
+        let its_ancestors = catalog.ancestors(&root.folder(&cluster)).await;
+        ensure!(
+            !its_ancestors.iter().any(|it| lineage.contains(it)),
+            "a restored copy of this site has left old backups: if it was a test, delete the folder {cluster}. \
+             Otherwise give that cluster its own backup.to first"
         );
     }
     Ok(())

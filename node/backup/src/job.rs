@@ -5,6 +5,7 @@
 mod archiver;
 mod compatibility;
 mod deadline;
+mod recovery;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -160,18 +161,17 @@ impl Backups {
             }
         }
         let data = job.source.directory.path();
-        if let Err(error) =
-            create::remove_leftovers(data).and_then(|()| drill::remove_leftovers(data))
-        {
+        if let Err(error) = recovery::remove_leftovers(data) {
             tracing::warn!(
                 error = format!("{error:#}"),
-                "files of an interrupted backup remain"
+                "files of an interrupted backup or repair remain"
             );
         }
         let work = async {
             tokio::join!(
                 self.make_backups(&job),
                 self.archive_log(&job),
+                self.record_writes(&job),
                 self.publish_health(&job),
                 self.report_old_backups(&job)
             )

@@ -4,7 +4,7 @@
 //!   describes the layout.
 //! - Writing: `ownership` decides whether this cluster may write; then `create` takes a backup, `archive` copies the
 //!   log, and `retention` deletes. `tasks` combines them and records the results, `job` schedules the tasks inside
-//!   a node, and `health` reports the results.
+//!   a node, and `health` reports the results. `unrecorded` records later what a failed task wrote.
 //! - Erasure: `erasure` removes deleted data from the node's own files, `expiry` deletes backups for the deadline, and
 //!   `journal` stores the deletions that a restore repeats.
 //! - Reading: `plan` chooses a backup and log segments, `new_cluster` builds a new cluster from them, and `restore`
@@ -19,7 +19,7 @@ pub mod create;
 pub mod drill;
 pub mod encryption;
 pub mod erasure;
-mod expiry;
+pub mod expiry;
 pub mod health;
 pub mod job;
 mod journal;
@@ -44,5 +44,6 @@ pub mod store;
 mod stored_file;
 pub mod tasks;
 mod throttle;
+pub mod unrecorded;
 pub(crate) mod video_archive;
 pub(crate) mod videos;

@@ -25,7 +25,7 @@ use storage::state::{SharedView, StateStore};
 use tokio::task::block_in_place;
 use transport::identity::{Authority, CertificateRequest, SealKey};
 use transport::network::PeerId;
-use yin_data::directory::{Base64, DataDirectory, StoredIdentity};
+use yin_data::directory::{Base64, DataDirectory, RESTORING, StoredIdentity};
 use yin_data::random;
 use yin_data::random::new_cluster_id;
 
@@ -34,8 +34,6 @@ use crate::catalog::Moment;
 use crate::store::BackupStore;
 use crate::{manifest, ownership, secrets};
 
-/// There while a directory is incomplete. A restore that was interrupted can begin again in it.
-const UNFINISHED: &str = "restoring";
 /// The working copy of a stopped node that is restored, or of the latest state in a backup location.
 pub(crate) const SOURCE: &str = "source";
 /// The size of one read from a log.
@@ -163,7 +161,7 @@ impl NewDirectory {
             names.push(entry?.file_name());
         }
         let has = |wanted: &str| names.iter().any(|name| name == wanted);
-        let has_remains = has(UNFINISHED) && !has("identity.json");
+        let has_remains = has(RESTORING) && !has("identity.json");
         let is_data = |name: &OsString| NO_DATA.iter().all(|known| name != known);
         ensure!(
             has_remains || !names.iter().any(is_data),
@@ -185,7 +183,7 @@ impl NewDirectory {
             }
         }
         directory.remove(yin_data::bucket::local::FILE)?;
-        directory.write(UNFINISHED, b"")?;
+        directory.write(RESTORING, b"")?;
         Ok(Self(directory))
     }
 
@@ -295,7 +293,7 @@ impl NewDirectory {
         directory.save_seal_key(&new.seal)?;
         // Written last, because with this file the directory belongs to a node.
         directory.save_identity(&new.stored)?;
-        directory.remove(UNFINISHED)?;
+        directory.remove(RESTORING)?;
         Ok(Restored {
             cluster_id: new.stored.cluster_id,
             moment,

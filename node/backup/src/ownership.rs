@@ -16,11 +16,12 @@ use storage::state::SharedView;
 use yin_data::backup_location::BackupLocation;
 use yin_data::random;
 
+use crate::archive::Segment;
 use crate::catalog::{CONFLICTS, Catalog, History, RESETS, TIMELINES};
 use crate::manifest::BackupManifest;
 use crate::source::BackupSource;
 use crate::store::BackupStore;
-use crate::{archive, manifest};
+use crate::{archive, manifest, unrecorded};
 
 /// The folder of this cluster in a location that holds only its own history.
 pub(crate) struct OwnedLocation {
@@ -44,6 +45,19 @@ pub enum NotOwner {
 impl OwnedLocation {
     pub(crate) fn history(&self) -> History {
         self.catalog.history(&self.cluster_id, &self.timeline)
+    }
+
+    /// Returns the segments of this cluster's timeline that no other segment continues.
+    pub(crate) fn tips(&self) -> impl Iterator<Item = &Segment> {
+        let own = self.timeline.id;
+        let segments = || {
+            self.catalog
+                .segments
+                .iter()
+                .filter(move |it| it.timeline == own)
+        };
+        let continued: BTreeSet<_> = segments().map(|it| (it.first, it.digests.0)).collect();
+        segments().filter(move |it| !continued.contains(&(it.last, it.digests.1)))
     }
 
     /// Returns evidence of a later timeline.
@@ -72,7 +86,7 @@ impl OwnedLocation {
             .restorable
             .map_or(0, |point| point.index);
         for name in self.catalog.backups.iter().filter(|it| it.timeline == own) {
-            if !backup::is_own(view, name.id)? {
+            if !unrecorded::is_own(source, view, name.id)? {
                 // It may have been made without a quorum.
                 let stored = BackupManifest::read(&self.store, name).await?.entry_digest;
                 if stored.is_none() || stored != self.own_digest(source, name.index)? {
@@ -88,12 +102,12 @@ impl OwnedLocation {
             verified = verified.max(name.index);
         }
         // Segments are chained, so only those that no other continues need a comparison.
-        let segments = || self.catalog.segments.iter().filter(|it| it.timeline == own);
-        let continued: BTreeSet<_> = segments().map(|it| (it.first, it.digests.0)).collect();
-        for tip in segments().filter(|it| !continued.contains(&(it.last, it.digests.1))) {
+        for tip in self.tips() {
             match self.own_digest(source, tip.last)? {
                 Some(digest) if digest == tip.digests.1 => {}
                 None if tip.last <= verified.min(self.applied) => {}
+                None if tip.last <= self.applied
+                    && unrecorded::is_own(source, view, tip.digests.1)? => {}
                 None if tip.last <= self.applied => bail!(
                     "this node cannot verify that the archived log entry {} is its cluster's, because its log no \
                      longer has that entry. If no copy of this cluster is running, run `yin backup claim`",

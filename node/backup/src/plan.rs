@@ -19,6 +19,7 @@ use crate::throttle::Throttle;
 /// What to restore from a location. The default is the latest restorable moment of the only cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Selection {
+    /// The cluster's id, or its beginning, as `yin backup list` shows it.
     pub cluster: Option<String>,
     /// `None`: the latest timeline, or that of `backup`.
     pub timeline: Option<TimelineId>,
@@ -60,11 +61,8 @@ pub struct Chain {
 async fn descendants(root: &BackupStore, all: &[(String, Catalog)], cluster: &str) -> Vec<String> {
     let mut notes = Vec::new();
     for (other, catalog) in all.iter().filter(|(other, _)| other != cluster) {
-        // An unrelated cluster may use another key, so its files may be unreadable.
-        if let Some((id, _)) = catalog.end()
-            && let Ok(timeline) = catalog.timeline(&root.folder(other), id).await
-            && timeline.ancestors.iter().any(|it| it.cluster_id == cluster)
-        {
+        let ancestors = catalog.ancestors(&root.folder(other)).await;
+        if ancestors.iter().any(|it| it == cluster) {
             notes.push(format!(
                 "cluster {other} was restored from this one. What was deleted, revoked or restricted there will return"
             ));
@@ -259,7 +257,10 @@ async fn choose_cluster<'a>(
 ) -> Result<&'a (String, Catalog)> {
     let matches = |(cluster, catalog): &&(String, Catalog)| {
         let mut names = catalog.backups.iter().map(BackupName::to_string);
-        selection.cluster.as_ref().is_none_or(|it| it == cluster)
+        selection
+            .cluster
+            .as_ref()
+            .is_none_or(|it| cluster.starts_with(it))
             && names.any(|name| selection.backup.as_ref().is_none_or(|it| *it == name))
     };
     match all.iter().filter(matches).collect::<Vec<_>>()[..] {

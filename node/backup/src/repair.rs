@@ -69,6 +69,11 @@ impl Drop for WorkDirectory {
     }
 }
 
+/// Removes the working directory of a repair that was interrupted before it changed anything.
+pub(crate) fn remove_leftovers(data: &Path) -> Result<()> {
+    crate::drill::remove(&data.join(WORK))
+}
+
 impl Repair {
     /// Examines the node in `data`, and rebuilds its state in a working directory.
     ///

@@ -313,15 +313,16 @@ async fn look_for_videos(
     order: &RestoreParams,
     has_copies: bool,
 ) -> Result<Option<String>> {
-    let view = replayed.view()?;
-    if order.videos == Videos::Verify || model::cluster::bucket::used(&view, None, 1)?.is_empty() {
-        return Ok(None);
-    }
+    // Also without videos: a site that kept them on its local disk does not start after such a restore.
     if order.videos == Videos::Skip {
         (order.report)(
             "note: the videos were not checked, because no bucket was named with --config. If the bucket is lost, \
              or the videos were on the local disk, restore with --with-blobs",
         );
+        return Ok(None);
+    }
+    let view = replayed.view()?;
+    if order.videos == Videos::Verify || model::cluster::bucket::used(&view, None, 1)?.is_empty() {
         return Ok(None);
     }
     let s3 = &order.access.videos;

@@ -18,7 +18,7 @@ use crate::ownership::{NotOwner, OwnedLocation};
 use crate::retention::Retention;
 use crate::source::BackupSource;
 use crate::throttle::Throttle;
-use crate::{archive, create, journal, ownership, plan, retention};
+use crate::{archive, create, journal, ownership, plan, retention, unrecorded};
 
 /// How long a stopping node reads the latest backup before it takes the rest to be intact.
 const FINAL_CHECK_TIMEOUT: Duration = Duration::from_secs(4);
@@ -98,6 +98,10 @@ pub async fn archive_log(
         return Ok(survey);
     };
     let reach = history.reach(newest);
+    // If a segment is lost, the report moves the restore point back, and no longer covers those behind the gap.
+    for tip in owned.tips().filter(|it| it.last > reach.index) {
+        unrecorded::note_segment(source, tip);
+    }
     match check_backup(&owned, newest, depth).await {
         Ok(manifest) => {
             let written_ms = if reach.index == newest.index {

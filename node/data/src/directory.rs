@@ -13,11 +13,11 @@ use std::net::SocketAddr;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use model::error::Fault;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -32,6 +32,9 @@ use crate::permissions;
 
 /// The directory with the models for automatic captions.
 pub const MODELS: &str = "models";
+/// The file that exists while `yin restore` creates a cluster in the directory. An interrupted restore can begin
+/// again there.
+pub const RESTORING: &str = "restoring";
 /// The file with the starts of this node and the last known starts of others.
 const STARTS: &str = "starts.json";
 /// The file that records why the rest of the log was not archived at the last stop.
@@ -175,7 +178,7 @@ pub fn array<const N: usize>(bytes: &Base64) -> Result<[u8; N]> {
 /// A data directory that this process has locked.
 pub struct DataDirectory {
     path: PathBuf,
-    /// Locked while `identity.json` or `seal.json` is changed.
+    /// See [`Self::lock_changes`].
     changing: Mutex<()>,
     lock: File,
 }
@@ -276,6 +279,11 @@ impl DataDirectory {
             identity = Some(parsed.with_context(|| self.corrupt_file("identity.json"))?);
         }
         if identity.is_none() && (is_there(&self.log())? || is_there(&self.state())?) {
+            ensure!(
+                !is_there(&self.path.join(RESTORING))?,
+                "{} holds an interrupted restore: repeat `yin restore`, or choose another directory",
+                self.path.display()
+            );
             bail!(
                 "{} holds data but no identity.json, so its owner is unknown. Restore the file, or {}",
                 self.path.display(),
@@ -289,6 +297,11 @@ impl DataDirectory {
         let mut shown = serde_json::to_value(identity)?;
         shown["checksum"] = shown.as_object().map(checksum).into();
         self.save("identity.json", &shown)
+    }
+
+    /// Returns the lock to hold while one of the small files is read, changed and saved.
+    pub fn lock_changes(&self) -> MutexGuard<'_, ()> {
+        self.changing.lock()
     }
 
     /// Changes `identity.json`. Concurrent changes wait for each other.
@@ -460,6 +473,16 @@ mod tests {
         assert!(error.contains("in use"), "{error}");
         drop(held);
         DataDirectory::lock(dir.path()).expect("free again");
+    }
+
+    #[test]
+    fn an_interrupted_restore_is_to_be_repeated() {
+        let dir = tempfile::tempdir().unwrap();
+        let held = DataDirectory::lock(dir.path()).unwrap();
+        held.write(RESTORING, b"").unwrap();
+        std::fs::create_dir(held.state()).unwrap();
+        let error = held.identity().err().expect("rejected").to_string();
+        assert!(error.contains("repeat `yin restore`"), "{error}");
     }
 
     #[test]

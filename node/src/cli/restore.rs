@@ -87,15 +87,17 @@ pub(crate) struct RestoreArgs {
 pub(crate) async fn run(flags: &RestoreArgs) -> Result<ExitCode> {
     let order = order(flags).await?;
     let restored = if flags.dry_run || flags.drill {
-        let restored = drill::rehearse(&flags.data, drill::ON_DEMAND, &order, flags.drill).await?;
-        println!(
-            "{}\n\
-                  The restored data was deleted again.",
-            describe(&restored)
-        );
+        let rehearsed = drill::rehearse(&flags.data, drill::ON_DEMAND, &order, flags.drill).await;
+        let restored = rehearsed.inspect_err(|_| mention_default_endpoint(&order))?;
+        println!("{}", describe(&restored));
+        if flags.drill {
+            println!("The restored cluster started, and passed its checks.");
+        }
+        println!("The restored data was deleted again.");
         restored
     } else {
-        let restored = restore(&flags.data, &order).await?;
+        let restored = restore(&flags.data, &order).await;
+        let restored = restored.inspect_err(|_| mention_default_endpoint(&order))?;
         let shown = flags.data.display();
         println!(
             "{}\nStart it:           yin up --data {shown} … (or yin serve …)\nAdd further nodes:  yin token --data {shown}\n\
@@ -115,6 +117,20 @@ pub(crate) async fn run(flags: &RestoreArgs) -> Result<ExitCode> {
     Ok(output::exit_code(
         restored.warnings.is_empty() || flags.allow_incomplete,
     ))
+}
+
+/// Explains a failure that may come from a missing flag: a location names only its bucket.
+fn mention_default_endpoint(order: &RestoreParams) {
+    let is_bucket = matches!(
+        order.from,
+        RestoreSource::Backups(BackupLocation::Bucket { .. })
+    );
+    let access = &order.access;
+    if is_bucket && access.backup.s3.is_none() && access.videos.endpoint.is_none() {
+        eprintln!(
+            "note: no S3 endpoint is set, so AWS was used. For another server, add the node's --config or --s3-endpoint"
+        );
+    }
 }
 
 /// Converts the flags. Without `--from`, queries the node that runs in the data directory for its location.

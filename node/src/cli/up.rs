@@ -13,8 +13,8 @@ use crate::serve::site;
 #[derive(Debug, Args)]
 pub(crate) struct UpArgs {
     /// The site's DNS name or public IP address. Serves HTTPS on ports 443 and 80 with an automatic certificate,
-    /// which accepts the CA's terms of service. Without it, the site is served as plain HTTP on loopback, and its
-    /// data directory defaults to ~/.local/share/yin.
+    /// which accepts the CA's terms of service. Without it, the site is served as plain HTTP on loopback, and
+    /// unless there is a configuration file, its data directory defaults to ~/.local/share/yin.
     #[arg(long, env = "YIN_DOMAIN")]
     domain: Option<String>,
     /// Serves plain HTTP to a reverse proxy, which provides HTTPS for --domain, and trusts the client addresses that it

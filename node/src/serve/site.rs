@@ -15,7 +15,7 @@ use raft::replica::Replica;
 use ring::hmac;
 use yin_data::bucket::local;
 use yin_data::bucket::local::VideoPlace;
-use yin_data::directory::{DataDirectory, is_there, repair_advice};
+use yin_data::directory::{DataDirectory, RESTORING, is_there, repair_advice};
 
 use crate::config::cluster_settings::PUBLIC_PRESET;
 use crate::config::settings::Config;
@@ -47,7 +47,7 @@ pub(crate) fn initialise(config: &Config) -> Result<()> {
         None if directory.next_identity()?.is_some() => true,
         None => {
             ensure!(
-                directory.pending_join()?.is_none() && !is_there(&config.data.join("restoring"))?,
+                directory.pending_join()?.is_none() && !is_there(&config.data.join(RESTORING))?,
                 "{shown} holds an interrupted join or restore: repeat that command, or choose another directory"
             );
             drop(directory);

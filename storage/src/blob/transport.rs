@@ -52,6 +52,9 @@ impl fmt::Display for StoreRejection {
             return write!(f, ": {message}");
         }
         let cause = match self.status {
+            404 if self.code.as_deref() == Some("NoSuchBucket") => {
+                "the bucket does not exist, or the endpoint is wrong"
+            }
             300..=399 => "the region or the endpoint is wrong",
             401 | 403 => "the keys are wrong or lack a permission",
             408 | 409 | 425 | 429 => "the store is busy",
@@ -334,7 +337,7 @@ mod tests {
         let silent = rejection(404, b"<Code>NoSuchBucket</Code><Message></Message>").to_string();
         assert_eq!(
             silent,
-            "NoSuchBucket (404) without a message, which usually means that the endpoint is wrong"
+            "NoSuchBucket (404) without a message, which usually means that the bucket does not exist, or the endpoint is wrong"
         );
     }
 

@@ -25,7 +25,8 @@ pub struct ReportBackup {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BackupEvent {
     /// A backup with this random id begins. A copy of the cluster that was taken earlier does not know the id,
-    /// and so recognizes the backup as foreign.
+    /// and so recognizes the backup as foreign. A segment of the log that no [`RestorePoint`] covers is recorded
+    /// in the same way, with the digest of its last entry as the id.
     Started { id: u64 },
     /// A backup was written and read back.
     Completed {

@@ -11,8 +11,10 @@ use harness::process::{path, run_within, words, yin};
 use harness::wait::{self, TIMEOUT};
 use reqwest::Method;
 use serde_json::Value;
+use storage::state::StateStore as _;
 use tests::cluster::Cluster;
 
+use super::verify::open_state;
 use crate::operations::config::{config, has_risen};
 
 const SESSION: &str = "X-Yin-Session";
@@ -152,6 +154,10 @@ async fn story_a_backup_under_load_is_restored_at_a_chosen_entry() {
     let texts = messages(&client, &anna, &ben).await;
     assert_eq!(texts.len(), count + 1);
     assert_eq!(texts.last().map(String::as_str), Some("chosen"));
+    for (node, is_restored) in [(old, false), (&node, true)] {
+        let site = node.call("", "GET /site", Value::Null, 200).await;
+        assert_eq!(site["timeline"].is_string(), is_restored, "{site}");
+    }
     // Old tokens work, also for writes.
     send_message(&client, &ben, &anna, "hello").await;
     let report = node.admin("verify").expect("verify responds");
@@ -498,4 +504,44 @@ async fn slow_videos_are_restored_and_one_old_disk_is_enough() {
     let node = start(&cluster, &copy, &[]).await;
     plays(&node).await;
     assert_eq!(messages(&node.client(), &anna, &ben).await, ["last words"]);
+}
+
+#[tokio::test]
+async fn slow_a_restarted_node_records_its_backup_without_a_quorum_and_removes_leftovers() {
+    let mut cluster = Cluster::start(3).await;
+    // A leader would keep the announcement in its log.
+    let follower = (cluster.leader().await + 1) % 3;
+    for other in (0..3).filter(|it| *it != follower) {
+        cluster.kill(other);
+    }
+    let data = cluster.nodes[follower].data.clone();
+    let location = cluster.dir.path().join("backups");
+    run(&["backup", "--data", path(&data), "--to", path(&location)])
+        .await
+        .expect("a backup");
+    cluster.kill(follower);
+    let leftover = data.join("repair.tmp");
+    fs::create_dir_all(leftover.join("state")).expect("created");
+
+    for node in 0..3 {
+        cluster.run(node);
+    }
+    let notes = data.join("unrecorded.json");
+    wait::until("the backup to be recorded", TIMEOUT, || async {
+        (!notes.exists()).then_some(())
+    })
+    .await;
+    // This makes the node apply the record before it stops.
+    cluster.nodes[follower].ready().await;
+    cluster.nodes[follower].client().register("anna").await;
+    cluster.stop(follower).await;
+
+    assert!(!leftover.exists());
+    let backups = listed(&["--from", path(&location)]).await;
+    let name = backups[0]["name"].as_str().expect("a name");
+    let id = name.rsplit('-').nth(1).expect("an id");
+    let id = u64::from_str_radix(id, 16).expect("hexadecimal");
+    let state = open_state(&data);
+    let view = state.read().expect("readable").view;
+    assert!(model::cluster::backup::is_own(&view, id).expect("readable"));
 }
