@@ -26,7 +26,7 @@ me.subscribe((loaded) => loaded && !loaded.language && !loaded.suspended && send
 locale.subscribe(sendLanguage);
 me.subscribe(learnExpiry);
 site.subscribe(learnExpiry);
-learnExpiry(me.value);
+learnExpiry();
 
 /** Lets `Later` load this module. */
 export function Background() {
