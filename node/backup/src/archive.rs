@@ -151,8 +151,7 @@ async fn copy(
         };
         source.check_space(&owned.store, bytes.len() as u64)?;
         throttle.pass(bytes.len()).await;
-        unrecorded::note_segment(source, &segment);
-        owned.store.write_whole(&segment.path(), bytes).await?;
+        unrecorded::write_segment(source, &owned.store, &segment, bytes).await?;
         first = segment.last;
         owned.catalog.segments.push(segment);
     }

@@ -5,9 +5,9 @@ use anyhow::{Context as _, Result, bail, ensure};
 use model::cluster::timeline;
 use model::privacy::erasure::{Place, ReportErasure, Schedule};
 use model::time::{self, Timestamp};
-use yin_data::backup_location::BackupLocation;
+use yin_data::backup_location::{BackupLocation, is_cluster_id};
 
-use crate::catalog::{BackupName, Catalog, LOG};
+use crate::catalog::{Catalog, LOG};
 use crate::manifest::BackupManifest;
 use crate::retention::Retention;
 use crate::source::BackupSource;
@@ -68,9 +68,11 @@ pub(crate) async fn run(
             "the incomplete backup {name} may need any file: if it is not running, delete begun/{name}"
         );
     }
-    check_relatives(source, location, 7 * schedule.step_ms()).await?;
+    // The report includes their age, so that this runs again before they pass the deadline.
+    let relatives_ms = check_relatives(source, location, 7 * schedule.step_ms()).await?;
     let retained = &times[expired..];
     let oldest = retained[0].unwrap_or(schedule.progress.since);
+    let oldest = oldest.min(Timestamp(schedule.now.0.saturating_sub(relatives_ms)));
     let report = ReportErasure {
         place: Place::Backups,
         clean_before: retained
@@ -94,6 +96,7 @@ pub(crate) async fn remove_unfinished(
 }
 
 /// Checks that no related cluster has a backup in `location` that is `age_max_ms` old or older, complete or not.
+/// Returns the age of the oldest one in milliseconds; 0 if there is none.
 ///
 /// A restored cluster inherits `backup.to`, and uses a new folder there. So the folders of this cluster's ancestors,
 /// and of all other clusters that were restored from it or from them, have copies of its data.
@@ -104,7 +107,7 @@ pub async fn check_relatives(
     source: &BackupSource,
     location: &BackupLocation,
     age_max_ms: u64,
-) -> Result<()> {
+) -> Result<u64> {
     let view = source.read_local().await?.view;
     let now = time::log_time(&view)?;
     let ancestors = timeline::current(&view)?.ancestors;
@@ -114,22 +117,37 @@ pub async fn check_relatives(
     lineage.insert(source.cluster_id.clone());
 
     let root = source.access.open(location)?;
-    for (cluster, catalog) in Catalog::load_all(&root).await? {
-        let mut backups = catalog.backups.iter().chain(&catalog.begun);
-        let is_old = |name: &BackupName| now.0.saturating_sub(name.written_s * 1_000) >= age_max_ms;
-        if cluster == source.cluster_id || !backups.any(is_old) {
+    let mut others = root.names().await?;
+    others.retain(|it| is_cluster_id(it) && *it != source.cluster_id);
+    let mut oldest_ms = 0;
+    for cluster in others {
+        let store = root.folder(&cluster);
+        let is_ancestor = lineage.contains(&cluster);
+        let catalog = match Catalog::load(&store).await {
+            // Another site may share the location, and keep its folder to itself.
+            Err(error) if !is_ancestor => {
+                tracing::debug!(%error, cluster, "ignoring a folder in the backup location");
+                continue;
+            }
+            catalog => catalog?,
+        };
+        let its_ancestors = catalog.ancestors(&store).await;
+        if !is_ancestor && !its_ancestors.iter().any(|it| lineage.contains(it)) {
             continue;
         }
-        ensure!(
-            !lineage.contains(&cluster),
-            "the cluster from which this one was restored has left old backups: delete the folder {cluster}"
-        );
-        let its_ancestors = catalog.ancestors(&root.folder(&cluster)).await;
-        ensure!(
-            !its_ancestors.iter().any(|it| lineage.contains(it)),
-            "a restored copy of this site has left old backups: if it was a test, delete the folder {cluster}. \
-             Otherwise give that cluster its own backup.to first"
-        );
+        for name in catalog.backups.iter().chain(&catalog.begun) {
+            let age_ms = now.0.saturating_sub(name.written_s * 1_000);
+            ensure!(
+                age_ms < age_max_ms || !is_ancestor,
+                "the cluster from which this one was restored has left old backups: delete the folder {cluster}"
+            );
+            ensure!(
+                age_ms < age_max_ms,
+                "a restored copy of this site has left old backups: if it was a test, delete the folder {cluster}. \
+                 Otherwise give that cluster its own backup.to first"
+            );
+            oldest_ms = oldest_ms.max(age_ms);
+        }
     }
-    Ok(())
+    Ok(oldest_ms)
 }

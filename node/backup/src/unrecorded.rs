@@ -6,12 +6,14 @@
 use std::collections::BTreeMap;
 
 use anyhow::Result;
+use bytes::Bytes;
 use model::cluster::backup::{self, BackupEvent};
 use storage::state::SharedView;
 use yin_data::directory::DataDirectory;
 
 use crate::archive::Segment;
 use crate::source::BackupSource;
+use crate::store::BackupStore;
 
 const FILE: &str = "unrecorded.json";
 
@@ -30,6 +32,28 @@ pub(crate) fn note_segment(source: &BackupSource, segment: &Segment) {
     change(&source.directory, |notes| {
         notes.insert(segment.digests.1, Some(segment.last));
     });
+}
+
+/// Notes a segment, and writes it.
+///
+/// # Errors
+/// When the store fails. The note remains unless the segment is known to be missing, so that a location that rejects
+/// every write does not fill the state with records.
+pub(crate) async fn write_segment(
+    source: &BackupSource,
+    store: &BackupStore,
+    segment: &Segment,
+    bytes: Bytes,
+) -> Result<()> {
+    note_segment(source, segment);
+    let path = segment.path();
+    let written = store.write_whole(&path, bytes).await;
+    if written.is_err() && matches!(store.open_file(&path).await, Ok(None)) {
+        change(&source.directory, |notes| {
+            notes.remove(&segment.digests.1);
+        });
+    }
+    written
 }
 
 /// Returns whether the state or this node's notes have the id of a backup, or the digest of a segment's last entry.

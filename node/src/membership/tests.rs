@@ -645,20 +645,46 @@ async fn old_backups_of_restored_copies_and_of_their_origin_are_reported() {
     unrelated.location = location.clone();
     unrelated.back_up(0, None, false).await;
     unrelated.stop().await;
+    // This folder cannot be listed.
+    let unreadable = world.dir.path().join("backups").join("a".repeat(32));
+    std::fs::create_dir(&unreadable).unwrap();
+    std::fs::write(unreadable.join("begun"), "").unwrap();
     let original = world.start(0).await;
     let checked = expiry::check_relatives(&original, &location, 0).await;
-    checked.unwrap();
+    assert_eq!(checked.unwrap(), 0);
+    std::fs::remove_dir_all(unreadable).unwrap();
 
     let copy = world.add_restored_site(0).await.unwrap();
     world.archive(copy, false).await;
     let copy = world.start(copy).await;
+    world.write(0).await;
     for (source, other) in [(&original, &copy), (&copy, &original)] {
         let checked = expiry::check_relatives(source, &location, u64::MAX).await;
+        let age_ms = checked.unwrap();
+        let checked = expiry::check_relatives(source, &location, age_ms + 1).await;
         checked.unwrap();
-        let checked = expiry::check_relatives(source, &location, 0).await;
+        let checked = expiry::check_relatives(source, &location, age_ms).await;
         let error = checked.unwrap_err().to_string();
         assert!(error.contains(&other.cluster_id), "{error}");
     }
     drop((original, copy));
+    world.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_segment_that_the_location_rejects_is_not_recorded() {
+    let mut world = archived_world().await;
+    let source = world.start(0).await;
+    unrecorded::record(&source).await.unwrap();
+    // The folder looks empty, and cannot be created.
+    let folder = world.dir.path().join("backups");
+    let log = folder.join(&source.cluster_id).join("log");
+    std::fs::remove_dir_all(&log).unwrap();
+    std::os::unix::fs::symlink("missing", log).unwrap();
+
+    let error = world.archive_without_report(0).await.unwrap_err();
+    assert!(error.to_string().contains("writing log/"), "{error:#}");
+    assert!(!world.sites[0].data.join("unrecorded.json").exists());
+    drop(source);
     world.stop().await;
 }
