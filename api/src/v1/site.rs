@@ -114,8 +114,8 @@ struct Site {
     max_duration_ms: Option<u64>,
     /// The minimum number of characters in a new password.
     min_password_length: u64,
-    /// An opaque id that changes when the site is restored or recovered, and so may have lost recent sessions and
-    /// writes. Absent until then.
+    /// An opaque id that is new after each restore or recovery, which may have lost recent sessions and writes. Its
+    /// absence says nothing.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     timeline: Option<String>,
@@ -213,6 +213,7 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
     let identity = Identity::read(&view)?;
     let federation = Urls::of(&view)?;
     let timeline = timeline::current(&view)?;
+    let is_restored = matches!(timeline.cause, Cause::Restore | Cause::Recover);
     Ok(ok(&Site {
         icon_url: identity
             .icon_path(ICON_SIDES[0])
@@ -239,7 +240,7 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
         max_upload_bytes: call.app.options().upload.bytes_max,
         max_duration_ms: (duration_s > 0).then(|| duration_s.saturating_mul(1_000)),
         min_password_length: PASSWORD_CHARACTERS_MIN as u64,
-        timeline: (timeline.cause != Cause::Init).then(|| timeline.id.to_string()),
+        timeline: is_restored.then(|| timeline.id.to_string()),
         features: features
             .map(|(name, _)| *name)
             .chain(has_transcoder.then_some(Capability::Transcoding.name()))

@@ -106,8 +106,13 @@ function mayKeepAfterRestore() {
 
 /** Returns whether the site has gone back to an earlier state since it last accepted the session. */
 async function wasRestored() {
+  const timeline = await readTimeline();
+  return timeline !== null && timeline !== readStored("owner")?.timeline;
+}
+
+async function readTimeline() {
   const { timeline } = await request("GET", "v1/site");
-  return timeline !== undefined && timeline !== readStored("owner")?.timeline;
+  return timeline ?? null;
 }
 
 /**
@@ -183,12 +188,14 @@ export function inOrder(name, send) {
 }
 
 /**
- * Stores when the session expires, and that it is valid in the site's `timeline`, unless both are known. A 401 does not
- * distinguish an expiry or a restore from a revocation.
+ * Stores when the session expires, and in which timeline of the site it is valid, unless both are known. A 401 does not
+ * distinguish an expiry or a restore from a revocation. `loadedTimeline` is the one that this page has loaded.
  */
-export async function noteExpiry(timeline = null) {
+export async function noteExpiry(loadedTimeline = null) {
   const known = readStored("owner");
-  if (known?.expiresAt && known.timeline === timeline && !isExpiryDue()) return;
+  if (known?.expiresAt && known.timeline === loadedTimeline && !isExpiryDue()) return;
+  // The page may have been open during a restore.
+  const timeline = await readTimeline();
   const { items } = await read("me/sessions", { limit: 100 });
   const session = items.find((it) => it.current);
   const owner = readStored("owner");

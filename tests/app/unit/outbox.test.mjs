@@ -157,12 +157,16 @@ test("a session that a restore has lost leaves its drafts, but one that is revok
     [[undefined], "2.a", "recorded"],
     [["2.a"], "3.b", "recorded"],
     [[undefined, "2.a"], "2.a", null],
+    [["2.a"], "2.a", null],
     [[undefined], undefined, null],
     // A node of 0.12.0 names no timeline.
     [["2.a"], undefined, null],
   ]) {
-    serve(() => reply(200, { items: [{ current: true, expires_at }] }));
-    for (const timeline of confirmedIn) await app.noteExpiry(timeline);
+    for (const [index, timeline] of confirmedIn.entries()) {
+      serve(() => reply(200, { timeline, items: [{ current: true, expires_at }] }));
+      // The login is in a page that has loaded an earlier timeline.
+      await app.noteExpiry(index === 0 ? "1.z" : timeline);
+    }
     app.keep("draft.video.1", "recorded");
     serve(({ path }) => (path === "site" ? reply(200, { timeline: current }) : reply(401, { code: 2002 })));
     await assert.rejects(app.read("me"), { status: 401 });
