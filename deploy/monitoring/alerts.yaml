@@ -232,7 +232,7 @@ groups:
       - alert: YinRequestsSlow
         expr: |
           histogram_quantile(0.99, sum by (job, instance, le) (
-            rate(yin_http_request_seconds_bucket{route=~"/douyin/.*|/v1/.*",route!~"/douyin/publish/action|/v1/(videos|uploads.*|me/avatar|admin/icon)"}[5m])
+            rate(yin_http_request_seconds_bucket{route=~"/douyin/.*|/v1/.*",route!~"/douyin/publish/action|/v1/(videos|uploads.*|me/avatar|me/email|admin/icon|admin/health|oidc/.*)"}[5m])
           )) > 1
         for: 10m
         labels: { severity: warning }
