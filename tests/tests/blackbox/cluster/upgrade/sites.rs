@@ -224,6 +224,11 @@ async fn slow_a_site_of_0_12_opens_and_its_backup_and_log_replay_to_the_same_byt
     open_and_replay("0.12.0").await;
 }
 
+#[tokio::test]
+async fn slow_a_site_of_0_13_opens_and_its_backup_and_log_replay_to_the_same_bytes() {
+    open_and_replay("0.13.0").await;
+}
+
 async fn open_and_replay(version: &str) {
     let site = Site::of(version);
     let restore = "restore --from backups --with-blobs";
