@@ -124,8 +124,8 @@ pub async fn check_relatives(
         let store = root.folder(&cluster);
         let is_ancestor = lineage.contains(&cluster);
         let catalog = match Catalog::load(&store).await {
-            // Another site may share the location, and keep its folder to itself.
-            Err(error) if !is_ancestor => {
+            // A site of another user may share the directory.
+            Err(error) if !is_ancestor && store.directory().is_some() => {
                 tracing::debug!(%error, cluster, "ignoring a folder in the backup location");
                 continue;
             }

@@ -257,7 +257,11 @@ impl Backups {
                 continue;
             }
             match self.do_what_is_due(job, &options).await {
-                Ok(Some(length)) => pause = Some((options, Instant::now() + length)),
+                Ok(Some(length)) => {
+                    pause = Some((options, Instant::now() + length));
+                    // A successful backup clears the recorded reason why expired ones remain.
+                    expired_at = expired_at.filter(|_| length == PAUSE_AFTER_FAILURE);
+                }
                 Ok(None) => {}
                 Err(error) => tracing::debug!(%error, "checking whether a backup is due"),
             }
