@@ -593,6 +593,21 @@ async fn an_unreported_segment_is_recorded_for_nodes_without_the_note() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_claim_resumes_archiving_after_a_segment_without_a_note() {
+    let mut world = archived_world().await;
+    world.write(0).await;
+    world.archive_without_report(0).await.unwrap();
+    // Release 0.12.0 wrote no notes.
+    std::fs::remove_file(world.sites[0].data.join("unrecorded.json")).unwrap();
+    world.write_and_purge_log(0).await;
+    let error = world.archive_without_report(0).await.unwrap_err();
+    assert!(error.to_string().contains("yin backup claim"), "{error:#}");
+
+    world.back_up(0, None, true).await;
+    assert_archiving_resumes(world).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn archiving_resumes_after_two_segments_are_lost_and_purged_from_the_log() {
     let mut world = archived_world().await;
     for _ in 0..4 {
