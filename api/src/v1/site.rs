@@ -114,8 +114,8 @@ struct Site {
     max_duration_ms: Option<u64>,
     /// The minimum number of characters in a new password.
     min_password_length: u64,
-    /// An opaque id that is new after each restore or recovery, which may have lost recent sessions and writes. Its
-    /// absence says nothing.
+    /// An opaque id that is new after each restore or recovery, which may have lost recent sessions and writes. It
+    /// can be absent even on a site that was restored.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     timeline: Option<String>,

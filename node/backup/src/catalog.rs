@@ -205,6 +205,13 @@ impl Catalog {
             return Vec::new();
         };
         let timeline = self.timeline(store, id).await;
+        let timeline = timeline.inspect_err(|error| {
+            let error = format!("{error:#}");
+            tracing::warn!(
+                error,
+                "the origin of another cluster in the backup location is unknown"
+            );
+        });
         let ancestors = timeline.map(|it| it.ancestors).unwrap_or_default();
         ancestors.into_iter().map(|it| it.cluster_id).collect()
     }

@@ -68,7 +68,7 @@ pub(crate) async fn run(
             "the incomplete backup {name} may need any file: if it is not running, delete begun/{name}"
         );
     }
-    // The report includes their age, so that this runs again before they pass the deadline.
+    // The report includes the age of related clusters' backups, so that they are checked again before the deadline.
     let relatives_ms = check_relatives(source, location, 7 * schedule.step_ms()).await?;
     let retained = &times[expired..];
     let oldest = retained[0].unwrap_or(schedule.progress.since);

@@ -259,7 +259,7 @@ impl Backups {
             match self.do_what_is_due(job, &options).await {
                 Ok(Some(length)) => {
                     pause = Some((options, Instant::now() + length));
-                    // A successful backup clears the recorded reason why expired ones remain.
+                    // A successful backup clears the recorded failure of the expiry, so repeat that.
                     expired_at = expired_at.filter(|_| length == PAUSE_AFTER_FAILURE);
                 }
                 Ok(None) => {}

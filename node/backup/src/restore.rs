@@ -313,7 +313,7 @@ async fn look_for_videos(
     order: &RestoreParams,
     has_copies: bool,
 ) -> Result<Option<String>> {
-    // Also without videos: a site that kept them on its local disk does not start after such a restore.
+    // This applies even to a site without videos: if it used the local disk, it cannot start after such a restore.
     if order.videos == Videos::Skip {
         (order.report)(
             "note: the videos were not checked, because no bucket was named with --config. If the bucket is lost, \

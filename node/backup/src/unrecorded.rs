@@ -17,7 +17,7 @@ use crate::store::BackupStore;
 
 const FILE: &str = "unrecorded.json";
 
-/// By the id of a backup, or the digest of a segment's last entry: the index of that entry.
+/// Maps the digest of a segment's last entry to that entry's index, and the id of a backup to `None`.
 type Notes = BTreeMap<u64, Option<u64>>;
 
 /// Notes a backup whose id could not be committed.
