@@ -12,6 +12,11 @@ use super::{CUE_CHARACTERS_MAX, TRACK_BYTES_MAX, cut, markup, plain, size, sorte
 /// YouTube's automatic captions repeat each line in a cue of this length, which would flicker.
 const TRANSITION_MS: u64 = 10;
 
+/// The size limit of a cue with its markup. Karaoke gives each character a time and a style.
+const CUE_BYTES_MAX: usize = 32 << 10;
+
+const CUE_TOO_LONG: &str = "the cue is longer than 500 characters: split it";
+
 /// The number of the line that has a cue's times, and the cue or what is wrong with it.
 type Block = (usize, Result<Cue, &'static str>);
 
@@ -144,7 +149,7 @@ fn dialogue(line: &str) -> Option<Result<Cue, &'static str>> {
     let fields = Vec::from_iter(line.strip_prefix("Dialogue:")?.splitn(10, ','));
     Some(match fields[..] {
         [_, start, end, _, _, _, _, _, _, text] => {
-            cue(times((start, end), false), &markup::ass(text))
+            cue(times((start, end), false), text, markup::ass)
         }
         _ => Err("the dialogue does not have ten fields: save the file as SRT"),
     })
@@ -180,21 +185,18 @@ fn timed_blocks(lines: &[&str], is_vtt: bool) -> Vec<Block> {
         .map(|&next| next - usize::from(is_numbered(next)));
     let block = |(&start, end): (&usize, usize)| {
         let body = &lines[start + 1..end.max(start + 1)];
-        let text = match is_vtt {
-            true => markup::vtt(
-                &body
-                    .split(|it| it.is_empty())
-                    .next()
-                    .unwrap_or_default()
-                    .join("\n"),
-            ),
+        let (body, markup): (_, fn(&str) -> String) = match is_vtt {
+            true => {
+                let before_gap = body.split(|it| it.is_empty()).next();
+                (before_gap.unwrap_or_default(), markup::vtt)
+            }
             // SRT has no other blocks, so text after an empty line still belongs to the cue.
-            false => markup::srt(&body.join("\n")),
+            false => (body, markup::srt),
         };
         let times = lines[start]
             .split_once("-->")
             .and_then(|it| times(it, is_unpadded));
-        (start + 1, cue(times, &text))
+        (start + 1, cue(times, &body.join("\n"), markup))
     };
     starts
         .iter()
@@ -203,15 +205,23 @@ fn timed_blocks(lines: &[&str], is_vtt: bool) -> Vec<Block> {
         .collect()
 }
 
-fn cue(times: Option<[u64; 2]>, text: &str) -> Result<Cue, &'static str> {
+/// Reads a cue whose `text` has the markup that `strip` removes.
+fn cue(
+    times: Option<[u64; 2]>,
+    text: &str,
+    strip: fn(&str) -> String,
+) -> Result<Cue, &'static str> {
     let [start_ms, end_ms] = times.ok_or(
         "the times are not valid: write them like 00:00:01.500 --> 00:00:04.000, and use --> nowhere else",
     )?;
-    let text = plain(text);
+    if text.len() > CUE_BYTES_MAX {
+        return Err(CUE_TOO_LONG);
+    }
+    let text = plain(&strip(text));
     if end_ms < start_ms {
         return Err("the cue ends before it starts: correct its times");
     } else if text.chars().count() > CUE_CHARACTERS_MAX {
-        return Err("the cue is longer than 500 characters: split it");
+        return Err(CUE_TOO_LONG);
     }
     Ok(Cue {
         start_ms,
@@ -374,6 +384,26 @@ mod tests {
         }
         let latin1 = parse(b"1\n00:00:01,000 --> 00:00:02,000\ncr\xe8me").unwrap_err();
         assert!(latin1.message.starts_with("line 3: the text is not UTF-8"));
+    }
+
+    #[test]
+    fn a_long_cue_is_rejected_on_a_small_stack() {
+        let check = || {
+            for characters in [CUE_BYTES_MAX / 3, 100_000] {
+                let text = "好".repeat(characters);
+                for file in [
+                    format!("1\n00:00:01,000 --> 00:00:02,000\n{text}"),
+                    format!("WEBVTT\n00:01.000 --> 00:02.000\n{text}"),
+                    format!("[Script Info]\nDialogue: 0,0:00:01.00,0:00:02.00,,,0,0,0,,{text}"),
+                ] {
+                    let message = parse(file.as_bytes()).unwrap_err().message;
+                    assert_eq!(message, format!("line 2: {CUE_TOO_LONG}"));
+                    assert_eq!(embedded(file.as_bytes(), Trim::default()), Cues::default());
+                }
+            }
+        };
+        let thread = std::thread::Builder::new().stack_size(256 << 10);
+        thread.spawn(check).unwrap().join().unwrap();
     }
 
     #[test]
