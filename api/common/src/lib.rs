@@ -7,5 +7,6 @@ pub mod limits;
 pub mod options;
 pub mod runtime;
 pub mod signing;
+pub mod text;
 pub mod traces;
 pub mod words;

@@ -3,6 +3,7 @@
 //! The blocks and times are read here: the parsers of `fasrt` skip a malformed cue without saying where, and reject
 //! many files that players accept.
 use api_common::http::error::{ApiError, Code};
+use api_common::text;
 use index::telemetry;
 use model::video::details::{Cue, Cues};
 use model::video::media::Trim;
@@ -26,7 +27,9 @@ type Block = (usize, Result<Cue, &'static str>);
 /// Names the first line that is wrong. A browser would skip such a cue, and its author would not notice.
 /// Also rejects a camera's telemetry.
 pub fn parse(file: &[u8]) -> Result<Cues, ApiError> {
-    let blocks = blocks(&decode(file)?);
+    let file = text::decode(file)
+        .map_err(|error| ApiError::invalid(Code::CaptionsInvalid, "body", error.to_string()))?;
+    let blocks = blocks(&file);
     if telemetry::is_log(&valid(&blocks)) {
         return Err(invalid(
             1,
@@ -89,25 +92,6 @@ fn invalid(line: usize, reason: &str) -> ApiError {
         "body",
         format!("line {line}: {reason}"),
     )
-}
-
-fn decode(file: &[u8]) -> Result<String, ApiError> {
-    let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units = Vec::from_iter(rest.as_chunks().0.iter().copied().map(unit));
-        String::from_utf16_lossy(&units)
-    };
-    match file {
-        [0xff, 0xfe, rest @ ..] => Ok(utf16(rest, u16::from_le_bytes)),
-        [0xfe, 0xff, rest @ ..] => Ok(utf16(rest, u16::from_be_bytes)),
-        _ => String::from_utf8(file.to_vec()).map_err(|error| {
-            let valid = &file[..error.utf8_error().valid_up_to()];
-            let line = valid.split(|it| *it == b'\n').count();
-            invalid(
-                line,
-                "the text is not UTF-8: save the file with the encoding UTF-8",
-            )
-        }),
-    }
 }
 
 fn blocks(file: &str) -> Vec<Block> {
