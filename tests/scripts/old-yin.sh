@@ -2,12 +2,12 @@
 # Builds `yin` from an older commit, once, and prints its path. The build takes minutes, because it compiles the old
 # versions of all libraries.
 #
-#   tests/scripts/old-yin.sh [COMMIT]    builds like `make release`; by default the previous release, 0.12.0
+#   tests/scripts/old-yin.sh [COMMIT]    builds like `make release`; by default the previous release, 0.13.0
 set -euo pipefail
 
 source "$(dirname "${BASH_SOURCE[0]}")/../../deploy/env.sh"
 
-commit=${1:-ea06af3f}
+commit=${1:-8a2fd8d9}
 yin=$YIN_CACHE/old/release-$commit
 
 # build: compiles the commit in the current directory, in a separate shell because it may use another RocksDB.

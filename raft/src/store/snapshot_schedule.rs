@@ -188,8 +188,8 @@ async fn may_be_too_old(core: &Core, reach: u64) -> bool {
     match next_level(core, reach).await {
         Ok(None) => false,
         Ok(Some(first)) if reach == 0 => level::upgraded_by(first).is_some(),
-        // The entry does not record the level before it. Only this build can have raised it to the latest.
-        Ok(Some(next)) => next < level::LATEST,
+        // The entry does not record the level before it. Builds with level 14 raise only from supported levels.
+        Ok(Some(next)) => next < level::V0_13,
         Err(error) => {
             tracing::warn!(%error, "could not search the log for feature levels");
             true

@@ -426,7 +426,9 @@ impl Steps {
         // Most of these operations need a member, so the first of them usually creates one.
         let is_first = oracle.nodes() == 0 && rng.in_thousand(700);
         match if is_first { 0 } else { rng.below(10) } {
-            6 => level::raise([level::OLDEST, level::OLDEST + 1, level::LATEST][rng.index(3)]),
+            6 => level::raise(
+                [level::OLDEST, level::V0_12, level::V0_13, level::LATEST][rng.index(4)],
+            ),
             8 => Operation::RenewNode(RenewNode {
                 node: NodeId(rng.below(oracle.nodes() + 2)),
                 renewal: Renewal {

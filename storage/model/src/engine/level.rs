@@ -4,8 +4,8 @@
 //! command, a changed rule or a new form of a record begins at a *level*. This is a number in the
 //! state. One command raises it, after every member's build supports the new level.
 //!
-//! Each release has one level. A build has the rules of its own release and of the two before it. DESIGN.md describes
-//! how to add a level and drop the oldest ("Adding a level").
+//! Each release has one level. A build has the rules of every level from [`OLDEST`] on. DESIGN.md describes how to add
+//! one ("Adding a level").
 use serde::{Deserialize, Serialize};
 
 use crate::engine::command::{Operation, Reply};
@@ -24,9 +24,10 @@ pub const OLDEST: u32 = 12;
 pub const V0_12: u32 = 13;
 /// The level of release 0.13.0.
 pub const V0_13: u32 = 14;
+/// The level of release 0.14.0.
+pub const V0_14: u32 = 15;
 /// The highest level that this build supports.
-pub const LATEST: u32 = V0_13;
-const _: () = assert!(LATEST - OLDEST == 2, "a new level replaces the oldest");
+pub const LATEST: u32 = V0_14;
 
 /// Begins the error of [`check`] for a level below [`OLDEST`].
 pub const TOO_OLD: &str = "this data is too old for this release of yin";

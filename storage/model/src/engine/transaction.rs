@@ -141,6 +141,11 @@ impl<'a, V: View> Transaction<'a, V> {
         self.totals.level >= level::V0_13
     }
 
+    /// Returns whether the rules of release 0.14 are in effect.
+    pub(crate) fn has_v0_14(&self) -> bool {
+        self.totals.level >= level::V0_14
+    }
+
     /// Returns whether the running rule applies an imported record.
     pub(crate) fn is_import(&self) -> bool {
         self.acting.is_some_and(|user| !user.is_remote())
