@@ -2,7 +2,7 @@
 # Compares what a feed and a like cost in this tree and at an older commit. It counts the instructions and the
 # allocations of the thread that responds to a request. If there are over 3 % more here, it exits with 1.
 #
-#   tests/ratchet/compare.sh [COMMIT]    default: release 0.12.0
+#   tests/ratchet/compare.sh [COMMIT]    default: release 0.13.0
 #
 # Each tree runs its own program `reads`, so both must have the same requests and sample data.
 set -euo pipefail
@@ -12,7 +12,7 @@ YIN_ROCKSDB=static
 export YIN_ROCKSDB
 source "$(dirname "${BASH_SOURCE[0]}")/../../deploy/env.sh"
 
-commit=${1:-ea06af3f}
+commit=${1:-8a2fd8d9}
 more_max=3
 here=$YIN_ROOT
 old=$YIN_CACHE/compare/$commit
