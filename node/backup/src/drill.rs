@@ -113,6 +113,7 @@ pub(crate) async fn run(
         videos: Videos::Verify,
         allow_incomplete: false,
         repeat: Repeat::All,
+        keeps_level: false,
         mib_per_s: Some(mib_per_s),
         spare_bytes: source.reserve.bytes(),
         zone: String::new(),

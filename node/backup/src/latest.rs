@@ -15,7 +15,7 @@ use crate::plan::{Plan, Selection};
 /// The advice of commands that may lose the last writes, and have no later state to compare with.
 pub const LOST_REVOCATIONS: &str = "Lost writes may include password changes, revocations and privacy settings: ask users to repeat their recent ones, and repeat any recent `yin revoke`, `yin rotate-keys`, `yin token withdraw`, `yin user service-token` or `yin webhook set`, because the replaced secrets may work again";
 /// The number of differing keys in one commit.
-const COMPARED_AT_ONCE: usize = 1_000;
+pub(crate) const COMPARED_AT_ONCE: usize = 1_000;
 
 /// Which changes after the restored moment are applied too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,6 +24,17 @@ pub enum Repeat {
     All,
     ExceptDeletions,
     Nothing,
+}
+
+impl Repeat {
+    /// Returns the meaning of the flags `--exact` and `--undelete`.
+    pub fn of_flags(is_exact: bool, undeletes: bool) -> Self {
+        match (is_exact, undeletes) {
+            (true, _) => Self::Nothing,
+            (_, true) => Self::ExceptDeletions,
+            _ => Self::All,
+        }
+    }
 }
 
 /// Selects the end of the latest timeline that continues the restored state; `None` if that state is the end. Adds a
@@ -66,6 +77,7 @@ pub(super) fn repeat(
     mut entries: Vec<JournalEntry>,
     latest: Option<&SharedView>,
     scope: Repeat,
+    keeps_level: bool,
 ) -> Result<Vec<String>> {
     if scope == Repeat::Nothing {
         return Ok(vec![
@@ -93,7 +105,7 @@ pub(super) fn repeat(
     let mut known_ms = restored.moment.written_ms;
     if let Some(latest) = latest {
         lines.extend(
-            compare(restored, latest)
+            compare(restored, latest, keeps_level)
                 .context("repeating later revocations, which --exact omits")?,
         );
         known_ms = time::last_stamp(latest)?.0;
@@ -113,8 +125,8 @@ pub(super) fn repeat(
     Ok(lines)
 }
 
-fn compare(restored: &Replayed, latest: &SharedView) -> Result<Vec<String>> {
-    let mut comparison = Comparison::default();
+fn compare(restored: &Replayed, latest: &SharedView, keeps_level: bool) -> Result<Vec<String>> {
+    let mut comparison = Comparison::new(keeps_level);
     let mut read = restored.state.read()?;
     while let Some(changes) = comparison.step(&read.view, latest, COMPARED_AT_ONCE)? {
         restored.state.commit(changes, read.marker)?;

@@ -9,7 +9,7 @@
 //!   `journal` stores the deletions that a restore repeats.
 //! - Reading: `plan` chooses a backup and log segments, `new_cluster` builds a new cluster from them, and `restore`
 //!   combines the two. `latest` repeats later revocations. `drill` is a test restore.
-//!   `repair` rebuilds a single node in place.
+//!   `repair` rebuilds a single node in place, and `rollback` repeats later revocations in an older copy of one.
 //! - Videos: `video_archive` copies new ones between backups, and `scrub` checks both copies. `site_bucket` checks
 //!   that the node's bucket is the site's.
 pub mod archive;
@@ -36,6 +36,7 @@ pub mod progress;
 pub mod repair;
 pub mod restore;
 pub mod retention;
+pub mod rollback;
 pub mod scrub;
 mod secrets;
 pub mod site_bucket;

@@ -68,6 +68,8 @@ pub(super) enum Succession {
     SameCluster {
         is_complete: bool,
     },
+    /// It keeps the cluster id, but leaves the backup location and federation to the original, which may be running.
+    OlderCopy,
 }
 
 /// The entries after those in the copied state.
@@ -253,14 +255,11 @@ impl NewDirectory {
             secrets::replace_signing_secret(&*replayed.state)?;
         }
         let view = replayed.view()?;
+        let old = cluster::identity(&view)?.context("the state contains no cluster")?;
         let (cluster_id, cause) = match succession {
             Succession::NewCluster => (new_cluster_id(), Cause::Restore),
-            Succession::SameCluster { .. } => (
-                cluster::identity(&view)?
-                    .context("the state contains no cluster")?
-                    .cluster_id,
-                Cause::Recover,
-            ),
+            Succession::SameCluster { .. } => (old.cluster_id, Cause::Recover),
+            Succession::OlderCopy => (old.cluster_id, Cause::Restore),
         };
         let new = NewIdentity::make(&view, cluster_id, zone)?;
         let timeline = replayed.next_timeline(cause, latest_number)?;

@@ -23,6 +23,9 @@ use crate::source::BackupSource;
 use crate::store::BackupStore;
 use crate::{archive, manifest, unrecorded};
 
+/// Begins the text of [`NotOwner::Foreign`].
+pub(crate) const FOREIGN: &str = "another cluster with the same id owns the location";
+
 /// The folder of this cluster in a location that holds only its own history.
 pub(crate) struct OwnedLocation {
     pub(crate) cluster_id: String,
@@ -260,10 +263,9 @@ impl fmt::Display for NotOwner {
         match self {
             Self::Foreign(evidence) => write!(
                 f,
-                "another cluster with the same id owns the location ({evidence}), so this one writes nothing \
-                 there. If this cluster is a copy, give it its own backup.to. If it is the original, stop the \
-                 copy and run `yin backup claim`. If older data was put back, stop it and run `yin repair` (a single \
-                 node) or `yin restore`"
+                "{FOREIGN} ({evidence}), so this one writes nothing there. If this cluster is a test copy, give it \
+                 its own backup.to. If it is the original, or a single node that was rolled back, stop the other and \
+                 run `yin backup claim`. If older data was put back on several nodes, stop them and run `yin restore`"
             ),
             Self::Behind => {
                 f.write_str("the location has later data than this node, and there is no quorum")

@@ -57,7 +57,16 @@ pub struct Repair {
     directory: DataDirectory,
 }
 
-struct WorkDirectory(PathBuf);
+/// The directory for working copies of a stopped node's state. It is deleted when this is dropped.
+pub(crate) struct WorkDirectory(pub(crate) PathBuf);
+
+impl WorkDirectory {
+    /// Deletes what an interrupted command has left there.
+    pub(crate) fn begin(data: &Path) -> Self {
+        drop(Self(data.join(WORK)));
+        Self(data.join(WORK))
+    }
+}
 
 impl Drop for WorkDirectory {
     fn drop(&mut self) {
@@ -99,7 +108,7 @@ impl Repair {
             "videos.json, which names the bucket, is corrupt and cannot be rebuilt: correct it, or move it away and start \
              the node with the bucket's flags and keys"
         );
-        drop(WorkDirectory(data.join(WORK)));
+        let work = WorkDirectory::begin(data);
         if disk_space::check_space(data, FREE_BYTES_MIN, 0).is_err() {
             disk_space::release_ballast(data);
             disk_space::check_space(data, FREE_BYTES_MIN, 0)?;
@@ -111,7 +120,7 @@ impl Repair {
             best: None,
             log,
             latest_timeline: 0,
-            work: WorkDirectory(data.join(WORK)),
+            work,
             directory,
         };
         for base in [Base::State, Base::Snapshot, Base::Empty] {

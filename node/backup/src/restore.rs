@@ -37,6 +37,8 @@ pub struct RestoreParams {
     /// Turns a shortfall from an error into a warning.
     pub allow_incomplete: bool,
     pub repeat: Repeat,
+    /// Leaves the feature level low enough for the previous release.
+    pub keeps_level: bool,
     /// How fast the backup is read; `None`: without a limit.
     pub mib_per_s: Option<u64>,
     /// This much has to stay free on the disk, for a node that runs there.
@@ -140,7 +142,7 @@ async fn from_backup(
         manifest.bytes() >> 20,
         chain.segments.len()
     ));
-    let (directory, replayed) = build(data, &plan, order, &throttle).await?;
+    let (directory, replayed) = build(data, &plan, order.spare_bytes, &throttle).await?;
     let work = data.join(SOURCE);
     let mut summary = repeat(
         &root,
@@ -171,15 +173,15 @@ async fn from_backup(
 }
 
 /// Builds the state that `plan` leads to in the directory `data`.
-async fn build(
+pub(crate) async fn build(
     data: &Path,
     plan: &Plan,
-    order: &RestoreParams,
+    spare_bytes: u64,
     throttle: &Throttle,
 ) -> Result<(NewDirectory, Replayed)> {
     let store = &plan.store;
     let manifest = &plan.manifest;
-    disk_space::check_space(data, manifest.bytes(), order.spare_bytes)?;
+    disk_space::check_space(data, manifest.bytes(), spare_bytes)?;
     let directory = NewDirectory::begin(data)?;
     for file in &manifest.files {
         copy(store, file, &directory.0.state(), throttle).await?;
@@ -206,7 +208,7 @@ async fn repeat(
     warnings: &mut Vec<String>,
 ) -> Result<Vec<String>> {
     if order.repeat == Repeat::Nothing {
-        return latest::repeat(replayed, Vec::new(), None, order.repeat);
+        return latest::repeat(replayed, Vec::new(), None, order.repeat, order.keeps_level);
     }
     let (entries, gap) = journal::later_than(&plan.store, &replayed.view()?).await?;
     warnings.extend(gap.map(|reason| order.tolerate(reason)).transpose()?);
@@ -219,7 +221,7 @@ async fn repeat(
         (order.report)("reading the latest state, to repeat later revocations and restrictions …");
         let last = plan::plan(root, &selection, throttle).await?;
         if last.chain.end.index > replayed.moment.index {
-            built = Some(build(work, &last, order, throttle).await?);
+            built = Some(build(work, &last, order.spare_bytes, throttle).await?);
         }
         anyhow::Ok(last.chain.shortfall)
     };
@@ -236,7 +238,15 @@ async fn repeat(
         ))?);
     }
     let view = built.as_ref().map(|it| it.1.view()).transpose()?;
-    let lines = block_in_place(|| latest::repeat(replayed, entries, view.as_ref(), order.repeat))?;
+    let lines = block_in_place(|| {
+        latest::repeat(
+            replayed,
+            entries,
+            view.as_ref(),
+            order.repeat,
+            order.keeps_level,
+        )
+    })?;
     Ok([lines, unknown].concat())
 }
 

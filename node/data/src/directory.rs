@@ -27,6 +27,7 @@ use transport::identity::NodeIdentity;
 use transport::network::PeerId;
 
 pub use self::corruption::{REJOIN, repair_advice};
+pub use self::replacement::is_intact;
 use crate::backup_location::CLEARED;
 use crate::permissions;
 

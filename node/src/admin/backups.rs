@@ -11,7 +11,7 @@ use yin_backup::create::BackupParams;
 use yin_backup::listing::ListedBackup;
 use yin_backup::progress::BackupProgress;
 use yin_backup::retention::Retention;
-use yin_backup::{listing, peer};
+use yin_backup::{listing, peer, rollback};
 use yin_data::backup_location::BackupLocation;
 
 use crate::admin::context::{AdminContext, ReadyNode, failure, unavailable};
@@ -39,6 +39,10 @@ pub(crate) async fn make(
         let reason = "specify a location with --to, or set one for the cluster: `yin config set backup.to LOCATION`";
         return Err(reject(reason.to_owned()));
     };
+    if request.is_claim {
+        let checked = rollback::check_claim(&admin.scrub.source, &to).await;
+        checked.map_err(|error| reject(format!("{error:#}")))?;
+    }
     let order = BackupParams {
         to,
         is_scheduled: false,

@@ -13,7 +13,7 @@ use raft::role_reason;
 use storage::breaker::BreakerStatus;
 use transport::network::PeerId;
 use transport::socket::REQUIRED_MTU;
-use yin_data::directory::repair_advice;
+use yin_data::directory::{is_intact, repair_advice};
 use yin_data::disk_space;
 
 use crate::admin::context::{AdminContext, AdminState, ReadyNode};
@@ -401,6 +401,7 @@ fn warnings_of_corruption(admin: &AdminContext) -> Vec<String> {
     match admin.directory.kept_corruption() {
         Ok(kept) => kept
             .iter()
+            .filter(|path| !is_intact(path))
             .map(|path| {
                 let path = path.display();
                 format!("corrupt data was kept for analysis: once the site works, `rm -r {path}` frees its disk space")

@@ -19,7 +19,7 @@ const GROUPS: [(&str, &str); 6] = [
     ),
     (
         "Back up and recover",
-        "backup verify restore repair recover",
+        "backup verify restore repair rollback recover",
     ),
     ("Tools", "bench dev completion"),
 ];

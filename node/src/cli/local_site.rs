@@ -7,7 +7,9 @@ use clap::Command;
 use crate::admin::socket;
 
 /// These start a node, or write to a stopped one's directory. They never take a running site for their own.
-const EXPLICIT_COMMANDS: [&str; 7] = ["up", "serve", "init", "restore", "repair", "recover", "dev"];
+const EXPLICIT_COMMANDS: [&str; 8] = [
+    "up", "serve", "init", "restore", "repair", "rollback", "recover", "dev",
+];
 
 /// Returns the data directory: `yin` in `$XDG_DATA_HOME`, or else in `~/.local/share`.
 pub(super) fn data() -> Result<PathBuf> {

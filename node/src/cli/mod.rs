@@ -29,6 +29,7 @@ mod repair;
 mod restore;
 mod retire;
 mod revoke;
+mod rollback;
 mod show;
 mod status;
 mod token;
@@ -145,6 +146,11 @@ pub(crate) enum CliCommand {
     /// Uses its intact state, log, snapshot or backup. Shows the plan and any loss first, and deletes nothing. Exits
     /// with 3 if the plan was not carried out.
     Repair(repair::RepairArgs),
+    /// Repeats later removals in an older copy of a single node's data.
+    ///
+    /// Reads the deletions, restrictions and revocations from the backup location. A node does this by itself when it
+    /// starts. Use the command before you start the previous release, or to choose what is repeated.
+    Rollback(rollback::RollbackArgs),
     /// Makes one stopped node the only voter after a quorum is lost.
     ///
     /// Use it only if the loss is permanent.
@@ -234,6 +240,7 @@ pub(crate) async fn run(command: CliCommand) -> Result<Next> {
         CliCommand::Backup(flags) => backup::run(&flags).await?,
         CliCommand::Restore(flags) => return restore::run(&flags).await.map(Next::Exit),
         CliCommand::Repair(flags) => return repair::run(flags).await.map(Next::Exit),
+        CliCommand::Rollback(flags) => rollback::run(&flags).await?,
         CliCommand::Recover(flags) => recover::run(flags).await?,
         CliCommand::Clock(flags) => clock::run(&flags).await?,
         CliCommand::Limits(flags) => limits::run(&flags).await?,

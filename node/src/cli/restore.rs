@@ -58,6 +58,9 @@ pub(crate) struct RestoreArgs {
     /// later deletions, moderation decisions, revocations and restrictions are applied too.
     #[arg(long)]
     pub(crate) exact: bool,
+    /// Does not raise the feature level while repeating later changes, so that the previous release can run on the result.
+    #[arg(long)]
+    pub(crate) keep_level: bool,
     /// Restores into a temporary directory, reports the result, and deletes the directory.
     #[arg(long)]
     pub(crate) dry_run: bool,
@@ -190,11 +193,8 @@ async fn order(flags: &RestoreArgs) -> Result<RestoreParams> {
         access: flags.access.read()?,
         videos,
         allow_incomplete: flags.allow_incomplete,
-        repeat: match (flags.exact, flags.undelete) {
-            (true, _) => Repeat::Nothing,
-            (_, true) => Repeat::ExceptDeletions,
-            _ => Repeat::All,
-        },
+        repeat: Repeat::of_flags(flags.exact, flags.undelete),
+        keeps_level: flags.keep_level,
         mib_per_s: None,
         spare_bytes: if is_rehearsal { reserve } else { 0 },
         zone: flags.zone.clone(),

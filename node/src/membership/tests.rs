@@ -371,6 +371,7 @@ impl World {
             videos: Videos::Skip,
             allow_incomplete: false,
             repeat: Repeat::All,
+            keeps_level: false,
             mib_per_s: None,
             spare_bytes: 0,
             zone: String::new(),

@@ -49,7 +49,7 @@ use crate::serve::peers::{self, open_endpoint, replica_options, start_gossip};
 use crate::serve::run_count::RunCount;
 use crate::serve::services::ClusterServices;
 use crate::serve::startup::Startup;
-use crate::serve::{http_api, operator_ports, prepare, signals, site};
+use crate::serve::{http_api, older_copy, operator_ports, prepare, signals, site};
 use crate::telemetry::{self, log_writer};
 
 /// How long a stopping node waits for running requests.
@@ -64,7 +64,7 @@ pub(crate) enum ExitReason {
     Stopped,
     /// Its data is corrupt. A new start joins again as a learner.
     Corrupt,
-    /// It has another address now. A new start uses that address.
+    /// It has another address now, or its data is an older copy. A new start deals with either.
     Moved,
 }
 
@@ -102,10 +102,14 @@ pub(crate) async fn run(mut config: Config) -> Result<ExitReason> {
     let (bucket, identity, stores) = prepare::node(&config, files, &directory, &startup).await?;
     tasks.own_address = OwnAddress::choose(&mut config.cluster, &identity);
     tasks.backups.access.moved_to = bucket.bucket.clone();
-    startup.report("starting replication");
     let own_stores = stores.clone();
     let signalled = tasks.signalled.clone();
     let running = async {
+        let access = &tasks.backups.access;
+        if older_copy::roll_back(&directory, &identity, &stores, access, &startup).await? {
+            return Ok(ExitReason::Moved);
+        }
+        startup.report("starting replication");
         let node =
             RunningNode::start(&config, directory, bucket, identity, stores, tasks, files).await?;
         admin_state.set_running(node.admin_context(&config, https.clone()));
@@ -146,7 +150,7 @@ struct NodeTasks {
     retired: CancellationToken,
     /// Cancelled by a signal to stop.
     signalled: CancellationToken,
-    /// Cancelled when this node has another address.
+    /// Cancelled when this node has another address, or turns out to be an older copy.
     moved: CancellationToken,
     own_address: OwnAddress,
     /// Set when an operator drains this node.

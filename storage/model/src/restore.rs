@@ -4,6 +4,7 @@
 //! what a difference means. Commands take no part in this, and nothing is stored for it. Deletions, takedowns and
 //! suspensions are in the [journal](crate::privacy::journal), which is applied first. Neither is a log command: both
 //! run before the first node of the new cluster starts.
+mod branch;
 mod chat;
 mod content;
 mod credentials;
@@ -27,6 +28,7 @@ use crate::privacy::visibility::UserState;
 pub struct Comparison {
     /// The number of records that were changed so far, by a description for the operator.
     pub changed: BTreeMap<&'static str, u64>,
+    keeps_level: bool,
     rule: usize,
     /// The next key of that rule; empty at its start.
     from: Vec<u8>,
@@ -96,7 +98,20 @@ fn rules<V: View>() -> Vec<Rule<V>> {
     }
 }
 
+/// The last level that changed the form of a record which a rule copies.
+const COPIED_RECORDS_LEVEL: u32 = level::V0_13;
+
 impl Comparison {
+    /// With `keeps_level`, the level rises only as far as the copied records need, so that the previous release can
+    /// run on the result.
+    #[must_use]
+    pub fn new(keeps_level: bool) -> Self {
+        Self {
+            keeps_level,
+            ..Self::default()
+        }
+    }
+
     /// Returns the changes to `restored` for up to `limit` (at least 1) differing keys, or `None` at the end. The
     /// caller commits them before the next step. `latest` must be a later state of the same history.
     ///
@@ -111,16 +126,41 @@ impl Comparison {
         latest: &V,
         limit: usize,
     ) -> Result<Option<Changes>, Error> {
+        self.step_since(None, restored, latest, limit)
+    }
+
+    /// Like [`Self::step`], also for two states that have both continued from `base`. `latest` must then have no
+    /// account or video that `base` lacks, because `restored` may use the same id for another.
+    pub fn step_since<V: View>(
+        &mut self,
+        base: Option<&V>,
+        restored: &V,
+        latest: &V,
+        limit: usize,
+    ) -> Result<Option<Changes>, Error> {
         let Some(rule) = rules().into_iter().nth(self.rule) else {
             return Ok(None);
         };
         let totals = restored.read(&key::Watermarks {})?.unwrap_or_default();
         let stamp = totals.stamped;
-        let to = level::of(latest)?;
+        let to = match self.keeps_level {
+            true => level::of(latest)?.min(COPIED_RECORDS_LEVEL),
+            false => level::of(latest)?,
+        };
         let mut tx = Transaction::new(Overlay::new(restored), totals, stamp, None);
         RaiseLevel { to }.apply(&mut tx)?;
-        let keys = differences([restored, latest], rule.tag, &self.from, limit)?;
+        let keys = differences(
+            [base.unwrap_or(restored), latest],
+            rule.tag,
+            &self.from,
+            limit,
+        )?;
         for key in &keys {
+            if let Some(base) = base
+                && !branch::admits(&mut tx, base, latest, key)?
+            {
+                continue;
+            }
             let before = tx.db.get(key)?;
             (rule.apply)(&mut tx, latest, key)?;
             if tx.db.get(key)? != before {

@@ -60,8 +60,15 @@ pub(super) async fn from_node(data: &Path, node: &Path, order: &RestoreParams) -
         new_cluster::replay(stores.state.clone(), &later, ReplayTarget::End).await?;
         view = Some(stores.state.read()?.view);
     }
-    let mut summary =
-        block_in_place(|| latest::repeat(&replayed, Vec::new(), view.as_ref(), order.repeat))?;
+    let mut summary = block_in_place(|| {
+        latest::repeat(
+            &replayed,
+            Vec::new(),
+            view.as_ref(),
+            order.repeat,
+            order.keeps_level,
+        )
+    })?;
     drop(view);
     stores.close().await;
     fs::remove_dir_all(&copy).with_context(|| format!("removing {}", copy.display()))?;

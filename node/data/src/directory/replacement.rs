@@ -8,12 +8,19 @@ use super::{DataDirectory, STARTS, StoredIdentity, is_there};
 
 /// Prefix of directories with corrupt data. A number follows.
 const CORRUPT: &str = "damaged-";
+/// In such a directory, this file means that its data is not corrupt, but an older copy that was rolled back.
+const INTACT: &str = "rolled-back";
 /// A complete new node. While this directory exists, its files are being moved into place.
 const REPAIRED: &str = "repaired.tmp";
 /// What each node has. The identity is last, because with it the directory belongs to the node.
 const REQUIRED: [&str; 4] = ["log", "state", "seal.json", "identity.json"];
 /// What else belongs to one node id.
 const OPTIONAL: [&str; 4] = ["renewing.json", "founding.json", "former.json", STARTS];
+
+/// Returns whether the data in `aside` was replaced by [`DataDirectory::stage_rollback`].
+pub fn is_intact(aside: &Path) -> bool {
+    aside.join(INTACT).exists()
+}
 
 impl DataDirectory {
     /// Gives this directory to a new identity, and returns where the old data was moved. After a crash,
@@ -60,6 +67,14 @@ impl DataDirectory {
             .context("the repaired node is gone")
     }
 
+    /// Like [`DataDirectory::replace_node`], for intact data that may still be open. The next [`DataDirectory::lock`]
+    /// moves the files.
+    pub fn stage_rollback(&self, new: &Path) -> Result<()> {
+        fs::write(new.join(INTACT), "")?;
+        fs::rename(new, self.path.join(REPAIRED))?;
+        self.sync()
+    }
+
     /// Completes [`DataDirectory::replace_node`], also after a crash at any step.
     pub(super) fn finish_replacement(&self) -> Result<Option<PathBuf>> {
         let new = self.path.join(REPAIRED);
@@ -71,6 +86,9 @@ impl DataDirectory {
             pending.extend(is_there(&new.join(name))?.then_some(name));
         }
         let aside = self.move_aside(&pending)?;
+        if is_intact(&new) {
+            fs::write(aside.join(INTACT), "")?;
+        }
         for name in pending {
             fs::rename(new.join(name), self.path.join(name))
                 .with_context(|| format!("moving the repaired {name} into place"))?;

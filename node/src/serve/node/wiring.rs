@@ -15,6 +15,7 @@ use model::id::NodeId;
 use raft::leader_placement::LeaderPlacement;
 use yin_backup::erasure::EraseFiles;
 use yin_backup::job::BackupJob;
+use yin_backup::rollback;
 use yin_backup::scrub::{Scrub, corrupt};
 use yin_backup::source::BackupSource;
 use yin_data::disk_space::UploadDisks;
@@ -226,6 +227,10 @@ impl RunningNode {
         jobs.push(self.services.site_bucket.clone().job(members()));
         jobs.push(disks.clone().probe_job(self.replica.disk().clone()));
         jobs.push(self.bucket.reclaim_job(self.sweeper.clone(), disks));
+        jobs.push(rollback::job(
+            self.backup_job().source,
+            self.tasks.moved.clone(),
+        ));
         jobs.extend(self.scrub().jobs(&self.bucket));
         jobs.push(corrupt::job(integrity, self.network.clone(), members()));
         jobs.extend(self.bucket.local.as_ref().and_then(|it| it.job()));

@@ -16,7 +16,7 @@ use crate::http::contract;
 use crate::load::Load;
 
 /// Returns the previous release, which `make test-long` compiles (`tests/scripts/old-yin.sh`).
-fn old_yin() -> PathBuf {
+pub(crate) fn old_yin() -> PathBuf {
     let old = std::env::var_os("YIN_OLD");
     old.expect("set YIN_OLD=$(tests/scripts/old-yin.sh)").into()
 }

@@ -1,5 +1,6 @@
 //! A site whose only disk holds its videos: unknown files, a full disk, corruption, a move, and a proxy.
 mod accidents;
+mod older_copy;
 mod site;
 
 use std::fs;

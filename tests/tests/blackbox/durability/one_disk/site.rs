@@ -31,6 +31,8 @@ spool_reserve_bytes = 140_000_000
 
 pub(super) struct Site {
     pub(super) node: Node,
+    /// The binary that the node runs.
+    pub(super) program: PathBuf,
     /// Of the admin, or of whoever acts.
     pub(super) token: String,
     _mount: Option<Mount>,
@@ -48,12 +50,18 @@ pub(super) struct Video {
 impl Site {
     /// Starts a new site with an admin. With `is_small`, its disk has 512 MiB, which needs `lock_mounts`.
     pub(super) async fn new(is_small: bool) -> Self {
+        Self::of(yin(), is_small).await
+    }
+
+    /// Like [`Site::new`], with another binary.
+    pub(super) async fn of(program: PathBuf, is_small: bool) -> Self {
         provide_tls();
         let dir = tempfile::tempdir().expect("a directory");
         fs::write(dir.path().join("yin.toml"), CONFIG).expect("a file");
         let mut site = Self {
             node: Node::new(dir.path().join("disk/site"), dir.path().join("site.log"))
                 .expect("free ports"),
+            program,
             token: String::new(),
             _mount: is_small.then(|| Mount::tmpfs(&dir.path().join("disk"), 512)),
             dir,
@@ -72,8 +80,14 @@ impl Site {
 
     /// Runs `yin up`. If that exits, returns its last line.
     pub(super) async fn start(&mut self) -> Result<(), String> {
+        self.spawn();
+        self.ready_or_exited().await
+    }
+
+    /// Runs `yin up` without waiting.
+    pub(super) fn spawn(&mut self) {
         let node = &mut self.node;
-        let mut up = Command::new(yin());
+        let mut up = Command::new(&self.program);
         hide_settings(&mut up);
         up.args(["up", "--data", path(&node.data), "--config"])
             .arg(self.dir.path().join("yin.toml"))
@@ -85,7 +99,6 @@ impl Site {
             ])
             .args(&node.extra);
         node.start(up).expect("a process");
-        self.ready_or_exited().await
     }
 
     pub(super) async fn ready_or_exited(&mut self) -> Result<(), String> {

@@ -1,0 +1,81 @@
+//! Notices that a running node is an older copy, if it did not see its backup location's history at its start.
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use jobs::{Job, Spec};
+use model::cluster::backup;
+use tokio_util::sync::CancellationToken;
+use yin_data::backup_location::BackupLocation;
+
+use super::later::{self, Branch, Finding, LaterHistory, OwnHistory};
+use crate::source::BackupSource;
+
+/// Returns the job that cancels `restart` once the node must be rolled back.
+pub fn job(source: BackupSource, restart: CancellationToken) -> Box<dyn Job> {
+    // The location is compared once. A later write there comes from a cluster that is running.
+    let is_compared = CancellationToken::new();
+    let spec = Spec::every_node("detect-older-copy").every(Duration::from_secs(2));
+    spec.run(move || {
+        let source = source.clone();
+        let restart = restart.clone();
+        let is_compared = is_compared.clone();
+        async move {
+            if is_compared.is_cancelled() || !is_alone(&source) {
+                return Ok(());
+            }
+            let view = source.read_local().await?.view;
+            let Some(location) = backup::location(&view)? else {
+                return Ok(());
+            };
+            if !later::was_kept_out(&view)? {
+                return Ok(());
+            }
+            let missed = find_missed(&source, BackupLocation::from_argument(&location)?).await?;
+            // With an unknown branch, a restart would only stop the site.
+            if let Some(later) = missed.filter(|it| it.branch != Branch::Unknown) {
+                later.note(&source.directory)?;
+                tracing::warn!("the backup location shows that this node runs on an older copy of its data: restarting");
+                restart.cancel();
+            }
+            is_compared.cancel();
+            Ok(())
+        }
+    })
+}
+
+/// Checks that a claim of `location` would not abandon deletions and restrictions that this node must repeat.
+///
+/// # Errors
+/// If it would, or the location fails. The message says what to do.
+pub async fn check_claim(source: &BackupSource, location: &BackupLocation) -> Result<()> {
+    ensure!(
+        !is_alone(source) || find_missed(source, location.clone()).await?.is_none(),
+        "this node runs on an older copy of its data, and has not repeated the later deletions, restrictions and \
+         revocations: stop it, run `yin rollback --from {location}`, start it, and repeat this command"
+    );
+    Ok(())
+}
+
+/// Returns the later history in `location`, if the node would have repeated it had it seen it at its start.
+async fn find_missed(
+    source: &BackupSource,
+    location: BackupLocation,
+) -> Result<Option<LaterHistory>> {
+    let reading = source.read_local().await?;
+    let own = OwnHistory {
+        cluster_id: &source.cluster_id,
+        view: &reading.view,
+        log: &source.stores.log,
+        applied: reading.position.index,
+    };
+    match own.find_in(location, &source.access).await? {
+        Finding::Later(later) if later.was_missed(&reading.view, &source.directory)? => {
+            Ok(Some(later))
+        }
+        Finding::Later(_) | Finding::Current | Finding::Nothing => Ok(None),
+    }
+}
+
+fn is_alone(source: &BackupSource) -> bool {
+    source.replica.status().addresses.len() == 1
+}
