@@ -6,6 +6,7 @@ pub mod body;
 pub mod error;
 pub mod form;
 pub(crate) mod forwarded;
+pub mod json;
 pub mod log_throttle;
 pub mod meter;
 pub mod multipart;

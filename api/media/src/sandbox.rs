@@ -47,6 +47,12 @@ pub fn limit_process(limits: &ResourceLimits) -> std::io::Result<()> {
     Ok(())
 }
 
+/// Limits this process's heap and its other writable mappings. Unlike [`ResourceLimits::memory_bytes`], that
+/// leaves out programs and libraries, so it is close to the memory in use.
+pub(crate) fn limit_data(bytes: u64) -> std::io::Result<()> {
+    limit(Resource::Data, bytes)
+}
+
 /// Returns whether this machine may reject an allocation within `limits`: by a lower limit of the operator's, or by
 /// strict accounting. Otherwise, a machine without free memory kills a process instead.
 pub(crate) fn restricts_memory(limits: &ResourceLimits) -> bool {

@@ -6,11 +6,13 @@
 //!
 //! ffmpeg, if there is one, runs when the built-in decoder produces no frame, or a dark one.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io::Write;
+use std::num::ParseIntError;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::str::FromStr;
 use std::time::Duration;
 
 use pixels::InvalidImage;
@@ -27,12 +29,18 @@ use crate::inspect::inspect;
 use crate::invalid::InvalidVideo;
 pub use crate::process::CoverWorkerError;
 use crate::process::{self, EXIT_CHILD_FAILED, print_missing};
-use crate::sandbox::{ResourceLimits, limit_process, sandbox_decoder};
+use crate::sandbox::{ResourceLimits, limit_data, limit_process, sandbox_decoder};
 
 /// Tells the child that its input is an image.
 const AVATAR: &str = "--avatar";
 /// The same for an icon. Its size follows.
 const ICON: &str = "--icon";
+/// Precedes the bytes of memory that the child may use, and all other arguments.
+const MEMORY: &str = "--memory";
+/// What a child maps without using it: its stack, and the allocator's reserve.
+const UNUSED_BYTES: u64 = 16 << 20;
+/// The same for ffmpeg, which has several threads and many libraries.
+const FFMPEG_UNUSED_BYTES: u64 = 48 << 20;
 
 /// The result of a child.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,6 +69,8 @@ pub struct CoverWorker {
     pub whisper: Result<Whisper, String>,
     /// Time limit for one child, and for all runs of ffmpeg together.
     pub timeout: Duration,
+    /// The memory that one child may use, if that is less than its usual limit. See [`CoverWorker::within`].
+    pub memory_bytes: Option<u64>,
 }
 
 impl CoverWorker {
@@ -78,11 +88,36 @@ impl CoverWorker {
             encodes_av1: false,
             whisper: Err("disabled".to_owned()),
             timeout: Duration::from_secs(10),
+            memory_bytes: None,
+        }
+    }
+
+    /// Returns a worker whose children fail when they need more than `memory_bytes`.
+    #[must_use]
+    pub fn within(&self, memory_bytes: u64) -> Self {
+        let usual = ResourceLimits::default().memory_bytes;
+        Self {
+            memory_bytes: Some(memory_bytes).filter(|it| *it < usual),
+            ..self.clone()
         }
     }
 
     pub(crate) fn sandboxed(&self, program: &Path) -> Transcoder {
-        Transcoder::new(&self.program, &self.args, program)
+        let is_short_of_memory = self.memory_bytes.is_some();
+        Transcoder::new(
+            &self.program,
+            &self.child_args(),
+            program,
+            is_short_of_memory,
+        )
+    }
+
+    fn child_args(&self) -> Vec<OsString> {
+        let mut args = self.args.clone();
+        if let Some(bytes) = self.memory_bytes {
+            args.extend([MEMORY.into(), bytes.to_string().into()]);
+        }
+        args
     }
 
     /// Inspects `input` and writes its cover to `output`, which is created or emptied. Both paths must be
@@ -92,7 +127,8 @@ impl CoverWorker {
         input: &Path,
         output: &Path,
     ) -> Result<CoverReport, CoverWorkerError> {
-        let report = run_cover_child(&self.program, &self.args, input, output, self.timeout).await;
+        let args = self.child_args();
+        let report = run_cover_child(&self.program, &args, input, output, self.timeout).await;
         let Some(ffmpeg) = &self.ffmpeg else {
             return report;
         };
@@ -144,7 +180,7 @@ impl CoverWorker {
         output: &Path,
         icon_side: Option<u64>,
     ) -> Result<Result<(), InvalidImage>, CoverWorkerError> {
-        let mut args = self.args.clone();
+        let mut args = self.child_args();
         match icon_side {
             Some(side) => args.extend([ICON.into(), side.to_string().into()]),
             None => args.push(AVATAR.into()),
@@ -198,26 +234,17 @@ async fn run<T: DeserializeOwned>(
     })
 }
 
-/// The `main` of the child. Arguments: `[--avatar | --icon <side> | --ffmpeg <invocation>] <in> <out>`.
+/// The `main` of the child. Arguments: `[--memory <bytes>] [--avatar | --icon <side> | --ffmpeg <invocation>] <in> <out>`.
 ///
 /// Prints a [`CoverReport`] on standard output and succeeds, even if the report rejects the file. Fails with
 /// a line on standard error if it could not read the file.
 pub fn child_main(args: impl Iterator<Item = OsString>) -> ExitCode {
     let args: Vec<OsString> = args.collect();
     let done = match &args[..] {
-        [input, output] => decode(Path::new(input), Path::new(output)),
-        [flag, input, output] if flag == AVATAR => {
-            avatar(Path::new(input), Path::new(output), None)
+        [flag, bytes, task @ ..] if flag == MEMORY => {
+            number(bytes).and_then(|bytes| run_task(task, bytes))
         }
-        [flag, side, input, output] if flag == ICON => side
-            .to_string_lossy()
-            .parse()
-            .map_err(std::io::Error::other)
-            .and_then(|side| avatar(Path::new(input), Path::new(output), Some(side))),
-        [flag, invocation, input, output] if flag == ffmpeg::FLAG => {
-            ffmpeg::exec(invocation, Path::new(input), Path::new(output))
-        }
-        _ => Err(std::io::Error::other("usage: <in> <out>")),
+        task => run_task(task, u64::MAX),
     };
     match done {
         Ok(()) => ExitCode::SUCCESS,
@@ -227,6 +254,33 @@ pub fn child_main(args: impl Iterator<Item = OsString>) -> ExitCode {
             ExitCode::from(EXIT_CHILD_FAILED)
         }
     }
+}
+
+fn run_task(args: &[OsString], memory_bytes: u64) -> std::io::Result<()> {
+    let unused_bytes = match args.first() {
+        Some(flag) if flag == ffmpeg::FLAG => FFMPEG_UNUSED_BYTES,
+        _ => UNUSED_BYTES,
+    };
+    limit_data(memory_bytes.saturating_add(unused_bytes))?;
+    match args {
+        [input, output] => decode(Path::new(input), Path::new(output)),
+        [flag, input, output] if flag == AVATAR => {
+            avatar(Path::new(input), Path::new(output), None, memory_bytes)
+        }
+        [flag, side, input, output] if flag == ICON => {
+            let side = Some(number(side)?);
+            avatar(Path::new(input), Path::new(output), side, memory_bytes)
+        }
+        [flag, invocation, input, output] if flag == ffmpeg::FLAG => {
+            ffmpeg::exec(invocation, Path::new(input), Path::new(output))
+        }
+        _ => Err(std::io::Error::other("usage: <in> <out>")),
+    }
+}
+
+fn number<T: FromStr<Err = ParseIntError>>(argument: &OsStr) -> std::io::Result<T> {
+    let text = argument.to_string_lossy();
+    text.parse().map_err(std::io::Error::other)
 }
 
 /// Opens `input` to read and `output` to write, then gives up this thread's access to all other files,
@@ -258,11 +312,16 @@ fn decode(input: &Path, output: &Path) -> std::io::Result<()> {
     print_report(&report)
 }
 
-fn avatar(input: &Path, output: &Path, icon_side: Option<u32>) -> std::io::Result<()> {
+fn avatar(
+    input: &Path,
+    output: &Path,
+    icon_side: Option<u32>,
+    memory_bytes: u64,
+) -> std::io::Result<()> {
     let (input, mut output) = enter_sandbox(input, output)?;
     let encoded = match icon_side {
-        Some(side) => pixels::encode_icon(input, side),
-        None => pixels::encode_avatar(input),
+        Some(side) => pixels::encode_icon(input, side, memory_bytes),
+        None => pixels::encode_avatar(input, memory_bytes),
     };
     if let Ok(file) = &encoded {
         output.write_all(file)?;

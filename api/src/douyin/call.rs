@@ -33,7 +33,7 @@ impl DouyinCall {
         Ok(Self {
             shared: Call::of_head(&api.app, head)?,
             api: api.clone(),
-            params: Params::of_query(head.uri.query()),
+            params: Params::of_query(head.uri.query())?,
         })
     }
 

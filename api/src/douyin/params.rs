@@ -31,11 +31,11 @@ pub(crate) struct Params {
 }
 
 impl Params {
-    pub(crate) fn of_query(query: Option<&str>) -> Self {
-        Self {
-            fields: form::decode(query.unwrap_or_default().as_bytes()),
+    pub(crate) fn of_query(query: Option<&str>) -> Result<Self, ApiError> {
+        Ok(Self {
+            fields: form::decode(query.unwrap_or_default().as_bytes())?,
             ..Self::default()
-        }
+        })
     }
 
     /// Adds the fields of a form body. A body of any other kind is not read.
@@ -59,7 +59,7 @@ impl Params {
             _ if bytes.is_empty() => {}
             Ok(None) => {
                 let encoding = TextEncoding::of(content_type(headers));
-                let fields = form::decode(&bytes).into_iter();
+                let fields = form::decode(&bytes)?.into_iter();
                 let fields = fields.map(|(name, value)| (name, encoding.decode(value)));
                 self.fields.extend(fields);
                 self.note_charset(encoding.charset);
@@ -219,7 +219,7 @@ mod tests {
         content_type: &str,
         body: &'static [u8],
     ) -> Result<Params, ApiError> {
-        let mut params = Params::of_query(Some(query));
+        let mut params = Params::of_query(Some(query))?;
         let headers = [(CONTENT_TYPE, content_type.parse().unwrap())]
             .into_iter()
             .collect();
@@ -350,7 +350,7 @@ mod tests {
 
     #[test]
     fn action_types_are_one_and_two() {
-        let action = |query| Params::of_query(Some(query)).is_first_action();
+        let action = |query| Params::of_query(Some(query)).unwrap().is_first_action();
         assert_eq!(action("action_type=1"), Ok(true));
         assert_eq!(action("action_type=2.0"), Ok(false));
         assert_eq!(

@@ -3,6 +3,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use activitypub::MAX_DOCUMENT_BYTES;
+use api_common::http::json::check_values;
 use api_common::http::outgoing::{PublicResolver, describe};
 use futures_util::future::BoxFuture;
 use http::HeaderName;
@@ -137,6 +138,7 @@ impl HttpClient for PublicClient {
                 }
                 body.extend_from_slice(&chunk);
             }
+            check_values(&body).map_err(|error| SendError::Rejected(error.to_string()))?;
             let header = |name: HeaderName| received.headers().get(name)?.to_str().ok();
             let retry_after_s = header(RETRY_AFTER).and_then(|it| it.parse().ok());
             Ok(Response {

@@ -11,6 +11,7 @@ use activitypub::incoming::{self, Action, Note};
 use activitypub::key::PublicKey;
 use activitypub::signature::{self, Signature};
 use api_common::http::error::{ApiError, Code};
+use api_common::http::json::check_values;
 use api_common::limits::fair_share::Pool;
 use api_common::limits::keyed_limit::KeyedLimit;
 use api_common::limits::keyed_semaphore::KeyedSemaphore;
@@ -116,6 +117,7 @@ async fn receive(app: &App, request: Request) -> Result<Outcome, ApiError> {
     // With a stale view, this node would drop the `Undo` of an activity that another node has accepted.
     let view = call.read_behind_barrier().await?.view;
     let mut context = Context::read(app, view)?.ok_or_else(off)?;
+    check_values(&body).map_err(|error| ApiError::new(Code::ActivityInvalid, error.to_string()))?;
     let incoming::Activity { actor, action } =
         incoming::Activity::parse(&body).map_err(rejection)?;
     context.check_server(&actor)?;

@@ -58,7 +58,7 @@ pub(crate) async fn nearest(State(app): State<App>, request: Request) -> Handler
     let (head, _) = request.into_parts();
     let mut call = Call::of_head(&app, &head)?;
     call.take_slot()?;
-    let limit = match Params::of_query(head.uri.query()).number("limit")? {
+    let limit = match Params::of_query(head.uri.query())?.number("limit")? {
         Some(0) => {
             let reason = "limit must be at least 1";
             return Err(ApiError::new(Code::NumberInvalid, reason));

@@ -182,9 +182,9 @@ pub(crate) async fn set_email(
         return set(confirm_password(call, caller, password).await?, None).await;
     }
     call.check_write_limit()?;
-    let address = text.parse::<Address>().ok();
-    let address = address
-        .filter(|_| text.len() <= EMAIL_BYTES_MAX)
+    let address = Some(text)
+        .filter(|it| it.len() <= EMAIL_BYTES_MAX)
+        .and_then(|it| it.parse::<Address>().ok())
         .ok_or_else(|| {
             let message = format!("{} is not an email address", email.field);
             ApiError::invalid(Code::TextInvalid, email.field, message)

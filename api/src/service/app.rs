@@ -244,6 +244,7 @@ impl App {
         let pictures = Arc::new(Pictures::new(
             parts.cover_worker.clone(),
             &options.upload,
+            parts.memory.process,
             Arc::clone(&parts.blocking),
         ));
         let upload_parts = UploadParts {

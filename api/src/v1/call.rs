@@ -4,6 +4,7 @@ use std::ops::Deref;
 use api_common::http::error::{ApiError, Code, HandlerResult};
 use api_common::http::form;
 use api_common::http::form::Field;
+use api_common::http::json::check_values;
 use api_common::http::response::json;
 use api_common::options::BODY_BYTES_MAX;
 use api_video::delivery::url;
@@ -63,7 +64,7 @@ impl V1Call {
             shared,
             api: api.clone(),
             path: RawPathParams::from_request_parts(&mut head, &()).await.ok(),
-            query: form::decode(head.uri.query().unwrap_or_default().as_bytes()),
+            query: form::decode(head.uri.query().unwrap_or_default().as_bytes())?,
             body,
         })
     }
@@ -115,6 +116,8 @@ impl V1Call {
                 ));
             }
         };
+        check_values(body)
+            .map_err(|error| ApiError::new(Code::BodyMalformed, error.to_string()))?;
         let mut parser = serde_json::Deserializer::from_slice(body);
         let value = serde_path_to_error::deserialize(&mut parser)
             .map_err(|error| json_error(&error.path().to_string(), error.inner()))?;

@@ -2,9 +2,11 @@
 //!
 //! A cue keeps only its times and its plain text. Styles and positions are dropped, because the app must place captions
 //! clear of its own controls.
+mod blocks;
 mod markup;
 mod read;
 pub(crate) mod speech;
+mod times;
 
 use api_common::http::error::{ApiError, Code};
 use model::engine::view::View;

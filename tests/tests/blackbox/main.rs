@@ -10,6 +10,7 @@ mod abuse {
     pub(crate) mod floods;
     pub(crate) mod fuzz;
     pub(crate) mod hostile;
+    pub(crate) mod memory;
 }
 
 mod cluster {

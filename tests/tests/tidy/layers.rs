@@ -168,7 +168,7 @@ pub(crate) const LAYERS: [(&str, &str, &[&str]); 29] = [
 ];
 
 /// What a package's tests may use in addition.
-pub(crate) const TEST_DEPENDENCIES: [(&str, &[&str]); 9] = [
+pub(crate) const TEST_DEPENDENCIES: [(&str, &[&str]); 10] = [
     // Seeds.
     ("index", &["harness"]),
     ("api-video", &["harness"]),
@@ -181,6 +181,8 @@ pub(crate) const TEST_DEPENDENCIES: [(&str, &[&str]); 9] = [
     ("router", &["harness"]),
     // Random histories.
     ("checkers", &["harness"]),
+    // The parsers that are fuzzed without a node.
+    ("tests", &["api-common", "api-video", "index", "media"]),
     // The only place with both the bucket's client and a server.
     ("dev-s3", &["storage"]),
 ];

@@ -4,21 +4,33 @@ use bytes::Bytes;
 use http::request::Parts;
 use percent_encoding::percent_decode;
 
+use crate::http::error::{ApiError, Code};
+
+/// The limit for a query string, and for a form in either encoding. A field takes far more memory than its text.
+pub const FIELDS_MAX: usize = 200;
+
 /// A name and a value, decoded.
 pub type Field = (Vec<u8>, Bytes);
 
 /// Returns all pairs, in order. An invalid escape stays as it is, as in browsers.
-pub fn decode(text: &[u8]) -> Vec<Field> {
-    text.split(|byte| *byte == b'&')
-        .filter(|pair| !pair.is_empty())
-        .map(|pair| {
-            let (name, value) = match pair.iter().position(|byte| *byte == b'=') {
-                Some(at) => (&pair[..at], &pair[at + 1..]),
-                None => (pair, &[][..]),
-            };
-            (unescape(name), unescape(value).into())
-        })
-        .collect()
+///
+/// # Errors
+/// If there are more than [`FIELDS_MAX`].
+pub fn decode(text: &[u8]) -> Result<Vec<Field>, ApiError> {
+    let pairs = text.split(|byte| *byte == b'&');
+    let mut fields = Vec::new();
+    for pair in pairs.filter(|pair| !pair.is_empty()) {
+        if fields.len() == FIELDS_MAX {
+            let message = format!("a query string or a form has more than {FIELDS_MAX} fields");
+            return Err(ApiError::new(Code::BodyMalformed, message));
+        }
+        let (name, value) = match pair.iter().position(|byte| *byte == b'=') {
+            Some(at) => (&pair[..at], &pair[at + 1..]),
+            None => (pair, &[][..]),
+        };
+        fields.push((unescape(name), unescape(value).into()));
+    }
+    Ok(fields)
 }
 
 fn unescape(text: &[u8]) -> Vec<u8> {
@@ -46,6 +58,7 @@ mod tests {
 
     fn pairs(text: &str) -> Vec<(String, String)> {
         decode(text.as_bytes())
+            .unwrap()
             .into_iter()
             .map(|(name, value)| {
                 (
@@ -87,6 +100,14 @@ mod tests {
             ]
         );
         assert_eq!(pairs("a=+%2B%+1+"), [pair("a", " +% 1 ")]);
-        assert_eq!(&decode(b"a=%ff")[0].1[..], b"\xff");
+        assert_eq!(&decode(b"a=%ff").unwrap()[0].1[..], b"\xff");
+    }
+
+    #[test]
+    fn the_number_of_fields_is_limited() {
+        let most = "a&&".repeat(FIELDS_MAX);
+        assert_eq!(pairs(&most).len(), FIELDS_MAX);
+        let error = decode(format!("{most}b").as_bytes()).unwrap_err();
+        assert!(error.message.contains("more than 200 fields"), "{error:?}");
     }
 }

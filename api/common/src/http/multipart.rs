@@ -7,13 +7,13 @@ use http::HeaderMap;
 use http::header::CONTENT_TYPE;
 use memchr::memmem;
 
+use crate::http::form::FIELDS_MAX;
 use crate::http::part::{PartHead, parameter};
 
 /// Bytes before the first boundary; they mean nothing.
 const PREAMBLE_BYTES_MAX: usize = 8 << 10;
 /// All headers of one field.
 const HEADER_BYTES_MAX: usize = 16 << 10;
-const FIELDS_MAX: usize = 200;
 /// RFC 2046 says 70; some clients are longer.
 const BOUNDARY_BYTES_MAX: usize = 200;
 
@@ -159,7 +159,9 @@ where
     /// The headers between a boundary and a field's bytes.
     async fn headers(&mut self) -> Result<Bytes, Error<E>> {
         loop {
-            if let Some(at) = memmem::find(&self.buffer, b"\r\n\r\n") {
+            // The buffer can hold a whole body.
+            let allowed = &self.buffer[..self.buffer.len().min(HEADER_BYTES_MAX)];
+            if let Some(at) = memmem::find(allowed, b"\r\n\r\n") {
                 let headers = self.buffer.split_to(at + 4).freeze();
                 return Ok(headers.slice(..at));
             }
@@ -271,6 +273,10 @@ mod tests {
         let endless_head = [b"--XX\r\n".to_vec(), vec![b'x'; 1 << 20]].concat();
         assert!(
             matches!(read(&endless_head, 4_096).await, Err(Error::Broken(reason)) if reason.contains("headers"))
+        );
+        let long_head = part(&"x".repeat(HEADER_BYTES_MAX), b"");
+        assert!(
+            matches!(read(&long_head, 1 << 20).await, Err(Error::Broken(reason)) if reason.contains("headers"))
         );
         let many: Vec<u8> = (0..300).flat_map(|_| part("A: b", b"")).collect();
         assert!(

@@ -119,11 +119,13 @@ fn is_next_parameter(text: &str) -> bool {
     let Some(next) = text.strip_prefix(';') else {
         return text.is_empty();
     };
-    let Some((key, value)) = next.split_once('=') else {
-        return true;
-    };
+    // A search for `=` in the whole text would take quadratic time.
     let is_name = |character: char| character.is_ascii_alphanumeric() || character == '*';
-    key.trim().chars().all(is_name) && !value.trim_start().starts_with('\\')
+    let after_key = next.trim_start().trim_start_matches(is_name).trim_start();
+    match after_key.strip_prefix('=') {
+        Some(value) => !value.trim_start().starts_with('\\'),
+        None => after_key.is_empty(),
+    }
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Derives the number of connections from the memory budget.
+//! Derives the number of connections, and the memory of decoders, from the memory budget.
 //!
 //! A share of the budget is reserved for connections. Further ones may use what the caches and indexes leave free.
 //! That is measured, because a connection needs between 30 and 115 kB, and most sites never fill their caches.
@@ -16,12 +16,14 @@ const PARTS: usize = 16;
 const GROWTH_PARTS: usize = 14;
 /// Up to this many, new connections may replace ended ones, whose memory the allocator may have kept.
 const REPLACEMENT_PARTS: usize = 15;
+/// Enough for a phone's photo.
+const DECODER_BYTES_MIN: usize = 32 << 20;
 
 /// The memory that this process may use.
 #[derive(Clone, Copy, Debug)]
 pub struct MemoryLimit {
     pub bytes: usize,
-    /// Returns the bytes in use. It is called only when at least half of the reserved connections are open.
+    /// Returns the bytes in use. It is called for each decoder, and when half of the reserved connections are open.
     pub measure: fn() -> io::Result<usize>,
 }
 
@@ -55,6 +57,13 @@ impl MemoryLimit {
     #[must_use]
     pub fn allows_stream(&self, open: usize) -> bool {
         open < self.reserved_connections() || self.used() < self.bytes / PARTS * REPLACEMENT_PARTS
+    }
+
+    /// Returns the memory for one of `decoders` child processes. Together they get half of what is free.
+    #[must_use]
+    pub fn decoder_bytes(&self, decoders: usize) -> usize {
+        let free = self.bytes.saturating_sub(self.used());
+        (free / 2 / decoders).max(DECODER_BYTES_MIN)
     }
 
     /// Returns the whole budget if the measurement fails, which leaves the reserved connections.
@@ -106,6 +115,16 @@ mod tests {
         };
         assert_eq!(limit.connections(100, 100, 0), 100);
         assert!(!limit.allows_stream(100));
+    }
+
+    #[test]
+    fn decoders_share_half_of_the_free_memory() {
+        let limit = MemoryLimit {
+            bytes: 1_000 << 20,
+            measure: || Ok(200 << 20),
+        };
+        assert_eq!(limit.decoder_bytes(2), 200 << 20);
+        assert_eq!(using::<20>().decoder_bytes(1), DECODER_BYTES_MIN);
     }
 
     #[test]

@@ -1,91 +1,80 @@
 //! Re-encodes an uploaded image as an avatar, or as the site's icon. Runs in the sandboxed child process.
 use std::fs::File;
-use std::io::BufReader;
 
 use image::codecs::jpeg::JpegEncoder;
 use image::codecs::png::{self, CompressionType, PngEncoder};
-use image::imageops::FilterType;
-use image::metadata::Orientation;
-use image::{DynamicImage, ImageDecoder, ImageError, ImageReader, Rgb, RgbImage};
-use serde::{Deserialize, Serialize};
+use image::imageops::{self, FilterType};
+use image::{DynamicImage, GenericImageView, ImageBuffer, Pixel, Rgb, RgbImage};
+
+use crate::decode::{InvalidImage, decode};
 
 /// Maximum width and height of an avatar, in pixels. Smaller images are not enlarged.
 const AVATAR_SIDE_MAX: u32 = 400;
-/// Maximum size of the decoded input, in bytes: 130 megapixels in RGB.
+/// Maximum size of the decoded input with any amount of memory, in bytes: 130 megapixels in RGB.
 const DECODED_BYTES_MAX: u64 = 400 << 20;
+/// The memory beside the decoded input: the process, the decoder's rows, and the scaled square.
+const SCALING_BYTES: u64 = 8 << 20;
 const JPEG_QUALITY: u8 = 85;
 
-/// Why a file cannot be an avatar. The messages are for the uploader.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-pub enum InvalidImage {
-    #[error(
-        "the file is not a JPEG, PNG, WebP or GIF image: export HEIC and other formats as JPEG"
-    )]
-    Unsupported,
-    #[error("the image is corrupt or incomplete: export it again")]
-    Corrupt,
-    #[error("the image has too many pixels: scale it down")]
-    TooLarge,
-}
-
-impl From<ImageError> for InvalidImage {
-    fn from(error: ImageError) -> Self {
-        match error {
-            ImageError::Unsupported(_) => Self::Unsupported,
-            ImageError::Limits(_) => Self::TooLarge,
-            _ => Self::Corrupt,
-        }
-    }
-}
-
 /// Returns the centre square of an image as an upright JPEG without metadata. Transparent areas become
-/// white. Of an animation, the first frame is used.
-pub fn encode_avatar(input: File) -> Result<Vec<u8>, InvalidImage> {
+/// white. Of an animation, the first frame is used. An image that needs more than `memory_bytes` is rejected.
+pub fn encode_avatar(input: File, memory_bytes: u64) -> Result<Vec<u8>, InvalidImage> {
     let mut jpeg = Vec::new();
-    JpegEncoder::new_with_quality(&mut jpeg, JPEG_QUALITY)
-        .encode_image(&square(input, AVATAR_SIDE_MAX)?)?;
+    JpegEncoder::new_with_quality(&mut jpeg, JPEG_QUALITY).encode_image(&square(
+        input,
+        AVATAR_SIDE_MAX,
+        memory_bytes,
+    )?)?;
     Ok(jpeg)
 }
 
 /// Like [`encode_avatar`], but returns a PNG file that is at most `side_max` pixels wide. Browsers install no app whose icon
 /// is a JPEG.
-pub fn encode_icon(input: File, side_max: u32) -> Result<Vec<u8>, InvalidImage> {
+pub fn encode_icon(input: File, side_max: u32, memory_bytes: u64) -> Result<Vec<u8>, InvalidImage> {
     let mut png = Vec::new();
     let encoder = PngEncoder::new_with_quality(
         &mut png,
         CompressionType::Default,
         png::FilterType::Adaptive,
     );
-    square(input, side_max)?.write_with_encoder(encoder)?;
+    square(input, side_max, memory_bytes)?.write_with_encoder(encoder)?;
     Ok(png)
 }
 
-fn square(input: File, side_max: u32) -> Result<RgbImage, InvalidImage> {
-    let reader = ImageReader::new(BufReader::new(input)).with_guessed_format();
-    let mut decoder = reader.map_err(ImageError::from)?.into_decoder()?;
-    if decoder.total_bytes() > DECODED_BYTES_MAX {
-        return Err(InvalidImage::TooLarge);
-    }
-    // Unreadable Exif data is no reason to reject the pixels.
-    let orientation = decoder.orientation().unwrap_or(Orientation::NoTransforms);
-    let image = DynamicImage::from_decoder(decoder)?;
-    let (width, height) = (image.width(), image.height());
-    let side = width.min(height);
+fn square(input: File, side_max: u32, memory_bytes: u64) -> Result<RgbImage, InvalidImage> {
+    let bytes_max = DECODED_BYTES_MAX.min(memory_bytes.saturating_sub(SCALING_BYTES));
+    let (image, orientation) = decode(input, side_max, bytes_max)?;
+    let side = image.width().min(image.height());
     if side == 0 {
         return Err(InvalidImage::Corrupt);
     }
-    let mut square = image.crop_imm((width - side) / 2, (height - side) / 2, side, side);
-    drop(image);
     // The fast filter first: the better one would take seconds for a large photo.
-    if side > 2 * side_max {
-        square = square.thumbnail_exact(2 * side_max, 2 * side_max);
-    }
+    let reduced = side.min(2 * side_max);
+    let mut square = match &image {
+        DynamicImage::ImageLuma8(image) => centre(image, reduced).into(),
+        DynamicImage::ImageRgb8(image) => centre(image, reduced).into(),
+        DynamicImage::ImageRgba8(image) => centre(image, reduced).into(),
+        // This is slower, because it converts each pixel.
+        image => DynamicImage::from(centre(image, reduced)),
+    };
+    drop(image);
     square.apply_orientation(orientation);
     let mut square = DynamicImage::from(on_white(square));
     if side > side_max {
         square = square.resize_exact(side_max, side_max, FilterType::Triangle);
     }
     Ok(square.into_rgb8())
+}
+
+/// Scales the centre square down to `reduced` pixels, without copying it first.
+fn centre<P: Pixel<Subpixel = u8> + 'static>(
+    image: &impl GenericImageView<Pixel = P>,
+    reduced: u32,
+) -> ImageBuffer<P, Vec<u8>> {
+    let (width, height) = image.dimensions();
+    let side = width.min(height);
+    let square = imageops::crop_imm(image, (width - side) / 2, (height - side) / 2, side, side);
+    imageops::thumbnail(&*square, reduced, reduced)
 }
 
 fn on_white(image: DynamicImage) -> RgbImage {
@@ -108,10 +97,14 @@ mod tests {
     use super::*;
 
     fn encode(bytes: &[u8]) -> Result<Vec<u8>, InvalidImage> {
+        encode_within(bytes, u64::MAX)
+    }
+
+    fn encode_within(bytes: &[u8], memory_bytes: u64) -> Result<Vec<u8>, InvalidImage> {
         let mut file = tempfile::tempfile().unwrap();
         file.write_all(bytes).unwrap();
         file.rewind().unwrap();
-        encode_avatar(file)
+        encode_avatar(file, memory_bytes)
     }
 
     fn avatar(file: &[u8]) -> RgbImage {
@@ -135,6 +128,25 @@ mod tests {
         let avatar = avatar(&file);
         assert_eq!(avatar.dimensions(), (400, 400));
         assert!(avatar.get_pixel(390, 10)[0] < 20 && avatar.get_pixel(10, 390)[0] > 235);
+    }
+
+    #[test]
+    fn only_a_jpeg_may_have_more_pixels_than_fit_into_memory() {
+        let image = RgbImage::from_pixel(1600, 1600, Rgb([9; 3]));
+        let file = |format| {
+            let mut file = Cursor::new(Vec::new());
+            image.write_to(&mut file, format).unwrap();
+            file.into_inner()
+        };
+        let memory_bytes = SCALING_BYTES + image.len() as u64 / 4;
+        let jpeg = file(ImageFormat::Jpeg);
+        assert_eq!(encode_within(&jpeg, memory_bytes).map(drop), Ok(()));
+        let too_large = Err(InvalidImage::TooLarge);
+        assert_eq!(encode_within(&jpeg, SCALING_BYTES + (1 << 20)), too_large);
+        assert_eq!(
+            encode_within(&file(ImageFormat::Png), memory_bytes),
+            too_large
+        );
     }
 
     #[test]

@@ -5,12 +5,14 @@
 
 mod avatar;
 mod color;
+mod decode;
 mod orientation;
 mod picture;
 mod yuv_frame;
 
-pub use avatar::{InvalidImage, encode_avatar, encode_icon};
+pub use avatar::{encode_avatar, encode_icon};
 pub use color::{ColorSpace, VideoSignal};
+pub use decode::InvalidImage;
 pub use orientation::{Orientation, turned};
 pub use picture::{COVER_HEIGHT_MAX, COVER_WIDTH_MAX, Picture, avatar, background, poster};
 pub use yuv_frame::{Plane, YuvFrame};

@@ -31,6 +31,8 @@ pub struct Transcoder {
     program: PathBuf,
     args: Vec<OsString>,
     pub(super) ffmpeg: PathBuf,
+    /// Whether `args` give it less memory than a valid video may need.
+    is_short_of_memory: bool,
 }
 
 /// How ffmpeg accesses the output file.
@@ -101,11 +103,17 @@ pub(super) async fn in_background<T: Send + 'static>(
 }
 
 impl Transcoder {
-    pub(crate) fn new(program: &Path, args: &[OsString], ffmpeg: &Path) -> Self {
+    pub(crate) fn new(
+        program: &Path,
+        args: &[OsString],
+        ffmpeg: &Path,
+        is_short_of_memory: bool,
+    ) -> Self {
         Self {
             program: program.to_owned(),
             args: args.to_vec(),
             ffmpeg: ffmpeg.to_owned(),
+            is_short_of_memory,
         }
     }
 
@@ -155,8 +163,13 @@ impl Transcoder {
             let timeout = timeout.saturating_sub(began.elapsed());
             (child, errors) = self.run_once(&second, files, timeout, on_line).await?;
         }
+        // Decoders report a failed allocation in their own words, or crash.
+        let may_lack_memory = errors.contains("get_buffer") || child.status.code().is_none();
+        if self.is_short_of_memory && may_lack_memory {
+            return Err(TranscodeError::retry("too little memory is free"));
+        }
         TranscodeError::check(child.status, &errors, || {
-            restricts_memory(&invocation.limits)
+            self.is_short_of_memory || restricts_memory(&invocation.limits)
         })?;
         Ok(child)
     }

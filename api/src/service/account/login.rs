@@ -37,6 +37,10 @@ use crate::service::call::Call;
 use crate::service::call::session::{Caller, NewToken};
 use crate::service::text::Input;
 
+/// The largest ceremony lists the ids of all passkeys of an account.
+const CEREMONY_BYTES_MAX: usize = 64 << 10;
+const APP_URL_BYTES_MAX: usize = 2_048;
+
 /// An account whose first proof this node has verified.
 pub(crate) struct Verified {
     pub(crate) user: UserId,
@@ -221,6 +225,7 @@ impl<T: Serialize + DeserializeOwned> Ceremony<T> {
     }
 
     fn decode(text: &str) -> Option<Self> {
+        let text = Some(text).filter(|it| it.len() <= CEREMONY_BYTES_MAX)?;
         let (challenge, state) =
             serde_json::from_slice(&URL_SAFE_NO_PAD.decode(text).ok()?).ok()?;
         Some(Self { challenge, state })
@@ -247,7 +252,8 @@ fn app_url(call: &Call, given: Option<&str>) -> Result<Url, ApiError> {
             || url.domain().is_some_and(is_localhost)
             || own.any(|it| parse(it).as_ref() == Some(url))
     };
-    let url = parse(given.unwrap_or(site)).filter(is_own);
+    let text = Some(given.unwrap_or(site)).filter(|it| it.len() <= APP_URL_BYTES_MAX);
+    let url = text.and_then(parse).filter(is_own);
     url.ok_or_else(|| {
         let message = format!("this is not the site's address: open {site}");
         ApiError::invalid(Code::ValueUnknown, "app_url", message)

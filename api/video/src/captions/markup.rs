@@ -35,12 +35,19 @@ pub(super) fn srt(text: &str) -> String {
     without_tags(&text, |name| FOREIGN_TAGS.contains(&name))
 }
 
-/// A drawing has no text.
+/// A drawing has no text. It begins with `\p` and its scale, and ends with `\p0`.
 pub(super) fn ass(text: &str) -> String {
-    if (1..=9).any(|scale| text.contains(&format!("\\p{scale}"))) {
-        return String::new();
-    }
-    without_overrides(text, "{")
+    let mut is_drawing = false;
+    let shown = rewrite(text, "{", |part| {
+        let Some((overrides, rest)) = part.split_once('}') else {
+            return ["{", part];
+        };
+        let scales = overrides.split("\\p").skip(1).flat_map(|it| it.get(..1));
+        let scale = scales.flat_map(str::parse::<u8>).last();
+        is_drawing = scale.map_or(is_drawing, |it| it > 0);
+        ["", if is_drawing { "" } else { rest }]
+    });
+    shown
         .replace("\\N", "\n")
         .replace("\\n", " ")
         .replace("\\h", " ")
@@ -82,7 +89,11 @@ fn without_tags(text: &str, is_tag: impl Fn(&str) -> bool) -> String {
 }
 
 /// Replaces each `opening`, and the text from there to the next one, with the result of `replace` for that text.
-fn rewrite<'a>(text: &'a str, opening: &str, replace: impl Fn(&'a str) -> [&'a str; 2]) -> String {
+fn rewrite<'a>(
+    text: &'a str,
+    opening: &str,
+    replace: impl FnMut(&'a str) -> [&'a str; 2],
+) -> String {
     let mut parts = text.split(opening);
     parts
         .next()

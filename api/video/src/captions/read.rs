@@ -1,25 +1,15 @@
 //! Reads WebVTT, SRT, SBV and ASS files. The format follows from the content, never from a name or a media type.
-//!
-//! The blocks and times are read here: the parsers of `fasrt` skip a malformed cue without saying where, and reject
-//! many files that players accept.
 use api_common::http::error::{ApiError, Code};
 use api_common::text;
 use index::telemetry;
 use model::video::details::{Cue, Cues};
 use model::video::media::Trim;
 
-use super::{CUE_CHARACTERS_MAX, TRACK_BYTES_MAX, cut, markup, plain, size, sorted};
+use super::blocks::{Block, blocks};
+use super::{TRACK_BYTES_MAX, cut, size, sorted};
 
 /// YouTube's automatic captions repeat each line in a cue of this length, which would flicker.
 const TRANSITION_MS: u64 = 10;
-
-/// The size limit of a cue with its markup. Karaoke gives each character a time and a style.
-const CUE_BYTES_MAX: usize = 32 << 10;
-
-const CUE_TOO_LONG: &str = "the cue is longer than 500 characters: split it";
-
-/// The number of the line that has a cue's times, and the cue or what is wrong with it.
-type Block = (usize, Result<Cue, &'static str>);
 
 /// Reads a file in UTF-8, or in UTF-16 with a byte order mark. The result has at least one cue.
 ///
@@ -94,165 +84,10 @@ fn invalid(line: usize, reason: &str) -> ApiError {
     )
 }
 
-fn blocks(file: &str) -> Vec<Block> {
-    let file = file
-        .replace('\u{feff}', "")
-        .replace("\r\r\n", "\n")
-        .replace("\r\n", "\n");
-    let lines = Vec::from_iter(file.split(['\n', '\r']));
-    let first = lines
-        .iter()
-        .map(|it| it.trim())
-        .find(|it| !it.is_empty())
-        .unwrap_or_default();
-    if first == "[Script Info]" {
-        return (1..)
-            .zip(lines)
-            .filter_map(|(number, it)| Some((number, dialogue(it)?)))
-            .collect();
-    }
-    // SBV is SRT without numbers, and with a comma for the arrow.
-    let from_sbv = |line: &str| {
-        let is_timing = line.matches(':').count() == 4
-            && line.trim().chars().all(|it| "0123456789:.,".contains(it));
-        is_timing.then(|| line.replacen(',', " --> ", 1))
-    };
-    if from_sbv(first).is_some() {
-        let lines = Vec::from_iter(
-            lines
-                .into_iter()
-                .map(|it| from_sbv(it).unwrap_or_else(|| it.to_owned())),
-        );
-        return timed_blocks(&Vec::from_iter(lines.iter().map(String::as_str)), false);
-    }
-    timed_blocks(&lines, first.starts_with("WEBVTT"))
-}
-
-/// Reads a line of ASS or SSA, if it is a cue.
-fn dialogue(line: &str) -> Option<Result<Cue, &'static str>> {
-    let fields = Vec::from_iter(line.strip_prefix("Dialogue:")?.splitn(10, ','));
-    Some(match fields[..] {
-        [_, start, end, _, _, _, _, _, _, text] => {
-            cue(times((start, end), false), text, markup::ass)
-        }
-        _ => Err("the dialogue does not have ten fields: save the file as SRT"),
-    })
-}
-
-/// Reads WebVTT or SRT.
-fn timed_blocks(lines: &[&str], is_vtt: bool) -> Vec<Block> {
-    let is_numbered = |at: usize| !is_vtt && at > 0 && lines[at - 1].trim().parse::<u32>().is_ok();
-    let begins_block = |at: usize| at == 0 || lines[at - 1].trim().is_empty();
-    let is_identifier = |at: usize| {
-        is_vtt && begins_block(at) && !lines[at].contains("-->") && !lines[at].starts_with("NOTE")
-    };
-    let is_timing = |&at: &usize| {
-        let line = lines[at].trim_start().trim_start_matches('-');
-        let numbers = Vec::from_iter(line.split(|it| !matches!(it, '0'..='9' | ':')));
-        let is_clock = |it: &str| it.trim_matches(':').contains(':');
-        if lines[at].contains("-->") {
-            return is_vtt || is_clock(numbers[0]) || is_numbered(at) && !numbers[0].is_empty();
-        }
-        // Where a cue begins, mistyped times count too, so that they are reported.
-        let resembles_times = line.contains("->")
-            || is_numbered(at) && numbers[0].matches(':').count() > 1
-            || is_vtt && numbers[1..].iter().any(|it| is_clock(it));
-        is_clock(numbers[0])
-            && resembles_times
-            && (begins_block(at) || is_numbered(at) || is_identifier(at - 1))
-    };
-    let starts = Vec::from_iter((0..lines.len()).filter(is_timing));
-    let is_unpadded = is_unpadded(starts.iter().map(|it| lines[*it]), is_vtt);
-    let ends = starts
-        .iter()
-        .skip(1)
-        .map(|&next| next - usize::from(is_numbered(next)));
-    let block = |(&start, end): (&usize, usize)| {
-        let body = &lines[start + 1..end.max(start + 1)];
-        let (body, markup): (_, fn(&str) -> String) = match is_vtt {
-            true => {
-                let before_gap = body.split(|it| it.is_empty()).next();
-                (before_gap.unwrap_or_default(), markup::vtt)
-            }
-            // SRT has no other blocks, so text after an empty line still belongs to the cue.
-            false => (body, markup::srt),
-        };
-        let times = lines[start]
-            .split_once("-->")
-            .and_then(|it| times(it, is_unpadded));
-        (start + 1, cue(times, &body.join("\n"), markup))
-    };
-    starts
-        .iter()
-        .zip(ends.chain([lines.len()]))
-        .map(block)
-        .collect()
-}
-
-/// Reads a cue whose `text` has the markup that `strip` removes.
-fn cue(
-    times: Option<[u64; 2]>,
-    text: &str,
-    strip: fn(&str) -> String,
-) -> Result<Cue, &'static str> {
-    let [start_ms, end_ms] = times.ok_or(
-        "the times are not valid: write them like 00:00:01.500 --> 00:00:04.000, and use --> nowhere else",
-    )?;
-    if text.len() > CUE_BYTES_MAX {
-        return Err(CUE_TOO_LONG);
-    }
-    let text = plain(&strip(text));
-    if end_ms < start_ms {
-        return Err("the cue ends before it starts: correct its times");
-    } else if text.chars().count() > CUE_CHARACTERS_MAX {
-        return Err(CUE_TOO_LONG);
-    }
-    Ok(Cue {
-        start_ms,
-        end_ms,
-        text,
-    })
-}
-
-/// Returns whether a file's times have no leading zeros, as in Microsoft Teams. `0:0:53.60` then has 60 milliseconds.
-fn is_unpadded<'a>(timings: impl Iterator<Item = &'a str>, is_vtt: bool) -> bool {
-    let times = Vec::from_iter(
-        timings
-            .flat_map(|it| it.split("-->"))
-            .filter_map(split_time),
-    );
-    let is_padded = |number: &str| number.len() > 1 && number.starts_with('0');
-    let is_plain = |(clock, fraction): &(&str, &str)| {
-        clock.matches(':').count() == 2 && !clock.split(':').any(is_padded) && !is_padded(fraction)
-    };
-    times.iter().all(is_plain) && (is_vtt || times.iter().any(|it| it.1.len() == 3))
-}
-
-/// Splits a time before its fraction, and drops the settings or coordinates after it.
-fn split_time(text: &str) -> Option<(&str, &str)> {
-    let text = text.split_whitespace().next()?;
-    Some(text.split_once([',', '.']).unwrap_or((text, "")))
-}
-
-/// Accepts both `.` and `,`, short or missing fractions, and missing hours.
-fn times((start, end): (&str, &str), is_unpadded: bool) -> Option<[u64; 2]> {
-    let ms = |text: &str| {
-        let (clock, fraction) = split_time(text)?;
-        let parts: Option<Vec<u16>> = clock.split(':').map(|it| it.parse().ok()).collect();
-        let parts = parts.filter(|it| matches!(it[..], [_, ..60] | [..1_000, ..60, ..60]))?;
-        let seconds = parts.iter().fold(0, |sum, it| sum * 60 + u64::from(*it));
-        let fraction = match is_unpadded {
-            true => format!("{fraction:0>3.3}"),
-            false => format!("{fraction:0<3.3}"),
-        };
-        Some(seconds * 1_000 + fraction.parse::<u64>().ok()?)
-    };
-    Some([ms(start)?, ms(end)?])
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::captions::blocks::{CUE_BYTES_MAX, CUE_TOO_LONG};
     use crate::captions::write;
 
     fn shown(cues: &Cues) -> String {
@@ -279,7 +114,7 @@ mod tests {
                 "1000-2500 10:30 -> 11:00",
             ),
             (
-                "0\r0:0:1.5 --> 0:00:02 X1:4 Y1:9\r{\\an8}<i>a</i> --> b\r\rR&D\r\r00:03,000 --> 00:04,000\r7",
+                "0\r0:0:1.5 --> 0:00:02 X1:4 Y1:9\r{\\an8}<i>a</i> --> b\rR&D\r\r00:03,000 --> 00:04,000\r7",
                 "1500-2000 a --> b\nR&D|3000-4000 7",
             ),
             (
@@ -370,6 +205,81 @@ mod tests {
         assert!(latin1.message.starts_with("line 3: the text is not UTF-8"));
     }
 
+    const SRT: &str =
+        "1\n00:00:01,000 --> 00:00:02,000\nCafé\ncrème\n\n2\n00:00:03,000 --> 00:00:04,000\n42\n";
+    const VTT: &str = "WEBVTT\n\n00:01.000 --> 00:02.000\nCafé\ncrème\n\nNOTE ask\nlegal\n\nid\n00:03.000 --> 00:04.000\n42\n";
+    const ASS: &str = "[Script Info]\n[Events]\nDialogue: 0,0:00:01.00,0:00:02.00,,,0,0,0,,Café\\Ncrème\n\
+        Dialogue: 0,0:00:03.00,0:00:04.00,,,0,0,0,,42\n";
+
+    #[test]
+    fn a_file_as_people_save_it_has_the_cues_of_the_clean_one() {
+        for (clean, from, to) in [
+            (VTT, "\n\n", "\n \n"),
+            (VTT, "\n\nNOTE", "\n\t\nNOTE"),
+            (VTT, "\n\nNOTE ask\nlegal\n\n", "\n\u{a0}\n"),
+            (VTT, "\n", " \r\n"),
+            (VTT, "000\nCafé", "000\n\nCafé"),
+            (SRT, "\n\n", "\n \n\n"),
+            (SRT, "\n\n", "\n"),
+            (SRT, "\n00", "\n\n00"),
+            (SRT, "\n2\n", "\n2.\n"),
+            (SRT, "\n2\n", "\n２\n"),
+            (SRT, "é\n", "é\u{b}"),
+            (SRT, "é\n", "é\u{2028}"),
+            (SRT, "42\n", "42\n\n\u{1a}"),
+            (ASS, "\nDialogue", "\n  dialogue"),
+            (ASS, ",42", ",{\\p1}m 0 0 l 9 9{\\p0}42"),
+        ] {
+            let file = clean.replace(from, to);
+            let cues = parse(file.as_bytes()).map(|it| shown(&it));
+            let expected = "1000-2000 Café\ncrème|3000-4000 42";
+            assert_eq!(cues.as_deref(), Ok(expected), "{file:?}");
+        }
+        let unnumbered = "00:01,000 --> 00:02,000\n42\n00:03,000 --> 00:04,000\nb";
+        let cues = parse(unnumbered.as_bytes()).unwrap();
+        assert_eq!(shown(&cues), "1000-2000 42|3000-4000 b");
+    }
+
+    #[test]
+    fn text_is_never_appended_or_dropped_silently() {
+        let times = "00:00:03,000 --> 00:00:04,000\n";
+        let many_lines = "\n".repeat(100_000);
+        for (clean, from, to, expected) in [
+            (SRT, "1\n0", "{\\rtf1\\ansi\n1\\\n0", "1: the file is rich"),
+            (SRT, "\n42", " 42", "7: text follows"),
+            (SRT, "\n42", " Ann: 42", "7: text follows"),
+            (SRT, "\n42", "Hello", "7: the times"),
+            (SRT, "03,000", "03,000 Hello", "7: the times"),
+            (SRT, "\n2\n", "\n2 ", "6: the times"),
+            (
+                SRT,
+                "\n\n2\n00:00:03,000 -->",
+                "\n00：00：03，000 →",
+                "5: the times",
+            ),
+            (SRT, times, "", "6: this text"),
+            (SRT, "\n\n", "\n\nask legal\n\n", "6: this text"),
+            (SRT, "42\n", "42\n \nask legal", "10: this text"),
+            (SRT, "00:00:01,000 --> 00:00:02,000\n", "", "1: this text"),
+            (SRT, "\n\n", &many_lines, "100001: the file has more"),
+            (VTT, "é\n", "é\n\n", "6: this text"),
+            (VTT, "NOTE", "Note", "7: this text"),
+            (VTT, "\n42", " 42", "11: text follows"),
+            (ASS, "\\N", "\n", "4: this text"),
+            (
+                ASS,
+                "s]\n",
+                "s]\nFormat: Start, End, Text\n",
+                "3: the events",
+            ),
+        ] {
+            let file = clean.replace(from, to);
+            let message = parse(file.as_bytes()).unwrap_err().message;
+            let expected = format!("line {expected}");
+            assert!(message.starts_with(&expected), "{file:.99}: {message}");
+        }
+    }
+
     #[test]
     fn a_long_cue_is_rejected_on_a_small_stack() {
         let check = || {
@@ -402,6 +312,8 @@ mod tests {
             shown(&embedded(srt.as_bytes(), trim)),
             "0-1000 pi is 3.14159|2000-3000 b"
         );
+        let paragraphs = embedded(b"00:01,000 --> 00:02,000\na\n\nb", Trim::default());
+        assert_eq!(shown(&paragraphs), "1000-2000 a\nb");
         let drone = format!("{srt}\nF/2.8, ISO 100, GPS (8.5417, 47.3769, 18)");
         assert_eq!(embedded(drone.as_bytes(), trim), Cues::default());
     }

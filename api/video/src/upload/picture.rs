@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use api_common::http::error::{ApiError, Code};
 use api_common::http::log_throttle::is_new_cause;
+use api_common::limits::memory::MemoryLimit;
 use api_common::limits::queue::{COVERS, QueueTimer};
 use api_common::limits::scheduler::parallel;
 use api_common::options::UploadOptions;
@@ -26,8 +27,10 @@ pub use media::{Container, SNIFF_BYTES};
 
 /// The largest cover that a child process may make from untrusted bytes.
 const COVER_BYTES_MAX: u64 = 4 << 20;
-/// How many videos are cleaned concurrently. Each may need 50 MB of memory, and disk space for a copy.
-const CLEANING_MAX: usize = 4;
+/// How many videos this process parses concurrently. Each may need 50 MB of memory, and disk space for a copy.
+const PARSERS_MAX: usize = 4;
+/// One video is parsed at a time for each such part of the memory budget.
+const BYTES_PER_PARSER: usize = 256 << 20;
 /// The number of default pictures of each kind: a few megabytes in all.
 const DEFAULTS: u64 = 256;
 
@@ -43,7 +46,10 @@ pub struct Cover {
 pub struct Pictures {
     cover_worker: CoverWorker,
     turns: Semaphore,
-    cleaning: Arc<Semaphore>,
+    /// The number of `turns`.
+    decoders: usize,
+    memory: MemoryLimit,
+    parsers: Arc<Semaphore>,
     wait: Duration,
     avatars: DefaultPictures,
     backgrounds: DefaultPictures,
@@ -54,12 +60,17 @@ impl Pictures {
     pub fn new(
         cover_worker: CoverWorker,
         options: &UploadOptions,
+        memory: MemoryLimit,
         blocking: Arc<dyn BlockingExecutor>,
     ) -> Self {
+        let decoders = parallel(options.covers_parallel_max);
+        let parsers = (memory.bytes / BYTES_PER_PARSER).clamp(1, PARSERS_MAX);
         Self {
             cover_worker,
-            turns: Semaphore::new(parallel(options.covers_parallel_max)),
-            cleaning: Arc::new(Semaphore::new(CLEANING_MAX)),
+            turns: Semaphore::new(decoders),
+            decoders,
+            memory,
+            parsers: Arc::new(Semaphore::new(parsers)),
             wait: DECODER_WAIT,
             avatars: DefaultPictures::new(media::avatar),
             backgrounds: DefaultPictures::new(media::background),
@@ -70,15 +81,13 @@ impl Pictures {
     /// Checks that `video` can be played, and returns its properties. This needs no decoding.
     pub(crate) async fn inspect(&self, video: &Path) -> Result<Clip, ApiError> {
         let path = video.to_owned();
-        let clip = runtime::run(&self.blocking, move || media::inspect(&path)).await?;
-        clip.map_err(|reason| rejected(&reason))
+        self.parse(move || media::inspect(&path)).await
     }
 
     /// Like [`Self::inspect`], for a file as it was uploaded.
     pub(crate) async fn classify(&self, video: &Path) -> Result<Input, ApiError> {
         let path = video.to_owned();
-        let input = runtime::run(&self.blocking, move || Input::inspect(&path)).await?;
-        input.map_err(|reason| rejected(&reason))
+        self.parse(move || Input::inspect(&path)).await
     }
 
     /// Returns whether an upload declares itself AI-generated; see [`media::declares_ai`].
@@ -87,19 +96,33 @@ impl Pictures {
         video: &Path,
         kind: Container,
     ) -> Result<bool, ApiError> {
-        let slot = Arc::clone(&self.cleaning).acquire_owned().await;
         let path = video.to_owned();
-        let search = move || {
+        self.parse(move || media::declares_ai(&path, kind)).await
+    }
+
+    /// Runs a parser that reads a video's index into this process's memory.
+    async fn parse<T: Send + 'static>(
+        &self,
+        parser: impl FnOnce() -> Result<T, InvalidVideo> + Send + 'static,
+    ) -> Result<T, ApiError> {
+        let slot = Arc::clone(&self.parsers).acquire_owned().await;
+        let parse = move || {
             let _slot = slot;
-            media::declares_ai(&path, kind)
+            parser()
         };
-        let found = runtime::run(&self.blocking, search).await?;
-        found.map_err(|reason| rejected(&reason))
+        let parsed = runtime::run(&self.blocking, parse).await?;
+        parsed.map_err(|reason| rejected(&reason))
+    }
+
+    /// Returns the worker for one of the `turns`, with its share of the memory that is free now.
+    fn decoder(&self) -> CoverWorker {
+        let bytes = self.memory.decoder_bytes(self.decoders);
+        self.cover_worker.within(bytes as u64)
     }
 
     /// Checks a file that only ffmpeg reads. Returns `None` if this node cannot do that now: the transcoder then does.
     pub(crate) async fn examine(&self, video: &Path) -> Result<Option<Dimensions>, ApiError> {
-        let Some(transcoder) = self.cover_worker.transcoder() else {
+        let Some(transcoder) = self.decoder().transcoder() else {
             return Ok(None);
         };
         let examined = time::timeout(2 * self.wait, async {
@@ -152,7 +175,7 @@ impl Pictures {
         let turn = time::timeout(self.wait, self.turns.acquire()).await;
         drop(waiting);
         if let Ok(turn) = turn {
-            let report = self.cover_worker.make_cover(video, output).await;
+            let report = self.decoder().make_cover(video, output).await;
             drop(turn);
             match report {
                 Ok(CoverReport::Rejected(reason)) => return Err(rejected(&reason)),
@@ -187,11 +210,7 @@ impl Pictures {
         drop(waiting);
         let _slot = slot.map_err(|_| ApiError::after(Code::Overloaded, self.wait))?;
         let rejected = |reason: String| ApiError::invalid(Code::NotAnImage, "body", reason);
-        match self
-            .cover_worker
-            .make_avatar(input, output, icon_side)
-            .await
-        {
+        match self.decoder().make_avatar(input, output, icon_side).await {
             Ok(Ok(())) => Ok(read_cover(output).await?),
             Ok(Err(invalid)) => Err(rejected(invalid.to_string())),
             // The limit of CPU time is below the timeout, so the decoder was waiting for a processor.
@@ -215,15 +234,9 @@ impl Pictures {
 
     /// Validates the video at `input` and writes it to `output` without metadata; see [`media::clean_file`].
     pub(crate) async fn clean(&self, input: &Path, output: &Path) -> Result<Cleaned, ApiError> {
-        let slot = Arc::clone(&self.cleaning).acquire_owned().await;
         let input = input.to_owned();
         let output = output.to_owned();
-        let clean = move || {
-            let _slot = slot;
-            media::clean_file(&input, &output)
-        };
-        let cleaned = runtime::run(&self.blocking, clean).await?;
-        cleaned.map_err(|reason| rejected(&reason))
+        self.parse(move || media::clean_file(&input, &output)).await
     }
 
     pub async fn avatar(&self, user: UserId) -> Result<Cover, ApiError> {
@@ -343,7 +356,8 @@ mod tests {
                 ..CoverWorker::new("/bin/sh", ["-c", script])
             };
             let pool = Arc::new(runtime::ThreadPool);
-            let pictures = Pictures::new(worker, &UploadOptions::default(), pool);
+            let pictures =
+                Pictures::new(worker, &UploadOptions::default(), MemoryLimit::NONE, pool);
             let file = Path::new("/dev/null");
             let made = pictures.make_avatar(file, file, None).await;
             assert_eq!(made.unwrap_err().code, code, "{script}");

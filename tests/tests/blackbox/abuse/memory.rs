@@ -1,0 +1,215 @@
+//! Small requests that are large once they are parsed stay within the smallest common memory budget.
+use std::io::Write as _;
+use std::time::Duration;
+
+use flate2::write::ZlibEncoder;
+use flate2::{Compression, Crc};
+use futures_util::future::join_all;
+use harness::client::{Client, Login};
+use reqwest::{Method, RequestBuilder};
+use tests::cluster::Cluster;
+
+const BUDGET_MIB: u64 = 256;
+const BODY_BYTES_MAX: usize = 1 << 20;
+const TOO_LARGE: &str = "too many pixels";
+
+/// Starts one node, and returns its process id.
+async fn start() -> (Cluster, u32) {
+    let cluster = Cluster::start_with(1, |_, node| {
+        node.extra = vec![format!("--memory-bytes={}", BUDGET_MIB << 20)];
+    })
+    .await;
+    let pid = cluster.nodes[0].process.as_ref().expect("it runs").pid();
+    (cluster, pid)
+}
+
+/// Returns the most memory that a process has used, without its program. `None` if it has ended.
+fn peak_mib(pid: &str) -> Option<u64> {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+    let kib = |name| {
+        let line = status.lines().find_map(|it| it.strip_prefix(name))?;
+        line.split_whitespace().next()?.parse::<u64>().ok()
+    };
+    Some(kib("VmHWM:")?.saturating_sub(kib("RssFile:")?) >> 10)
+}
+
+/// Returns the sum of the peaks of a node's running decoders.
+fn decoders_mib(node: u32) -> u64 {
+    let threads = std::fs::read_dir(format!("/proc/{node}/task")).expect("the node runs");
+    let lists = threads.flatten().map(|it| it.path().join("children"));
+    let children = Vec::from_iter(lists.flat_map(std::fs::read_to_string)).join(" ");
+    // Until a child has started its program, it shares the node's memory.
+    let is_decoder = |pid: &&str| {
+        let command = std::fs::read_to_string(format!("/proc/{pid}/cmdline"));
+        command.is_ok_and(|it| it.contains("internal\0cover"))
+    };
+    let decoders = children.split_whitespace().filter(is_decoder);
+    decoders.filter_map(peak_mib).sum()
+}
+
+/// Sends all requests at once, and asserts the budget. Returns their responses, and the peak of the decoders.
+async fn send_within_budget(
+    node: u32,
+    what: &str,
+    requests: Vec<RequestBuilder>,
+) -> (Vec<String>, u64) {
+    let mut responses = std::pin::pin!(join_all(requests.into_iter().map(send)));
+    let mut ticks = tokio::time::interval(Duration::from_millis(5));
+    let mut decoders = 0;
+    let responses = loop {
+        tokio::select! {
+            responses = &mut responses => break responses,
+            _ = ticks.tick() => decoders = decoders.max(decoders_mib(node)),
+        }
+    };
+    let own = peak_mib(&node.to_string()).expect("the node runs");
+    let peaks = format!("{what}: {own} MiB in the node, and {decoders} MiB in its decoders");
+    println!("{peaks}");
+    assert!(own + decoders <= BUDGET_MIB, "{peaks}");
+    (responses, decoders)
+}
+
+async fn send(request: RequestBuilder) -> String {
+    let response = request.send().await.expect("a response");
+    let status = response.status().as_u16();
+    format!("{status} {}", response.text().await.expect("a body"))
+}
+
+/// Returns a body of the largest size.
+fn padded(start: &str, unit: &str, end: &str) -> String {
+    let count = (BODY_BYTES_MAX - start.len() - end.len()) / unit.len();
+    format!("{start}{}{end}", unit.repeat(count))
+}
+
+#[tokio::test]
+async fn twenty_of_the_largest_logins_fit_into_a_small_budget() {
+    let (cluster, pid) = start().await;
+    // One address gets only half of the memory for bodies.
+    let clients = [1, 2].map(|number| {
+        let address = std::net::Ipv4Addr::new(127, 0, 0, number);
+        Client::at_address(cluster.nodes[0].url(), Some(address.into()))
+    });
+    let login = "/douyin/user/login/";
+    let form = "username=ann&password=secret";
+    for (path, body, expected) in [
+        (login, padded(form, "&a", ""), "more than 200 fields"),
+        (login, padded(form, "a", ""), "password is longer"),
+        (
+            "/v1/views",
+            padded(
+                "{\"views\":[",
+                "{\"video_id\":\"1\",\"watched_ms\":1},",
+                "0]}",
+            ),
+            "more than 10000 values",
+        ),
+    ] {
+        let requests = clients.iter().cycle().take(20).map(|client| {
+            let request = client.raw(Method::POST, path).body(body.clone());
+            request.header("content-type", "application/x-www-form-urlencoded")
+        });
+        let (responses, _) = send_within_budget(pid, expected, requests.collect()).await;
+        for response in responses {
+            assert!(response.contains(expected), "{response}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn slow_photos_and_the_largest_avatars_fit_into_a_small_budget() {
+    let (cluster, pid) = start().await;
+    let client = cluster.nodes[0].client();
+    let Login { token, .. } = client.register("ann").await;
+    let put = |image: Vec<u8>| {
+        let request = client.raw(Method::PUT, "/v1/me/avatar");
+        request.bearer_auth(&token).body(image)
+    };
+    // The header decides, so a file without pixels is either too large or corrupt.
+    let mut side = 0;
+    for step in (6..15).rev().map(|bit| 1 << bit) {
+        if !send(put(png(side + step, 0))).await.contains(TOO_LARGE) {
+            side += step;
+        }
+    }
+    // The limit follows the free memory.
+    side -= side / 50;
+    for (what, image, count) in [
+        ("the largest PNG", png(side, side), 2),
+        ("12 megapixels", jpeg(4_032, 3_024, BASELINE), 1),
+        (
+            "12 megapixels, progressive",
+            jpeg(4_032, 3_024, PROGRESSIVE),
+            1,
+        ),
+        ("50 megapixels", jpeg(8_160, 6_144, BASELINE), 1),
+    ] {
+        let requests = (0..count).map(|_| put(image.clone())).collect();
+        let (responses, decoders) = send_within_budget(pid, what, requests).await;
+        assert!(decoders > 0, "{what}: no decoder was measured");
+        for response in responses {
+            assert!(response.starts_with("200"), "{what}: {response}");
+        }
+    }
+    let rejected = send(put(jpeg(8_160, 6_144, PROGRESSIVE))).await;
+    assert!(
+        rejected.starts_with("400") && rejected.contains(TOO_LARGE),
+        "{rejected}"
+    );
+}
+
+/// Returns a transparent square in RGBA, with the pixels of its first `rows`.
+fn png(side: u32, rows: u32) -> Vec<u8> {
+    let row = vec![0; 1 + 4 * side as usize];
+    let mut pixels = ZlibEncoder::new(Vec::new(), Compression::fast());
+    for _ in 0..rows {
+        pixels.write_all(&row).expect("written to memory");
+    }
+    let side = side.to_be_bytes();
+    let mut file = b"\x89PNG\r\n\x1a\n".to_vec();
+    for (name, body) in [
+        (b"IHDR", [&side[..], &side, &[8, 6, 0, 0, 0]].concat()),
+        (b"IDAT", pixels.finish().expect("written to memory")),
+        (b"IEND", Vec::new()),
+    ] {
+        let length = u32::try_from(body.len()).expect("a small chunk");
+        let mut crc = Crc::new();
+        crc.update(name);
+        crc.update(&body);
+        file.extend(
+            [
+                &length.to_be_bytes(),
+                name,
+                &body[..],
+                &crc.sum().to_be_bytes(),
+            ]
+            .concat(),
+        );
+    }
+    file
+}
+
+/// The markers of a JPEG's frame.
+const BASELINE: u8 = 0xc0;
+const PROGRESSIVE: u8 = 0xc2;
+
+/// Returns a grey picture in 4:2:0. Each Huffman table has one code, the bit 0, so the scan consists of zeros.
+fn jpeg(width: u16, height: u16, frame: u8) -> Vec<u8> {
+    let table = |class: u8| [&[class << 4, 1][..], &[0; 16]].concat();
+    let components = [3, 1, 0x22, 0, 2, 0x11, 0, 3, 0x11, 0];
+    let size = [height.to_be_bytes(), width.to_be_bytes()].concat();
+    let (last_coefficient, block_bits) = if frame == BASELINE { (63, 2) } else { (0, 1) };
+    let mut file = vec![0xff, 0xd8];
+    for (marker, body) in [
+        (0xdb, [&[0][..], &[1; 64]].concat()),
+        (frame, [&[8][..], &size, &components].concat()),
+        (0xc4, [table(0), table(1)].concat()),
+        (0xda, vec![3, 1, 0, 2, 0, 3, 0, 0, last_coefficient, 0]),
+    ] {
+        let length = u16::try_from(body.len() + 2).expect("a small segment");
+        file.extend([&[0xff, marker], &length.to_be_bytes(), &body[..]].concat());
+    }
+    let blocks = 6 * usize::from(width.div_ceil(16)) * usize::from(height.div_ceil(16));
+    file.resize(file.len() + (blocks * block_bits).div_ceil(8), 0);
+    file.extend([0xff, 0xd9]);
+    file
+}
