@@ -7,6 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 
 import { captionsOf, fieldsOf, headersOf, plan, withinQuotas } from "../api/web/import/plan.js";
+import { decode } from "../api/web/import/values.js";
 
 const USAGE = `Usage: YIN_API_TOKEN=TOKEN node import-videos.mjs [OPTIONS] URL FOLDER...
 
@@ -63,6 +64,9 @@ async function main() {
   for (const { reason, name } of skipped) {
     (HARMLESS.includes(reason) ? print : fail)(`skipped ${name}: ${texts[`import.skip.${reason}`]}`);
   }
+  if (items.length + known === 0 && skipped.some(({ reason }) => reason === "noRow")) {
+    fail("nothing was imported: the export has video files, but no table that lists them could be read");
+  }
   for (const link of links) fail(`download into the folder: ${link}`);
   if (items.some(({ video }) => video.may_be_uncut)) print(`warning: ${texts["import.uncut"]}`);
   const { fitting, exceeded } = withinQuotas(items, site.quotas ?? {}, await get("me/usage"));
@@ -88,7 +92,7 @@ async function addFiles(files, folder, prefix) {
         size,
         modified,
         bytes: () => readFile(location),
-        text: () => readFile(location, "utf8"),
+        text: async () => decode(await readFile(location)),
       });
     }
   }

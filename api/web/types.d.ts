@@ -207,6 +207,8 @@ declare global {
     /** Where `body` is posted, below `/v1/`. */
     path: string;
     body: { text?: string; video_id?: string; key?: string; reply_to?: string };
+    /** For a comment on an unlisted video: the key of its link, which a later page does not know. */
+    linkKey?: string;
     /** The name of its recipient, or the title of its video. Empty if that was unknown. */
     title: string;
     /** What the user has typed. */

@@ -20,6 +20,7 @@ use anyhow::{Context, Result};
 use yin_data::permissions;
 
 use crate::cli::{Cli, CliCommand, InternalCommand, Next};
+use crate::config::variables;
 use crate::telemetry::pprof::sampler;
 
 #[cfg(feature = "jemalloc")]
@@ -63,6 +64,7 @@ fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
+    name_unknown_variables(is_server);
     let result = telemetry::filter().and_then(|_| runtime.block_on(cli::run(cli.command)));
     let result = result.and_then(|next| match next {
         Next::Exit(code) => Ok(code),
@@ -74,6 +76,15 @@ fn main() -> ExitCode {
     let code = exit_code(result, is_server);
     logs.flush(LOG_FLUSH_TIMEOUT);
     code
+}
+
+/// A command omits those that resemble no setting, which a platform may set for every command.
+fn name_unknown_variables(is_server: bool) {
+    if is_server {
+        variables::notes().for_each(|note| tracing::info!("{note}"));
+    } else {
+        variables::likely_mistakes().for_each(|note| eprintln!("note: {note}"));
+    }
 }
 
 /// Prints help or a usage error. A server without a terminal logs the error instead.
@@ -109,7 +120,7 @@ fn restart() -> std::io::Error {
 /// Returns the exit code, and prints the error, if any. A server without a terminal logs it instead.
 fn exit_code(result: Result<ExitCode>, is_server: bool) -> ExitCode {
     result.unwrap_or_else(|error| {
-        let error = permissions::with_user_id(format!("{error:#}"));
+        let error = permissions::with_user_id(cli::output::error_text(&error));
         if is_server && !std::io::stderr().is_terminal() {
             tracing::error!(target: "fatal", "{error}");
         } else {

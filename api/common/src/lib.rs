@@ -4,7 +4,9 @@
 pub mod calendar;
 pub mod http;
 pub mod limits;
+pub mod list;
 pub mod options;
+pub mod redact;
 pub mod runtime;
 pub mod signing;
 pub mod text;

@@ -1,5 +1,11 @@
 //! Turns a file that a person has saved into text.
 use std::borrow::Cow;
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::path::Path;
+
+/// The largest file with certificates. All public roots together have about 200 kB.
+const PEM_BYTES_MAX: u64 = 4 << 20;
 
 /// A file has bytes that are not valid in its encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -23,6 +29,44 @@ pub fn decode(file: &[u8]) -> Result<Cow<'_, str>, NotText> {
     Err(NotText { line })
 }
 
+/// Reads and [`decode`]s a file, which may also be a pipe. This blocks the thread.
+///
+/// # Errors
+/// If it cannot be read, has more than `bytes_max` bytes, or is not text. No error quotes the file.
+pub fn read(path: &Path, bytes_max: u64) -> io::Result<String> {
+    let file = read_bytes(path, bytes_max)?;
+    let text = decode(&file).map_err(io::Error::other)?;
+    if let Some((before, _)) = text.split_once('\0') {
+        return Err(io::Error::other(format!(
+            "line {}: the file has NUL bytes, as UTF-16 does: save it as plain text with the encoding UTF-8",
+            before.split('\n').count()
+        )));
+    }
+    Ok(text.into_owned())
+}
+
+/// Like [`read`], for a PEM parser. That ignores the comments between its blocks, so they may have any encoding.
+///
+/// # Errors
+/// If the file cannot be read, or is too large.
+pub fn read_pem(path: &Path) -> io::Result<Vec<u8>> {
+    let file = read_bytes(path, PEM_BYTES_MAX)?;
+    let (text, ..) = encoding_rs::UTF_8.decode(&file);
+    Ok(text.into_owned().into_bytes())
+}
+
+fn read_bytes(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    File::open(path)?
+        .take(bytes_max + 1)
+        .read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > bytes_max {
+        let reason = format!("the file has more than {bytes_max} bytes, which is the limit");
+        return Err(io::Error::other(reason));
+    }
+    Ok(bytes)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -37,6 +81,16 @@ mod tests {
         ] {
             assert_eq!(decode(&file).unwrap(), "crème\n官方");
         }
+    }
+
+    #[test]
+    fn a_file_is_read_only_up_to_its_limit() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "\u{feff}key").unwrap();
+        assert_eq!(read(file.path(), 6).unwrap(), "key");
+        assert_eq!(read_pem(file.path()).unwrap(), b"key");
+        let error = read(Path::new("/dev/zero"), 6).unwrap_err();
+        assert!(error.to_string().contains("more than 6 bytes"), "{error}");
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The filter for sensitive words in names, titles, comments and messages.
 //!
-//! A list has one word or phrase per line. A line that begins with `+` is an exception: it is allowed although it
+//! A [list](crate::list) has words or phrases. An entry that begins with `+` is an exception: it is allowed although it
 //! contains a listed word. `#` begins a comment:
 //!
 //! ```text
@@ -22,25 +22,22 @@ mod review;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::fs::File;
-use std::io::Read as _;
 use std::ops::Range;
+use std::path::Path;
 
 use aho_corasick::{AhoCorasick, AhoCorasickKind};
-use model::text::is_hidden;
 
 use self::folded::{Accents, FoldedText};
 pub use self::review::{WordReview, file_checksum};
+use crate::list::{self, Entry, List, ListKind};
 use crate::options::WordOptions;
+use crate::text;
 
 /// The largest file with words: about a million.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// At the ends of a word, these stand for letters or belong to it: `$pam`, `c++`.
 const SIGNS: [char; 8] = ['$', '@', '!', '+', '#', '*', '€', '£'];
-
-/// What ends a line, in the files of any system.
-const LINE_ENDS: [char; 5] = ['\n', '\r', '\u{85}', '\u{2028}', '\u{2029}'];
 
 /// Finds the words of a list.
 #[derive(Default)]
@@ -102,24 +99,21 @@ impl fmt::Debug for WordFilter {
 }
 
 impl WordFilter {
-    /// Builds the filter for these lines. 100,000 of them take about 0.3 s and 20 MB.
+    /// Builds the filter for these entries. 100,000 of them take about 0.3 s and 20 MB.
     ///
     /// # Errors
     /// If there are too many words.
-    pub fn new<'a>(lines: impl IntoIterator<Item = &'a str>) -> Result<Self, String> {
+    pub fn new<'a>(entries: impl IntoIterator<Item = &'a str>) -> Result<Self, String> {
         let mut sensitive = Vec::new();
         let mut allowed = Vec::new();
-        for line in lines {
-            // A byte order mark is hidden. Joined files have several.
-            let line = line.trim_matches(|it: char| it.is_whitespace() || is_hidden(it));
-            let line = line.split_once(" # ").map_or(line, |(word, _)| word);
-            let (words, word) = match line.strip_prefix(['+', '＋']) {
+        for entry in entries {
+            let (words, word) = match exception(entry) {
                 Some(word) => (&mut allowed, word),
-                None => (&mut sensitive, line),
+                None => (&mut sensitive, entry),
             };
             let folded = FoldedText::new(word, 'i');
             // A word without letters would be found everywhere.
-            if let Some(letters) = folded.whole().filter(|_| !line.starts_with(['#', '＃'])) {
+            if let Some(letters) = folded.whole() {
                 words.push((folded.text, EndSigns::around(word, letters), folded.accents));
             }
         }
@@ -159,11 +153,8 @@ impl WordFilter {
     pub fn load(options: &WordOptions) -> Result<Self, String> {
         let text = options.file.as_deref().map(read).transpose()?;
         let text = text.unwrap_or_default();
-        let list = options.list.as_deref().unwrap_or_default();
-        let listed = list
-            .split(LINE_ENDS)
-            .flat_map(|line| line.split([',', '，']));
-        Self::new(text.split(LINE_ENDS).chain(listed))
+        let in_file = List::read(&text, ListKind::WordFile).entries;
+        Self::new(in_file.into_iter().chain(listed(options)).map(|it| it.text))
     }
 
     /// Returns the first sensitive word, as the text has it.
@@ -274,25 +265,38 @@ pub fn check_file(path: &str) -> Result<(), String> {
     read(path).map(drop)
 }
 
+/// Like [`check_file`], for a file that is about to be used for the first time.
+///
+/// # Errors
+/// Also its first doubtful entry.
+pub fn check_new_file(path: &str) -> Result<(), String> {
+    let text = read(path)?;
+    let entries = List::read_new(&text, ListKind::WordFile);
+    entries
+        .map(drop)
+        .map_err(|doubt| format!("{path}, {doubt}"))
+}
+
 fn read(path: &str) -> Result<String, String> {
-    let fault = |error: std::io::Error| format!("{path} cannot be read on this node: {error}");
-    let file = File::open(path).map_err(fault)?;
-    let bytes = file.metadata().map_err(fault)?.len();
-    if bytes > FILE_BYTES_MAX {
-        return Err(format!(
-            "{path} has {bytes} bytes, but the limit for a word list is {FILE_BYTES_MAX}"
-        ));
-    }
-    let mut text = String::new();
-    let read = file.take(FILE_BYTES_MAX).read_to_string(&mut text);
-    let advice = "save it with the encoding UTF-8";
-    read.map_err(|error| format!("{path} cannot be read as UTF-8 ({error}): {advice}"))?;
-    if text.contains('\0') {
-        return Err(format!(
-            "{path} contains NUL bytes, as UTF-16 does: {advice}"
-        ));
-    }
-    Ok(text)
+    let path = Path::new(path);
+    text::read(path, FILE_BYTES_MAX).map_err(|error| {
+        let path = crate::redact::path(path);
+        format!("{path} cannot be read on this node: {error}")
+    })
+}
+
+/// Returns the entries of the setting `words.list`.
+fn listed(options: &WordOptions) -> impl Iterator<Item = Entry<'_>> {
+    let all = list::stored(options.list.as_deref().unwrap_or_default());
+    all.filter_map(|mut entry| {
+        entry.text = list::without_comment(entry.text);
+        (!entry.text.is_empty()).then_some(entry)
+    })
+}
+
+/// Returns the word that an entry allows.
+fn exception(entry: &str) -> Option<&str> {
+    entry.strip_prefix(['+', '＋'])
 }
 
 #[cfg(test)]
@@ -303,7 +307,8 @@ mod tests {
     use super::*;
 
     fn filter(lines: &str) -> WordFilter {
-        WordFilter::new(lines.lines()).unwrap()
+        let list = List::read(lines, ListKind::WordFile);
+        WordFilter::new(list.entries.iter().map(|it| it.text)).unwrap()
     }
 
     #[test]

@@ -43,7 +43,7 @@ pub struct HttpsFiles {
 
 /// Why a certificate cannot be used, and what to do about it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the HTTPS certificate cannot be used: {}: {reason}", .file.display())]
+#[error("the HTTPS certificate cannot be used: {}: {reason}", api_common::redact::path(.file))]
 pub struct UnusableCertificate {
     /// The file with the fault.
     file: PathBuf,
@@ -243,7 +243,7 @@ impl ResolvesServerCert for UsedCertificate {
 impl PemFiles {
     fn read(&self) -> Result<PemTexts, UnusableCertificate> {
         let read = |file: &Path| {
-            std::fs::read(file).map_err(|error| {
+            api_common::text::read_pem(file).map_err(|error| {
                 unusable(
                     file,
                     format!("{error}: the user of this node must be able to read it"),

@@ -1,5 +1,6 @@
 //! The admin area: health, nodes, community settings, the site's icon, and password reset links.
 use api_common::http::error::{ApiError, Code, HandlerResult};
+use api_common::list::{self, ListKind};
 use axum::extract::{Request, State};
 use model::account::{CODE_LIFETIME_MS, user};
 use model::cluster::setting::{self, SettingKind};
@@ -8,7 +9,6 @@ use model::engine::key;
 use model::engine::read::Read as _;
 use model::engine::view::View;
 use model::error::Fault;
-use model::federation::policy;
 use model::id::{UserId, VideoId};
 use model::moderation::action::{self, Measure};
 use model::moderation::admin::{self, Administer, ICON_SIDES};
@@ -192,7 +192,9 @@ impl Setting {
             SettingKind::Text { .. } if site::has_lines(spec.name) => {
                 (InputKind::Lines, Vec::new())
             }
-            SettingKind::Text { .. } if is_list(spec.name) => (InputKind::List, Vec::new()),
+            SettingKind::Text { .. } if ListKind::of_setting(spec.name).is_some() => {
+                (InputKind::List, Vec::new())
+            }
             SettingKind::Text { .. } | SettingKind::Rate { .. } => (InputKind::Text, Vec::new()),
         };
         Ok(Self {
@@ -410,32 +412,12 @@ pub(super) async fn create_reset_link(call: V1Call) -> HandlerResult {
     }))
 }
 
-fn is_list(name: &str) -> bool {
-    [site::RESERVED_NAMES.name, "api.words.list"].contains(&name) || is_domain_list(name)
-}
-
-fn is_domain_list(name: &str) -> bool {
-    [policy::ALLOWED_DOMAINS.name, policy::BLOCKED_DOMAINS.name].contains(&name)
-}
-
 /// Validates a value that a person has entered.
 fn stored_form(name: &str, kind: SettingKind, value: &str) -> Result<String, ApiError> {
-    let line = match value.trim() {
-        "" => return Ok(String::new()),
-        text if site::has_lines(name) => site::escape(text),
-        text if is_list(name) => {
-            let items = text
-                .split(['\n', ',', '，'])
-                .map(str::trim)
-                .filter(|it| !it.is_empty());
-            items.collect::<Vec<_>>().join(", ")
-        }
-        text => text.to_owned(),
-    };
-    if is_domain_list(name) && !policy::is_domain_list(&line) {
-        let message =
-            "list only host names such as social.example, without https://, ports or wildcards";
-        return Err(ApiError::invalid(Code::ValueUnknown, "value", message));
+    let line = list::stored_form(name, value)
+        .map_err(|doubt| ApiError::invalid(Code::ValueUnknown, "value", doubt.to_string()))?;
+    if line.is_empty() {
+        return Ok(line);
     }
     kind.check(&line).ok_or_else(|| {
         let message = match kind {

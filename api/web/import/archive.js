@@ -1,5 +1,6 @@
 // Lists the chosen files and the entries of ZIP files. An entry is extracted while it is sent, a chunk at a time.
 import { BlobReader, ZipReader } from "../vendor/zip.mjs";
+import { decode } from "./values.js";
 
 /** Workers would violate the Trusted Types policy. No name is ever used as a path on a disk. */
 const OPTIONS = { useWebWorkers: false, checkCrc32: true, filenameValidation: "tolerant" };
@@ -18,7 +19,7 @@ export async function list(chosen) {
     const add = (it) => {
       const path = files.has(it.path) ? `${number}/${it.path}` : it.path;
       const bytes = () => it.open().slice(0, it.size).arrayBuffer();
-      files.set(path, { ...it, path, bytes, text: async () => new TextDecoder().decode(await bytes()) });
+      files.set(path, { ...it, path, bytes, text: async () => decode(await bytes()) });
     };
     if (!/\.zip$/i.test(name)) add({ path: name, size, modified, open: () => file });
     else

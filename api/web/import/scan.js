@@ -1,5 +1,5 @@
 // The state of one `read`: the files, and what the formats have found in them.
-import { VIDEO, groupBy, nameOf } from "./values.js";
+import { EncodingError, VIDEO, groupBy, nameOf } from "./values.js";
 
 /** A larger table would exhaust the memory of a tab. */
 const TEXT_BYTES_MAX = 256 << 20;
@@ -68,6 +68,7 @@ export class Scan {
       reason = "unknownLayout";
       return await use(text);
     } catch (error) {
+      if (error instanceof EncodingError) return this.skip("encoding", `${file.path}:${error.line}`);
       this.skip(error instanceof SyntaxError ? "damaged" : reason, file.path);
     }
   }
@@ -76,11 +77,11 @@ export class Scan {
     return this.text(file, (text) => use(JSON.parse(text)));
   }
 
-  /** Calls `use` with each row, and reports those for which it throws. */
+  /** Calls `use` with each row and its index, and reports those for which it throws. */
   rows(file, rows, use) {
     rows.forEach((row, at) => {
       try {
-        use(row);
+        use(row, at);
       } catch {
         this.skip("damaged", `${file.path} (${at + 1})`);
       }

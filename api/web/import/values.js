@@ -5,6 +5,29 @@ export const DESCRIPTION_MAX = 2_200;
 export const VIDEO = /\.(mp4|m4v|mov|webm|mkv|avi|3gp|3g2|mts|m2ts|mpe?g|wmv|flv|ogv)$/i;
 export const PHOTO = /\.(jpe?g|png|webp|heic|heif|avif|image)$/i;
 
+/** A file is not UTF-8. */
+export class EncodingError extends Error {
+  /** @param {number} line The first one that shows it, counted from 1. */
+  constructor(line) {
+    super(`line ${line} is not UTF-8`);
+    this.line = line;
+  }
+}
+
+/**
+ * Decodes a file, or throws an `EncodingError`. A guess at another encoding could change titles unnoticed.
+ * @param {ArrayBuffer | Uint8Array} bytes
+ * @returns {string}
+ */
+export function decode(bytes) {
+  try {
+    return new TextDecoder("utf-8", { fatal: true }).decode(bytes);
+  } catch {
+    const [valid] = new TextDecoder().decode(bytes).split("\ufffd", 1);
+    throw new EncodingError(valid.split(/\r\n?|\n/).length);
+  }
+}
+
 export function nameOf(path) {
   return path.slice(path.lastIndexOf("/") + 1);
 }

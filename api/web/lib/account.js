@@ -122,7 +122,7 @@ async function readTimeline() {
  */
 export async function call(method, path, given) {
   const { signal } = presence;
-  const query = { key: linkKeys.get(path.match(/^videos\/(\d+)/)?.[1]), ...given?.query };
+  const query = { key: linkKeyOf(path), ...given?.query };
   const options = { ...given, query, signal };
   try {
     const result = await (method === "GET" ? get(path, options) : write(method, path, options));
@@ -131,6 +131,15 @@ export async function call(method, path, given) {
     if (!signal.aborted || failure.status === 401) throw failure;
   }
   throw accountLeft();
+}
+
+/**
+ * Returns the link key that a request to `path` needs, if this page knows one.
+ * @param {string} path
+ * @returns {string | undefined}
+ */
+export function linkKeyOf(path) {
+  return linkKeys.get(path.match(/^videos\/(\d+)/)?.[1]);
 }
 
 /** @type {<P extends string>(path: Readable<P>, query?: object) => Promise<Resource<P>>} */

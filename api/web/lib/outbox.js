@@ -3,7 +3,7 @@
 // Each entry is stored under its idempotency key, so tabs do not overwrite each other's entries. Tabs need no lock:
 // each sends only the first entry of a path, and waits for its outcome. If two send the same entry, the key makes
 // that one write.
-import { account, call, endedName, isLoggedIn } from "./account.js";
+import { account, call, endedName, isLoggedIn, linkKeyOf } from "./account.js";
 import { onChanges } from "./changes.js";
 import { isGroup } from "./groups.js";
 import { newKey } from "./keys.js";
@@ -46,7 +46,8 @@ let takeover;
  */
 export function enqueue(written) {
   if (reload().length >= ENTRIES_MAX) throw Object.assign(new Failure({}), { text: "outbox.full" });
-  store({ ...written, key: newKey(), writer: account.value.id, writtenAt: nextTime(), state: "pending" });
+  const linkKey = linkKeyOf(written.path);
+  store({ ...written, linkKey, key: newKey(), writer: account.value.id, writtenAt: nextTime(), state: "pending" });
   sendAll();
 }
 
@@ -144,7 +145,9 @@ async function attempt(entry) {
   const attemptedAt = entry.attemptedAt ?? Date.now();
   if (!update(key, { attemptedAt })) return;
   try {
-    const { id } = await call("POST", path, { body, key: requestKey, expiresAt: attemptedAt + KEY_LIFETIME_MS });
+    // The link may have been replaced since the entry was written.
+    const query = { key: linkKeyOf(path) ?? entry.linkKey };
+    const { id } = await call("POST", path, { body, query, key: requestKey, expiresAt: attemptedAt + KEY_LIFETIME_MS });
     remove(key);
     update(firstOf(path)?.key, { after: Number(id) });
   } catch (failure) {

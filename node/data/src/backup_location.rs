@@ -42,9 +42,9 @@ impl BackupLocation {
         let (bucket, folder) =
             rest.map_or(("", ""), |rest| rest.split_once('/').unwrap_or((rest, "")));
         if bucket.is_empty() {
-            return Err(format!(
-                "{text:?} is neither an absolute path nor s3://BUCKET/FOLDER"
-            ));
+            return Err(
+                "the location is neither an absolute path nor s3://BUCKET/FOLDER".to_owned(),
+            );
         }
         if bucket.contains([':', '@']) || folder.contains('?') {
             return Err("a location has the form s3://BUCKET/FOLDER, without a server or credentials: those belong in the \

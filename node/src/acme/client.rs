@@ -36,7 +36,7 @@ impl Ca {
         let mut builder = builder.https_only(true);
         if let Some(file) = &settings.ca_file {
             let context = || format!("reading https.acme.ca_file {}", file.display());
-            let pem = std::fs::read(file).with_context(context)?;
+            let pem = api_common::text::read_pem(file).with_context(context)?;
             let roots = Certificate::from_pem_bundle(&pem).with_context(context)?;
             ensure!(!roots.is_empty(), "{}: it has no certificate", context());
             builder = builder.tls_certs_only(roots);

@@ -61,6 +61,18 @@ fn report(used: &ClusterOptions, limits: NodeLimits) -> SettingsReport {
             report.findings.extend(findings);
         }
     }
+    // The words of this node's own configuration.
+    for (name, finding) in [
+        ("api.words.list", &used.words.of_list),
+        ("api.words.file", &used.words.of_file),
+    ] {
+        if let Some(finding) = finding
+            .clone()
+            .filter(|_| !used.cluster_values.contains_key(name))
+        {
+            report.findings.push((name.to_owned(), finding));
+        }
+    }
     let path = used.cluster_values.get("api.words.file").cloned();
     report.word_file = path.zip(used.words.file_checksum);
     report
@@ -243,7 +255,7 @@ mod tests {
             ("api.words.list spam,#ad", "\"#ad\" is a comment"),
             ("api.words.list spam,+ham", "\"+ham\" allows no"),
             ("api.words.list spam,+spam", "\"spam\" is allowed"),
-            ("api.words.list spam;ham", "one phrase"),
+            ("api.words.list spam|ham", "one phrase"),
             ("api.words.file /dev/null", "no words"),
             ("breaker.bucket.slow_ms 10", ""),
             ("breaker.leader.slow_ms 10", "200 ms is used"),

@@ -165,6 +165,7 @@ async fn suggestions(admin: &AdminContext) -> Vec<String> {
     suggestions.extend(blobs::suggestions(admin));
     suggestions.extend(admin.budget.media_problem.clone());
     suggestions.extend(api::bbr_advice());
+    suggestions.extend(crate::config::variables::notes());
     suggestions
 }
 

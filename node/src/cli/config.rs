@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::{Context as _, Result, bail};
 use api_common::calendar::calendar_time;
 use clap::{Args, Subcommand, ValueEnum};
-use model::cluster::{setting, site};
+use model::cluster::setting;
 
 use crate::admin::config_changes::{self, Differences, RevisionInfo, differences};
 use crate::admin::protocol::StatusResponse;
@@ -201,10 +201,7 @@ async fn as_of(data: &Path, revision: u64) -> Result<BTreeMap<String, String>> {
 }
 
 async fn set(flags: &ConfigSetArgs) -> Result<()> {
-    let mut value = flags.value.clone().unwrap_or_default();
-    if site::has_lines(&flags.name) {
-        value = site::escape(&value);
-    }
+    let value = stored_form(&flags.name, flags.value.as_deref().unwrap_or_default())?;
     if !flags.default && value.trim().is_empty() {
         bail!("specify a value, or `--default` to remove the cluster value");
     }
@@ -218,6 +215,11 @@ async fn set(flags: &ConfigSetArgs) -> Result<()> {
         seen: None,
     };
     change(&flags.admin, &flags.note, vec![edit]).await
+}
+
+/// Converts a value that a person has entered. A rollback does not: it sends values as they were stored.
+fn stored_form(name: &str, text: &str) -> Result<String> {
+    api_common::list::stored_form(name, text).with_context(|| name.to_owned())
 }
 
 async fn change(admin: &AdminArgs, note: &ChangeNote, edits: Vec<EditRequest>) -> Result<()> {
@@ -294,10 +296,11 @@ async fn watch(admin: &AdminArgs) -> Result<()> {
         let changes = history(&admin.data, &request).await?;
         for change in changes.iter().rev() {
             request.after = change.revision;
-            match admin.output {
-                Output::Table => println!("{}", revision(change).join("  ")),
-                Output::Json => println!("{}", serde_json::to_string(change)?),
-            }
+            let line = match admin.output {
+                Output::Table => table([revision(change)]),
+                Output::Json => output::escape_json(&serde_json::to_string(change)?),
+            };
+            println!("{line}");
         }
     }
 }

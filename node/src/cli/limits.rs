@@ -25,8 +25,7 @@ pub(crate) async fn run(args: &LimitsArgs) -> Result<()> {
     if args.reset || !args.set.is_empty() {
         let requested = args.set.iter().map(|limit| {
             let parts = limit.split_once('=');
-            let (name, limit) =
-                parts.with_context(|| format!("{limit} is not of the form NAME=RATE/BURST"))?;
+            let (name, limit) = parts.context("a limit must have the form NAME=RATE/BURST")?;
             Ok((name.to_owned(), limit.to_owned()))
         });
         let requested = requested.collect::<Result<OwnLimits>>()?;

@@ -185,7 +185,7 @@ fn since(text: &str, now: Timestamp) -> Result<Timestamp> {
 fn print_line(output: Output, node: u64, line: &str) -> Result<()> {
     let mut out = io::stdout().lock();
     match output {
-        Output::Json => writeln!(out, "{line}")?,
+        Output::Json => writeln!(out, "{}", output::escape_json(line))?,
         Output::Table => writeln!(out, "{}", readable(node, line))?,
     }
     Ok(())
@@ -240,7 +240,7 @@ fn summary_table(rows: &[ProblemCount]) -> String {
 
 /// Replaces control characters, because log lines can contain text from clients.
 fn plain(text: &str) -> String {
-    text.replace(char::is_control, " ")
+    text.replace(output::is_control, " ")
 }
 
 fn is_broken_pipe(error: &anyhow::Error) -> bool {

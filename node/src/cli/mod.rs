@@ -21,7 +21,7 @@ mod logs;
 mod members;
 mod models;
 mod moderation;
-mod output;
+pub(crate) mod output;
 mod recover;
 #[cfg(test)]
 mod reference;
@@ -37,6 +37,7 @@ mod trace;
 mod traffic;
 mod transfer;
 mod up;
+mod usage;
 mod user;
 mod verify;
 mod video;
@@ -206,7 +207,9 @@ impl Cli {
     /// Parses the arguments of this process. The error may also be the requested help.
     pub(crate) fn from_arguments() -> Result<Self, clap::Error> {
         let yin = local_site::as_default(Self::command());
-        Self::from_arg_matches(&help::grouped(yin).try_get_matches()?)
+        crate::config::variables::inspect(&yin);
+        let matches = help::grouped(usage::without_variable_values(yin)).try_get_matches();
+        Self::from_arg_matches(&matches.map_err(usage::without_values)?)
     }
 }
 

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use clap::ValueEnum;
-use comfy_table::{Row, Table, presets};
+use comfy_table::{Table, presets};
 use serde::Serialize;
 
 use crate::cli::client::AdminArgs;
@@ -26,10 +26,49 @@ pub(crate) fn print<T: Serialize>(
     table: impl Fn(&T) -> String,
 ) -> Result<()> {
     let text = match args.output {
-        Output::Table => table(value),
-        Output::Json => serde_json::to_string_pretty(value)?,
+        Output::Table => escape_lines(&table(value)),
+        Output::Json => escape_json(&serde_json::to_string_pretty(value)?),
     };
     Ok(write_line(io::stdout(), &text)?)
+}
+
+/// Describes an error, without the secrets and the control characters that it may quote.
+pub(crate) fn error_text(error: &anyhow::Error) -> String {
+    escape_lines(&api_common::redact::secrets(&format!("{error:#}")))
+}
+
+/// Escapes what JSON allows in a string, but a terminal would act on. The value stays the same.
+pub(crate) fn escape_json(json: &str) -> String {
+    let is_escaped = |it: char| it > '~' && is_control(it);
+    replace(json, is_escaped, |it| format!("\\u{:04x}", u32::from(it)))
+}
+
+/// Escapes the characters with which a text could move the cursor, begin a line, or reverse what follows it.
+fn escape(text: &str) -> String {
+    replace(text, is_control, |it| it.escape_default().to_string())
+}
+
+fn escape_lines(text: &str) -> String {
+    Vec::from_iter(text.split('\n').map(escape)).join("\n")
+}
+
+pub(crate) fn is_control(character: char) -> bool {
+    character.is_control() || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+fn replace(
+    text: &str,
+    is_escaped: impl Fn(char) -> bool,
+    escaped: impl Fn(char) -> String,
+) -> String {
+    let mut result = String::with_capacity(text.len());
+    for character in text.chars() {
+        match is_escaped(character) {
+            true => result.push_str(&escaped(character)),
+            false => result.push(character),
+        }
+    }
+    result
 }
 
 /// Returns a link that contains the secret `code`, for standard error. Unless that is a terminal, it may be a script's
@@ -57,8 +96,13 @@ pub(crate) fn exit_code(is_healthy: bool) -> ExitCode {
     ExitCode::from(if is_healthy { 0 } else { NEEDS_ATTENTION })
 }
 
-/// Formats rows as columns that are two spaces apart, without borders.
-pub(crate) fn table(rows: impl IntoIterator<Item = impl Into<Row>>) -> String {
+/// Formats rows as columns that are two spaces apart, without borders. Cells may contain any user's text.
+pub(crate) fn table(
+    rows: impl IntoIterator<Item = impl IntoIterator<Item = impl AsRef<str>>>,
+) -> String {
+    let rows = rows
+        .into_iter()
+        .map(|row| Vec::from_iter(row.into_iter().map(|it| escape(it.as_ref()))));
     let mut table = Table::new();
     table.load_style(presets::NOTHING).add_rows(rows);
     for column in table.column_iter_mut() {

@@ -184,11 +184,14 @@ pub(crate) fn check(name: &str, value: &str) -> Result<String, String> {
     let known = specs().find(|spec| spec.name == name);
     let kind = known.ok_or_else(|| unknown(name))?.kind;
     let Some(normal) = kind.check(value) else {
-        return Err(format!("{name} must be {}, not {value:?}", kind.range()));
+        return Err(format!("{name} must be {}", kind.range()));
     };
     if let Some(row) = SETTINGS.iter().find(|row| row.spec.name == name) {
         let tried = ClusterOptions::new(Options::default()).set(row, &normal);
-        tried.map_err(|reason| format!("{name} cannot be {value:?}: {reason}"))?;
+        tried.map_err(|reason| format!("{name} cannot have this value: {reason}"))?;
+    }
+    if name == WORDS_FILE {
+        api_common::words::check_new_file(&normal)?;
     }
     Ok(normal)
 }

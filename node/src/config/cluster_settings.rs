@@ -387,6 +387,7 @@ pub(crate) fn unknown(name: &str) -> String {
              deletes a stored value. If none is stored, delete the setting from yin.toml"
         );
     }
+    let name = api_common::redact::name(name);
     format!("{name} is not a cluster setting: `yin config list` shows all settings")
 }
 

@@ -64,6 +64,12 @@ impl FromStr for HostPort {
         } else {
             text.to_owned()
         };
+        // Without a port, it may be any text, such as a token.
+        let has_port =
+            |(host, port): (&str, &str)| !host.contains('@') && port.parse::<u16>().is_ok();
+        if !text.rsplit_once(':').is_some_and(has_port) {
+            return Err("specify HOST:PORT, or [ADDRESS]:PORT for IPv6".to_owned());
+        }
         let found = full.to_socket_addrs().map_err(|error| {
             format!(
                 "cannot resolve {text:?} ({error}): specify HOST:PORT, or [ADDRESS]:PORT for IPv6"

@@ -32,8 +32,8 @@ pub(crate) fn parse_filter(text: &str) -> Result<EnvFilter> {
             && part.parse::<Directive>().is_ok();
         if !is_level && !is_rule {
             bail!(
-                "{part:?} is neither a level (error, warn, info, debug, trace, off) nor a rule like \
-                 access=debug"
+                "{:?} is neither a level (error, warn, info, debug, trace, off) nor a rule like access=debug",
+                api_common::redact::name(part)
             );
         }
     }

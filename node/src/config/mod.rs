@@ -15,3 +15,4 @@ pub(crate) mod own_address;
 pub(crate) mod profile;
 pub(crate) mod settings;
 pub(crate) mod source;
+pub(crate) mod variables;

@@ -84,9 +84,8 @@ impl TraceConfig {
         };
         let url = Url::parse(endpoint).ok();
         let url = url.filter(|url| matches!(url.scheme(), "http" | "https"));
-        let mut url = url.with_context(|| {
-            format!("trace.endpoint: {endpoint:?} is not an HTTP URL like http://127.0.0.1:4318")
-        })?;
+        let mut url =
+            url.context("trace.endpoint is not an HTTP URL like http://127.0.0.1:4318")?;
         if url.path() == "/" {
             url.set_path("/v1/traces");
         }

@@ -463,6 +463,7 @@ mod tests {
         for (text, position) in [
             ("[s3]\nsecret_key = hunter2", "line 2, column 14: "),
             ("[s3]\nsecret_key = 'x'\nhunter2", "line 3, column 8: "),
+            ("[cluster]\njoin = 'hunter2'", "line 2, column 8: "),
             ("[mail]\npass = 'hunter2'", "line 2, column 1: "),
         ] {
             let error = format!("{:#}", parse(text).unwrap_err());
@@ -563,7 +564,7 @@ mod tests {
         assert_eq!(timing.heartbeat_ms, Timing::wan().heartbeat_ms);
         let wrong = parse("data = \"x\"\n[cluster]\nprofile = \"moon\"").unwrap_err();
         let wrong = format!("{wrong:#}");
-        assert!(wrong.contains("moon") && wrong.contains("wan"), "{wrong}");
+        assert!(wrong.contains("line 3") && wrong.contains("wan"), "{wrong}");
     }
 
     #[test]

@@ -2,9 +2,13 @@
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, anyhow};
+use api_common::{redact, text};
 use clap::Args;
 
 use crate::config::settings::Config;
+
+/// The largest TOML file. All cluster settings at their limits have a quarter of it.
+pub(crate) const FILE_BYTES_MAX: u64 = 1 << 20;
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct ConfigSource {
@@ -39,8 +43,8 @@ impl ConfigSource {
     fn read_without(&self, sections: &[&str]) -> Result<Config> {
         match (&self.file, &self.text) {
             (Some(path), _) => {
-                let shown = path.display();
-                let text = std::fs::read_to_string(path);
+                let shown = redact::path(path);
+                let text = text::read(path, FILE_BYTES_MAX);
                 let text = text.with_context(|| format!("reading the configuration {shown}"))?;
                 Config::parse(&text, sections).with_context(|| format!("parsing {shown}"))
             }
@@ -50,16 +54,27 @@ impl ConfigSource {
     }
 }
 
-/// Adds the position in `text` at which `error` occurred. The line is not quoted, because errors are logged, and any
-/// line may contain a secret.
-pub(super) fn locate(error: &toml::de::Error, text: &str) -> anyhow::Error {
-    let message = error.message();
+/// Adds the position in `text` at which `error` occurred. Neither the line nor its value is quoted, because errors are
+/// logged, and any line may contain a secret.
+pub(crate) fn locate(error: &toml::de::Error, text: &str) -> anyhow::Error {
+    let message = without_value(error.message());
     let Some(before) = error.span().and_then(|it| text.get(..it.start)) else {
         return anyhow!("{message}");
     };
     let line = before.matches('\n').count() + 1;
     let column = before.chars().rev().take_while(|it| *it != '\n').count() + 1;
     anyhow!("line {line}, column {column}: {message}")
+}
+
+/// Removes the value from a message of serde, such as `invalid type: string "a", expected a sequence`.
+fn without_value(message: &str) -> String {
+    let problems = ["invalid type", "invalid value", "unknown variant"];
+    let problem = problems.into_iter().find(|it| message.starts_with(it));
+    match (problem, message.rsplit_once(", expected ")) {
+        (Some(problem), Some((_, expected))) => format!("{problem}, expected {expected}"),
+        (Some(problem), None) => problem.to_owned(),
+        (None, _) => message.to_owned(),
+    }
 }
 
 /// Removes the empty variables of yin and of AWS from this process's environment. Compose and hosting platforms pass

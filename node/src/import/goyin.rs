@@ -337,7 +337,7 @@ impl GoyinData {
         let video = GoyinVideo {
             old: video.id,
             author: video.author_id,
-            title: video.title.trim().to_owned(),
+            title: line(&video.title),
             file,
             published: Timestamp(if is_near { by_id } else { stored }),
         };
@@ -466,14 +466,27 @@ fn file_key(urls: &[String; 2]) -> Option<String> {
     Some(parts.join("/"))
 }
 
-/// Returns a text as `yin` stores it: each line break is one `\n`.
+/// Returns a text as the API would accept it: each line break is one `\n`, and other control characters are spaces.
 fn lines(text: &str) -> String {
-    text.replace("\r\n", "\n").replace('\r', "\n")
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
+    text.replace(|it: char| it.is_control() && it != '\n', " ")
+}
+
+/// Like [`lines`], for a title or a name.
+pub(crate) fn line(text: &str) -> String {
+    lines(text).replace('\n', " ").trim().to_owned()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn texts_lose_their_control_characters() {
+        let text = "a\x1b[2J\r\nb\u{9b}c\0";
+        assert_eq!(lines(text), "a [2J\nb c ");
+        assert_eq!(line(text), "a [2J b c");
+    }
 
     /// 2023-08-20 09:20:00 UTC, as an id.
     const ID: u64 = (1_692_523_200_123 - IDS_SINCE_MS) << IDS_TIME_SHIFT;

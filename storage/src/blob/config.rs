@@ -254,8 +254,8 @@ pub enum BucketConfigError {
     )]
     Blank { field: &'static str },
     #[error(
-        "{endpoint:?} is not a valid blob store endpoint: use https://host, https://host:port or \
-         https://host/path"
+        "the blob store's endpoint is not valid: use https://host, https://host:port or \
+         https://host/path, without credentials"
     )]
     Endpoint { endpoint: String },
     #[error(

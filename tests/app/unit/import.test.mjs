@@ -335,3 +335,39 @@ test("an entry is read in any order, and a damaged one never gives its last slic
   await assert.rejects((await open(zip)).files[0].open().slice(1_500_000, 2e6).arrayBuffer());
   assert.deepEqual(await open(zip.subarray(0, 9_000)), { files: [], skipped: [{ reason: "archive", name: "a.zip" }] });
 });
+
+/** Reads a Takeout folder whose table has these bytes. */
+async function withTable(table) {
+  const chosen = [new File([table], `${TAKEOUT}/video metadata/videos.csv`), new File([], `${TAKEOUT}/videos/Soup.mp4`)];
+  return read((await list(chosen)).files);
+}
+
+const SAVED = [
+  ["Video ID", "Video Description (Original)", "Video Title (Original)", "Privacy", "Video Create Timestamp"],
+  ["id1", '"Crème; brûlée, hot"', "Soup", "Public", TIME],
+];
+const saved = (delimiter) => SAVED.map((cells) => cells.join(delimiter)).join("\r\n");
+
+test("Takeout's table is read as a spreadsheet saves it", async () => {
+  const clean = await withTable(saved(","));
+  assert.deepEqual(column(clean.videos, "description"), ["Crème; brûlée, hot"]);
+  for (const table of [saved(";"), saved("\t"), `\uFEFFsep=;\n${saved(";")}`, `videos,,\n\n${saved(",")}\n,,,,\n`]) {
+    assert.deepEqual(await withTable(table), clean, table);
+  }
+});
+
+test("a table that cannot be read as it is meant is named, with the cause", async () => {
+  const path = `${TAKEOUT}/video metadata/videos.csv`;
+  for (const [table, reason, name] of [
+    [Buffer.from(saved(","), "latin1"), "encoding", `${path}:2`],
+    [Buffer.from(`\uFEFF${saved("\t")}`, "utf16le"), "encoding", `${path}:1`],
+    [saved(" "), "table", path],
+    ["", "table", path],
+    [saved(",").replace(TIME, "03/01/2024 10:00"), "converted", `${path} (1)`],
+    [saved(",").replace("id1", "#NAME?"), "converted", `${path} (1)`],
+  ]) {
+    const { videos, skipped } = await withTable(table);
+    assert.deepEqual([videos, skipped[0]], [[], { reason, name }]);
+    assert.ok(TEXTS[`import.skip.${reason}`]);
+  }
+});

@@ -307,3 +307,19 @@ test("texts from two tabs arrive once and in order, although requests are late, 
   assert.deepEqual(texts, written);
   assert.doesNotMatch(JSON.stringify(localStorage), /outbox/);
 });
+
+test("a comment on an unlisted video keeps the key of its link", async () => {
+  let isReachable = false;
+  const texts = cluster((apply, _, { url }) => {
+    if (!isReachable) return refusal();
+    return String(url).includes("key=secret") ? apply() : reply(404, { code: 3002 });
+  });
+  app.linkKeys.set("7", "secret");
+  write("a", "videos/7/comments");
+  await elapse(1_000);
+  // As in a new tab.
+  app.linkKeys.clear();
+  isReachable = true;
+  await elapse(60_000);
+  assert.deepEqual([texts, states()], [["a"], []]);
+});

@@ -66,6 +66,7 @@ mod operations {
     pub(crate) mod monitoring;
     pub(crate) mod page;
     pub(crate) mod pprof;
+    pub(crate) mod settings_input;
     pub(crate) mod traces;
     pub(crate) mod traffic;
     pub(crate) mod unscraped;

@@ -31,6 +31,8 @@ const CRATES: &[(&str, Lines)] = &[
             &["signing"],
             &["http", "limits", "traces"],
             &["options", "runtime", "words", "calendar"],
+            &["list", "text"],
+            &["redact"],
         ],
     ),
     (

@@ -17,16 +17,19 @@ pub struct BaseUrl(Arc<str>);
 impl BaseUrl {
     /// Reads a configured URL.
     pub fn parse(url: &str) -> Result<Self, String> {
-        let uri: Uri = url.parse().map_err(|error| format!("{url}: {error}"))?;
+        let uri: Uri = url
+            .parse()
+            .map_err(|error| format!("it is not a URL: {error}"))?;
         match (uri.scheme_str(), uri.authority(), uri.query()) {
             (Some("http" | "https"), Some(authority), None)
                 if is_plain(authority) && !needs_escape(url) =>
             {
                 Ok(Self(url.trim_end_matches('/').into()))
             }
-            _ => Err(format!(
-                "{url} is not of the form https://host, http://host:port or https://host/prefix"
-            )),
+            _ => Err(
+                "it is not of the form https://host, http://host:port or https://host/prefix"
+                    .to_owned(),
+            ),
         }
     }
 

@@ -1,13 +1,12 @@
 //! Finds the entries of a word list that have no effect, so that the operator can be told.
 use sha2::{Digest as _, Sha256};
 
-use super::{WordFilter, read};
+use super::{WordFilter, exception, listed, read};
+use crate::list::{Entry, List, ListKind};
 use crate::options::WordOptions;
 
 /// How many ineffective entries of one list are quoted.
 const QUOTED_MAX: usize = 5;
-/// How many characters of an entry are quoted.
-const QUOTED_CHARACTERS_MAX: usize = 40;
 
 /// The result of checking `words.list` and `words.file`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,28 +26,36 @@ impl WordReview {
     /// Reports why the file cannot be used.
     pub fn new(options: &WordOptions) -> Result<Self, String> {
         let file = options.file.as_deref().map(read).transpose()?;
-        let lines = file.iter().flat_map(|text| text.lines());
-        let in_file = entries(lines.filter(|line| !line.trim_start().starts_with('#')));
-        let in_list = entries(options.list.iter().flat_map(|it| it.split([',', '，'])));
-        let all = || in_file.iter().chain(&in_list).copied();
+        let in_file = List::read(file.as_deref().unwrap_or_default(), ListKind::WordFile);
+        let in_list = List {
+            entries: listed(options).collect(),
+            ..List::read(options.list.as_deref().unwrap_or_default(), ListKind::Words)
+        };
+        let all = || {
+            in_file
+                .entries
+                .iter()
+                .chain(&in_list.entries)
+                .map(|it| it.text)
+        };
         let filter = WordFilter::new(all())?;
-        let without_exceptions = WordFilter::new(all().filter(|it| !it.starts_with('+')))?;
-        let obstacle = |entry: &str| match entry.strip_prefix('+') {
+        let without_exceptions = WordFilter::new(all().filter(|it| exception(it).is_none()))?;
+        let obstacle = |entry: &str| match exception(entry) {
             Some(allowed) => {
                 let is_useless = without_exceptions.find(allowed).is_none();
                 is_useless.then_some("allows no listed word")
-            }
-            None if entry.starts_with('#') => Some("is a comment"),
-            None if entry.contains([',', '，', ';', '；', '、', '|']) => {
-                Some("is one phrase, not several words")
             }
             None if filter.find(entry).is_some() => None,
             None if without_exceptions.find(entry).is_some() => Some("is allowed by a + entry"),
             None => Some("has no word that can be matched"),
         };
-        let describe = |entries: &[&str]| {
-            let found = entries.iter().filter_map(|it| Some((*it, obstacle(it)?)));
-            describe(entries.len(), &found.collect::<Vec<_>>())
+        let describe = |list: &List<'_>| {
+            let found = list
+                .entries
+                .iter()
+                .filter_map(|it| Some((*it, obstacle(it.text)?)));
+            let doubt = list.doubt.as_ref().map(ToString::to_string);
+            doubt.or_else(|| describe(list.entries.len(), &found.collect::<Vec<_>>()))
         };
         Ok(Self {
             of_list: options.list.as_ref().and_then(|_| describe(&in_list)),
@@ -70,18 +77,12 @@ fn checksum(text: &str) -> [u8; 32] {
     Sha256::digest(text).into()
 }
 
-fn entries<'a>(parts: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
-    parts.map(str::trim).filter(|it| !it.is_empty()).collect()
-}
-
-fn describe(total: usize, ineffective: &[(&str, &str)]) -> Option<String> {
+fn describe(total: usize, ineffective: &[(Entry<'_>, &str)]) -> Option<String> {
     if total == 0 {
         return Some("it has no words".to_owned());
     }
-    let quoted = ineffective.iter().take(QUOTED_MAX).map(|(entry, reason)| {
-        let start: String = entry.chars().take(QUOTED_CHARACTERS_MAX).collect();
-        format!("{start:?} {reason}")
-    });
+    let quoted = ineffective.iter().take(QUOTED_MAX);
+    let quoted = quoted.map(|(entry, reason)| format!("{entry} {reason}"));
     let quoted = quoted.collect::<Vec<_>>().join("; ");
     let count = ineffective.len();
     (count > 0).then(|| format!("{count} of {total} entries have no effect: {quoted}"))

@@ -120,7 +120,7 @@ fn may_resemble(name: &str, held: &str) -> bool {
 fn is_reserved(view: &impl View, name: &str) -> Result<bool, Fault> {
     let own = skeletons(name);
     let list = site::value(view, &site::RESERVED_NAMES)?.unwrap_or_default();
-    let mut reserved = list.split(',').flat_map(skeletons);
+    let mut reserved = api_common::list::stored(&list).flat_map(|it| skeletons(it.text));
     Ok(reserved.any(|it| own.contains(&it)))
 }
 

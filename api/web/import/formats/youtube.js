@@ -1,5 +1,5 @@
 // Google Takeout. Names and headers are translated, and only a shortened title connects a file with its row.
-import { csvParseRows } from "../../vendor/d3-dsv.mjs";
+import { dsvFormat } from "../../vendor/d3-dsv.mjs";
 import { folderOf, groupBy, keyOf, nameOf, timeOf, withoutExtension } from "../values.js";
 
 const TABLE = /(^|\/)(v[ií]d[eé][oó]\w*|video's|video metadata|vaizdo įrašai)( ?\(\d+\))?\.csv$/i;
@@ -8,6 +8,11 @@ const POSSIBLE_TABLE =
   /youtube[^/]*\/[^/]*(m[eé]ta|мета|μετα|メタ|메타|元数据|中繼|v[ií]d[eé]o|vaizdo)[^/]*\/[^/]+\.csv$/i;
 const IN_ANY_PART = /(takeout[^/]*\/[^/]*youtube|youtube\smusic)[^/]*\/[^/]+\/[^/]+$/i;
 const TIMESTAMP = /^\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-][\d:]+)$/;
+/** A spreadsheet saves a table with the delimiter of its language, and people add titles above the header. */
+const DELIMITERS = [",", ";", "\t", "|"];
+const ROWS_ABOVE_HEADER_MAX = 10;
+/** What a spreadsheet makes of an id that it takes for a formula or a number. */
+const CONVERTED_ID = /^[#=]|^Err:|^\d[.,]\d+E\+\d+$/;
 const COUNTER = /\((\d+)\)$/;
 /** A name between these lengths may have been cut. */
 const CUT_BYTES_MIN = 40;
@@ -49,12 +54,20 @@ export async function readYouTube(scan) {
 
 /** Adds the table's rows to `rows`, by key. Returns false if it is not a table of videos. */
 function readTable(scan, file, text, rows) {
-  const [headers, ...lines] = csvParseRows(text).filter((cells) => cells.some(Boolean));
-  const columns = namedColumns(headers) ?? translatedColumns(headers, lines);
-  if (!columns) return false;
-  scan.rows(file, lines, (cells) => {
-    const cell = (name) => cells[columns[name]];
-    const key = keyOf("youtube", cell("id")?.trim() ?? `${cell("title")} ${cell("created")}`);
+  const table = findTable(text);
+  // Playlists and other programs' files can have the same name, but are in other folders.
+  const path = file.path.normalize();
+  if (!table && TABLE.test(path) && POSSIBLE_TABLE.test(path)) scan.skip("table", file.path);
+  if (!table) return false;
+  const { columns, lines } = table;
+  scan.rows(file, lines, (cells, at) => {
+    const cell = (name) => cells[columns[name]]?.trim();
+    // Nothing tells whether 03/01/2024 is in March, or in which time zone.
+    const isConverted = (time) => time && !(/^\d{4}-/.test(time) && timeOf(time));
+    if (CONVERTED_ID.test(cell("id")) || [cell("published"), cell("created")].some(isConverted)) {
+      return scan.skip("converted", `${file.path} (${at + 1})`);
+    }
+    const key = keyOf("youtube", cell("id") ?? `${cell("title")} ${cell("created")}`);
     const stated = Object.keys(AUDIENCES).find((it) => AUDIENCES[it].test(cell("privacy")?.normalize())) ?? "unknown";
     const isContradicted = rows.has(key) && rows.get(key).audience !== stated;
     rows.set(key, {
@@ -67,6 +80,25 @@ function readTable(scan, file, text, rows) {
     });
   });
   return true;
+}
+
+/**
+ * Returns the columns of a table of videos, and its rows below the header.
+ * @param {string} text
+ * @returns {{ columns: Record<string, number>, lines: string[][] } | undefined}
+ */
+function findTable(text) {
+  for (const delimiter of DELIMITERS) {
+    const all = dsvFormat(delimiter).parseRows(text);
+    const rows = all.filter((cells) => cells.some((cell) => cell.trim()));
+    for (const [at, headers] of rows.slice(0, ROWS_ABOVE_HEADER_MAX + 1).entries()) {
+      const lines = rows.slice(at + 1);
+      // A row of a video can look like a translated header.
+      if (headers.some((cell) => TIMESTAMP.test(cell))) break;
+      const columns = namedColumns(headers) ?? translatedColumns(headers, lines);
+      if (columns) return { columns, lines };
+    }
+  }
 }
 
 function namedColumns(headers) {

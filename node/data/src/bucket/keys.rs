@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use anyhow::{Result, bail};
+use anyhow::{Context as _, Result, bail, ensure};
 use storage::blob::credentials::{KeySource, Keys};
 
 use crate::config::S3Config;
@@ -27,16 +27,24 @@ pub(super) const NONE: Keys = Keys {
 /// Reads the keys from the environment or from files. `None` if none are set.
 ///
 /// # Errors
-/// When a file cannot be read, or one of the two keys is missing.
+/// When a file cannot be read, or a key is missing or its file is empty.
 pub(super) fn read(s3: &S3Config) -> Result<Option<Keys>> {
     if let Some(saved) = s3.saved_keys.0.lock().clone() {
         return Ok(Some(saved));
     }
     let (prefix, section) = s3.names();
-    // Compose files and scripts often set a variable that has no value.
     let secret = |name: &str, file: &Option<PathBuf>| -> Result<Option<String>> {
-        let secret = environment_secret(&format!("{prefix}_{name}"), file.as_deref())?;
-        Ok(secret.filter(|secret| !secret.is_empty()))
+        let variable = format!("{prefix}_{name}");
+        let secret = environment_secret(&variable, file.as_deref()).context(variable.clone())?;
+        let secret = secret.filter(|secret| !secret.is_empty());
+        // Otherwise a failed mount would select other credentials, such as those of the machine.
+        let has_file = file.is_some() || std::env::var_os(format!("{variable}_FILE")).is_some();
+        ensure!(
+            secret.is_some() || !has_file || name == "SESSION_TOKEN",
+            "no S3 key: the file that {variable}_FILE or {section} names is empty. Write the key into it, or \
+             name no file"
+        );
+        Ok(secret)
     };
     let access_key = secret("ACCESS_KEY", &s3.access_key_file)?;
     let secret_key = secret("SECRET_KEY", &s3.secret_key_file)?;

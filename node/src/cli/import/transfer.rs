@@ -301,14 +301,21 @@ async fn pause_after(error: anyhow::Error, pause: Duration) -> Result<Duration> 
             "the import was interrupted. Imported records are kept: run the same command again to resume",
         ));
     }
-    eprintln!("retrying in {} s: {error:#}", pause.as_secs());
+    eprintln!(
+        "retrying in {} s: {}",
+        pause.as_secs(),
+        crate::cli::output::error_text(&error)
+    );
     sleep(pause).await;
     Ok(2 * pause)
 }
 
 /// Returns a name that can be used to log in: trimmed and truncated.
 fn usable_name(name: &str) -> String {
-    let name: String = name.trim().chars().take(NAME_CHARACTERS_MAX).collect();
+    let name: String = crate::import::goyin::line(name)
+        .chars()
+        .take(NAME_CHARACTERS_MAX)
+        .collect();
     if is_visible(&name) {
         return name.trim_end().to_owned();
     }

@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use std::io::Write as _;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use api_common::redact;
 use jiff::Timestamp;
 use serde::Serialize;
 use tracing::field::{Field, Visit};
@@ -169,11 +170,11 @@ impl Visit for FieldWriter {
         if field.name() == "log.target" {
             self.target = Some(value.to_owned());
         }
-        self.add(field, &value);
+        self.add(field, &redact::secrets(value));
     }
 
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
-        self.add(field, &format!("{value:?}"));
+        self.add(field, &redact::secrets(&format!("{value:?}")));
     }
 }
 
