@@ -24,6 +24,7 @@ const NAME_CHARACTERS_MAX: usize = 50;
 struct Group {
     #[schema(value_type = String)]
     id: Id,
+    /// "Group" if the user who chose the name is hidden from you.
     name: String,
     /// The earliest member whose account is active. Absent if all members are suspended.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -174,7 +175,7 @@ pub(super) async fn update_group(call: V1Call) -> HandlerResult {
 /// Add a friend to a group that you own
 ///
 /// The friend must accept your messages, and sees only later ones, also after an earlier membership. A group has at
-/// most 32 members, and a user is in at most 100 groups.
+/// most 32 members, and a user is in at most 100 groups, of which at most 40 are due to you.
 #[utoipa::path(
     put, path = "/v1/groups/{id}/members/{user_id}", tag = "conversations",
     responses((status = 204, description = "The user is a member"))

@@ -139,10 +139,10 @@ pub(super) fn subject(
     }
 }
 
-/// Returns the message with which a group of the caller got its name.
+/// Returns the message with which a present or former group of the caller got its name.
 async fn naming_message(call: &V1Call, id: UserId) -> Result<Subject, ApiError> {
     let (reader, caller) = call.read_as_caller().await?;
-    let record = group::of_member(&reader.view, caller.user, id)?.ok_or(Code::GroupNotFound)?;
+    let record = group::of_reporter(&reader.view, caller.user, id)?.ok_or(Code::GroupNotFound)?;
     let message = record.naming_message(&reader.view, id)?;
     let message = message.ok_or(Code::MessageNotFound)?;
     Ok(Subject::Message(message.from, message.id))

@@ -1,7 +1,8 @@
 //! Files with hidden parts that no node can remove.
 use std::sync::Arc;
+use std::time::Duration;
 
-use jobs::Progress;
+use jobs::{Job, Progress};
 use model::engine::command::Reply;
 use model::engine::level;
 use model::id::NodeId;
@@ -281,11 +282,7 @@ async fn an_upgrade_withholds_the_hidden_parts_that_were_published_without_conse
         let ordinary = expose(&cluster, &anna, &title("recorded"), WEBM.to_vec(), need).await;
         videos.push((exposed, ordinary));
     }
-    let mut jobs = api::background::jobs(&cluster.first().app, 0);
-    let cleaner = jobs
-        .iter_mut()
-        .find(|it| format!("{:?}", it.spec()).contains("clean-videos"));
-    let cleaner = cleaner.unwrap();
+    let mut cleaner = cleaner(&cluster);
     for level in [level::V0_12, level::LATEST] {
         cluster.propose(level::raise(level)).await;
         for _ in 0..2 * videos.len() {
@@ -298,4 +295,34 @@ async fn an_upgrade_withholds_the_hidden_parts_that_were_published_without_conse
         assert_eq!(status(&anna, &exposed).await, "needs_consent");
         assert_eq!(status(&guest, &ordinary).await, "ready");
     }
+}
+
+#[tokio::test]
+async fn a_file_that_could_not_be_read_is_examined_again_after_a_minute() {
+    let cluster = start_before_upgrade().await;
+    let guest = Api::new(cluster.client());
+    let anna = guest.register("anna").await;
+    let video = expose(&cluster, &anna, "edited", edited(), Need::Exposed).await;
+    cluster.propose(level::raise(level::LATEST)).await;
+    let mut cleaner = cleaner(&cluster);
+    cluster.blobs.delete("v/edited").await.unwrap();
+    cleaner.work().await.unwrap();
+    let stored = cluster.blobs.put("v/edited", "video/mp4", edited().into());
+    stored.await.unwrap();
+    assert_eq!(status(&guest, &video).await, "ready");
+
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_mins(1)).await;
+    tokio::time::resume();
+    // The first run ends the earlier pass.
+    for _ in 0..2 {
+        cleaner.work().await.unwrap();
+    }
+    assert_hidden(&guest, &video).await;
+}
+
+fn cleaner(cluster: &Cluster) -> Box<dyn Job> {
+    let mut jobs = api::background::jobs(&cluster.first().app, 0).into_iter();
+    let found = jobs.find(|it| format!("{:?}", it.spec()).contains("clean-videos"));
+    found.unwrap()
 }

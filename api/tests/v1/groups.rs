@@ -363,3 +363,51 @@ async fn neither_a_rename_nor_a_suspension_nor_a_deletion_saves_a_reported_name(
         .is(201);
     assert_eq!(cleo.get(&path).await["name"], "Group");
 }
+
+#[tokio::test]
+async fn a_blocked_owner_reaches_the_blocker_through_no_group() {
+    let (_cluster, guest) = start(1).await;
+    let Trio {
+        anna,
+        bert,
+        cleo,
+        group,
+    } = Trio::new(&guest).await;
+    let new = json!({"name": "Two", "member_ids": [cleo.id()]});
+    let pair = id(&anna.send("POST /groups", new).await.is(201)).to_owned();
+    let insult = anna.say(&pair, json!({"text": "insult"})).await;
+    cleo.run(format!("PUT /users/{}/block", anna.id())).await;
+    for renamed in [&group, &pair] {
+        let route = format!("PATCH /groups/{renamed}");
+        anna.send(&route, json!({"name": "threat"})).await.is(200);
+    }
+    let profile = json!({"display_name": "threat", "bio": "threat"});
+    anna.send("PATCH /me", profile).await.is(200);
+
+    let path = format!("/groups/{group}");
+    let [exported] = cleo.exported("secret-cleo", ["conversations.json"]).await;
+    let inbox = cleo.get("/conversations?groups=true").await;
+    for seen in [
+        inbox,
+        cleo.get("/groups").await,
+        cleo.get(&path).await,
+        exported,
+    ] {
+        assert!(!seen.to_string().contains("threat"), "{seen}");
+    }
+    assert_eq!(cleo.list("/groups", "/name").await, ["Group"]);
+    assert_eq!(bert.get(&path).await["name"], "threat");
+
+    cleo.assert_looks_missing(&pair, &insult).await;
+    for report in [
+        json!({"group_id": pair, "user_id": anna.id(), "message_id": insult, "category": "hate"}),
+        json!({"group_id": pair, "category": "hate"}),
+        json!({"group_id": group, "category": "hate"}),
+    ] {
+        cleo.send("POST /reports", report).await.is(201);
+    }
+    let report = json!({"group_id": pair, "category": "hate"});
+    bert.send("POST /reports", report)
+        .await
+        .problem(404, "group_not_found", "");
+}

@@ -4,6 +4,7 @@ pub mod backlog;
 mod cleaning;
 mod download;
 mod error;
+mod hashes;
 pub mod jobs;
 mod remix;
 
@@ -29,6 +30,7 @@ use model::video::media::{Fragments, Media, Need, Properties, Rendition, Status}
 use raft::replica::Replica;
 
 pub use self::error::ProcessError;
+pub use self::hashes::Hashing;
 use crate::captions::{self, speech};
 use crate::delivery::faults::FileFaults;
 use crate::delivery::fetch::Fetcher;
@@ -108,11 +110,11 @@ pub trait Processor: Send + Sync + 'static {
         time_ms: Option<u64>,
     ) -> BoxFuture<'a, Result<BlobRef, ProcessError>>;
 
-    /// Returns the perceptual hashes of `rate` frames per second, as viewers see them.
+    /// Returns the perceptual hashes of the frames that the video's author has published, without the source of a remix.
     fn frame_hashes<'a>(
         &'a self,
         video: &'a Video,
-        rate: u32,
+        purpose: Hashing,
     ) -> BoxFuture<'a, Result<Vec<FrameHash>, ProcessError>>;
 }
 
@@ -451,18 +453,9 @@ impl Processor for MediaProcessor {
     fn frame_hashes<'a>(
         &'a self,
         video: &'a Video,
-        rate: u32,
+        purpose: Hashing,
     ) -> BoxFuture<'a, Result<Vec<FrameHash>, ProcessError>> {
-        Box::pin(async move {
-            let transcoder = self.transcoder()?;
-            // The smallest rendition is the cheapest to decode, and is already tone-mapped.
-            let smallest = video.media.as_ref().and_then(|it| it.smallest());
-            let input = self
-                .download(smallest.map_or(&video.video, |it| &it.file))
-                .await?;
-            let scratch = self.uploads.spool.scratch()?;
-            Ok(transcoder.frame_hashes(&input, rate, &scratch).await?)
-        })
+        Box::pin(self.hash(video, purpose))
     }
 
     fn cover<'a>(

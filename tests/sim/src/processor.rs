@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicU8;
 use std::time::Duration;
 
 use api_common::runtime::Random;
-use api_video::transcode::{Capacity, ProcessError, Processor};
+use api_video::transcode::{Capacity, Hashing, ProcessError, Processor};
 use futures_util::future::BoxFuture;
 use model::engine::record::Video;
 use model::moderation::copies::FrameHash;
@@ -185,7 +185,7 @@ impl Processor for FakeProcessor {
     fn frame_hashes<'a>(
         &'a self,
         video: &'a Video,
-        _: u32,
+        _: Hashing,
     ) -> BoxFuture<'a, Result<Vec<FrameHash>, ProcessError>> {
         Box::pin(async move { Ok(vec![video.video.sha256]) })
     }

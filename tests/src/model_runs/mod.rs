@@ -256,6 +256,8 @@ impl History {
         self.oracle.sequence = totals
             .map_err(replicas::faulty)?
             .map_or(0, |it| it.sequence);
+        let noted = self.oracle.note_outdated_sizes(self.replicas.state());
+        noted.map_err(replicas::faulty)?;
         let expected = self.oracle.apply(&command);
         let is_purge = matches!(command.operation, Operation::Purge(_)) && !is_repeat;
         let before = is_purge.then(|| self.replicas.state().clone());

@@ -13,6 +13,7 @@ mod deletion;
 mod details;
 mod federation;
 mod import;
+mod labels;
 mod login;
 mod media;
 mod messages;

@@ -124,7 +124,7 @@ codes! {
     3030 GroupNotFound         200 404 "no such group";
     3031 NotTheOwner           200 403 "only the group's owner may do this";
     3032 GroupFull             200 409 "a group has at most 32 members: remove one first";
-    3033 TooManyGroups         200 409 "a user is in at most 100 groups, and must leave one first";
+    3033 TooManyGroups         200 409 "a user is in at most 100 groups, and one friend can add them to at most 40 of these: they must leave one first";
     3034 RemixNotAllowed       200 403 "this video cannot be remixed: it and each video in it must be ready and public, and allow remixes";
     3035 TooManySources        200 403 "a remix contains at most 4 other videos: choose an earlier video of this chain";
     3039 TooManyPins           200 409 "at most 3 videos can be pinned: unpin one first";

@@ -4,6 +4,7 @@
 //! that ffmpeg does the downscaling. The hashes are therefore not suitable for exchange with other systems.
 use std::array::from_fn;
 use std::f32::consts::PI;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -11,12 +12,16 @@ use std::time::Duration;
 use tokio::io::AsyncReadExt;
 
 use super::error::TranscodeError;
+use super::plan::Target;
 use super::probe::open_args;
-use super::transcoder::{Invocation, OutputAccess, Transcoder, in_background, words};
+use super::remix::Remix;
+use super::transcoder::{Invocation, OutputAccess, ScratchFile, Transcoder, in_background, words};
 use crate::inspect::Input;
 use crate::sandbox::ResourceLimits;
 
 const SIDE: usize = 64;
+/// Of the smallest rendition, which is what other videos are hashed from.
+const RENDERED_HEIGHT: u32 = 240;
 const SECONDS_MAX: u32 = 180;
 const TIMEOUT: Duration = Duration::from_mins(20);
 /// PDQ's quality 50. The hash of a flatter frame is mostly noise.
@@ -61,6 +66,32 @@ impl Transcoder {
         self.run(&invocation, [input, scratch], TIMEOUT, |_| ())
             .await?;
         hash_file(scratch).await.map_err(TranscodeError::retry)
+    }
+
+    /// Like [`Self::frame_hashes`], for the part `span_ms` of an upload. That is rendered first, so it is cut and
+    /// tone-mapped exactly like a rendition.
+    pub async fn span_hashes(
+        &self,
+        input: &Path,
+        span_ms: Range<u64>,
+        rate: u32,
+        scratch: &Path,
+    ) -> Result<Vec<[u8; 32]>, TranscodeError> {
+        let hashed_end = span_ms.start.saturating_add(u64::from(SECONDS_MAX) * 1_000);
+        let target = Target {
+            height_max: RENDERED_HEIGHT,
+            span_ms: span_ms.start..span_ms.end.min(hashed_end),
+            is_background: true,
+            ..Target::default()
+        };
+        let silent = Remix {
+            own_volume: 0,
+            source: None,
+        };
+        let rendered = ScratchFile::beside(scratch, "span");
+        self.remix(input, &silent, &target, &rendered.0, &|_| {})
+            .await?;
+        self.frame_hashes(&rendered.0, rate, scratch).await
     }
 }
 

@@ -222,11 +222,11 @@ fn payload(view: &SharedView, user: UserId, entry: PushEntry) -> Result<Option<P
             let Some((sender, message)) = push::unread_message(view, user, peer, id)? else {
                 return Ok(None);
             };
-            let group = peer.is_group().then(|| group::named(view, peer));
+            let group = peer.is_group().then(|| group::shown(view, user, peer));
             Some(Payload {
                 kind: "message",
                 actor_name: Some(name(&sender)),
-                group_name: group.transpose()?.map(|it| it.name),
+                group_name: group.transpose()?.flatten().map(|it| it.name),
                 actor_count: None,
                 action_kind: None,
                 role: None,

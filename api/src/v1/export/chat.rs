@@ -41,7 +41,7 @@ pub(super) fn conversations(
         if key.peer.is_group() {
             item["member"] = json!(own.is_member());
         }
-        if let Some(record) = group::of_member(view, user, key.peer)? {
+        if let Some(record) = group::shown(view, user, key.peer)? {
             item["name"] = json!(record.name);
             item["member_ids"] = record.members.iter().map(|it| json!(Id(it.0))).collect();
         }

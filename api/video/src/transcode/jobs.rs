@@ -1,5 +1,6 @@
 //! The jobs that process videos: workers for the replicated queue ([`model::video::job`]), its upkeep, and the cleaning
 //! of imported videos.
+mod clean;
 mod release;
 mod schedule;
 mod upgrade;
@@ -13,35 +14,30 @@ use api_common::runtime::Random;
 use futures_util::future::BoxFuture;
 use jobs::{Job, Progress, Spec};
 use model::engine::command::{Operation, Reply};
-use model::engine::level;
 use model::engine::record::Video;
 use model::error::Rejection;
 use model::id::{NodeId, UserId, VideoId};
-use model::moderation::bar;
 use model::moderation::copies::{self, Fingerprint, FrameHash};
 use model::video::details::{self, AnnounceTranscriber};
 use model::video::job::{
     self, AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
 };
-use model::video::media::{Need, RecordCleaning};
 use model::{time, video};
 use raft::interface::{Consistency, Reading};
 use raft::replica::Replica;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use self::schedule::{Lane, Running, Scheduler};
-use crate::transcode::{Capacity, ProcessError, Processor, pausable};
+use crate::transcode::{Capacity, Hashing, ProcessError, Processor, pausable};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// A lease is renewed this often within its length, which also updates the progress.
 const RENEWALS: u32 = 8;
 /// How often a claim or a result is proposed while there is no leader.
 const COMMIT_TRIES: usize = 6;
-/// How many records one run of [`CleanVideos`] examines.
+/// How many records one run of a scan examines.
 const SCANNED_MAX: usize = 1_000;
-/// Videos that could not be cleaned are tried again after this time.
-const RECLEAN_AFTER: Duration = Duration::from_secs(6 * 3_600);
 
 /// What the media jobs of one node share.
 #[derive(Clone)]
@@ -72,14 +68,7 @@ impl MediaJobs {
             spec(Spec::leader("settle-media-jobs")).run(move || settler.clone().settle()),
             upgrade::job(self.clone()),
             release::job(self.clone()),
-            Box::new(CleanVideos {
-                spec: spec(Spec::leader("clean-videos")),
-                shared: self.clone(),
-                after: VideoId(0),
-                level: level::UNSET,
-                retry: None,
-                skipped: Some(0),
-            }),
+            clean::job(self.clone()),
         ];
         let running = Running::new(workers, self.cpus);
         let worker = |named: Spec, lane| {
@@ -327,10 +316,10 @@ impl Worker {
             }
             Task::Thumbnail => processor.thumbnail(video).await.map(JobResult::Cover),
             Task::Fingerprint => processor
-                .frame_hashes(video, 30)
+                .frame_hashes(video, Hashing::Fingerprint)
                 .await
                 .map(|it| JobResult::Fingerprint(Fingerprint::new(it))),
-            Task::Compare => match processor.frame_hashes(video, 1).await {
+            Task::Compare => match processor.frame_hashes(video, Hashing::Samples).await {
                 Ok(samples) => Ok(JobResult::Compared(
                     self.original_of(job.video, &samples).await?,
                 )),
@@ -354,7 +343,7 @@ impl Worker {
         let view = self.shared.read().await?.view;
         let mut after = VideoId(0);
         while let Some((video, fingerprint)) = copies::next(&view, after)? {
-            if fingerprint.matches(samples) && !bar::is_exempt(&view, copy, video)? {
+            if copies::is_copy(&view, copy, samples, video, &fingerprint)? {
                 return Ok(Some(video));
             }
             after = video;
@@ -383,104 +372,5 @@ impl Worker {
                 Err(error) => tracing::debug!(%error, "a lease was not renewed"),
             }
         }
-    }
-}
-
-/// Removes private metadata from imported videos, one at a time. It withholds those with hidden parts, and the videos
-/// that an earlier release has published with such parts.
-///
-/// It needs no lease: the log accepts only the first result for a video.
-struct CleanVideos {
-    spec: Spec,
-    shared: MediaJobs,
-    /// Videos up to this one have been examined.
-    after: VideoId,
-    /// The feature level at which they were examined.
-    level: u32,
-    /// When to start again from the first video, because some were skipped.
-    retry: Option<Instant>,
-    /// How many videos this pass has skipped. `None` once its end is logged.
-    skipped: Option<u64>,
-}
-
-impl CleanVideos {
-    fn begin_pass(&mut self) {
-        self.after = VideoId(0);
-        self.skipped = Some(0);
-    }
-
-    fn end_pass(&mut self) {
-        if let Some(skipped) = self.skipped.take()
-            && self.level >= level::V0_13
-            && self.after != VideoId(0)
-        {
-            tracing::info!(skipped, "the examination of stored videos has ended");
-        }
-        if self.retry.take_if(|time| *time <= Instant::now()).is_some() {
-            self.begin_pass();
-        }
-    }
-}
-
-impl Job for CleanVideos {
-    fn spec(&self) -> Spec {
-        self.spec
-    }
-
-    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
-        Box::pin(async move {
-            if self.shared.processor.capacity() == Capacity::None {
-                return Ok(Progress::Done);
-            }
-            let view = self.shared.read().await?.view;
-            let level = level::of(&view)?;
-            if level != self.level {
-                self.level = level;
-                self.begin_pass();
-            }
-            let mut is_due = false;
-            let mut last = None;
-            for entry in video::records(&view, self.after).take(SCANNED_MAX) {
-                let (video, record) = last.insert(entry?);
-                is_due = video::consent::awaits_examination(&view, level, *video, record)?;
-                if is_due {
-                    break;
-                }
-            }
-            drop(view);
-            let Some((video, record)) = last else {
-                self.end_pass();
-                return Ok(Progress::Done);
-            };
-            let mut progress = Progress::More;
-            if is_due {
-                match self.shared.processor.clean(&record).await {
-                    Ok((cleaned, mut properties)) => {
-                        // Older nodes must understand the need. An exposed video is examined again after the upgrade.
-                        if properties.need == Need::Undecided && level < level::V0_13 {
-                            properties.need = Need::Exposed;
-                        }
-                        let cleaning = RecordCleaning {
-                            video,
-                            cleaned,
-                            properties,
-                        };
-                        self.shared
-                            .propose(cleaning)
-                            .await
-                            .context("recording a cleaned video")?;
-                    }
-                    // One such video must not hold up the others.
-                    Err(error) => {
-                        tracing::warn!(video = video.0, %error, "a video could not be cleaned: it is served unchanged");
-                        self.retry.get_or_insert(Instant::now() + RECLEAN_AFTER);
-                        self.skipped = self.skipped.map(|it| it + 1);
-                        progress = Progress::Done;
-                    }
-                }
-            }
-            self.after = video;
-            Ok(progress)
-        })
     }
 }

@@ -11,11 +11,12 @@ use crate::engine::event::Event;
 use crate::engine::read::Read;
 use crate::engine::transaction::Transaction;
 use crate::engine::view::View;
-use crate::engine::{key, record, slot};
+use crate::engine::{key, level, record, slot};
 use crate::error::{Error, Fault, Rejection};
 use crate::id::{UserId, VideoId};
 use crate::privacy::visibility::{Role, VideoState};
 use crate::time::Timestamp;
+use crate::video::media::Status;
 use crate::video::upload;
 use crate::{text, video};
 
@@ -24,6 +25,11 @@ const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 const NEW_ACCOUNT_MS: u64 = 3 * DAY_MS;
 /// How many different comment texts of a user are remembered.
 const TEXTS_MAX: usize = 64;
+/// Renditions count only beyond this multiple of their upload's size, which those of a recording stay below.
+const FREE_RENDITIONS_FACTOR: u64 = 8;
+/// What a remix counts per millisecond until it is rendered: about the highest bit rate of 720p. Otherwise a user could
+/// queue any number of them.
+const UNRENDERED_BYTES_PER_MS: u64 = 400;
 
 /// An action with a daily quota. The order of variants is a stored format: append only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -87,9 +93,25 @@ impl Daily {
     }
 }
 
-/// Returns the total size of the files that `user` has uploaded and not deleted.
+/// Returns what the videos of `user` count against the storage quota.
 pub fn stored_bytes(view: &impl View, user: UserId) -> Result<u64, Fault> {
     Ok(view.read(&key::StoredBy { user })?.unwrap_or_default())
+}
+
+/// Returns whether a video still counts with only its upload, as it did before level 15, although more counts now. Its next
+/// change, or a [`QueueJobs`](video::ladder::QueueJobs), corrects that.
+pub fn is_outdated(
+    view: &impl View,
+    video: VideoId,
+    record: &record::Video,
+) -> Result<bool, Fault> {
+    let uploaded = record.video.bytes;
+    let user = record.author;
+    Ok(
+        counted_size(record, level::LATEST).is_some_and(|it| it != uploaded)
+            && level::of(view)? >= level::V0_14
+            && view.read(&key::SizeOf { user, video })? == Some(uploaded),
+    )
 }
 
 /// Returns what `user` did on the day of `now`.
@@ -272,13 +294,40 @@ pub(crate) fn forget_user(tx: &mut Transaction<'_, impl View>, user: UserId) -> 
     Ok(())
 }
 
-/// Returns the bytes that count against the author's quota; `None` for a deleted video.
-pub(crate) fn counted_size(video: &record::Video) -> Option<u64> {
-    (video.access.state != VideoState::Deleted).then_some(video.video.bytes)
+/// Returns the bytes that count against the author's quota at the feature level `level`; `None` for a deleted video.
+pub(crate) fn counted_size(video: &record::Video, level: u32) -> Option<u64> {
+    let derived = if level < level::V0_14 {
+        0
+    } else {
+        derived_size(video)
+    };
+    (video.access.state != VideoState::Deleted).then_some(video.video.bytes.saturating_add(derived))
+}
+
+/// Returns what a video counts besides its upload. The size of a remix's upload says nothing about its other files.
+fn derived_size(video: &record::Video) -> u64 {
+    let Some(media) = &video.media else {
+        return 0;
+    };
+    let renditions = media.renditions.iter().map(|it| it.file.bytes);
+    let renditions = renditions.fold(0, u64::saturating_add);
+    if video.remix_sources().is_empty() {
+        return renditions.saturating_sub(video.video.bytes.saturating_mul(FREE_RENDITIONS_FACTOR));
+    }
+    if media.status == Status::Processing {
+        return media
+            .original
+            .duration_ms
+            .saturating_mul(UNRENDERED_BYTES_PER_MS);
+    }
+    video
+        .covers()
+        .map(|it| it.bytes)
+        .fold(renditions, u64::saturating_add)
 }
 
 /// Makes the author's sum include the video's current size. Idempotent.
-fn count(
+pub(crate) fn count(
     tx: &mut Transaction<'_, impl View>,
     video: VideoId,
     record: &record::Video,
@@ -286,7 +335,7 @@ fn count(
     let user = record.author;
     let key = key::SizeOf { user, video };
     let old = tx.db.read(&key)?;
-    let new = counted_size(record);
+    let new = counted_size(record, tx.totals.level);
     match new {
         _ if new == old => return Ok(()),
         Some(size) => tx.db.put(&key, &size),

@@ -102,9 +102,12 @@ impl Profile {
 
     /// Keeps only the name if `viewer` may not see this user, for lists that must be complete.
     pub(crate) fn reduce_to_name_if_hidden(&mut self, viewer: UserId) {
-        if self.viewpoint(Some(viewer)).sees_user(&self.standing) {
-            return;
+        if !self.viewpoint(Some(viewer)).sees_user(&self.standing) {
+            self.reduce_to_name();
         }
+    }
+
+    pub(crate) fn reduce_to_name(&mut self) {
         self.display_name = String::new();
         self.bio = String::new();
         self.avatar = None;

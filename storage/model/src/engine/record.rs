@@ -40,7 +40,6 @@ use crate::moderation::Progress;
 use crate::moderation::action::{Action, Appeal};
 use crate::moderation::bar::Bar;
 use crate::moderation::case::{CaseSummary, Evidence};
-use crate::moderation::copies::Fingerprint;
 use crate::moderation::outbox::{QueuedEvent, Webhook};
 use crate::moderation::report::{Case, Report};
 use crate::moderation::reversal::Prior;
@@ -88,7 +87,7 @@ pub trait Record: Serialize + DeserializeOwned {
     }
 }
 
-fn split_version(bytes: &[u8]) -> Result<(u8, &[u8]), Fault> {
+pub(crate) fn split_version(bytes: &[u8]) -> Result<(u8, &[u8]), Fault> {
     let (version, body) = bytes
         .split_first()
         .ok_or_else(|| Fault("a record is empty: it has no version byte".to_owned()))?;
@@ -156,7 +155,7 @@ records! {
     Saved, VideoRef, CommentId, Folder,
 
     // Groups, and muted and cleared conversations.
-    crate::social::group::Group, crate::social::participation::Participation, Vec<UserId>,
+    crate::social::group::Group, Vec<UserId>,
     crate::moderation::group::GroupMessage,
 
     // Web Push.
@@ -180,7 +179,7 @@ records! {
     ErasureProgress, JournalEntry,
 
     // Moderation.
-    Action, Appeal, Case, Progress, Report, String, CaseSummary, Evidence, Prior, Mail, Fingerprint, Bar,
+    Action, Appeal, Case, Progress, Report, String, CaseSummary, Evidence, Prior, Mail, Bar,
 
     // Registration, quotas and webhooks.
     UsedInvitation, Webhook, QueuedEvent,
@@ -224,6 +223,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 }
 
 extended_record!(Invitation: creator);
+extended_record!(crate::social::participation::Participation: added_by);
 extended_record!(Token: scopes);
 extended_record!(DailyUse: new_account_actions; imports);
 extended_record!(Message: video; kind, reply_to, reactions);

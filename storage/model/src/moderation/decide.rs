@@ -15,7 +15,7 @@ use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::{UserId, VideoId};
-use crate::privacy::visibility::{self, Labels, Role, UserState, VideoState};
+use crate::privacy::visibility::{self, Labels, Role, Standing, UserState, VideoState};
 use crate::time::Timestamp;
 use crate::video;
 
@@ -83,7 +83,7 @@ impl Decide {
         let is_checked = by.is_some() && measure == Measure::Restore;
         let was_closed = is_checked && !is_reviewable(&tx.db, target.subject)?;
         if has_effect && !deleted::enforce(tx, &action, standing)? {
-            enforce(tx, target, measure, standing)?;
+            enforce_with_sources(tx, &action, standing, self.measure != measure)?;
         }
         // A video that was held returns to review. Unless its author appeals, that must not reveal it.
         if was_closed && is_reviewable(&tx.db, target.subject)? {
@@ -189,6 +189,24 @@ impl Decide {
             || visibility::is_reviewable(view, id, &record)?;
         Ok((is_open || self.is_operator).then_some(record))
     }
+}
+
+/// Applies an action. The reversal of a label leaves a remix the labels that it inherits.
+fn enforce_with_sources(
+    tx: &mut Transaction<'_, impl View>,
+    action: &Action,
+    standing: Standing,
+    is_reversal: bool,
+) -> Result<(), Error> {
+    let (Measure::Label(_), Subject::Video(video)) = (action.measure, action.target.subject) else {
+        return enforce(tx, action.target, action.measure, standing);
+    };
+    let kept = match is_reversal {
+        true => video::named(&tx.db, video)?.access.labels,
+        false => Labels::default(),
+    };
+    enforce(tx, action.target, action.measure, standing)?;
+    Ok(video::remix::labels::follow_decision(tx, video, kept)?)
 }
 
 /// Returns the measure that decides an appeal as `wanted`, and whether it has anything to change.

@@ -276,8 +276,8 @@ impl FileReport {
 }
 
 /// Returns the text of a message that `to` has received, with the path of a shared video. Blocks, a removal from the
-/// group and a recent deletion are ignored, so that a sender cannot prevent a report. Each member can also report the
-/// message that has announced the group's current name, whose text is that name.
+/// group and a recent deletion are ignored, so that a sender cannot prevent a report. The message that has announced
+/// the group's current name can be reported too, and its text is that name: see [`group::of_reporter`].
 fn received(
     view: &impl View,
     from: UserId,
@@ -298,7 +298,7 @@ fn received(
     let has_received = participation::has_received(view, to, peer, stored.number)?;
     if found.kind != MessageKind::Ordinary {
         let record = group::named(view, peer)?;
-        let knows_name = has_received || record.members.contains(&to);
+        let knows_name = has_received || group::of_reporter(view, to, peer)?.is_some();
         let is_naming = record.naming == Some(stored.number);
         return Ok((is_naming && knows_name).then_some(record.name));
     }

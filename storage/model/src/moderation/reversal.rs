@@ -14,6 +14,7 @@ use crate::privacy::visibility::{Labels, VideoState};
 /// The state before a label, a takedown or a suspension. It is not stored if all fields have their defaults.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Prior {
+    /// Without those that a remix has only inherited.
     pub labels: Labels,
     /// The video awaited review.
     pub was_held: bool,
@@ -25,24 +26,27 @@ impl Prior {
     /// Reads what `action` is about to replace.
     pub(super) fn capture(view: &impl View, action: &Action) -> Result<Self, Fault> {
         let in_force = action.in_force().map_or(Ok(None), |key| view.read(&key))?;
-        let access = |video| named(view, &key::VideoById { video }).map(|it| it.access);
+        let record = |video| named(view, &key::VideoById { video });
         let mut prior = Self::default();
         match (action.measure, action.target.subject) {
             (Measure::Suspend(_), _) => prior.action = in_force,
-            (Measure::Label(_), Subject::Video(video)) => prior.labels = access(video)?.labels,
-            (measure, Subject::Video(video)) if measure.is_takedown() => match access(video)?.state
-            {
-                VideoState::Deleted if deleted::is_taken_down(view, video)? => {
-                    prior.action = in_force;
-                }
-                VideoState::TakenDown => {
-                    prior = Self {
-                        action: in_force,
-                        ..Self::of(view, in_force)?
+            (Measure::Label(_), Subject::Video(video)) => {
+                prior.labels = record(video)?.chosen_labels()
+            }
+            (measure, Subject::Video(video)) if measure.is_takedown() => {
+                match record(video)?.access.state {
+                    VideoState::Deleted if deleted::is_taken_down(view, video)? => {
+                        prior.action = in_force;
                     }
+                    VideoState::TakenDown => {
+                        prior = Self {
+                            action: in_force,
+                            ..Self::of(view, in_force)?
+                        }
+                    }
+                    state => prior.was_held = state == VideoState::Held,
                 }
-                state => prior.was_held = state == VideoState::Held,
-            },
+            }
             _ => {}
         }
         Ok(prior)
@@ -60,7 +64,7 @@ impl Prior {
     }
 }
 
-/// Returns the labels of `video` without the changes of the action `id`, which chose `set`.
+/// Returns the chosen labels of `video` without the changes of the action `id`, which chose `set`.
 pub(super) fn labels_without(
     view: &impl View,
     id: u64,
@@ -68,7 +72,7 @@ pub(super) fn labels_without(
     set: Labels,
 ) -> Result<Labels, Fault> {
     let before = Prior::of(view, Some(id))?.labels;
-    let now = named(view, &key::VideoById { video })?.access.labels;
+    let now = named(view, &key::VideoById { video })?.chosen_labels();
     let undo = |label: fn(Labels) -> bool| {
         label(if label(before) == label(set) {
             now

@@ -1,7 +1,8 @@
 //! Blocks and mutes.
 //!
 //! A block hides two users from each other, and ends their follows and follow requests. Their earlier likes,
-//! comments and messages stay. A mute only removes a user from the viewer's feeds and notifications.
+//! comments and messages stay. The blocker leaves the groups that have only these two members. A mute only removes a user
+//! from the viewer's feeds and notifications.
 //!
 //! Both are stored under both users, so a page needs one packed list ([`crate::social::adjacency`]) of its viewer.
 use serde::{Deserialize, Serialize};
@@ -163,6 +164,9 @@ impl SetBlock {
             for (follower, followee) in [(user, self.user), (self.user, user)] {
                 relation::end_follow(tx, follower, followee)?;
                 relation::end_request(tx, follower, followee)?;
+            }
+            if tx.has_v0_14() {
+                group::leave_pairs(tx, user, self.user)?;
             }
         }
         Ok(Reply::Done)

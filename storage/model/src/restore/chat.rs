@@ -33,6 +33,7 @@ pub(super) fn participation<V: View>(
         is_muted,
         joined,
         read: _,
+        added_by: _,
     } = new;
     let chat = ChatReader::new(&tx.db, user).load(peer)?;
     let old = chat.participation;
@@ -66,8 +67,9 @@ pub(super) fn group<V: View>(
     {
         // A purge blanks the name, and the operator may be undoing the deletions that caused it.
         let is_renamed = !new.name.is_empty() && new.name != record.name;
+        let naming = new.naming_message(latest, key.group)?;
         if is_renamed && revise(&mut record.name, new.name) {
-            record.naming = None;
+            record.lose_naming(&tx.db, naming.map(|it| it.from))?;
         }
         // Those whose deletion is undone are not among the latest members, and keep their places.
         let old = record.members.clone();

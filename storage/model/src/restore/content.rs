@@ -172,6 +172,7 @@ pub(super) fn video<V: View>(
     let Some((mut record, new)) = both_videos(tx, latest, key.video)? else {
         return Ok(());
     };
+    let chosen_labels = record.chosen_labels().union(new.chosen_labels());
     // Only jobs change the files, and they run again. A trim is chosen once, with the upload.
     let Video {
         author,
@@ -210,7 +211,9 @@ pub(super) fn video<V: View>(
     tx.db.put(&key, &record);
     let is_private = visibility::standing(latest, author)?.privacy.is_private;
     let access = narrower(record.access, access, is_private);
-    Ok(video::set_access(tx, key.video, &mut record, access)?)
+    video::set_access(tx, key.video, &mut record, access)?;
+    remix::labels::set_chosen(tx, key.video, &mut record, chosen_labels);
+    Ok(account::quota::count(tx, key.video, &record)?)
 }
 
 /// Withholds a file again in which hidden parts were found after the restored moment. A later rendition is rolled

@@ -216,11 +216,16 @@ impl<'v, V: View> ChatReader<'v, V> {
         if !chat.participation.includes(number) {
             return Ok(false);
         }
+        match chat.peer.is_group() {
+            true => self.sees_in_groups(sender),
+            false => Ok(sender == self.user || chat.is_open),
+        }
+    }
+
+    /// Returns whether the user sees what `sender` has written in groups, including their names.
+    pub(crate) fn sees_in_groups(&mut self, sender: UserId) -> Result<bool, Fault> {
         if sender == self.user {
             return Ok(true);
-        }
-        if !chat.peer.is_group() {
-            return Ok(chat.is_open);
         }
         if let Some(&is_seen) = self.senders.get(&sender) {
             return Ok(is_seen);

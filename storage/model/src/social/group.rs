@@ -12,33 +12,37 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 
 pub use self::membership::{AddMember, CreateGroup, RemoveMember, RenameGroup, check_new_member};
-pub(crate) use self::membership::{leave_all, remove, sweep};
+pub(crate) use self::membership::{leave_all, leave_pairs, remove, sweep};
 pub use self::recent::{RECENT_MAX, Recent, Run};
 use crate::account::user::{self, Profile};
 use crate::engine::event::{ConversationChange, Event};
-use crate::engine::key;
 use crate::engine::read::Read;
-use crate::engine::record;
 use crate::engine::transaction::Transaction;
 use crate::engine::view::View;
+use crate::engine::{key, level, record};
 use crate::error::Fault;
 use crate::id::{MessageId, UserId};
+use crate::privacy::block;
 use crate::privacy::visibility::{self, UserState};
 use crate::social::chat::{Chat, ChatMessage, ChatReader};
 use crate::social::message::{self, Content, ConversationId, MessageKind};
+use crate::social::participation;
 
 /// Maximum number of members of a group, including its owner.
 pub const MEMBERS_MAX: usize = 32;
 /// Maximum number of groups of one user. Each inbox and each total of unread messages reads all of them.
 pub const GROUPS_MAX: usize = 100;
+/// Maximum number of a user's groups to which one other user has added them, from level 15 on.
+pub const ADDED_BY_ONE_MAX: usize = 40;
 /// The highest unread count of a group.
 pub const UNREAD_MAX: u64 = 99;
-/// The name of a group after a moderator has taken its name down.
+/// Replaces a name that a moderator has taken down, or whose author is hidden from the reader.
 const NEUTRAL_NAME: &str = "Group";
 
 /// A group. The record stays after the last member has left, and a purge then blanks its name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Group {
+    /// Members get it through [`shown`], because it is hidden like the other texts of its author.
     pub name: String,
     /// In the order in which they joined.
     pub members: Vec<UserId>,
@@ -78,12 +82,12 @@ pub struct GroupItem {
 
 /// Returns the group `id`, if `viewer` is a member.
 pub fn get(view: &impl View, viewer: UserId, id: UserId) -> Result<Option<GroupDetails>, Fault> {
-    let Some(record) = of_member(view, viewer, id)? else {
+    let Some(record) = shown(view, viewer, id)? else {
         return Ok(None);
     };
     let mut members = user::named_profiles(view, Some(viewer), &record.members)?;
-    for member in &mut members {
-        member.reduce_to_name_if_hidden(viewer);
+    for member in members.iter_mut().filter(|it| !it.is_listed(Some(viewer))) {
+        member.reduce_to_name();
     }
     Ok(Some(GroupDetails {
         owner: record.owner(view)?,
@@ -92,16 +96,38 @@ pub fn get(view: &impl View, viewer: UserId, id: UserId) -> Result<Option<GroupD
     }))
 }
 
-/// Returns the record of the group `id`, if `user` is a member.
-pub fn of_member(view: &impl View, user: UserId, id: UserId) -> Result<Option<Group>, Fault> {
-    let record = view.read(&key::GroupById { group: id })?;
-    Ok(record.filter(|it| it.members.contains(&user)))
+/// Returns the record of the group `id` with the name that `user` sees, if `user` is a member.
+pub fn shown(view: &impl View, user: UserId, id: UserId) -> Result<Option<Group>, Fault> {
+    let mut reader = ChatReader::new(view, user);
+    let record = of_member(view, user, id)?;
+    record
+        .map(|it| it.shown_by(&mut reader, view, id))
+        .transpose()
 }
 
-/// Returns the groups of which `user` is a member with their ids, the one that the user has joined last first.
+/// Returns the groups of `user` like [`shown`], with their ids. The one that the user has joined last comes first.
 pub fn all_of(view: &impl View, user: UserId) -> Result<Vec<(UserId, Group)>, Fault> {
+    let mut reader = ChatReader::new(view, user);
     let ids = ids_of(view, user)?.into_iter().rev();
-    ids.map(|id| Ok((id, named(view, id)?))).collect()
+    ids.map(|id| Ok((id, named(view, id)?.shown_by(&mut reader, view, id)?)))
+        .collect()
+}
+
+/// Returns the record of the group `id`, if `user` may report its current name.
+///
+/// Each member may. From level 15 on, so may a former member who has left after it was chosen, or who blocks its
+/// author: a block can end the membership, and must prevent no report.
+pub fn of_reporter(view: &impl View, user: UserId, id: UserId) -> Result<Option<Group>, Fault> {
+    let own = participation::of(view, user, id)?;
+    if own.joined == 0 || own.is_member() || level::of(view)? < level::V0_14 {
+        return of_member(view, user, id);
+    }
+    let record = named(view, id)?;
+    let Some((number, message)) = record.naming.zip(record.naming_message(view, id)?) else {
+        return Ok(None);
+    };
+    let may_report = number < own.range().end || block::between(view, user, message.from)?.blocks;
+    Ok(may_report.then_some(record))
 }
 
 /// Returns the record of a group that another record names: a missing one is a fault.
@@ -120,6 +146,12 @@ pub fn unread_total(view: &impl View, user: UserId) -> Result<u64, Fault> {
         }
     }
     Ok(total)
+}
+
+/// Returns the record of the group `id`, if `user` is a member.
+fn of_member(view: &impl View, user: UserId, id: UserId) -> Result<Option<Group>, Fault> {
+    let record = view.read(&key::GroupById { group: id })?;
+    Ok(record.filter(|it| it.members.contains(&user)))
 }
 
 /// Returns the groups of which `user` is a member, in the order in which the user joined them.
@@ -172,7 +204,7 @@ pub(crate) fn of_user(
             unread_count: record.unread_count(&mut reader, user, &chat)?,
             is_muted: own.is_muted,
             member_count: record.members.len(),
-            name: record.name,
+            name: record.shown_by(&mut reader, view, chat.peer)?.name,
         });
     }
     Ok(items)
@@ -276,6 +308,40 @@ impl Group {
     ) -> Result<Option<record::Message>, Fault> {
         let read = |number| ConversationId::of_group(id).read(view, number);
         self.naming.map(read).transpose()
+    }
+
+    /// Forgets which message has announced the name, because a restore has taken the name of `author` without it. No
+    /// reader could then hide the name, so it becomes neutral if `author` is hidden from a member.
+    pub(crate) fn lose_naming(
+        &mut self,
+        view: &impl View,
+        author: Option<UserId>,
+    ) -> Result<(), Fault> {
+        self.naming = None;
+        let Some(author) = author else {
+            return Ok(());
+        };
+        for &member in &self.members {
+            if !ChatReader::new(view, member).sees_in_groups(author)? {
+                NEUTRAL_NAME.clone_into(&mut self.name);
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes the name neutral if its author is hidden from the reader's user.
+    fn shown_by<V: View>(
+        mut self,
+        reader: &mut ChatReader<'_, V>,
+        view: &V,
+        id: UserId,
+    ) -> Result<Self, Fault> {
+        if let Some(naming) = self.naming_message(view, id)?
+            && !reader.sees_in_groups(naming.from)?
+        {
+            NEUTRAL_NAME.clone_into(&mut self.name);
+        }
+        Ok(self)
     }
 
     /// Returns the earliest member whose account is active. So neither a departure nor a suspension leaves a group

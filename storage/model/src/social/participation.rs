@@ -27,6 +27,8 @@ pub struct Participation {
     pub joined: u64,
     /// In a group, the last message that the user has read. Otherwise zero: see [`key::UnreadFrom`].
     pub read: u64,
+    /// The owner who has added a current member of a group, from level 15 on. This field came with version 2.
+    pub added_by: Option<UserId>,
 }
 
 /// The actor mutes or unmutes the conversation with `peer`, a user or a group.

@@ -173,6 +173,12 @@ fn participation<V: View>(
     let head = audit.view.read(&ConversationId::of(user, peer).head())?;
     let count = head.map_or(0, |it| it.messages);
     let is_stored = |number| number <= count;
+    if let Some(owner) = own.added_by {
+        let claim = "the user who has added a current member";
+        audit.expect_that(key, &key::UserById { user: owner }, claim, move |_| {
+            own.is_member()
+        })?;
+    }
     let is_of_its_kind = if peer.is_group() {
         let claim = "a group that has this user as a member exactly while the range is open";
         audit.expect_that(key, &key::GroupById { group: peer }, claim, move |it| {

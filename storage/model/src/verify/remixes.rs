@@ -6,7 +6,7 @@ use crate::engine::record::Video;
 use crate::engine::view::View;
 use crate::error::Fault;
 use crate::privacy::purge::PurgeId;
-use crate::privacy::visibility::VideoState;
+use crate::privacy::visibility::{Labels, VideoState};
 use crate::video;
 use crate::video::remix::{self, Source, review};
 
@@ -50,6 +50,24 @@ pub(super) fn video<V: View>(
         let files = Vec::from_iter(record.blobs());
         audit.compare(what("files"), &files, &vec![&record.video]);
     }
+
+    let inherited = record
+        .remix
+        .as_ref()
+        .map(|it| it.inherited_labels)
+        .unwrap_or_default();
+    let supplied = record.remix.as_ref().filter(|it| !it.sources.is_empty());
+    let supplied = supplied.map(|it| it.source_labels).unwrap_or_default();
+    let mut stray = inherited.without(record.access.labels);
+    // A restore leaves it to the review to compare them with the sources, and a purged remix has no review.
+    if !review::is_due(view)? && !record.is_purged_remix() {
+        stray = stray.union(inherited.without(supplied));
+    }
+    audit.compare(
+        what("inherited labels that it or its sources lack"),
+        &stray,
+        &Labels::default(),
+    );
 
     let awaits_removal = record.remix.as_ref().is_some_and(|it| it.awaits_removal);
     let mut has_sources = true;

@@ -1,14 +1,16 @@
 //! Checks invitations, the icon, stored bytes, daily counts and the queues of webhooks.
 use super::Audit;
 use super::cursor::Cursor;
-use crate::account::quota::counted_size;
+use crate::account::quota::{counted_size, is_outdated};
 use crate::account::registration::invitation_key;
 use crate::engine::key::{self, Key as _};
+use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::view::View;
 use crate::error::Fault;
 use crate::moderation::admin::icon_hash;
 use crate::moderation::outbox::{self, Hook};
+use crate::privacy::visibility::VideoState;
 
 pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list::<key::Invited>((), None) {
@@ -42,8 +44,8 @@ fn stored_bytes<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         sizes.of(&user, audit, |audit, key, size| {
             uploaded = uploaded.saturating_add(size);
             let video = key::VideoById { video: key.video };
-            audit.expect_that(&key, &video, "a video of this size", move |video| {
-                video.author == user && counted_size(video) == Some(size)
+            audit.expect_that(&key, &video, "a video of this user", move |video| {
+                video.author == user && video.access.state != VideoState::Deleted
             })
         })?;
         sums.of(&user, audit, |_, _, bytes| {
@@ -54,10 +56,14 @@ fn stored_bytes<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     }
     sizes.finish(audit)?;
     sums.finish(audit)?;
+    let level = level::of(audit.view)?;
     for entry in audit.view.list::<key::VideoById>((), None) {
         let (key @ key::VideoById { video }, record) = entry?;
-
-        if let Some(size) = counted_size(&record) {
+        let counted_at = match is_outdated(audit.view, video, &record)? {
+            true => level::V0_13,
+            false => level,
+        };
+        if let Some(size) = counted_size(&record, counted_at) {
             let user = record.author;
             audit.expect(&key, &key::SizeOf { user, video }, size)?;
         }

@@ -1,5 +1,5 @@
 //! The rule of [`EditVideo`].
-use super::{EditVideo, details, own, schedule, set_access};
+use super::{EditVideo, details, own, remix, schedule, set_access};
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
 use crate::engine::key;
@@ -48,8 +48,10 @@ impl EditVideo {
         }
         let mut access = sharing.applied_to(record.access);
         let old_audience = record.access.audience;
+        let chosen = record.chosen_labels().union(labels);
         access.labels = access.labels.union(labels);
         set_access(tx, video, &mut record, access)?;
+        remix::labels::set_chosen(tx, video, &mut record, chosen);
         moderation::bar::check_audience(tx, video, &record, old_audience)?;
         details.map_or(Ok(Reply::Done), |changes| details::edit(tx, video, changes))
     }

@@ -350,13 +350,10 @@ fn finish(tx: &mut Transaction<'_, impl View>, id: JobId, result: JobResult) -> 
             return Ok(details::add_transcript(tx, video, it)?);
         }
         (Task::Fingerprint, JobResult::Fingerprint(it), _) => {
-            tx.db.put(&key::FingerprintOf { video }, &it);
-            return Ok(());
+            return Ok(copies::store(tx, video, &record, it)?);
         }
         (Task::Fingerprint, JobResult::Failed(_), _) => {
-            tx.db
-                .put(&key::FingerprintOf { video }, &Fingerprint::default());
-            return Ok(());
+            return Ok(copies::store(tx, video, &record, Fingerprint::default())?);
         }
         (Task::Compare, JobResult::Compared(Some(original)), _) => {
             return copies::hold_match(tx, video, original);

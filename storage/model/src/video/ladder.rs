@@ -2,6 +2,7 @@
 //! captions, and AV1 once it is watched often. A job that has failed is repeated only by an operator.
 use serde::{Deserialize, Serialize};
 
+use crate::account::quota;
 use crate::cluster::site;
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
@@ -33,7 +34,8 @@ pub struct Transcoded {
     pub needs_smaller: bool,
 }
 
-/// Queues the jobs that a video is [`missing`], or those that have failed. Replies `Swept` with their number.
+/// Queues the jobs that a video is [`missing`], or those that have failed. Replies `Swept` with their number. It also
+/// corrects an [outdated](quota::is_outdated) size.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueJobs {
     pub video: VideoId,
@@ -42,6 +44,11 @@ pub struct QueueJobs {
 
 /// Returns the tasks that a video needs, and that are neither queued nor have failed.
 pub fn missing(view: &impl View, video: VideoId, record: &Video) -> Result<Vec<Task>, Fault> {
+    if copies::is_outdated(view, video, record)?
+        && !view.has(&Task::Fingerprint.of(record.author, video).key())?
+    {
+        return Ok(vec![Task::Fingerprint]);
+    }
     let is_up = matches!(record.access.state, VideoState::Live | VideoState::Held);
     let Some(media) = record
         .media
@@ -212,6 +219,9 @@ impl QueueJobs {
             video::record(&tx.db, video)?.filter(|it| it.access.state != VideoState::Deleted);
         let mut record = record.ok_or(Rejection::VideoNotFound)?;
 
+        if tx.has_v0_14() {
+            quota::count(tx, video, &record)?;
+        }
         // Only its author can give a purged remix new files.
         if !self.repeats_failed || record.is_purged_remix() {
             return Ok(Reply::Swept {

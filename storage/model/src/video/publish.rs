@@ -86,7 +86,10 @@ impl Publish {
         }
         let mut remix = None;
         if let Some(new) = self.remix {
-            let admitted = remix::admit(&tx.db, author, new)?;
+            let mut admitted = remix::admit(&tx.db, author, new)?;
+            if tx.has_v0_14() {
+                admitted.inherited_labels = admitted.source_labels.without(self.labels);
+            }
             self.labels = self.labels.union(admitted.source_labels);
             remix = Some(admitted);
         }

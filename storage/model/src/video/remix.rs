@@ -6,6 +6,7 @@
 //! A remix is *available* while guests may see each of its sources, and no block separates its author from theirs. The
 //! visibility rule evaluates that on each read, and a [`review`] copies the result to [`Access::is_source_unavailable`],
 //! which lists, counters and federation follow.
+pub(crate) mod labels;
 mod removal;
 pub mod review;
 
@@ -87,6 +88,9 @@ pub struct Remix {
     pub awaits_removal: bool,
     /// The labels of the sources at the latest review. Only others are added, so a moderator can remove these.
     pub source_labels: Labels,
+    /// Those of its labels that only a source has supplied, from level 15 on. The record's version 7 stores them.
+    #[serde(skip)]
+    pub inherited_labels: Labels,
 }
 
 /// A remix's relation to its source, as one viewer sees it.
@@ -241,6 +245,7 @@ pub(super) fn admit(view: &impl View, author: UserId, new: NewRemix) -> Result<B
         is_purged: false,
         awaits_removal: false,
         source_labels: labels,
+        inherited_labels: Labels::default(),
     };
     Ok(Box::new(remix))
 }

@@ -103,8 +103,11 @@ pub(crate) fn records(out: &mut String) {
         is_muted: true,
         joined: 2,
         read: 4,
+        added_by: None,
     };
     line(out, "Participation", &own);
+    let added_by = Some(user);
+    line(out, "Participation", &Participation { added_by, ..own });
     line(out, "Vec<UserId>", &vec![UserId::FIRST_GROUP]);
     let plain = Message::new(MessageId(4097), user, "m".to_owned(), Timestamp(9));
     let reply = Message {
@@ -226,7 +229,11 @@ pub(crate) fn inbox(view: &Memory, user: UserId) -> String {
         };
         let muted = if is_muted { ", muted" } else { "" };
         let last = last.map_or("no preview".to_owned(), describe);
-        format!("{:?}, {unread} unread{muted}: {last}", item.peer())
+        let name = match item {
+            InboxItem::User(_) => String::new(),
+            InboxItem::Group(it) => format!(" named {:?}", it.name),
+        };
+        format!("{:?}{name}, {unread} unread{muted}: {last}", item.peer())
     }))
 }
 
@@ -258,7 +265,7 @@ pub(crate) fn friends(count: usize) -> (World, Vec<UserId>) {
     (world, users)
 }
 
-fn add_friends(world: &mut World, count: usize) -> Vec<UserId> {
+pub(crate) fn add_friends(world: &mut World, count: usize) -> Vec<UserId> {
     let users = Vec::from_iter((0..count).map(|it| world.register(&format!("u{it}"))));
     for (index, &user) in users.iter().enumerate().skip(1) {
         world.run("u0", Follow { user }.into());

@@ -23,7 +23,7 @@ use model::social::group::{CreateGroup, RECENT_MAX};
 use model::social::message::SendMessage;
 use model::social::relation::Follow;
 
-use self::reference::{Message, Reference};
+use self::reference::{Message, NEUTRAL_NAME, Reference};
 use crate::moderation::decide;
 use crate::world::{World, token};
 
@@ -191,6 +191,7 @@ impl History {
             let name = stored.unwrap().unwrap().name;
             if latest.groups[id].members.is_empty() && name == old.groups[id].name {
                 group.name = name;
+                group.named_by = old.groups[id].named_by;
             }
         }
         for &user in latest.deleted.difference(&self.known.deleted.clone()) {
@@ -340,7 +341,9 @@ impl History {
         }
         for group in self.known.groups.values() {
             self.cases.count("purged group", group.members.is_empty());
-            assert_eq!(stored.contains(&group.name), !group.members.is_empty());
+            if group.name != NEUTRAL_NAME {
+                assert_eq!(stored.contains(&group.name), !group.members.is_empty());
+            }
         }
         for entry in self.world.memory.list::<key::MessageIn>((), None) {
             let (key, message) = entry.unwrap();
@@ -426,6 +429,8 @@ fn slow_readers_keep_to_their_ranges() {
         "reaction",
         "outside the range",
         "hidden sender",
+        "hidden name",
+        "departure by a block",
         "push",
         "cleared group",
         "report after leaving",

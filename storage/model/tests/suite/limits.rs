@@ -19,10 +19,12 @@ use model::social::chat::{ChatReader, Part};
 use model::social::comment::{self, AddComment, AddReply, DeleteComment, REPLIES_MAX};
 use model::social::conversation::{self, MARK_SCAN_MAX, MarkRead};
 use model::social::favorite::{Like, Unlike};
-use model::social::group::{AddMember, CreateGroup, GROUPS_MAX, MEMBERS_MAX, RemoveMember};
+use model::social::group::{
+    ADDED_BY_ONE_MAX, AddMember, CreateGroup, GROUPS_MAX, MEMBERS_MAX, RemoveMember,
+};
 use model::social::message::SendMessage;
 
-use crate::chat::{create_group, friends};
+use crate::chat::{add_friends, create_group, friends};
 use crate::world::{World, token as token_of};
 
 fn login(world: &mut World, user: UserId, label: &str) -> Reply {
@@ -342,6 +344,43 @@ fn a_user_is_in_at_most_100_groups() {
     );
     assert_eq!(
         world.run("u0", AddMember { group, user }.into()),
+        Reply::Done
+    );
+    assert_eq!(world.recount().differences, []);
+}
+
+#[test]
+fn one_friend_cannot_fill_the_groups_of_a_user() {
+    let mut world = World::at(1_000);
+    world.run("", level::raise(level::V0_13));
+    let [user, friend, other] = add_friends(&mut world, 3).try_into().unwrap();
+    let leave = |group, user| Operation::from(RemoveMember { group, user });
+    // Groups from before the upgrade count, and so do those that the friend has left.
+    let first = create_group(&mut world, "u1", &[user]);
+    world.run("", level::raise(level::LATEST));
+    for index in 1..ADDED_BY_ONE_MAX {
+        let group = create_group(&mut world, "u1", &[user][..index % 2]);
+        assert_eq!(
+            world.run("u1", AddMember { group, user }.into()),
+            Reply::Done
+        );
+        assert_eq!(world.run("u1", leave(group, friend)), Reply::Done);
+    }
+    let too_many = Reply::Rejected(Rejection::TooManyGroups);
+    let name = "g".to_owned();
+    let members = vec![user];
+    assert_eq!(
+        world.run("u1", CreateGroup { name, members }.into()),
+        too_many
+    );
+    let group = create_group(&mut world, "u1", &[]);
+    assert_eq!(world.run("u1", AddMember { group, user }.into()), too_many);
+
+    create_group(&mut world, "u2", &[user]);
+    create_group(&mut world, "u0", &[friend, other]);
+    assert_eq!(world.run("u0", leave(first, user)), Reply::Done);
+    assert_eq!(
+        world.run("u1", AddMember { group, user }.into()),
         Reply::Done
     );
     assert_eq!(world.recount().differences, []);

@@ -203,6 +203,7 @@ fn transcript(outcome: &Outcome, shows_all: bool) -> String {
         ", allows_remixes: false",
         ", remix: None",
         ", remix_count: 0",
+        ", added_by: None",
         &format!(", standing: {:?}", Standing::default()),
         &format!(", access: {:?}", Access::default()),
         ", is_source_unavailable: false",

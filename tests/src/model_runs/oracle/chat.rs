@@ -20,6 +20,8 @@ pub(in super::super) struct Group {
     name: String,
     /// The message that has announced the name.
     naming: Option<MessageId>,
+    /// Those who have left at some time, and whether the group already had this name.
+    former: Vec<(UserId, bool)>,
     /// Until its purge is queued.
     empty_since: Option<u64>,
     pub(in super::super) members: Vec<UserId>,
@@ -56,9 +58,8 @@ impl Oracle {
             }),
             Operation::CreateGroup(it) => actor.and_then(|me| self.create_group(me, it, stamp)),
             Operation::RenameGroup(it) => actor.and_then(|me| {
-                if std::mem::replace(&mut self.owned(me, it.group)?.name, it.name.clone())
-                    != it.name
-                {
+                let old = std::mem::replace(&mut self.owned(me, it.group)?.name, it.name.clone());
+                if old != it.name || (self.level >= 15 && self.hides_name(me, it.group)) {
                     self.announce_name(me, it.group, stamp);
                 }
                 Ok(Reply::Done)
@@ -104,10 +105,13 @@ impl Oracle {
             let mut all = self.between(me, group.unwrap_or(from)).into_iter();
             let record = group.and_then(|it| self.groups.get(&it));
             let is_naming = record.is_some_and(|it| it.naming == Some(id));
-            let is_member = record.is_some_and(|it| it.members.contains(&me));
+            let blocks = self.relations.blocks.contains(&(me, from));
+            let mut former = record.iter().flat_map(|it| &it.former);
+            let knows_name = record.is_some_and(|it| it.members.contains(&me))
+                || (self.level >= 15 && former.any(|it| it.0 == me && (it.1 || blocks)));
             let may_report = |it: &Message| {
                 let has_received = it.readers.contains(&me) || it.earlier_readers.contains(&me);
-                (has_received && (it.is_ordinary || is_naming)) || (is_naming && is_member)
+                (has_received && (it.is_ordinary || is_naming)) || (is_naming && knows_name)
             };
             all.any(|it| it.id == id && it.from == from && may_report(it))
         });
@@ -148,7 +152,19 @@ impl Oracle {
         for (&id, group) in &mut self.groups {
             if only.is_none_or(|it| it == id) && group.members.contains(&user) {
                 set(&mut group.members, user, false);
+                group.former.push((user, true));
                 group.empty_since = group.members.is_empty().then_some(now);
+            }
+        }
+    }
+
+    /// Applies a block by `me` to the groups.
+    pub(super) fn leave_pairs(&mut self, me: UserId, other: UserId, stamp: Timestamp) {
+        for id in Vec::from_iter(self.groups.keys().copied()) {
+            let members = &self.groups[&id].members;
+            if self.level >= 15 && (*members == [me, other] || *members == [other, me]) {
+                self.leave(me, Some(id));
+                self.announce(me, id, stamp);
             }
         }
     }
@@ -168,7 +184,15 @@ impl Oracle {
     fn announce_name(&mut self, from: UserId, id: UserId, stamp: Timestamp) {
         self.announce(from, id, stamp);
         let naming = self.messages.last().map(|it| it.id);
-        self.groups.entry(id).and_modify(|it| it.naming = naming);
+        let group = self.groups.get_mut(&id).expect("it has a message");
+        group.naming = naming;
+        group.former.iter_mut().for_each(|it| it.1 = false);
+    }
+
+    fn hides_name(&self, me: UserId, id: UserId) -> bool {
+        let naming = self.groups[&id].naming;
+        let mut messages = self.messages.iter();
+        messages.any(|it| Some(it.id) == naming && self.reach(me, it.from).is_err())
     }
 
     fn announce(&mut self, from: UserId, group: UserId, stamp: Timestamp) {

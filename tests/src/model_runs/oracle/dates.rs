@@ -72,6 +72,7 @@ impl Oracle {
         self.edit_video(me, &it)?;
         for video in self.videos.iter_mut().filter(|video| video.id == it.video) {
             share(&mut video.access, it.sharing, it.labels);
+            video.choose(it.labels);
             video.schedule = schedule;
         }
         Ok(())

@@ -137,7 +137,9 @@ impl Oracle {
                 .filter(|it| it.measure == M::TakeDown)
                 .map(replaced),
             (_, state) => Some((
-                access.labels,
+                self.video_of(subject)
+                    .map(super::Video::chosen_labels)
+                    .unwrap_or_default(),
                 measure == M::TakeDown && state == VideoState::Held,
                 None,
             )),
@@ -167,7 +169,7 @@ impl Oracle {
     fn reverse(&mut self, old: Action, now: u64) -> Option<M> {
         self.overturn_reset(old.user, old.id);
         if let M::Label(set) = old.measure {
-            let mut labels = self.video_of(old.subject)?.access.labels;
+            let mut labels = self.video_of(old.subject)?.chosen_labels();
             let before = old.prior.0;
             if set.is_sensitive != before.is_sensitive {
                 labels.is_sensitive = before.is_sensitive;
@@ -273,6 +275,10 @@ impl Oracle {
         ) {
             self.keep_admin(user)?;
         }
+        let kept = self
+            .video_of(subject)
+            .filter(|_| reverses)
+            .map(|it| it.access.labels);
         let restricts = match effect {
             Some(M::TakeDown) if self.bar_deleted(subject, user)? => Some(subject),
             Some(measure) if self.outlives(measure, subject, user, appealed.is_some())? => {
@@ -281,6 +287,9 @@ impl Oracle {
             Some(measure) => self.enforce(measure, subject, user, stamp)?,
             None => None,
         };
+        if let Some(M::Label(_)) = effect {
+            self.follow_label(subject, kept.unwrap_or_default());
+        }
         let is_adverse = self.close_case(it, by, subject, user);
         for old in &mut self.moderation.actions {
             old.is_appeal_open &= Some(old.id) != it.appeal;

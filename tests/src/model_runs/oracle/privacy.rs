@@ -58,6 +58,9 @@ impl Oracle {
                     set(&mut self.follows, edge, false);
                     set(&mut self.relations.requests, edge, false);
                 }
+                if it.is_on {
+                    self.leave_pairs(me, it.user, command.stamp);
+                }
                 Ok(())
             }),
             Operation::SetMute(it) => actor.and_then(|me| {

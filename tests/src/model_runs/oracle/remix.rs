@@ -21,7 +21,9 @@ pub(in super::super) struct Remix {
     is_purged: bool,
     awaits_removal: bool,
     /// Those of its sources after the previous command.
-    labels: Labels,
+    pub(super) labels: Labels,
+    /// The labels that only they have supplied.
+    pub(super) inherited: Labels,
 }
 
 impl Video {
@@ -89,6 +91,7 @@ impl Oracle {
             is_purged: false,
             awaits_removal: false,
             labels: Labels::default(),
+            inherited: Labels::default(),
         })
     }
 
@@ -126,12 +129,10 @@ impl Oracle {
             is_sensitive: sources.iter().any(|it| it.access.labels.is_sensitive),
             is_ai_generated: sources.iter().any(|it| it.access.labels.is_ai_generated),
         };
+        self.videos[index].inherit(new, self.level);
         let Video { access, remix, .. } = &mut self.videos[index];
         let remix = remix.as_mut().expect("it is a remix");
-        let old = std::mem::replace(&mut remix.labels, new);
         access.is_source_unavailable = has_hidden_source || remix.awaits_removal;
-        access.labels.is_sensitive |= new.is_sensitive && !old.is_sensitive;
-        access.labels.is_ai_generated |= new.is_ai_generated && !old.is_ai_generated;
     }
 
     /// Returns whether the authors of all sources still offer them to everybody.
@@ -184,6 +185,7 @@ impl Oracle {
     fn remove_source(&mut self, id: VideoId, now: u64) -> Result<(), Rejection> {
         let video = self.video(id)?;
         let me = video.author;
+        video.inherit(Labels::default(), 0);
         let remix = video.remix.as_mut().expect("it has sources");
         remix.awaits_removal = false;
         remix.sources.clear();

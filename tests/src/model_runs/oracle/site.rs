@@ -2,17 +2,20 @@
 use std::collections::BTreeSet;
 
 use model::account::CodeHash;
-use model::account::quota::Daily;
+use model::account::quota::{self, Daily};
 use model::account::registration::Invitation;
 use model::account::registration::Register;
 use model::account::user::fold_name;
 use model::engine::command::{Command, Operation, Reply};
-use model::error::Rejection;
-use model::id::UserId;
+use model::engine::memory::Memory;
+use model::error::{Fault, Rejection};
+use model::id::{UserId, VideoId};
 use model::privacy::visibility::{UserState, VideoState};
 use model::time::Timestamp;
+use model::video;
+use model::video::media::Status;
 
-use super::{DAY_MS, Expected, Oracle};
+use super::{DAY_MS, Expected, Oracle, Video};
 
 #[derive(Debug, Default)]
 pub(in super::super) struct Site {
@@ -23,6 +26,8 @@ pub(in super::super) struct Site {
     pub(super) reset_links: Vec<(u64, UserId, UserId)>,
     pub(super) forms: BTreeSet<u64>,
     pub(super) icon: Option<[Vec<u8>; 2]>,
+    /// The videos that count against the quota with only their uploads.
+    outdated: Vec<VideoId>,
     /// Each counted action: its user, its day, and the setting or the comment text that limits it.
     pub(super) actions: Vec<(UserId, u64, String)>,
 }
@@ -97,14 +102,49 @@ impl Oracle {
             .videos
             .iter()
             .filter(|it| it.author == user && it.access.state != VideoState::Deleted);
-        // A file's size is the number in its key.
-        let used = own
-            .filter_map(|it| it.file.strip_prefix("v/")?.parse::<u64>().ok())
-            .sum::<u64>()
-            + self.reserved(user);
+        let used = own.map(|it| self.counted_size(it)).sum::<u64>() + self.reserved(user);
         match self.limit("quota.stored_bytes") {
             Some(limit) if used + bytes > limit => Err(Rejection::StorageQuota { limit, used }),
             _ => Ok(()),
+        }
+    }
+
+    /// Notes which videos from before level 15 the model has not counted again. The oracle does not predict when it does.
+    pub(in super::super) fn note_outdated_sizes(&mut self, state: &Memory) -> Result<(), Fault> {
+        if self.level < 15 {
+            self.site.outdated = self.videos.iter().map(|it| it.id).collect();
+            return Ok(());
+        }
+        for id in std::mem::take(&mut self.site.outdated) {
+            if let Some(record) = video::record(state, id)?
+                && quota::is_outdated(state, id, &record)?
+            {
+                self.site.outdated.push(id);
+            }
+        }
+        Ok(())
+    }
+
+    fn counted_size(&self, video: &Video) -> u64 {
+        // A file's size is the number in its key.
+        let size = |key: &String| {
+            key.strip_prefix("v/")
+                .and_then(|it| it.parse().ok())
+                .unwrap_or(0)
+        };
+        let upload: u64 = size(&video.file);
+        let Some(media) = video
+            .media
+            .as_ref()
+            .filter(|_| !self.site.outdated.contains(&video.id))
+        else {
+            return upload;
+        };
+        let renditions: u64 = media.renditions.iter().map(|it| it.file.bytes).sum();
+        match (video.sources(), &media.status) {
+            ([], _) => upload.max(renditions.saturating_sub(7 * upload)),
+            (_, Status::Processing) => upload + 400 * media.original.duration_ms,
+            _ => upload + renditions + video.covers.last().map_or(0, size),
         }
     }
 

@@ -1,4 +1,5 @@
 //! Media jobs with real processes: transcoding under failures, and replaced files in backups.
+mod copies;
 mod remix;
 
 use std::time::Instant;

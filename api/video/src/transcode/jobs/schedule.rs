@@ -414,6 +414,7 @@ mod tests {
             is_purged: false,
             awaits_removal: false,
             source_labels: Default::default(),
+            inherited_labels: Default::default(),
         };
         let remix = withheld(Status::Processing, Some(Box::new(remix)));
         let id = Task::Transcode.of(UserId(1), VideoId(2));

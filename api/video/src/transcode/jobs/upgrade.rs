@@ -1,4 +1,5 @@
-//! Queues the jobs that existing videos are missing, the most watched video first.
+//! Queues the jobs that existing videos are missing, the most watched video first, and counts their renditions against
+//! their authors' quotas.
 //!
 //! The leader scans all videos, and remembers the best candidates. It queues one whenever no backfill or transcript is
 //! waiting, so that a new upload never waits behind the whole library.
@@ -8,7 +9,9 @@ use std::time::Duration;
 use anyhow::Result;
 use futures_util::future::BoxFuture;
 use jobs::{Job, Progress, Spec};
+use model::account::quota;
 use model::cluster::site;
+use model::engine::level;
 use model::engine::view::View;
 use model::id::{UserId, VideoId};
 use model::video::details;
@@ -30,9 +33,16 @@ struct UpgradeVideos {
     cursor: Option<VideoId>,
     /// With their view counts.
     candidates: BTreeSet<(u64, VideoId)>,
-    /// When the last scan began, and at that time the threshold for AV1 and whether a node transcribed. `None` if it had
-    /// too many candidates.
-    scanned: Option<(Instant, (Option<u64>, bool))>,
+    /// When the last scan began, and at that time what videos needed. `None` if it had too many candidates.
+    scanned: Option<(Instant, Needs)>,
+}
+
+/// What decides which jobs a video needs, besides its record.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Needs {
+    av1_views: Option<u64>,
+    has_transcriber: bool,
+    level: u32,
 }
 
 pub(super) fn job(shared: MediaJobs) -> Box<dyn Job> {
@@ -49,7 +59,9 @@ impl UpgradeVideos {
         let mut last = None;
         for entry in video::records(view, after).take(SCANNED_MAX) {
             let (video, record) = entry?;
-            if !ladder::missing(view, video, &record)?.is_empty() {
+            if !ladder::missing(view, video, &record)?.is_empty()
+                || quota::is_outdated(view, video, &record)?
+            {
                 self.candidates.insert((ladder::views(view, video)?, video));
             }
             if self.candidates.len() > CANDIDATES_MAX {
@@ -77,7 +89,11 @@ impl Job for UpgradeVideos {
                 return Ok(Progress::Done);
             }
             let has_transcriber = !details::transcribers(&view)?.0.is_empty();
-            let needs = (site::limit(&view, &site::AV1_VIEWS)?, has_transcriber);
+            let needs = Needs {
+                av1_views: site::limit(&view, &site::AV1_VIEWS)?,
+                has_transcriber,
+                level: level::of(&view)?,
+            };
             if let Some(after) = self.cursor {
                 self.scan(&view, after)?;
             } else if let Some(&(_, video)) = self.candidates.last() {

@@ -5,7 +5,7 @@ use super::{Record, encode_as, is_default, read_body, split_version, unknown_ver
 use crate::engine::compat;
 use crate::error::Fault;
 use crate::id::UserId;
-use crate::privacy::visibility::Access;
+use crate::privacy::visibility::{Access, Labels};
 use crate::time::Timestamp;
 use crate::video::BlobRef;
 use crate::video::dates::Origin;
@@ -30,14 +30,15 @@ pub struct Video {
     pub origin: Origin,
     /// Only a private video has one.
     pub schedule: Option<Schedule>,
-    /// This field and [`Access::is_source_unavailable`] came with version 6, which appends them.
+    /// This field and [`Access::is_source_unavailable`] came with version 6, which appends them. Version 7 also
+    /// appends [`Remix::inherited_labels`].
     #[serde(skip)]
     pub remix: Option<Box<Remix>>,
 }
 
 /// The oldest version that has all fields with other values than their defaults is written.
 impl Record for Video {
-    const VERSION: u8 = 6;
+    const VERSION: u8 = 7;
 
     fn encode(&self) -> Vec<u8> {
         let files = (&self.video, &self.cover);
@@ -45,7 +46,11 @@ impl Record for Video {
         let media = self.media.clone().map(compat::Media::from);
         if let Some(remix) = &self.remix {
             let is_unavailable = self.access.is_source_unavailable;
-            encode_as(Self::VERSION, &(self, remix, is_unavailable))
+            let sixth = (self, remix, is_unavailable);
+            match is_default(&remix.inherited_labels) {
+                true => encode_as(6, &sixth),
+                false => encode_as(Self::VERSION, &(sixth, remix.inherited_labels)),
+            }
         } else if !is_default(&self.origin) || self.schedule.is_some() {
             encode_as(5, self)
         } else if media.clone().map(Media::from) != self.media {
@@ -61,10 +66,13 @@ impl Record for Video {
 
     fn decode(bytes: &[u8]) -> Result<Self, Fault> {
         let (version, body) = split_version(bytes)?;
-        if version != Self::VERSION {
-            return Self::migrate(version, body);
-        }
-        let (mut record, remix, is_unavailable): (Self, _, _) = read_body(body)?;
+        let ((mut record, mut remix, is_unavailable), inherited): ((Self, Box<Remix>, _), _) =
+            match version {
+                6 => (read_body(body)?, Labels::default()),
+                Self::VERSION => read_body(body)?,
+                _ => return Self::migrate(version, body),
+            };
+        remix.inherited_labels = inherited;
         record.remix = Some(remix);
         record.access.is_source_unavailable = is_unavailable;
         Ok(record)

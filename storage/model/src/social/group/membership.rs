@@ -3,15 +3,16 @@
 //! Only the owner adds members, and only friends who accept the owner's messages. So groups need no requests.
 use serde::{Deserialize, Serialize};
 
-use super::{GROUPS_MAX, Group, MEMBERS_MAX, ids_of, named, of_member, post};
+use super::{
+    ADDED_BY_ONE_MAX, GROUPS_MAX, Group, MEMBERS_MAX, common, ids_of, named, of_member, post, shown,
+};
 use crate::account::quota::{self, Daily};
 use crate::engine::command::Reply;
 use crate::engine::event::{ConversationChange, Event};
-use crate::engine::key;
 use crate::engine::read::Read;
-use crate::engine::slot;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
+use crate::engine::{key, level, slot};
 use crate::error::{Error, Fault, Rejection};
 use crate::id::{SLOT_BITS, UserId};
 use crate::privacy::purge::{self, Part, PurgeId};
@@ -65,11 +66,11 @@ impl CreateGroup {
             name: self.name,
             ..Group::default()
         };
-        add(tx, group, &mut record, owner)?;
+        add(tx, group, &mut record, owner, owner)?;
         for user in self.members {
             if !record.members.contains(&user) {
                 check_new_member(&tx.db, owner, user)?;
-                add(tx, group, &mut record, user)?;
+                add(tx, group, &mut record, owner, user)?;
             }
         }
         quota::spend(tx, owner, Daily::Conversations)?;
@@ -81,7 +82,10 @@ impl CreateGroup {
 impl RenameGroup {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let (owner, mut record) = owned(tx, self.group)?;
-        if record.name != self.name {
+        // The owner can adopt the name of a hidden author, and so show it again.
+        let is_hidden = tx.has_v0_14()
+            && shown(&tx.db, owner, self.group)?.is_some_and(|it| it.name != record.name);
+        if record.name != self.name || is_hidden {
             record.name = self.name;
             announce(tx, self.group, &mut record, owner, MessageKind::Renamed)?;
         }
@@ -95,7 +99,7 @@ impl AddMember {
         let (owner, mut record) = owned(tx, group)?;
         if !record.members.contains(&user) {
             check_new_member(&tx.db, owner, user)?;
-            add(tx, group, &mut record, user)?;
+            add(tx, group, &mut record, owner, user)?;
             announce(tx, group, &mut record, user, MessageKind::Joined)?;
         }
         Ok(Reply::Done)
@@ -132,6 +136,23 @@ pub(crate) fn leave_all(tx: &mut Transaction<'_, impl View>, user: UserId) -> Re
     Ok(())
 }
 
+/// Makes `user` leave the groups whose only other member is `other`.
+pub(crate) fn leave_pairs(
+    tx: &mut Transaction<'_, impl View>,
+    user: UserId,
+    other: UserId,
+) -> Result<(), Fault> {
+    let mut groups = common(&tx.db, user, other)?;
+    groups.sort();
+    for group in groups {
+        if named(&tx.db, group)?.members.len() == 2 {
+            let mut record = remove(tx, group, user)?;
+            announce(tx, group, &mut record, user, MessageKind::Left)?;
+        }
+    }
+    Ok(())
+}
+
 /// Ends the range of the member `user` at the group's last message.
 /// Returns the group's new record.
 pub(crate) fn remove(
@@ -151,6 +172,7 @@ pub(crate) fn remove(
     }
     let ended = Participation {
         last: Some(message_count(&tx.db, group)?),
+        added_by: None,
         ..participation::of(&tx.db, user, group)?
     };
     participation::store(tx, user, group, ended);
@@ -180,6 +202,7 @@ fn add(
     tx: &mut Transaction<'_, impl View>,
     group: UserId,
     record: &mut Group,
+    owner: UserId,
     user: UserId,
 ) -> Result<(), Error> {
     if record.members.len() >= MEMBERS_MAX {
@@ -197,6 +220,7 @@ fn add(
         joined: first,
         // Otherwise the owner could unmute a member by removing and adding them.
         is_muted: old.is_muted,
+        added_by: tx.has_v0_14().then_some(owner),
         ..Participation::default()
     };
     tx.db.put(&key::ParticipationOf { user, peer: group }, &own);
@@ -223,7 +247,30 @@ pub fn check_new_member(view: &impl View, owner: UserId, user: UserId) -> Result
         return Err(Rejection::FriendsOnly.into());
     }
     message::check_recipient(view, owner, user)?;
-    check_room(view, user)
+    check_room(view, user)?;
+    check_share(view, owner, user)
+}
+
+/// Checks that `owner` has not used up their share of the groups of `user`. Groups that `owner` has left count too.
+fn check_share(view: &impl View, owner: UserId, user: UserId) -> Result<(), Error> {
+    let groups = ids_of(view, user)?;
+    if groups.len() < ADDED_BY_ONE_MAX || level::of(view)? < level::V0_14 {
+        return Ok(());
+    }
+    let mut added = 0;
+    for group in groups {
+        let own = participation::of(view, user, group)?;
+        let added_by = match own.added_by {
+            // The first members were added by the creator.
+            None if own.joined == 1 => Some(ConversationId::of_group(group).read(view, 1)?.from),
+            stored => stored,
+        };
+        added += usize::from(added_by == Some(owner));
+    }
+    if added >= ADDED_BY_ONE_MAX {
+        return Err(Rejection::TooManyGroups.into());
+    }
+    Ok(())
 }
 
 fn check_room(view: &impl View, user: UserId) -> Result<(), Error> {

@@ -12,7 +12,7 @@ use crate::error::Fault;
 use crate::id::VideoId;
 use crate::moderation;
 use crate::privacy::purge::{self as purges, PurgeId};
-use crate::privacy::visibility::Access;
+use crate::privacy::visibility::{Access, Labels};
 use crate::social::notification::{self, Kind};
 use crate::video::job::{self, Task};
 use crate::video::media::{self, Status};
@@ -81,8 +81,10 @@ pub(crate) fn remove_source(
         review::enqueue_source(tx, video)?;
     }
     unlink(tx, video, record);
+    let labels = record.chosen_labels();
     if let Some(remix) = &mut record.remix {
         remix.sources.clear();
+        remix.inherited_labels = Labels::default();
         remix.is_purged = false;
         remix.awaits_removal = false;
         details::remove_start(tx, video, remix.recipe.added_ms())?;
@@ -91,6 +93,7 @@ pub(crate) fn remove_source(
     job::enqueue(tx, Task::Transcode.of(record.author, video), None);
     let access = Access {
         is_source_unavailable: false,
+        labels,
         ..record.access
     };
     video::set_access(tx, video, record, access)?;

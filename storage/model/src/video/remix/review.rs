@@ -5,6 +5,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::is_available;
+use super::labels::follow_sources;
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
 use crate::engine::key::{self, Key as _};
@@ -199,7 +200,7 @@ fn step(
     Ok(())
 }
 
-/// Gives a remix that is not deleted the availability and the new labels of its sources. Returns whether it has thereby
+/// Gives a remix that is not deleted the availability and the labels of its sources. Returns whether it has thereby
 /// become available or unavailable.
 pub(crate) fn update(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Result<bool, Fault> {
     let mut record = video::named(&tx.db, video)?;
@@ -210,16 +211,7 @@ pub(crate) fn update(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Res
     let old = record.access;
     let mut new = old;
     new.is_source_unavailable = !is_available(&tx.db, &record)?;
-    if let Some(remix) = record
-        .remix
-        .as_mut()
-        .filter(|it| it.source_labels != labels)
-    {
-        let known = std::mem::replace(&mut remix.source_labels, labels);
-        new.labels.is_sensitive |= labels.is_sensitive && !known.is_sensitive;
-        new.labels.is_ai_generated |= labels.is_ai_generated && !known.is_ai_generated;
-        tx.db.put(&key::VideoById { video }, &record);
-    }
+    new.labels = follow_sources(tx, video, &mut record, labels);
     video::set_access(tx, video, &mut record, new)?;
     tx.emit(Event::RemixReviewed { video });
     Ok(old.is_source_unavailable != new.is_source_unavailable)

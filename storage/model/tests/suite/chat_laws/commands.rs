@@ -245,14 +245,11 @@ impl History {
                 self.announce(it.user, it.group, MessageKind::Joined);
             }
             (Operation::RemoveMember(it), _) if known.is_member(it.user, it.group) => {
-                let group = known.groups.get_mut(&it.group).unwrap();
-                group.members.retain(|member| member.user != it.user);
-                group.departed.insert(it.user);
                 let kind = match it.user == user {
                     true => MessageKind::Left,
                     false => MessageKind::Removed,
                 };
-                self.announce(it.user, it.group, kind);
+                self.depart(it.user, it.group, kind);
             }
             (other, _) => self.record_restriction(user, &other),
         }
@@ -261,7 +258,15 @@ impl History {
     fn record_restriction(&mut self, user: UserId, operation: &Operation) {
         let known = &mut self.known;
         match operation {
-            Operation::SetBlock(it) => set(&mut known.blocks, (user, it.user), it.is_on),
+            Operation::SetBlock(it) => {
+                set(&mut known.blocks, (user, it.user), it.is_on);
+                let pairs = [[user, it.user], [it.user, user]].map(Vec::from);
+                let is_left = |id: &UserId| it.is_on && pairs.contains(&known.groups[id].users());
+                for group in Vec::from_iter(known.groups.keys().copied().filter(is_left)) {
+                    self.cases.count("departure by a block", true);
+                    self.depart(user, group, MessageKind::Left);
+                }
+            }
             Operation::SetMute(it) => set(&mut known.muted_users, (user, it.user), it.is_on),
             Operation::ForceDelete(ForceDelete::Account(it)) => known.delete_account(*it),
             Operation::Decide(it) => {
@@ -286,7 +291,17 @@ impl History {
         }
     }
 
+    fn depart(&mut self, user: UserId, id: UserId, kind: MessageKind) {
+        let group = self.known.groups.get_mut(&id).unwrap();
+        group.members.retain(|it| it.user != user);
+        group.departed.insert(user);
+        self.announce(user, id, kind);
+    }
+
     fn announce(&mut self, user: UserId, group: UserId, kind: MessageKind) {
+        if matches!(kind, MessageKind::Created | MessageKind::Renamed) {
+            self.known.groups.get_mut(&group).unwrap().named_by = Some(user);
+        }
         let head = self.head(group);
         self.known
             .append(user, group, head.last, head.last_created)

@@ -11,7 +11,7 @@ use model::social::chat::{self, ChatMessage, ChatReader, Part};
 use model::social::conversation::{self, Folder, InboxItem};
 use model::social::group::{self, RECENT_MAX, UNREAD_MAX};
 use model::social::message::MessageKind;
-use model::social::{push, relation};
+use model::social::{participation, push, relation};
 use model::time::Timestamp;
 
 use super::History;
@@ -64,6 +64,23 @@ impl History {
         self.check_inbox(user);
         self.check_events(user);
         self.check_friends(user);
+        self.check_names(user);
+    }
+
+    fn check_names(&mut self, user: UserId) {
+        let view = &self.world.memory;
+        for (id, listed) in group::all_of(view, user).unwrap() {
+            let expected = self.known.name(user, id);
+            assert_eq!(listed.name, expected);
+            assert_eq!(group::shown(view, user, id).unwrap(), Some(listed));
+            self.cases
+                .count("hidden name", expected != self.known.groups[&id].name);
+        }
+        for item in conversation::inbox(view, user, None, None, 100).unwrap() {
+            if let InboxItem::Group(it) = item {
+                assert_eq!(it.name, self.known.name(user, it.id));
+            }
+        }
     }
 
     /// Returns what `user` sees of a conversation; `None` if it cannot be opened.
@@ -160,7 +177,13 @@ impl History {
         });
         let group = self.known.groups.get(&id);
         let group = group.filter(|it| it.member(user).is_some());
-        let expected = group.map(|it| (it.name.clone(), self.known.owner(id), it.users()));
+        let expected = group.map(|it| {
+            (
+                self.known.name(user, id).to_owned(),
+                self.known.owner(id),
+                it.users(),
+            )
+        });
         assert_eq!(seen, expected);
     }
 
@@ -312,6 +335,19 @@ impl History {
             && record.naming.is_some()
     }
 
+    /// Returns whether `user` was in the group while it had the name of `naming`, or was in it and blocks that author.
+    fn knows_name(&self, user: UserId, naming: &Message) -> bool {
+        let blocks = self.known.blocks.contains(&(user, naming.from));
+        let own = participation::of(&self.world.memory, user, naming.to).unwrap();
+        // A restore repeats a departure without its message, so the reference does not have its position.
+        let all = self.known.all(user, naming.to);
+        let was_member = all
+            .iter()
+            .take(own.last.unwrap_or(u64::MAX) as usize)
+            .any(|it| it.id == naming.id);
+        self.known.groups[&naming.to].ever.contains(&user) && (was_member || blocks)
+    }
+
     /// Tries a report, and checks the text that moderators would get.
     fn check_report(&mut self, user: UserId, peer: UserId) {
         let all = self.known.all(user, peer);
@@ -327,7 +363,7 @@ impl History {
         let has_received = message.readers.contains(&user) || was_reader;
         let may_report = match message.kind {
             MessageKind::Ordinary => has_received,
-            _ => self.is_naming(&message) && (has_received || self.known.is_member(user, peer)),
+            _ => self.is_naming(&message) && (has_received || self.knows_name(user, &message)),
         };
         self.cases.count("report after rejoining", was_reader);
         if from == user || !may_report || self.known.deleted.contains(&from) {

@@ -6,6 +6,8 @@ use model::social::chat::ChatMessage;
 use model::social::message::{Emoji, MessageKind, Reaction};
 use model::time::Timestamp;
 
+pub(super) const NEUTRAL_NAME: &str = "Group";
+
 /// A user, and another user or a group.
 type Edge = (UserId, UserId);
 
@@ -38,6 +40,8 @@ pub(super) struct Member {
 #[derive(Clone, Debug, Default)]
 pub(super) struct Group {
     pub(super) name: String,
+    /// `None` if a restore has kept the name without its message.
+    pub(super) named_by: Option<UserId>,
     pub(super) members: Vec<Member>,
     /// Everybody who is or was a member.
     pub(super) ever: BTreeSet<UserId>,
@@ -177,9 +181,23 @@ impl Reference {
     }
 
     fn sees_author(&self, user: UserId, message: &Message, author: UserId) -> bool {
-        author == user
-            || !message.to.is_group()
-            || (self.is_active(author) && !self.are_separated(user, author))
+        !message.to.is_group() || self.sees_in_groups(user, author)
+    }
+
+    fn sees_in_groups(&self, user: UserId, author: UserId) -> bool {
+        author == user || (self.is_active(author) && !self.are_separated(user, author))
+    }
+
+    /// Returns the name of a group as its member `user` sees it.
+    pub(super) fn name(&self, user: UserId, group: UserId) -> &str {
+        let group = &self.groups[&group];
+        match group
+            .named_by
+            .is_none_or(|it| self.sees_in_groups(user, it))
+        {
+            true => &group.name,
+            false => NEUTRAL_NAME,
+        }
     }
 
     pub(super) fn visible(&self, user: UserId, peer: UserId) -> Vec<&Message> {
@@ -333,12 +351,33 @@ impl Reference {
                 self.delete_account(user);
             }
         }
+        for id in Vec::from_iter(self.groups.keys().copied()) {
+            self.restore_name(id, &latest.groups[&id]);
+        }
+    }
+
+    fn restore_name(&mut self, id: UserId, latest: &Group) {
+        let group = &self.groups[&id];
+        if group.name == latest.name {
+            return;
+        }
+        let is_seen = |user| {
+            latest
+                .named_by
+                .is_none_or(|it| self.sees_in_groups(user, it))
+        };
+        let name = match group.users().into_iter().all(is_seen) {
+            true => &latest.name,
+            false => NEUTRAL_NAME,
+        };
+        let group = self.groups.get_mut(&id).unwrap();
+        name.clone_into(&mut group.name);
+        group.named_by = None;
     }
 }
 
 impl Group {
     fn restore(&mut self, latest: &Self) {
-        self.name.clone_from(&latest.name);
         for user in self.users() {
             if latest.departed.contains(&user) {
                 self.members.retain(|it| it.user != user);

@@ -1,10 +1,12 @@
 //! The script syntax of remixes, and queries that summarize a video or do the background work.
+use model::account::quota;
 use model::engine::command::Operation;
 use model::federation::change::{self, Kind as Change};
 use model::id::VideoId;
 use model::privacy::purge;
 use model::privacy::visibility::{self, Access, Context};
 use model::video::job::{self, Task};
+use model::video::ladder::QueueJobs;
 use model::video::remix::review::ReviewRemixes;
 use model::video::remix::{self, Kind, RemoveSource};
 use model::video::{self, details};
@@ -37,6 +39,11 @@ impl Player {
                 }
                 publish.into()
             }
+            "queue_missing" => QueueJobs {
+                video,
+                repeats_failed: false,
+            }
+            .into(),
             "remove_source" => RemoveSource { video }.into(),
             "review_remixes" => {
                 let limit = args.number("limit").unwrap_or(100).try_into().unwrap();
@@ -59,6 +66,10 @@ impl Player {
             "remix" => self.summary(self.video(args.word(0))),
             "files" => self.files(self.video(args.word(0))),
             "remixes" => self.remixes(args),
+            "stored" => {
+                let bytes = quota::stored_bytes(&self.world.memory, self.users[args.word(0)]);
+                format!("{} bytes", bytes.unwrap())
+            }
             "peers" => self.peers(),
             _ => return None,
         };
