@@ -19,7 +19,7 @@ use crate::source::BackupSource;
 use crate::store::BackupStore;
 use crate::stored_file::Checksum;
 use crate::throttle::Throttle;
-use crate::unrecorded;
+use crate::{log_end, unrecorded};
 
 /// A segment has about this many bytes at most, unless a single entry is longer.
 const SEGMENT_BYTES: usize = 8 << 20;
@@ -152,6 +152,7 @@ async fn copy(
         source.check_space(&owned.store, bytes.len() as u64)?;
         throttle.pass(bytes.len()).await;
         unrecorded::write_segment(source, &owned.store, &segment, bytes).await?;
+        log_end::record(&owned.store, &segment, &entries).await?;
         first = segment.last;
         owned.catalog.segments.push(segment);
     }

@@ -6,6 +6,7 @@
 //! CLUSTER/begun/NAME               exists while that backup is incomplete
 //! CLUSTER/files/SHA-256            a file of the state, or a video; backups share these
 //! CLUSTER/log/FIRST-LAST-SHA-256-… a segment of the log
+//! CLUSTER/archived/2.9f3c01ab      how far the log of this timeline was archived
 //! CLUSTER/journal/2.9f3c01ab-…     deletions and takedowns, which a restore repeats
 //! CLUSTER/conflicts/2.9f3c01ab     a copy of the cluster found this timeline here, and stopped writing
 //! CLUSTER/resets/2.9f3c01ab        this timeline found its earlier backups gone

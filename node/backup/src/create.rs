@@ -226,6 +226,7 @@ async fn checkpoint(
         entry_digest: source.entry(index)?.map(|entry| archive::digest(&entry)),
         clean_before: Schedule::of(&copied.view)?
             .and_then(|schedule| schedule.reported(Place::Node(source.me))),
+        video_storage: Some(source.video_storage()),
     };
     // The view ends here, so that compactions may drop old values again.
     Ok((manifest, blobs))

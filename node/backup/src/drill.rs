@@ -13,6 +13,7 @@ use yin_data::directory::is_there;
 
 use crate::latest::Repeat;
 use crate::new_cluster::Restored;
+use crate::options::BackupOptions;
 use crate::plan::Selection;
 use crate::restore;
 use crate::restore::{RestoreParams, RestoreSource, Videos};
@@ -101,7 +102,7 @@ pub(super) fn remove(path: &Path) -> Result<()> {
 pub(crate) async fn run(
     source: &BackupSource,
     location: &BackupLocation,
-    mib_per_s: u64,
+    options: &BackupOptions,
 ) -> Result<()> {
     let order = RestoreParams {
         from: RestoreSource::Backups(location.clone()),
@@ -110,11 +111,16 @@ pub(crate) async fn run(
             ..Selection::default()
         },
         access: source.access.clone(),
-        videos: Videos::Verify,
+        // `yin status` has its own note about videos that are not copied.
+        videos: match source.copies_videos(options, location) {
+            true => Videos::Verify,
+            false => Videos::Skip,
+        },
+        is_test: true,
         allow_incomplete: false,
         repeat: Repeat::All,
         keeps_level: false,
-        mib_per_s: Some(mib_per_s),
+        mib_per_s: Some(options.mib_per_s),
         spare_bytes: source.reserve.bytes(),
         zone: String::new(),
         report: |text| tracing::info!("{text}"),

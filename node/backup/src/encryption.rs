@@ -2,6 +2,7 @@
 //!
 //! The key file is an age identity file, so `age --decrypt --identity FILE` reads any file of a backup. New keys
 //! are post-quantum (ML-KEM-768 with X25519), for which that program needs version 1.3. X25519 keys work, too.
+use std::fs::File;
 use std::io::{self, Read, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
@@ -9,7 +10,7 @@ use std::sync::Arc;
 
 use age::secrecy::ExposeSecret as _;
 use age::{DecryptError, Decryptor, Encryptor, IdentityFile, NoCallbacks};
-use anyhow::{Context as _, Result, anyhow};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use bytes::{Buf as _, Bytes};
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt as _, TryStreamExt as _};
@@ -22,11 +23,15 @@ use crate::stored_file::{Checksum, FileStream};
 pub(crate) const MAGIC: &[u8] = b"age-encryption.org/";
 /// Bytes that are decrypted at a time.
 const CHUNK_BYTES: u64 = 1 << 20;
+/// A key file with a post-quantum public key in a comment has about 2 KiB.
+const KEY_FILE_BYTES_MAX: u64 = 64 << 10;
+/// Every secret key begins with this.
+const SECRET_PREFIX: &str = "AGE-SECRET-KEY-";
 
 /// The key of a backup location.
 pub struct BackupKey {
     identities: IdentityFile<NoCallbacks>,
-    /// The contents of the file.
+    /// The secret keys in the file, one on each line.
     text: String,
     /// A checksum of the public keys.
     pub(crate) fingerprint: String,
@@ -60,15 +65,14 @@ impl BackupKey {
     /// Reads an identity file. Files are encrypted for each key in it.
     pub(crate) fn read(path: &Path) -> Result<Self> {
         let shown = path.display();
-        let text = std::fs::read_to_string(path);
-        let text = text.with_context(|| format!("reading the backup key {shown}"))?;
-        let invalid =
-            || format!("{shown} is not an age identity file: create one with `yin backup keygen`");
-        let identities = IdentityFile::from_buffer(text.as_bytes()).with_context(invalid)?;
+        let mut bytes = Vec::new();
+        File::open(path)
+            .and_then(|file| file.take(KEY_FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
+            .with_context(|| format!("reading the backup key {shown}"))?;
+        let text = secret_keys(&bytes).with_context(|| format!("the backup key {shown}"))?;
+        let identities = IdentityFile::from_buffer(text.as_bytes())?;
         let mut public = Vec::new();
-        identities
-            .write_recipients_file(&mut public)
-            .with_context(invalid)?;
+        identities.write_recipients_file(&mut public)?;
         let fingerprint = Checksum::of(&public);
         let path = path.to_owned();
         Ok(Self {
@@ -142,6 +146,40 @@ impl BackupKey {
     }
 }
 
+/// Returns the lines of a key file that have keys, without the white space around them. No error quotes the file.
+fn secret_keys(file: &[u8]) -> Result<String> {
+    ensure!(
+        file.len() as u64 <= KEY_FILE_BYTES_MAX,
+        "it is larger than {} KiB, so it is not a key file",
+        KEY_FILE_BYTES_MAX >> 10
+    );
+    let mut keys = String::new();
+    for (number, line) in (1..).zip(api_common::text::decode(file)?.lines()) {
+        let line = line.trim();
+        if line.is_empty() || line.starts_with('#') {
+            continue;
+        }
+        let parsed = IdentityFile::from_buffer(line.as_bytes());
+        if line.starts_with(SECRET_PREFIX) && parsed.is_ok() {
+            keys.extend([line, "\n"]);
+            continue;
+        }
+        let cause = if line.starts_with("age1") {
+            "this is a public key, which cannot decrypt backups: use the line that begins with AGE-SECRET-KEY-"
+        } else if line.starts_with(SECRET_PREFIX) {
+            "the key is incomplete or mistyped, or other text follows it: copy it again, as one line"
+        } else {
+            "this is neither a comment (#) nor a key, which begins with AGE-SECRET-KEY-: save only the key, as plain text"
+        };
+        bail!("line {number}: {cause}");
+    }
+    ensure!(
+        !keys.is_empty(),
+        "it has no line that begins with {SECRET_PREFIX}: use the file that `yin backup keygen` wrote"
+    );
+    Ok(keys)
+}
+
 /// Collects what the encryptor writes.
 #[derive(Clone, Default)]
 struct Output(Arc<Mutex<Vec<u8>>>);
@@ -179,5 +217,77 @@ impl Read for Input {
             }
         }
         (&mut self.rest).reader().read(buffer)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the text of a new key file, and a function that reads other contents and returns their fingerprint.
+    fn key_file() -> (String, impl Fn(&[u8]) -> Result<String, String>) {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("key");
+        BackupKey::generate(&path).unwrap();
+        let text = std::fs::read_to_string(&path).unwrap();
+        (text, move |bytes: &[u8]| {
+            let path = dir.path().join("saved");
+            std::fs::write(&path, bytes).unwrap();
+            let key = BackupKey::read(&path).map_err(|error| format!("{error:#}"))?;
+            Ok(key.fingerprint)
+        })
+    }
+
+    #[test]
+    fn a_key_file_is_read_as_people_save_it() {
+        let (text, read) = key_file();
+        let clean = read(text.as_bytes()).unwrap();
+        let marked = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+        for saved in [
+            text.replace('\n', " \n \t").into_bytes(),
+            text.replace('\n', "\u{a0}\n\n").into_bytes(),
+            text.trim_end().into(),
+            marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+            marked.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+            marked.into_bytes(),
+        ] {
+            assert_eq!(read(&saved).as_ref(), Ok(&clean));
+        }
+    }
+
+    #[test]
+    fn an_unusable_key_file_is_rejected_with_its_line_and_without_the_secret() {
+        let (text, read) = key_file();
+        let key = text.lines().last().unwrap();
+        let (start, rest) = key.split_at(40);
+        for (saved, expected) in [
+            (
+                format!("#\n{start}\n{rest}").into_bytes(),
+                "line 2: the key is incomplete",
+            ),
+            (
+                format!("{key} # mine").into(),
+                "line 1: the key is incomplete",
+            ),
+            (format!("\n\n\"{key}\"").into(), "line 3: this is neither"),
+            (
+                format!("{{\\rtf1\n{key}}}").into(),
+                "line 1: this is neither",
+            ),
+            ("age1qqqq".into(), "line 1: this is a public key"),
+            (
+                [key.as_bytes(), b"\n# cl\xe9"].concat(),
+                "line 2: the text is not UTF-8",
+            ),
+            ("# nothing\n".into(), "it has no line that begins"),
+            (text.repeat(1_000).into(), "larger than 64 KiB"),
+        ] {
+            let error = read(&saved).unwrap_err();
+            assert!(error.contains(expected), "{error}");
+            assert!(
+                !error.contains(&start[25..]) && !error.contains(rest),
+                "{expected}"
+            );
+        }
     }
 }

@@ -414,7 +414,7 @@ impl Backups {
             let depth = if !is_in_order || read.is_none_or(|time| time.elapsed() >= read_every) {
                 read = Some(Instant::now());
                 Depth::Contents(READ_TIMEOUT)
-            } else if options.with_blobs {
+            } else if job.source.copies_videos(&options, &location) {
                 // With copies of the videos, the listing of all files is long.
                 Depth::Manifest
             } else {
@@ -461,7 +461,7 @@ impl Backups {
 
 /// Restores the latest moment beside this node. Returns whether that succeeded and was recorded.
 async fn drill(source: &BackupSource, location: &BackupLocation, options: &BackupOptions) -> bool {
-    let drilled = drill::run(source, location, options.mib_per_s).await;
+    let drilled = drill::run(source, location, options).await;
     let failure = drilled
         .err()
         .map(|error| failed("the test restore failed", &error));

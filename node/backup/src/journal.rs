@@ -95,6 +95,17 @@ pub(crate) async fn extend(
     Ok(())
 }
 
+/// Returns whether the journal of `timeline` has more entries than the state `view`.
+pub(crate) async fn is_ahead(
+    store: &BackupStore,
+    timeline: TimelineId,
+    view: &SharedView,
+) -> Result<bool> {
+    let length = journal::length(view)?;
+    let mut files = list(store).await?.into_iter();
+    Ok(files.any(|file| file.timeline == timeline && file.last > length))
+}
+
 async fn read(store: &BackupStore, file: JournalFile) -> Result<Vec<JournalEntry>> {
     manifest::read_json(store, &file.path()).await
 }

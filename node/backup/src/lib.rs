@@ -8,8 +8,8 @@
 //! - Erasure: `erasure` removes deleted data from the node's own files, `expiry` deletes backups for the deadline, and
 //!   `journal` stores the deletions that a restore repeats.
 //! - Reading: `plan` chooses a backup and log segments, `new_cluster` builds a new cluster from them, and `restore`
-//!   combines the two. `latest` repeats later revocations. `drill` is a test restore.
-//!   `repair` rebuilds a single node in place, and `rollback` repeats later revocations in an older copy of one.
+//!   combines the two. `latest` repeats later revocations, and `log_end` notices a truncated log. `drill` is a test
+//!   restore. `repair` rebuilds a single node in place, and `rollback` repeats later revocations in an older copy of one.
 //! - Videos: `video_archive` copies new ones between backups, and `scrub` checks both copies. `site_bucket` checks
 //!   that the node's bucket is the site's.
 pub mod archive;
@@ -25,6 +25,7 @@ pub mod job;
 mod journal;
 pub mod latest;
 pub mod listing;
+mod log_end;
 pub mod manifest;
 pub mod metric_table;
 pub mod new_cluster;

@@ -39,6 +39,20 @@ pub(crate) struct BackupManifest {
     pub(crate) entry_digest: Option<u64>,
     /// Its files contain nothing that was deleted before this request time; `None` if that is unknown.
     pub(crate) clean_before: Option<Timestamp>,
+    /// `None` before release 0.14.
+    pub(crate) video_storage: Option<VideoStorage>,
+}
+
+/// Where a node had its videos. The names are a stored format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum VideoStorage {
+    /// On its own disk: all of them, or the rest of a move.
+    Disk,
+    /// In the bucket that its settings name.
+    Bucket,
+    /// In a bucket that only its data directory names, as after `yin bucket move`.
+    StoredBucket,
 }
 
 impl BackupManifest {
@@ -97,9 +111,13 @@ pub(crate) async fn write_json(
     name: &str,
     value: &(impl Serialize + Sync),
 ) -> Result<()> {
+    store.write_whole(name, encode_json(value)?).await
+}
+
+/// Returns the contents of a file for [`read_json`].
+pub(crate) fn encode_json(value: &impl Serialize) -> Result<Bytes> {
     let body = serde_json::to_string_pretty(value)?;
-    let text = format!("{}\n{body}", Checksum::of(body.as_bytes()));
-    store.write_whole(name, Bytes::from(text)).await
+    Ok(format!("{}\n{body}", Checksum::of(body.as_bytes())).into())
 }
 
 /// Reads what [`write_json`] wrote.

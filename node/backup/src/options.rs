@@ -13,9 +13,22 @@ pub struct BackupOptions {
     pub log_every_s: u64,
     pub mib_per_s: u64,
     pub node: Option<u64>,
-    pub with_blobs: bool,
+    /// `None`: the videos are copied, except to their own S3 server.
+    pub with_blobs: Option<WithBlobs>,
     /// `None`: never.
     pub drill_every_d: Option<u64>,
+}
+
+/// Which videos backups copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum WithBlobs {
+    #[serde(rename = "true")]
+    Always,
+    #[serde(rename = "false")]
+    Never,
+    /// Only while videos are on the local disk.
+    #[serde(rename = "local")]
+    Local,
 }
 
 impl Default for BackupOptions {
@@ -27,7 +40,7 @@ impl Default for BackupOptions {
             log_every_s: 60,
             mib_per_s: 64,
             node: None,
-            with_blobs: false,
+            with_blobs: None,
             drill_every_d: None,
         }
     }

@@ -11,10 +11,11 @@ use raft::rebootstrap::{LeftOut, ReplayTarget, entry_stamp};
 
 use crate::archive::{Segment, digest};
 use crate::catalog::{BackupName, Catalog, History, Moment};
-use crate::listing;
-use crate::manifest::BackupManifest;
+use crate::log_end::LogEnd;
+use crate::manifest::{BackupManifest, VideoStorage};
 use crate::store::BackupStore;
 use crate::throttle::Throttle;
+use crate::{listing, log_end};
 
 /// What to restore from a location. The default is the latest restorable moment of the only cluster.
 #[derive(Clone, Debug, Default)]
@@ -37,6 +38,10 @@ pub(crate) struct Plan {
     pub(crate) manifest: BackupManifest,
     pub(crate) chain: Chain,
     pub(crate) timeline: TimelineId,
+    /// What the location says about the end of that timeline's log. A missing end is among the warnings.
+    pub(crate) log_end: LogEnd,
+    /// Where the site last had its videos, if its latest backup says so.
+    pub(crate) video_storage: Option<VideoStorage>,
     /// The highest timeline number in the location.
     pub(crate) latest_number: u32,
     /// What else the location offers.
@@ -112,17 +117,9 @@ pub(crate) async fn plan(
         .map(|_| ReplayTarget::Index(start.index));
     let target = selection.target.or(implied).unwrap_or(ReplayTarget::End);
     let chain = follow(&store, &history, start, manifest.entry_digest, target).await?;
-    if let ReplayTarget::Time(time) = target
-        && chain.left_out.is_none()
-        && chain.shortfall.is_none()
-        && time.0 > chain.end.written_ms
-    {
-        warnings.push(format!(
-            "{} was requested, but the archived log ends with {}. Any later writes are missing",
-            calendar_time(time.0),
-            chain.end
-        ));
-    }
+    warnings.extend(chain.ends_before(target));
+    let log_end = log_end::check(&store, cluster, id, &history).await?;
+    warnings.extend(log_end.warning());
     let newest = history.backups.last().filter(|it| it.timeline == id);
     if let (Some(_), Some(newest)) = (chain.left_out, newest) {
         notes.push(format!(
@@ -133,6 +130,8 @@ pub(crate) async fn plan(
     let ends = all.iter().filter_map(|(_, catalog)| catalog.end());
     let latest_number = ends.map(|(id, _)| id.number).max().unwrap_or(0);
     Ok(Plan {
+        video_storage: video_storage(&store, &history, &manifest).await,
+        log_end,
         store,
         name,
         manifest,
@@ -142,6 +141,16 @@ pub(crate) async fn plan(
         notes,
         warnings,
     })
+}
+
+/// Returns where the latest backup of `history` had its videos. If it is unreadable, the `chosen` one decides.
+async fn video_storage(
+    store: &BackupStore,
+    history: &History,
+    chosen: &BackupManifest,
+) -> Option<VideoStorage> {
+    let latest = BackupManifest::read(store, history.backups.last()?).await;
+    latest.map_or(chosen.video_storage, |it| it.video_storage)
 }
 
 /// Reads the segments of `history` from the entry `start` up to `target`. `start_digest` is the digest of that
@@ -229,6 +238,21 @@ impl Chain {
             self.end = Moment { index, written_ms };
         }
         Ok(())
+    }
+
+    /// Returns a warning if `target` is a time after the end of a log without gaps.
+    fn ends_before(&self, target: ReplayTarget) -> Option<String> {
+        let ReplayTarget::Time(time) = target else {
+            return None;
+        };
+        let is_at_end = self.left_out.is_none() && self.shortfall.is_none();
+        (is_at_end && time.0 > self.end.written_ms).then(|| {
+            format!(
+                "{} was requested, but the archived log ends with {}. Any later writes are missing",
+                calendar_time(time.0),
+                self.end
+            )
+        })
     }
 
     /// Compares where the segments ended with the target, and with what else the history has.

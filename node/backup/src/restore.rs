@@ -4,6 +4,7 @@
 //! start. If less than the requested point can be restored, the command fails before it writes anything. If the
 //! result is usable but needs attention, it ends with warnings.
 mod stopped_node;
+mod video_files;
 
 use std::path::{Component, Path, PathBuf};
 
@@ -13,19 +14,21 @@ use raft::rebootstrap::ReplayTarget;
 use storage::directory_owner::DirectoryOwner;
 use tokio::task::block_in_place;
 use yin_data::backup_location::BackupLocation;
-use yin_data::bucket::local;
-use yin_data::bucket::local::VideoPlace;
-use yin_data::directory::{DataDirectory, array};
-use yin_data::{bucket, disk_space};
+use yin_data::directory::array;
+use yin_data::disk_space;
 
 use self::stopped_node::from_node;
 use crate::latest::Repeat;
+use crate::log_end::LogEnd;
 use crate::new_cluster::{LaterEntries, NewDirectory, Replayed, Restored, SOURCE};
 use crate::plan::{Plan, Selection};
 use crate::store::{BackupAccess, BackupStore};
 use crate::stored_file::{Checksum, StoredFile};
 use crate::throttle::Throttle;
-use crate::{drill, journal, latest, plan, secrets, store, videos};
+use crate::{drill, journal, latest, log_end, plan, secrets, store};
+
+/// With less free space, a node cannot open its stores, and waits.
+const START_BYTES_MIN: u64 = 16 << 20;
 
 /// What is restored.
 #[derive(Clone, Debug)]
@@ -34,6 +37,8 @@ pub struct RestoreParams {
     pub selection: Selection,
     pub access: BackupAccess,
     pub videos: Videos,
+    /// Whether the result is deleted again. Such a restore copies no videos.
+    pub is_test: bool,
     /// Turns a shortfall from an error into a warning.
     pub allow_incomplete: bool,
     pub repeat: Repeat,
@@ -56,7 +61,7 @@ pub enum RestoreSource {
     Node(PathBuf),
 }
 
-/// What a restore does about videos and covers.
+/// What a restore does about videos and covers. Those that were on the local disk are copied in any case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Videos {
     /// Looks for a few in the bucket.
@@ -70,6 +75,11 @@ pub enum Videos {
 }
 
 impl RestoreParams {
+    fn throttle(&self) -> Throttle {
+        self.mib_per_s
+            .map_or_else(Throttle::unlimited, Throttle::new)
+    }
+
     /// Returns `shortfall` as a warning if the operator allows that, and otherwise as an error.
     fn tolerate(&self, shortfall: String) -> Result<String> {
         ensure!(
@@ -96,6 +106,12 @@ pub async fn restore(data: &Path, order: &RestoreParams) -> Result<Restored> {
             "{count} counters are wrong: run `yin verify` after starting the node"
         ));
     }
+    if !order.is_test
+        && let Err(error) = disk_space::check_space(data, START_BYTES_MIN, 0)
+    {
+        let warning = format!("the node cannot start until you free up space: {error:#}");
+        restored.warnings.push(warning);
+    }
     Ok(restored)
 }
 
@@ -104,9 +120,7 @@ async fn from_backup(
     location: &BackupLocation,
     order: &RestoreParams,
 ) -> Result<Restored> {
-    let throttle = order
-        .mib_per_s
-        .map_or_else(Throttle::unlimited, Throttle::new);
+    let throttle = order.throttle();
     (order.report)(&format!("verifying the backup in {location} …"));
     let root = order.access.open(location)?;
     let plan = plan::plan(&root, &order.selection, &throttle).await?;
@@ -126,12 +140,7 @@ async fn from_backup(
     }
     if order.videos == Videos::Verify {
         for file in manifest.blobs(store).await? {
-            if let Err(error) = store.check(&file, &throttle).await {
-                warnings.push(order.tolerate(format!(
-                    "{error:#}. It is the copy of {}: if you delete it, the next backup copies that again",
-                    file.path
-                ))?);
-            }
+            warnings.extend(video_files::verify(&plan, &file, order, &throttle).await?);
         }
     }
     for note in &plan.notes {
@@ -155,10 +164,9 @@ async fn from_backup(
     )
     .await?;
     drill::remove(&work)?;
-    warnings.extend(match order.videos {
-        Videos::Copy => copy_videos(&plan, &replayed, order, &directory.0).await?,
-        _ => look_for_videos(&replayed, order, manifest.blob_lists.is_some()).await?,
-    });
+    let videos = video_files::restore(&plan, &replayed, order, &directory.0).await?;
+    warnings.extend(videos.warnings);
+    summary.extend(videos.summary);
     summary.extend(secrets::describe(&replayed.view()?)?);
     summary.extend(replayed.federation_note()?);
     let restored = directory
@@ -208,18 +216,26 @@ async fn repeat(
     warnings: &mut Vec<String>,
 ) -> Result<Vec<String>> {
     if order.repeat == Repeat::Nothing {
+        if plan.chain.left_out.is_none() {
+            warnings.extend(journal_after_log(&plan.store, &plan.log_end, replayed, order).await?);
+        }
         return latest::repeat(replayed, Vec::new(), None, order.repeat, order.keeps_level);
     }
     let (entries, gap) = journal::later_than(&plan.store, &replayed.view()?).await?;
     warnings.extend(gap.map(|reason| order.tolerate(reason)).transpose()?);
     let mut unknown = Vec::new();
     let mut built = None;
+    let mut log_end = plan.log_end.clone();
     let building = async {
         let Some(selection) = latest::select(plan, replayed, &mut unknown).await? else {
             return Ok(None);
         };
         (order.report)("reading the latest state, to repeat later revocations and restrictions …");
         let last = plan::plan(root, &selection, throttle).await?;
+        if last.timeline != plan.timeline {
+            warnings.extend(last.log_end.warning());
+            log_end = last.log_end.clone();
+        }
         if last.chain.end.index > replayed.moment.index {
             built = Some(build(work, &last, order.spare_bytes, throttle).await?);
         }
@@ -238,6 +254,8 @@ async fn repeat(
         ))?);
     }
     let view = built.as_ref().map(|it| it.1.view()).transpose()?;
+    let end = built.as_ref().map_or(replayed, |it| &it.1);
+    warnings.extend(journal_after_log(&plan.store, &log_end, end, order).await?);
     let lines = block_in_place(|| {
         latest::repeat(
             replayed,
@@ -248,6 +266,28 @@ async fn repeat(
         )
     })?;
     Ok([lines, unknown].concat())
+}
+
+/// Returns a warning if the end of the log was not recorded, and the journal proves writes after the state at its `end`.
+async fn journal_after_log(
+    store: &BackupStore,
+    log_end: &LogEnd,
+    end: &Replayed,
+    order: &RestoreParams,
+) -> Result<Option<String>> {
+    // A test restore reads the location of a running site, whose next round will archive those writes.
+    let (LogEnd::Unrecorded(timeline), false) = (log_end, order.is_test) else {
+        return Ok(None);
+    };
+    let is_ahead = journal::is_ahead(store, *timeline, &end.view()?).await?;
+    Ok(is_ahead.then(|| {
+        format!(
+            "the end of the archived log is missing: it ends with {}, but the journal has later deletions or \
+             moderation decisions. {}",
+            end.moment,
+            log_end::CONSEQUENCE
+        )
+    }))
 }
 
 /// Copies a file of the state, and checks what was written.
@@ -274,85 +314,4 @@ pub(super) async fn copy(
         file.name()
     );
     Ok(())
-}
-
-/// Copies the videos and covers of the restored state into the bucket or, if none is named, into the data
-/// directory. Returns a warning if some stay missing.
-async fn copy_videos(
-    plan: &Plan,
-    replayed: &Replayed,
-    order: &RestoreParams,
-    directory: &DataDirectory,
-) -> Result<Option<String>> {
-    let view = replayed.view()?;
-    let named = tokio::task::spawn_blocking(move || videos::named_by(&view)).await??;
-    let listed = plan
-        .manifest
-        .blobs(&plan.store)
-        .await
-        .unwrap_or_else(|error| {
-            (order.report)(&format!(
-                "note: {error:#}. Videos are looked up by their checksums instead"
-            ));
-            Vec::new()
-        });
-    let missing = if order.access.videos.is_named() {
-        let bucket = bucket::build(&order.access.videos)?;
-        videos::restore(&named, &listed, &plan.store, &bucket).await?
-    } else {
-        (order.report)("no bucket is named, so the videos are copied into the data directory …");
-        local::create_directory(directory)?;
-        let blobs = local::open_blobs(directory)?;
-        let missing = videos::restore(&named, &listed, &plan.store, &blobs).await?;
-        VideoPlace::set_local(directory)?;
-        missing
-    };
-    Ok(missing.first().map(|first| {
-        format!(
-            "{} videos and covers are missing or corrupt, also in the backups, so they may not play. After \
-             the start, `yin verify --blobs --hashes` lists them. If they replaced files after the backup, restore \
-             to the backup's own --index with --exact to get the earlier files. The first one is {first:#}",
-            missing.len()
-        )
-    }))
-}
-
-/// Checks that the bucket has some of the videos. Returns a warning if it does not.
-async fn look_for_videos(
-    replayed: &Replayed,
-    order: &RestoreParams,
-    has_copies: bool,
-) -> Result<Option<String>> {
-    // This applies even to a site without videos: if it used the local disk, it cannot start after such a restore.
-    if order.videos == Videos::Skip {
-        (order.report)(
-            "note: the videos were not checked, because no bucket was named with --config. If the bucket is lost, \
-             or the videos were on the local disk, restore with --with-blobs",
-        );
-        return Ok(None);
-    }
-    let view = replayed.view()?;
-    if order.videos == Videos::Verify || model::cluster::bucket::used(&view, None, 1)?.is_empty() {
-        return Ok(None);
-    }
-    let s3 = &order.access.videos;
-    let sampled = async { videos::sample(&view, &bucket::build(s3)?).await };
-    let lack = match sampled.await {
-        Ok((_, 0)) => return Ok(None),
-        Ok((all, missing)) => format!(
-            "the bucket {} lacks {missing} of {all} sampled videos and covers",
-            s3.bucket
-        ),
-        Err(error) => return Ok(Some(format!("the videos could not be checked: {error:#}"))),
-    };
-    if has_copies {
-        return order
-            .tolerate(format!(
-                "{lack}: add --with-blobs to copy them from the backup"
-            ))
-            .map(Some);
-    }
-    Ok(Some(format!(
-        "{lack}, and the source has no copies for --with-blobs: start the cluster with the old bucket"
-    )))
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use bytes::Bytes;
-use model::cluster::backup::{BackupEvent, ReportBackup};
+use model::cluster::backup::{self, BackupEvent, ReportBackup};
 use model::engine::command::{Operation, Reply};
 use model::id::NodeId;
 use raft::interface::{Consistency, Reading};
@@ -12,11 +12,15 @@ use raft::replica::Replica;
 use storage::blob::Blobs;
 use storage::free_space::Reserve;
 use storage::log::LogStore as _;
+use yin_data::backup_location::BackupLocation;
 use yin_data::bucket::integrity::Integrity;
+use yin_data::bucket::local::VideoPlace;
 use yin_data::directory::DataDirectory;
 use yin_data::disk_space;
 use yin_data::log_and_state::LogAndState;
 
+use crate::manifest::VideoStorage;
+use crate::options::{BackupOptions, WithBlobs};
 use crate::store::{BackupAccess, BackupStore};
 use crate::video_archive::VideoArchive;
 
@@ -43,6 +47,48 @@ pub struct BackupSource {
 }
 
 impl BackupSource {
+    /// Returns whether backups in `location` copy the videos.
+    pub fn copies_videos(&self, options: &BackupOptions, location: &BackupLocation) -> bool {
+        let is_local = || self.video_storage() == VideoStorage::Disk;
+        match options.with_blobs {
+            Some(WithBlobs::Always) => true,
+            Some(WithBlobs::Never) => false,
+            Some(WithBlobs::Local) => is_local(),
+            // Such copies would double the storage, and be lost together with the originals.
+            None => !self.access.shares_server(location) || is_local(),
+        }
+    }
+
+    /// Prepares a move to a bucket. The value that an upgrade has stored for sites with a bucket would end the copies
+    /// of a site that has had them, so it is removed.
+    pub async fn keep_copying_videos(&self) -> Result<()> {
+        let reset = backup::reset_upgraded(&self.read_local().await?.view)?;
+        let Some(mut change) = reset.filter(|_| self.blobs.on_disk().is_some()) else {
+            return Ok(());
+        };
+        "yin bucket move".clone_into(&mut change.author);
+        self.write(Operation::ChangeSettings(change)).await
+    }
+
+    /// Returns where this node has its videos.
+    pub(crate) fn video_storage(&self) -> VideoStorage {
+        if self.blobs.on_disk().is_some() {
+            return VideoStorage::Disk;
+        }
+        match VideoPlace::read(&self.directory) {
+            Ok(None) => VideoStorage::Bucket,
+            Ok(Some(place)) if !place.is_moved() => VideoStorage::Disk,
+            Ok(Some(_)) if self.access.videos.is_named() => VideoStorage::Bucket,
+            Ok(Some(_)) => VideoStorage::StoredBucket,
+            // Backups must continue on a faulty disk.
+            Err(error) => {
+                let error = format!("{error:#}");
+                tracing::warn!(error, "backups assume that videos are still on this disk");
+                VideoStorage::Disk
+            }
+        }
+    }
+
     /// Checks that the node keeps its disk reserve when `store` grows by `bytes`.
     ///
     /// # Errors

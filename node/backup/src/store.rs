@@ -73,6 +73,13 @@ impl BackupAccess {
         moved_to.map_or(&self.videos, |(s3, _)| s3)
     }
 
+    /// Returns whether `location` is on the S3 server of the video bucket.
+    pub(crate) fn shares_server(&self, location: &BackupLocation) -> bool {
+        let videos = self.moved_to.get().map_or(&self.videos, |(s3, _)| s3);
+        let backups = self.backup.s3.as_ref().unwrap_or(self.server());
+        matches!(location, BackupLocation::Bucket { .. }) && backups.server() == videos.server()
+    }
+
     /// Opens a location, without sending a request.
     pub fn open(&self, location: &BackupLocation) -> Result<BackupStore> {
         let backend = match location {

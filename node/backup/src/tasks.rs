@@ -12,7 +12,7 @@ use yin_data::backup_location::BackupLocation;
 
 use crate::catalog::{BackupName, Catalog, Moment};
 use crate::create::BackupParams;
-use crate::manifest::BackupManifest;
+use crate::manifest::{BackupManifest, VideoStorage};
 use crate::options::BackupOptions;
 use crate::ownership::{NotOwner, OwnedLocation};
 use crate::retention::Retention;
@@ -45,7 +45,10 @@ pub struct Survey {
     pub(crate) defect: Option<String>,
     /// Why new videos are not in the location.
     video_failure: Option<String>,
-    /// Whether the latest backup belongs to this timeline, and has the videos if they are wanted.
+    /// Whether backups in this location copy the videos.
+    with_blobs: bool,
+    /// Whether the latest backup belongs to this timeline, has the videos if they are wanted, and is not from before
+    /// their move to a bucket.
     is_current: bool,
     /// The latest backup that counts toward `backup.keep`, or else the latest of any kind.
     scheduled: Option<BackupName>,
@@ -80,6 +83,7 @@ pub async fn archive_log(
         restorable: None,
         defect: None,
         video_failure: None,
+        with_blobs: source.copies_videos(options, location),
         is_current: false,
         scheduled: backups
             .iter()
@@ -114,8 +118,9 @@ pub async fn archive_log(
                 ..reach
             });
             survey.is_current = newest.timeline == owned.timeline.id
-                && (manifest.blob_lists.is_some() || !options.with_blobs);
-            if options.with_blobs && manifest.blob_lists.is_some() {
+                && (manifest.blob_lists.is_some() || !survey.with_blobs)
+                && !precedes_move(source, &manifest);
+            if survey.with_blobs && manifest.blob_lists.is_some() {
                 let copied = archive_videos(source, &owned, (newest, &manifest), depth, &throttle);
                 survey.video_failure = copied.await.err().map(|error| format!("{error:#}"));
             }
@@ -129,6 +134,12 @@ pub async fn archive_log(
         Err(error) => survey.defect = Some(format!("the latest backup is unusable: {error:#}")),
     }
     Ok(survey)
+}
+
+/// Returns whether a restore of this backup would put the videos on the disk, although they have moved since.
+fn precedes_move(source: &BackupSource, manifest: &BackupManifest) -> bool {
+    manifest.video_storage == Some(VideoStorage::Disk)
+        && source.video_storage() != VideoStorage::Disk
 }
 
 /// Copies the videos that are newer than the latest backup.
@@ -332,7 +343,7 @@ impl Survey {
             is_scheduled,
             is_claim: false,
             retention: Some(Retention::Scheduled(options.keep)),
-            with_blobs: options.with_blobs,
+            with_blobs: self.with_blobs,
             mib_per_s: options.mib_per_s,
         }))
     }

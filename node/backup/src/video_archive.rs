@@ -4,6 +4,7 @@
 //! `TIMELINE-INDEX-CHECKSUM`, keeps them for as long as a restore can end before that log index.
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, RandomState};
+use std::ops::Range;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
@@ -176,16 +177,27 @@ pub(crate) async fn copy(
     checked.map(|()| true).context("reading a copy back")
 }
 
+/// Returns the checksums of the files that the rounds at these log indexes set out to copy. A round has ended if the
+/// archived log continues after its index.
+pub(crate) async fn listed(
+    store: &BackupStore,
+    timeline: TimelineId,
+    indexes: Range<u64>,
+) -> Result<BTreeSet<String>> {
+    let mut checksums = BTreeSet::new();
+    for ((its, index), path) in lists(store).await? {
+        if its == timeline && indexes.contains(&index) {
+            let files: Vec<StoredFile> = manifest::read_json(store, &path).await?;
+            checksums.extend(files.into_iter().map(|file| file.sha256));
+        }
+    }
+    Ok(checksums)
+}
+
 /// Deletes the lists up to `start`, the position of the oldest backup. Returns the checksums in the other lists.
 pub(crate) async fn prune(store: &BackupStore, start: (TimelineId, u64)) -> Result<Vec<String>> {
-    let parse = |name: &str| {
-        let mut parts = name.split('-');
-        let position: (TimelineId, u64) =
-            (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
-        Some((position, format!("{LISTS}/{name}")))
-    };
     let mut needed = Vec::new();
-    for (position, path) in store.parse_names::<_, Vec<_>>(LISTS, parse).await? {
+    for (position, path) in lists(store).await? {
         if position <= start {
             store.delete(&path).await?;
         } else {
@@ -194,4 +206,14 @@ pub(crate) async fn prune(store: &BackupStore, start: (TimelineId, u64)) -> Resu
         }
     }
     Ok(needed)
+}
+
+/// Returns the position and the path of each list.
+async fn lists(store: &BackupStore) -> Result<Vec<((TimelineId, u64), String)>> {
+    let parse = |name: &str| {
+        let mut parts = name.split('-');
+        let position = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+        Some((position, format!("{LISTS}/{name}")))
+    };
+    store.parse_names(LISTS, parse).await
 }

@@ -72,7 +72,7 @@ impl S3Config {
     }
 
     /// Returns the endpoint, or the AWS region, for messages.
-    pub(crate) fn server(&self) -> String {
+    pub fn server(&self) -> String {
         match self.endpoint.as_deref() {
             None | Some("") => format!("AWS in {}", self.region),
             Some(endpoint) => endpoint.trim_end_matches('/').to_owned(),

@@ -43,12 +43,13 @@ pub(crate) async fn make(
         let checked = rollback::check_claim(&admin.scrub.source, &to).await;
         checked.map_err(|error| reject(format!("{error:#}")))?;
     }
+    let with_blobs = request.with_blobs || admin.scrub.source.copies_videos(&options, &to);
     let order = BackupParams {
         to,
         is_scheduled: false,
         is_claim: request.is_claim,
         retention: request.keep.map(Retention::Latest),
-        with_blobs: request.with_blobs || options.with_blobs,
+        with_blobs,
         mib_per_s: options.mib_per_s,
     };
     let number = admin.backups.order(order);

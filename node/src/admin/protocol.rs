@@ -72,6 +72,8 @@ pub(crate) struct StatusResponse {
     pub(crate) backup: Option<BackupRecord>,
     /// The latest moment that can be restored from `backup.to`.
     pub(crate) restorable: Option<Restorable>,
+    /// Whether this node has a key, with which it encrypts backups. Release 0.13 omits it.
+    pub(crate) encrypts_backups: Option<bool>,
     /// The address of the operator page. `None` if the admin port is disabled.
     pub(crate) page: Option<PageInfo>,
 }

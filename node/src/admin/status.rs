@@ -110,6 +110,7 @@ pub(crate) async fn show(
         level_waits_for: survey.waits_for().iter().map(|id| id.0).collect(),
         backup: backups.latest,
         restorable: backups.restorable,
+        encrypts_backups: Some(admin.backups.access.backup.key_file.is_some()),
         page: state.page_address(&admin.address),
     };
     let mut warnings = warnings_of_cluster(&shape, &members);

@@ -41,7 +41,7 @@ pub(crate) struct BackupArgs {
     /// Afterwards, deletes all but the latest KEEP backups, including scheduled ones.
     #[arg(long)]
     pub(crate) keep: Option<usize>,
-    /// Also copies the videos and covers. Without this, a restored cluster needs the same bucket.
+    /// Copies the videos and covers even if the setting `backup.with_blobs` omits them.
     #[arg(long)]
     pub(crate) with_blobs: bool,
     #[command(flatten)]

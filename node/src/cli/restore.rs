@@ -69,7 +69,7 @@ pub(crate) struct RestoreArgs {
     #[arg(long)]
     pub(crate) drill: bool,
     /// Copies missing videos and covers from the backup to the bucket or, if no bucket is named, into the data
-    /// directory, as for a site that `yin up` created.
+    /// directory. Videos that were on the local disk are copied without this.
     #[arg(long)]
     pub(crate) with_blobs: bool,
     /// Restores as much as possible if parts of the backup are missing or corrupt, and exits with 0 despite
@@ -147,10 +147,9 @@ async fn order(flags: &RestoreArgs) -> Result<RestoreParams> {
         (None, None) => flags.latest.then_some(ReplayTarget::End),
     };
     let mut cluster = flags.cluster.clone();
-    let mut has_local_videos = false;
     let from = match &flags.from {
         Some(from) if is_there(&Path::new(from).join("identity.json"))? => {
-            has_local_videos = is_there(&Path::new(from).join(local::FILE))?;
+            let has_local_videos = is_there(&Path::new(from).join(local::FILE))?;
             ensure!(
                 cluster.is_none()
                     && flags.timeline.is_none()
@@ -172,7 +171,7 @@ async fn order(flags: &RestoreArgs) -> Result<RestoreParams> {
     let is_rehearsal = flags.dry_run || flags.drill;
     let videos = if flags.drill || (flags.dry_run && flags.with_blobs) {
         Videos::Verify
-    } else if flags.with_blobs || (has_local_videos && !is_rehearsal) {
+    } else if flags.with_blobs {
         Videos::Copy
     } else if flags.access.names_video_bucket() {
         Videos::Sample
@@ -192,6 +191,7 @@ async fn order(flags: &RestoreArgs) -> Result<RestoreParams> {
         },
         access: flags.access.read()?,
         videos,
+        is_test: is_rehearsal,
         allow_incomplete: flags.allow_incomplete,
         repeat: Repeat::of_flags(flags.exact, flags.undelete),
         keeps_level: flags.keep_level,

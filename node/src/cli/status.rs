@@ -105,6 +105,7 @@ fn status(status: &StatusResponse) -> String {
                 .as_ref()
                 .map_or("no log is archived".to_owned(), Restorable::describe),
         ),
+        ("backup encryption", encryption(status).to_owned()),
         ("operator page", page(status)),
     ];
     let rows = rows.map(|(name, value)| [name.to_owned(), value]);
@@ -113,6 +114,14 @@ fn status(status: &StatusResponse) -> String {
     let mut text = table(rows.into_iter().chain(roles));
     add_notes(status, &mut text);
     text
+}
+
+fn encryption(status: &StatusResponse) -> &'static str {
+    match status.encrypts_backups {
+        Some(true) => "on: backups are encrypted with the key in backup.key_file",
+        Some(false) => "off: backups are not encrypted, because backup.key_file is not set",
+        None => "unknown",
+    }
 }
 
 fn add_notes(status: &StatusResponse, text: &mut String) {

@@ -7,7 +7,7 @@ use model::cluster::setting::{self, SettingKind};
 use model::engine::view::View;
 use model::error::Fault;
 use model::id::NodeId;
-use yin_backup::options::BackupOptions;
+use yin_backup::options::{BackupOptions, WithBlobs};
 
 use crate::config::breakers::BreakerOptions;
 use crate::config::cluster_settings::{Effect, SETTINGS, SettingRow, specs, unknown};
@@ -73,6 +73,9 @@ impl ClusterOptions {
     pub(crate) fn read(own: &Options, me: NodeId, view: &impl View) -> Result<Self, Fault> {
         let mut options = Self::new(own.clone());
         options.revision = Some(setting::revision(view)?);
+        if model::cluster::backup::awaits_upgrade(view)? {
+            options.backup.with_blobs = Some(WithBlobs::Local);
+        }
         let mut stored = setting::stored(view)?;
         stored.retain(|_, setting| !setting.value.is_empty());
         for row in &SETTINGS {

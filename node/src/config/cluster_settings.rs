@@ -337,9 +337,10 @@ pub(crate) static SETTINGS: [SettingRow; 40] = [
     ),
     backup_option(
         "backup.with_blobs",
-        SettingKind::Switch,
+        SettingKind::Word(&["true", "false", "local"]),
         "",
-        "Whether backups include copies of the videos and covers.",
+        "Whether backups copy the videos and covers; `local`: only while they are on the local disk. By default they \
+         do, except to the videos' own S3 server.",
     ),
     breaker_rule(
         "breaker.bucket.slow_ms",

@@ -369,6 +369,7 @@ impl World {
             },
             access: BackupAccess::default(),
             videos: Videos::Skip,
+            is_test: false,
             allow_incomplete: false,
             repeat: Repeat::All,
             keeps_level: false,

@@ -283,9 +283,7 @@ impl RunningNode {
             tracing::warn!("{warning}");
         }
         if config.is_up {
-            let directory = &self.directory;
-            let is_local = self.bucket.is_local();
-            site::welcome(config, directory, &self.replica, http_address, is_local).await?;
+            site::welcome(config, &self.directory, &self.replica, http_address).await?;
         }
         let http_api = http_api::build(self.api_dependencies(config))?;
         self.connect_to_peers(&http_api.app);

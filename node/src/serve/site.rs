@@ -70,9 +70,8 @@ pub(crate) fn initialise(config: &Config) -> Result<()> {
     );
     ensure!(
         !is_established,
-        "{shown} has no videos of its own: name its bucket with --s3-endpoint and --s3-bucket. If it was restored \
-         from a site with local videos, restore again with --with-blobs, or copy `videos` and `videos.json` from \
-         the old data directory"
+        "{shown} has no videos of its own: name its bucket with --s3-endpoint and --s3-bucket. To do without the \
+         bucket, restore a backup into a new directory with --with-blobs"
     );
     VideoPlace::set_local(&directory)
 }
@@ -84,7 +83,6 @@ pub(crate) async fn welcome(
     directory: &DataDirectory,
     replica: &Replica,
     http: SocketAddr,
-    has_local_videos: bool,
 ) -> Result<()> {
     let scheme = if config.https.is_set() { "s" } else { "" };
     let url = config.api.public_url.clone();
@@ -95,7 +93,7 @@ pub(crate) async fn welcome(
     let mut text = format!("\nYour site is at {url}\n");
     // A node of a larger cluster must be able to start without a quorum.
     if config.cluster.join.is_empty() && replica.status().addresses.len() <= 1 {
-        let code = set_up(directory, replica, has_local_videos).await;
+        let code = set_up(directory, replica).await;
         if let Some(code) = code.context("setting up the site")? {
             text += &format!(
                 "Create its first admin with this link. It works once, within {LINK_LIFETIME_H} hours; \
@@ -114,11 +112,7 @@ pub(crate) async fn welcome(
 }
 
 /// Returns the code of the first admin's invitation; `None` if the site has users, or needs no invitations.
-async fn set_up(
-    directory: &DataDirectory,
-    replica: &Replica,
-    has_local_videos: bool,
-) -> Result<Option<String>> {
+async fn set_up(directory: &DataDirectory, replica: &Replica) -> Result<Option<String>> {
     // The local state may lag behind the log after a crash.
     for consistency in [Consistency::Local, Consistency::Linearizable] {
         if registration::has_users(&replica.read(consistency, TIMEOUT).await?.view)? {
@@ -128,9 +122,8 @@ async fn set_up(
     let view =
         || async { anyhow::Ok(replica.read(Consistency::Linearizable, TIMEOUT).await?.view) };
     let stored = setting::stored(&view().await?)?;
-    let backups = has_local_videos.then_some(("backup.with_blobs", "true"));
     let mut edits = Vec::new();
-    for (name, value) in PUBLIC_PRESET.into_iter().chain(backups) {
+    for (name, value) in PUBLIC_PRESET {
         let name = name.to_owned();
         let value = value.to_owned();
         let seen = 0;

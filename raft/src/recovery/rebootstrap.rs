@@ -6,6 +6,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use model::engine::command::Operation;
 use model::engine::overlay::Changes;
 use model::error::Fault;
 use model::id::NodeId;
@@ -152,6 +153,15 @@ pub fn is_periodic(entry: &Bytes) -> Result<bool, Fault> {
     Ok(codec::decode_batch(&batch)?
         .iter()
         .all(|it| it.operation.is_periodic()))
+}
+
+/// Returns whether an encoded entry has a command whose operation passes `test`.
+pub fn has_operation(entry: &Bytes, test: fn(&Operation) -> bool) -> Result<bool, Fault> {
+    let Payload::Normal(batch) = codec::decode_entry(entry)?.payload else {
+        return Ok(false);
+    };
+    let commands = codec::decode_batch(&batch)?;
+    Ok(commands.iter().any(|it| test(&it.operation)))
 }
 
 /// Makes `node` the only member of a new cluster. Its log begins after the last entry that `state`

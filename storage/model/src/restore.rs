@@ -9,6 +9,7 @@ mod chat;
 mod content;
 mod credentials;
 mod federation;
+mod interactions;
 
 use std::collections::BTreeMap;
 
@@ -86,7 +87,14 @@ fn rules<V: View>() -> Vec<Rule<V>> {
         NoteByUrl => content::deleted_note, "deleted remote comments";
         RemoteOf => copy_for_user, "keys, inboxes and suspensions of remote accounts";
         PinnedComment => content::pin, "unpinned comments";
-        SavedOf => content::repost, "withdrawn reposts";
+        PinsOf => interactions::pins, "unpinned videos";
+        SavedOf => interactions::saved, "withdrawn reposts and bookmarks";
+        Favorite => interactions::like, "withdrawn likes";
+        CommentLike => interactions::comment_like, "withdrawn likes of comments";
+        MessageIn => chat::reactions, "withdrawn reactions";
+        FolderOf => chat::folder, "declined message requests";
+        IconFile => update_existing, "files of the site's icon";
+        IconTag => update_existing, "icons of the site";
         BarOf => restored::bar, "bars of files";
         InForce => restored::action_in_force, "reasons and end times of moderation decisions";
         FederationSite => federation::site, "federation keys";

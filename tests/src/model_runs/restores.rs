@@ -88,7 +88,10 @@ fn grants(state: &Memory, earlier: &Memory, users: &[UserId]) -> Result<BTreeSet
     grant(true, format!("{:?} signs", secrets::rotation(state)?.signing.map(|it| it.0)));
     all::<key::PushOf>(state).flat_map(|it| it.1.0).for_each(|it| grant(true, format!("{it:?}")));
     all::<key::WebhookOf>(state).for_each(|(key, it)| grant(it.target.is_some(), format!("{key:?} {:?}", it.target)));
-    all::<key::SavedOf>(state).for_each(|(key, it)| grant(it.repost > 0 && users.contains(&key.user), format!("{key:?}")));
+    for (key, it) in all::<key::SavedOf>(state).filter(|it| users.contains(&it.0.user)) {
+        grant(it.repost > 0, format!("repost {key:?}"));
+        grant(it.bookmark > 0, format!("bookmark {key:?}"));
+    }
     registration::invitations(state, Timestamp(0))?.iter().for_each(|it| grant(true, format!("{it:?}")));
     grant(site::value(state, &site::REGISTRATION)?.as_deref() == Some("open"), "anybody registers".to_owned());
     for (key::UserById { user }, it) in all(state).filter(|it: &(key::UserById, _)| users.contains(&it.0.user)) {
@@ -131,6 +134,11 @@ fn grants(state: &Memory, earlier: &Memory, users: &[UserId]) -> Result<BTreeSet
         // A schedule may stay for a video that was published since.
         let is_shared = it.schedule.is_some() || it.access.audience != Audience::Private;
         grant(is_shared, format!("somebody sees {id} now or later"));
+        grant(video::pin::ids(state, it.author)?.contains(&id), format!("{id} is pinned"));
+        for &user in users {
+            grant(state.has(&key::Favorite { video: id, user })?, format!("{user} likes {id}"));
+        }
+        all::<key::CommentLike>(state).for_each(|(key, ())| grant(key.video == id && users.contains(&key.user), format!("{key:?}")));
         grant(!it.access.comments_off, format!("{id} takes comments"));
         grant(details.allows_downloads, format!("{id} can be saved"));
         grant(details.allows_remixes, format!("{id} can be remixed"));

@@ -55,7 +55,7 @@ impl Backups {
                 is_scheduled: false,
                 is_claim: false,
                 retention: None,
-                with_blobs: options.with_blobs,
+                with_blobs: source.copies_videos(&options, &location),
                 mib_per_s: options.mib_per_s,
             };
             if expiry == Expiry::NeedsBackup

@@ -3,19 +3,21 @@ use std::fs::{self, File};
 use std::path::Path;
 
 use anyhow::{Context as _, Result, bail};
+use futures_util::TryStreamExt as _;
 use raft::quorum_recovery;
 use raft::rebootstrap::ReplayTarget;
 use rustix::fs::{FlockOperation, flock};
+use storage::blob::Blobs as _;
 use storage::state::StateStore as _;
 use tokio::task::block_in_place;
-use yin_data::bucket::local;
+use yin_data::bucket::local::{self, VideoPlace};
 use yin_data::config::StorageConfig;
 use yin_data::directory::{DataDirectory, is_there};
 use yin_data::log_and_state::OpenResult;
 use yin_data::open_files::OpenFiles;
 use yin_data::{disk_space, log_and_state};
 
-use super::{RestoreParams, Videos, look_for_videos};
+use super::{RestoreParams, video_files};
 use crate::latest::Repeat;
 use crate::new_cluster::{LaterEntries, NewDirectory, Replayed, Restored, SOURCE};
 use crate::{create, latest, new_cluster, secrets, store, videos};
@@ -73,11 +75,7 @@ pub(super) async fn from_node(data: &Path, node: &Path, order: &RestoreParams) -
     stores.close().await;
     fs::remove_dir_all(&copy).with_context(|| format!("removing {}", copy.display()))?;
 
-    let mut warnings = Vec::from_iter(match order.videos {
-        Videos::Copy => copy_local_videos(node, &directory.0, &replayed, order).await?,
-        _ if is_there(&node.join(local::FILE))? => None,
-        _ => look_for_videos(&replayed, order, false).await?,
-    });
+    let mut warnings = restore_videos(node, &directory.0, &replayed, order).await?;
     if matches!(target, ReplayTarget::Time(time) if replayed.left_out.is_none() && time.0 > replayed.moment.written_ms)
     {
         warnings.push(format!(
@@ -95,13 +93,63 @@ pub(super) async fn from_node(data: &Path, node: &Path, order: &RestoreParams) -
     })
 }
 
-/// Copies all local videos of the stopped `node`, and their `videos.json`. Returns a warning if some are missing.
-async fn copy_local_videos(
+/// Copies the local videos of the stopped `node`, or looks for those in its bucket. Returns warnings.
+async fn restore_videos(
     node: &Path,
     directory: &DataDirectory,
     replayed: &Replayed,
     order: &RestoreParams,
-) -> Result<Option<String>> {
+) -> Result<Vec<String>> {
+    let view = replayed.view()?;
+    let from = node.join(local::DIRECTORY);
+    let began_locally = is_there(&node.join(local::FILE))?
+        || (is_there(&from)? && !video_files::has_used_bucket(&view)?);
+    if !began_locally {
+        let warning = video_files::look_in_bucket(replayed, order, false).await?;
+        return Ok(Vec::from_iter(warning));
+    }
+    if order.is_test {
+        return Ok(Vec::new());
+    }
+    copy_local_videos(node, directory, order).await?;
+    let mut warnings = Vec::from_iter(copy_video_place(node, directory)?);
+    let missing = videos::count_missing(directory, &view)?;
+    warnings.extend((missing > 0).then(|| {
+        format!(
+            "{missing} videos and covers are missing or truncated in {}. The node restores them \
+             from its backup, if it has one; `yin verify --blobs` lists the rest",
+            from.display()
+        )
+    }));
+    Ok(warnings)
+}
+
+/// Copies `videos.json`, or rebuilds it if it is missing or corrupt. Returns a warning if that is impossible.
+fn copy_video_place(node: &Path, directory: &DataDirectory) -> Result<Option<String>> {
+    let path = node.join(local::FILE);
+    if is_there(&path)? {
+        let text = fs::read(&path).with_context(|| format!("reading {}", path.display()))?;
+        directory.write(local::FILE, &text)?;
+    }
+    if matches!(VideoPlace::read(directory), Ok(Some(_))) {
+        return Ok(None);
+    }
+    if VideoPlace::is_local(directory) {
+        return VideoPlace::set_local(directory).map(|()| None);
+    }
+    Ok(Some(format!(
+        "{}, which names the bucket, is corrupt, so the node cannot start: correct its copy in the new data \
+         directory, or move that away and start the node with the bucket's flags and keys",
+        path.display()
+    )))
+}
+
+/// Copies all files in the directory of the videos, also those that the state does not know.
+async fn copy_local_videos(
+    node: &Path,
+    directory: &DataDirectory,
+    order: &RestoreParams,
+) -> Result<()> {
     let from = node.join(local::DIRECTORY);
     let to = directory.path().join(local::DIRECTORY);
     (order.report)("copying the videos …");
@@ -116,21 +164,21 @@ async fn copy_local_videos(
         files.iter().map(|(_, bytes)| bytes).sum(),
         order.spare_bytes,
     )?;
+    // Unlike a temporary file beside its target, what this leaves when it is killed is removed by the next attempt.
+    let blobs = local::open_blobs(directory)?;
     for (name, _) in files.iter().filter(|(name, _)| !name.starts_with('.')) {
-        let chunks = store::read_file(&from.join(name))
+        let mut chunks = store::read_file(&from.join(name))
             .await?
             .with_context(|| format!("{name} is gone"))?;
-        store::write_file(&to.join(name), chunks).await?;
+        let mut writer = blobs.create(name, local::content_type(name)).await?;
+        while let Some(chunk) = chunks.try_next().await? {
+            writer.write(chunk).await?;
+        }
+        writer.finish().await?;
+        // The node would otherwise delete an unknown file as the rest of an interrupted upload.
+        blobs.confirm(name).await?;
     }
-    directory.write(local::FILE, &fs::read(node.join(local::FILE))?)?;
-    let missing = videos::count_missing(directory, &replayed.view()?)?;
-    Ok((missing > 0).then(|| {
-        format!(
-            "{missing} videos and covers are missing or truncated in {}. The node restores them \
-             from its backup, if it has one; `yin verify --blobs` lists the rest",
-            from.display()
-        )
-    }))
+    Ok(())
 }
 
 /// Keeps a node from running in the data directory `node`, without writing there.

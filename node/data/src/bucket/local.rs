@@ -136,6 +136,11 @@ impl VideoPlace {
         !names_bucket && directory.path().join(DIRECTORY).metadata().is_ok()
     }
 
+    /// Returns whether all videos have moved to the bucket.
+    pub fn is_moved(&self) -> bool {
+        self.is_moved
+    }
+
     /// Records that the node in `directory` stores its videos there.
     pub fn set_local(directory: &DataDirectory) -> Result<()> {
         create_directory(directory)?;

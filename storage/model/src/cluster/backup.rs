@@ -6,14 +6,22 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::cluster::setting::{self, ChangeSettings};
 use crate::engine::command::Reply;
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::engine::{key, level};
-use crate::error::Fault;
+use crate::error::{Error, Fault};
 use crate::id::NodeId;
 use crate::time::Timestamp;
+
+/// The setting that decides whether backups have copies of the videos.
+pub const WITH_BLOBS: &str = "backup.with_blobs";
+/// Its value for a site from before level 15, whose backups must not begin to download a whole bucket unasked.
+const ONLY_LOCAL: &str = "local";
+/// The author of that value in the history of settings.
+const UPGRADE: &str = "upgrade";
 
 /// Records results of backup tasks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -116,7 +124,7 @@ pub fn status(view: &impl View) -> Result<BackupStatus, Fault> {
 
 /// Returns the setting `backup.to`, or else the location of the latest backup.
 pub fn location(view: &impl View) -> Result<Option<String>, Fault> {
-    let configured = crate::cluster::setting::stored(view)?
+    let configured = setting::stored(view)?
         .remove("backup.to")
         .map(|it| it.value);
     Ok(configured
@@ -127,6 +135,37 @@ pub fn location(view: &impl View) -> Result<Option<String>, Fault> {
 /// Returns whether the backup with this id was started in the history of `view`.
 pub fn is_own(view: &impl View, id: u64) -> Result<bool, Fault> {
     view.has(&key::OwnBackup { id })
+}
+
+/// Returns whether the upgrade to level 15 will store a value for [`WITH_BLOBS`]. Nodes use it already, so that a
+/// rolling upgrade changes nothing in between.
+pub fn awaits_upgrade(view: &impl View) -> Result<bool, Fault> {
+    Ok((level::OLDEST..level::V0_14).contains(&level::of(view)?)
+        && !setting::is_set(view, WITH_BLOBS)?)
+}
+
+/// Returns the change that removes the value of [`WITH_BLOBS`], if the upgrade has stored it and no operator.
+pub fn reset_upgraded(view: &impl View) -> Result<Option<ChangeSettings>, Fault> {
+    let latest = setting::changes(view, |name| name == WITH_BLOBS, None, 1)?
+        .items
+        .pop();
+    let upgraded = latest.filter(|(_, it)| it.author == UPGRADE && it.new == ONLY_LOCAL);
+    Ok(upgraded.map(|(revision, _)| ChangeSettings::one(WITH_BLOBS, "", revision)))
+}
+
+/// Runs when an existing site reaches level 15.
+pub(crate) fn upgrade(tx: &mut Transaction<'_, impl View>) -> Result<(), Error> {
+    let name = WITH_BLOBS.to_owned();
+    let stored = tx.db.read(&key::Configured { name })?;
+    if stored.as_ref().is_some_and(|it| !it.value.is_empty()) {
+        return Ok(());
+    }
+    let change = ChangeSettings {
+        author: UPGRADE.to_owned(),
+        reason: "backups did not copy the videos of a bucket before".to_owned(),
+        ..ChangeSettings::one(WITH_BLOBS, ONLY_LOCAL, stored.map_or(0, |it| it.revision))
+    };
+    change.apply(tx).map(drop)
 }
 
 impl ReportTime {

@@ -159,11 +159,11 @@ keys! {
     0x29 FeedRevision {} => u64 [Global, Impersonal, Indirect];
 
     /// `user` likes `video`; the value is the edge's sequence.
-    0x30 Favorite { video: VideoId, user: UserId } => u64 [Video, Derived, Undone];
+    0x30 Favorite { video: VideoId, user: UserId } => u64 [Video, Derived, Rule];
     /// What a user likes, latest first.
-    0x31 FavoriteBy { user: UserId, sequence: Newest<u64> } => VideoId [User, File("likes.json"), Undone, List];
+    0x31 FavoriteBy { user: UserId, sequence: Newest<u64> } => VideoId [User, File("likes.json"), Indirect, List];
     /// The list position of a removed like, so that pagination can continue from it.
-    0x32 FavoriteEnded { video: VideoId, user: UserId } => u64 [Video, Former, Undone];
+    0x32 FavoriteEnded { video: VideoId, user: UserId } => u64 [Video, Former, Indirect];
     /// A comment under a video, newest first.
     0x38 CommentOn { video: VideoId, comment: Newest<CommentId> } => Comment [Video, File("comments.json"), Rule, List];
     /// The replies to a top-level comment, oldest first; each is also a `CommentOn`.
@@ -189,7 +189,7 @@ keys! {
     /// The summary of a conversation; `low` is the smaller id of the two.
     0x50 ConversationOf { low: UserId, high: UserId } => Conversation [Custom, Derived, Undone];
     /// The messages of a conversation, counted from 1 without gaps.
-    0x51 MessageIn { low: UserId, high: UserId, number: u64 } => Message [Custom, File("messages/"), Indirect];
+    0x51 MessageIn { low: UserId, high: UserId, number: u64 } => Message [Custom, File("messages/"), Rule];
     /// A user's conversations with other users by their last message, latest first.
     0x52 Inbox { user: UserId, last: Newest<MessageId> } => UserId [Custom, File("messages/"), Undone, List];
     /// The messages from `peer` that `user` has not read; absent: none.
@@ -317,9 +317,9 @@ keys! {
 
     // The admin area.
     /// A hash of the files of the site's icon; absent: the built-in icon.
-    0xd5 IconTag {} => u64 [Global, Impersonal, Undone];
+    0xd5 IconTag {} => u64 [Global, Impersonal, Rule];
     /// The site's icon as a PNG file, by its width in pixels.
-    0xd6 IconFile { side: u64 } => Vec<u8> [Global, Impersonal, Undone];
+    0xd6 IconFile { side: u64 } => Vec<u8> [Global, Impersonal, Rule];
     /// The warnings that admins were alerted to.
     0xd7 Warned {} => crate::moderation::admin::Warnings [Global, Impersonal, Bookkeeping];
     /// A user whose profile and videos are not offered to search engines, feed readers and other sites.
@@ -352,19 +352,19 @@ keys! {
     /// The positions of a video among a user's bookmarks and reposts; absent: in neither.
     0xec SavedOf { user: UserId, video: VideoId } => Saved [User, Derived, Rule];
     /// A user's bookmarks, latest first.
-    0xed BookmarkBy { user: UserId, position: Newest<u64> } => VideoRef [User, File("bookmarks.json"), Undone, List];
+    0xed BookmarkBy { user: UserId, position: Newest<u64> } => VideoRef [User, File("bookmarks.json"), Indirect, List];
     /// A user's reposts, latest first.
     0xee RepostBy { user: UserId, position: Newest<u64> } => VideoRef [User, File("reposts.json"), Indirect, List];
     /// The words and hashtags that a user's feeds omit; absent: none.
     0xef MutedWordsOf { user: UserId } => Vec<String> [User, File("account.json"), Undone];
     /// `user` likes a comment, which may have been deleted since.
-    0xf0 CommentLike { video: VideoId, comment: CommentId, user: UserId } => () [Video, Derived, Undone];
+    0xf0 CommentLike { video: VideoId, comment: CommentId, user: UserId } => () [Video, Derived, Rule];
     /// The same like under its user.
-    0xf1 CommentLikeBy { user: UserId, comment: CommentId } => VideoId [User, File("comment-likes.json"), Undone];
+    0xf1 CommentLikeBy { user: UserId, comment: CommentId } => VideoId [User, File("comment-likes.json"), Indirect];
     /// The comment that a video's author has pinned.
     0xf2 PinnedComment { video: VideoId } => CommentId [Custom, File("videos/"), Rule];
     /// Where `user` finds the conversation with `peer`; absent: it is accepted.
-    0xf3 FolderOf { user: UserId, peer: UserId } => Folder [User, File("messages/"), Undone, Hides];
+    0xf3 FolderOf { user: UserId, peer: UserId } => Folder [User, File("messages/"), Rule, Hides];
     /// The plays that came with the `ViewBatch` of this id, until it is counted.
     0xf4 PlayBatch { id: Timestamp } => PlayList [Global, Impersonal, Bookkeeping];
     /// A video's views by day, and how long it was watched.
@@ -426,7 +426,7 @@ keys! {
     /// When a video's renditions were first verified in storage, until its original is released.
     0xfe57 RenditionsVerified { video: VideoId } => ReportTime [Video, Temporary, Bookkeeping];
     /// The videos that a user has pinned to the profile, latest pin first; absent: none.
-    0xfe58 PinsOf { user: UserId } => Vec<VideoId> [User, File("account.json"), Undone];
+    0xfe58 PinsOf { user: UserId } => Vec<VideoId> [User, File("account.json"), Rule];
     /// The direct and indirect remixes of a video, newest first, until they are purged.
     0xfe59 RemixOf { source: VideoId, remix: Newest<VideoId> } => () [Custom, Derived, Indirect, List];
     /// The same remixes under the authors of source and remix.

@@ -122,6 +122,9 @@ impl RaiseLevel {
         }
         let reaches_v0_12 = !tx.has_v0_12() && self.to >= V0_12;
         let reaches_v0_13 = !tx.has_v0_13() && self.to >= V0_13;
+        if (OLDEST..V0_14).contains(&tx.totals.level) && self.to >= V0_14 {
+            crate::cluster::backup::upgrade(tx)?;
+        }
         tx.totals.level = tx.totals.level.max(self.to);
         if reaches_v0_13 {
             crate::video::consent::upgrade(tx)?;

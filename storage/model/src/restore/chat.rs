@@ -7,8 +7,9 @@ use crate::engine::view::View;
 use crate::error::{Error, Fault};
 use crate::id::UserId;
 use crate::social::chat::ChatReader;
+use crate::social::conversation::{self, Folder};
 use crate::social::group;
-use crate::social::message::MessageKind;
+use crate::social::message::{ConversationId, MessageKind};
 use crate::social::participation::{self, Participation};
 
 pub(super) fn participation<V: View>(
@@ -51,6 +52,44 @@ pub(super) fn participation<V: View>(
     participation::store(tx, user, peer, own);
     if old.is_member() && last.is_some() {
         group::remove(tx, peer, user)?;
+    }
+    Ok(())
+}
+
+/// Removes the reactions that were withdrawn, and takes the latest emoji of the others.
+pub(super) fn reactions<V: View>(
+    tx: &mut Transaction<'_, V>,
+    latest: &V,
+    key: key::MessageIn,
+) -> Result<(), Error> {
+    // A deletion removes all reactions, and the operator may be undoing it.
+    let new = latest.read(&key)?.filter(|it| it.has_content());
+    let Some((mut message, new)) = tx.db.read(&key)?.zip(new) else {
+        return Ok(());
+    };
+    for old in std::mem::take(&mut message.reactions) {
+        message
+            .reactions
+            .extend(match has_user(tx, latest, old.user)? {
+                true => new.reactions.iter().find(|it| it.user == old.user).copied(),
+                false => Some(old),
+            });
+    }
+    tx.db.put(&key, &message);
+    Ok(())
+}
+
+pub(super) fn folder<V: View>(
+    tx: &mut Transaction<'_, V>,
+    latest: &V,
+    key: key::FolderOf,
+) -> Result<(), Error> {
+    let key::FolderOf { user, peer } = key;
+    if latest.read(&key)? == Some(Folder::Declined)
+        && tx.db.has(&ConversationId::of(user, peer).head())?
+        && has_user(tx, latest, user)?
+    {
+        conversation::move_to(tx, user, peer, Folder::Declined)?;
     }
     Ok(())
 }

@@ -12,7 +12,6 @@ use crate::id::VideoId;
 use crate::privacy::block::{self, Barrier};
 use crate::privacy::visibility::{self, Access, Audience, Privacy, Standing, VideoState};
 use crate::social::relation;
-use crate::social::saved::{self, Collection};
 use crate::video::job::{self, Task};
 use crate::video::media::{Media, Need, Properties, RecordCleaning};
 use crate::video::schedule::{self, Schedule};
@@ -296,19 +295,8 @@ pub(super) fn pin<V: View>(
     Ok(())
 }
 
-pub(super) fn repost<V: View>(
-    tx: &mut Transaction<'_, V>,
-    latest: &V,
-    key: key::SavedOf,
-) -> Result<(), Error> {
-    if latest.read(&key)?.unwrap_or_default().repost == 0 && has_user(tx, latest, key.user)? {
-        saved::remove(tx, key.user, Collection::Reposts, key.video)?;
-    }
-    Ok(())
-}
-
 /// Returns the restored and the latest record, unless one is missing or deleted.
-fn both_videos<V: View>(
+pub(super) fn both_videos<V: View>(
     tx: &Transaction<'_, V>,
     latest: &V,
     id: VideoId,

@@ -70,7 +70,7 @@ impl PinVideo {
 }
 
 /// Unpins a video of `user`, if it is pinned.
-pub(super) fn remove(
+pub(crate) fn remove(
     tx: &mut Transaction<'_, impl View>,
     user: UserId,
     video: VideoId,

@@ -41,6 +41,9 @@ impl Oracle {
                 if self.level < 14 && it.to >= 14 {
                     self.mark_unexamined();
                 }
+                if (12..15).contains(&self.level) && it.to >= 15 {
+                    self.set("backup.with_blobs", Some("local"));
+                }
                 self.level = self.level.max(it.to);
                 Ok(Reply::Done)
             }

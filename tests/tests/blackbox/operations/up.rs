@@ -1,4 +1,7 @@
 //! `yin up`: a site on one machine with its videos on the local disk, and its growth into a cluster.
+#[cfg(test)]
+mod backups;
+
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
@@ -262,7 +265,7 @@ async fn slow_one_command_makes_a_site_whose_videos_survive_a_restore_and_a_move
     // The machine is lost.
     cluster.kill(0);
     std::fs::remove_dir_all(&data).unwrap();
-    let restore = format!("restore --with-blobs --from {}", path(&backups));
+    let restore = format!("restore --from {}", path(&backups));
     run_admin(&cluster, &restore).await.unwrap();
 
     assert_eq!(up(&mut cluster).await, None);

@@ -231,7 +231,7 @@ async fn slow_a_site_of_0_13_opens_and_its_backup_and_log_replay_to_the_same_byt
 
 async fn open_and_replay(version: &str) {
     let site = Site::of(version);
-    let restore = "restore --from backups --with-blobs";
+    let restore = "restore --from backups";
     let first = site.backup(0);
     site.run(&format!("{restore} --data restored"));
     site.run(&format!(

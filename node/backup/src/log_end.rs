@@ -1,0 +1,165 @@
+//! Records how far the log was archived, so that a restore notices when the last segments are lost.
+//!
+//! Segments are chained, which reveals a gap but not a missing end. So each timeline has one file outside the folder
+//! of the log, which is replaced after a segment is written. It may lag behind the log, and is never ahead of it.
+use anyhow::Result;
+use bytes::Bytes;
+use futures_util::{StreamExt as _, stream};
+use model::cluster::timeline::TimelineId;
+use model::engine::command::Operation;
+use raft::rebootstrap::has_operation;
+
+use crate::archive::Segment;
+use crate::catalog::{Catalog, History};
+use crate::manifest;
+use crate::store::BackupStore;
+
+/// It sorts before the folder of the log, so a copy of a location in use reads it first.
+const ARCHIVED: &str = "archived";
+/// What a missing end means for a restore.
+pub(crate) const CONSEQUENCE: &str = "The last writes are lost, so revoked credentials may work again, and restricted \
+    content may be visible. If this is a copy of the location, complete it and restore again";
+
+/// What a location says about the end of a timeline's log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum LogEnd {
+    Complete,
+    /// The text gives the evidence.
+    InDoubt(String),
+    /// The log of this timeline was archived without a record, as before release 0.14.
+    Unrecorded(TimelineId),
+}
+
+impl LogEnd {
+    pub(crate) fn warning(&self) -> Option<String> {
+        match self {
+            Self::InDoubt(evidence) => Some(evidence.clone()),
+            Self::Complete | Self::Unrecorded(_) => None,
+        }
+    }
+}
+
+/// Records the end of a `segment` that was just written from `entries`, unless the site was idle.
+///
+/// # Errors
+/// When an entry cannot be decoded. A failure to write is only logged, because a location may forbid replacing files.
+pub(crate) async fn record(
+    store: &BackupStore,
+    segment: &Segment,
+    entries: &[(u64, Bytes)],
+) -> Result<()> {
+    // The first entry repeats the end of the previous segment.
+    for (_, entry) in entries.iter().skip(1) {
+        if has_operation(entry, is_activity)? {
+            let text = stream::iter([manifest::encode_json(&segment.last)]).boxed();
+            // It is not read back, because another node may replace it at the same time.
+            if let Err(error) = store.write(&path(segment.timeline), text).await {
+                let error = format!("{error:#}");
+                tracing::warn!(error, "a restore cannot notice if this segment is lost");
+            }
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// Compares the record of `timeline` with its `history` in the folder of `cluster`.
+///
+/// # Errors
+/// When the location cannot be listed.
+pub(crate) async fn check(
+    store: &BackupStore,
+    cluster: &str,
+    timeline: TimelineId,
+    history: &History,
+) -> Result<LogEnd> {
+    let names = store.folder(ARCHIVED).names().await?;
+    if !names.contains(&timeline.to_string()) {
+        // Manual backups alone archive nothing after their own moment.
+        let is_archived = history.backups.iter().any(|it| it.is_scheduled);
+        return Ok(match is_archived {
+            true => LogEnd::Unrecorded(timeline),
+            false => LogEnd::Complete,
+        });
+    }
+    let archived: u64 = match manifest::read_json(store, &path(timeline)).await {
+        Ok(index) => index,
+        Err(error) => {
+            let doubt = format!("it is unknown whether the archived log is complete: {error:#}");
+            return Ok(LogEnd::InDoubt(doubt));
+        }
+    };
+    let mut last = history.last_index();
+    if archived > last {
+        // A running site may have archived more since `history` was listed.
+        let catalog = Catalog::load(store).await?;
+        let origin = catalog.timeline(store, timeline).await?;
+        last = catalog.history(cluster, &origin).last_index();
+    }
+    if archived <= last {
+        return Ok(LogEnd::Complete);
+    }
+    Ok(LogEnd::InDoubt(format!(
+        "the end of the archived log is missing: it was archived up to entry {archived}, but the location has it only \
+         up to entry {last}. {CONSEQUENCE}"
+    )))
+}
+
+fn path(timeline: TimelineId) -> String {
+    format!("{ARCHIVED}/{timeline}")
+}
+
+/// Returns false for what the nodes of an idle site propose by themselves. Requests to a bucket are billed.
+fn is_activity(operation: &Operation) -> bool {
+    !operation.is_periodic()
+        && !matches!(
+            operation,
+            Operation::AdvanceClock(_)
+                | Operation::HoldBlobs(_)
+                | Operation::MarkBucket(_)
+                | Operation::RenewNode(_)
+                | Operation::ReportErasure(_)
+                | Operation::ReportTraffic(_)
+                | Operation::ReportWarnings(_)
+                | Operation::UpdateAcme(_)
+        )
+}
+
+#[cfg(test)]
+mod tests {
+    use model::cluster::bucket::{Mark, MarkBucket};
+    use model::cluster::setting::ChangeSettings;
+    use model::cluster::timeline::Timeline;
+
+    use super::*;
+    use crate::catalog::TIMELINES;
+
+    #[test]
+    fn the_marks_of_an_idle_site_need_no_record() {
+        let mark = Mark([0; 16]);
+        assert!(!is_activity(&Operation::MarkBucket(MarkBucket { mark })));
+        assert!(is_activity(&ChangeSettings::one("review", "all", 0).into()));
+    }
+
+    #[tokio::test]
+    async fn a_segment_that_is_archived_during_a_restore_is_not_missing() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = BackupStore::in_directory(dir.path());
+        let timeline = Timeline::default();
+        let id = timeline.id;
+        let origin = format!("{TIMELINES}/{id}");
+        manifest::write_json(&store, &origin, &timeline)
+            .await
+            .unwrap();
+        let listed = Catalog::load(&store).await.unwrap().history("c", &timeline);
+
+        let segment = format!("log/10-20-a-{id}-{0:012}-{0:012}-9", 0);
+        store.write_whole(&segment, Bytes::new()).await.unwrap();
+        manifest::write_json(&store, &path(id), &20).await.unwrap();
+        let end = || check(&store, "c", id, &listed);
+        assert_eq!(end().await.unwrap(), LogEnd::Complete);
+        store.delete(&segment).await.unwrap();
+        let warning = end().await.unwrap().warning().unwrap();
+        assert!(warning.contains("up to entry 20"), "{warning}");
+    }
+}

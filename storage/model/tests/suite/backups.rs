@@ -1,0 +1,38 @@
+//! What an upgrade stores about copies of the videos.
+use model::cluster::backup::{self, WITH_BLOBS};
+use model::cluster::setting;
+use model::engine::command::Reply;
+use model::engine::level;
+
+use crate::world::World;
+
+#[test]
+fn an_upgrade_limits_copies_to_local_videos_unless_an_operator_has_chosen() {
+    for (first_level, chosen, expected) in [
+        (level::LATEST, &[][..], None),
+        (level::OLDEST, &[], Some("local")),
+        (level::V0_13, &[], Some("local")),
+        (level::V0_13, &["true", ""], Some("local")),
+        (level::V0_13, &["true"], Some("true")),
+        (level::V0_13, &["false"], Some("false")),
+    ] {
+        let mut world = World::default();
+        world.run("", level::raise(first_level));
+        for value in chosen {
+            world.run("", world.setting(WITH_BLOBS, value));
+        }
+        let is_upgraded = expected == Some("local");
+        assert_eq!(backup::awaits_upgrade(&world.memory), Ok(is_upgraded));
+
+        world.run("", level::raise(level::LATEST));
+        let stored = setting::stored(&world.memory).unwrap().remove(WITH_BLOBS);
+        assert_eq!(stored.map(|it| it.value).as_deref(), expected);
+        let reset = backup::reset_upgraded(&world.memory).unwrap();
+        assert_eq!(reset.is_some(), is_upgraded);
+        if let Some(reset) = reset {
+            assert_eq!(world.run("", reset.into()), Reply::Done);
+            world.run("", level::raise(level::LATEST));
+            assert_eq!(setting::is_set(&world.memory, WITH_BLOBS), Ok(false));
+        }
+    }
+}
