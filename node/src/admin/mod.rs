@@ -17,6 +17,7 @@ pub(crate) mod drain;
 pub(crate) mod erasure;
 pub(crate) mod gauges;
 pub(crate) mod health;
+pub(crate) mod hold;
 pub(crate) mod imports;
 pub(crate) mod jobs;
 pub(crate) mod limits;

@@ -1,4 +1,4 @@
-//! The handler for `yin show`: reads a user, a video, a conversation, or raw records by key.
+//! The handler for `yin show`: reads a user, a video, a conversation, a legal hold, or raw records by key.
 use std::time::Duration;
 
 use anyhow::Result;
@@ -17,6 +17,7 @@ use raft::interface::Consistency;
 use serde::{Deserialize, Serialize};
 
 use crate::admin::context::{ReadyNode, failure, unavailable};
+use crate::admin::hold::{self, HoldPage};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// How many messages of a conversation are listed.
@@ -48,6 +49,12 @@ pub(crate) enum ShowSubject {
     UserNamed(String),
     Video(u64),
     Conversation(u64, u64),
+    /// `from` is empty, or the `next` of the previous page.
+    Hold {
+        user: u64,
+        from: Vec<u8>,
+    },
+    HoldNamed(String),
     Records {
         kind: String,
         parts: Vec<String>,
@@ -70,6 +77,7 @@ pub(crate) enum FoundRecord {
     User(StoredUser),
     Video(StoredVideo),
     Conversation(ConversationInfo),
+    Hold(HoldPage),
     Records(RecordList),
 }
 
@@ -169,10 +177,10 @@ fn find(view: &impl View, subject: ShowSubject) -> Result<FoundRecord, NotShown>
     match subject {
         ShowSubject::User(id) => stored_user(view, UserId(id)).map(FoundRecord::User),
         ShowSubject::UserNamed(name) => {
-            let account = user::account(view, &name)?;
-            let account = account.ok_or_else(|| missing(format!("user with the name {name:?}")))?;
-            stored_user(view, account.id).map(FoundRecord::User)
+            stored_user(view, named(view, &name)?).map(FoundRecord::User)
         }
+        ShowSubject::Hold { user, from } => held(view, UserId(user), &from),
+        ShowSubject::HoldNamed(name) => held(view, named(view, &name)?, &[]),
         ShowSubject::Video(id) => stored_video(view, VideoId(id)).map(FoundRecord::Video),
         ShowSubject::Conversation(one, other) => {
             let users = [one.min(other), one.max(other)];
@@ -186,6 +194,18 @@ fn find(view: &impl View, subject: ShowSubject) -> Result<FoundRecord, NotShown>
 
 fn missing(what: String) -> NotShown {
     NotShown(StatusCode::NOT_FOUND, format!("{what} not found"))
+}
+
+fn named(view: &impl View, name: &str) -> Result<UserId, NotShown> {
+    let account = user::account(view, name)?;
+    let account = account.ok_or_else(|| missing(format!("user with the name {name:?}")))?;
+    Ok(account.id)
+}
+
+fn held(view: &impl View, user: UserId, from: &[u8]) -> Result<FoundRecord, NotShown> {
+    let page = hold::page(view, user, from)?;
+    let page = page.ok_or_else(|| missing(format!("legal hold on user {user}")))?;
+    Ok(FoundRecord::Hold(page))
 }
 
 fn stored_user(view: &impl View, user: UserId) -> Result<StoredUser, NotShown> {

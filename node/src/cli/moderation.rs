@@ -31,9 +31,10 @@ pub(crate) enum UserAction {
     },
     /// Ends a suspension.
     Unsuspend(UserTarget),
-    /// Preserves all data of an account, even if it is deleted. The user is not told.
+    /// Preserves all data of an account, even if it is edited or deleted. The user is not told. `yin show hold` prints
+    /// what was kept.
     LegalHold(UserTarget),
-    /// Ends a legal hold. Deleted data is then purged.
+    /// Ends a legal hold. What it has kept is then purged.
     ReleaseHold(UserTarget),
     /// Lists the open cases about a user. An admin cannot read their own in the app.
     Cases {
@@ -69,7 +70,7 @@ pub(crate) enum VideoAction {
     Restore(VideoTarget),
     /// Allows uploads of a removed video's file again. The video stays taken down or deleted.
     LiftBar(VideoTarget),
-    /// Preserves all data of the video's author, even if it is deleted. The author is not told.
+    /// Preserves all data of the video's author, even if it is edited or deleted. The author is not told.
     LegalHold(VideoTarget),
 }
 

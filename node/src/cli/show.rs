@@ -1,8 +1,9 @@
-//! `yin show`: prints a stored user, video or conversation, or records by key.
-use anyhow::Result;
+//! `yin show`: prints a stored user, video, conversation or legal hold, or records by key.
+use anyhow::{Result, bail};
 use api_common::calendar::calendar_time;
 use clap::{Args, Subcommand};
 
+use crate::admin::hold::HoldPage;
 use crate::admin::show::{
     BlobInfo, ConversationInfo, FoundRecord, ShowRequest, ShowResponse, ShowSubject,
 };
@@ -38,6 +39,17 @@ pub(crate) enum ShowCommand {
         /// The id of the other user.
         other: u64,
     },
+    /// Shows what a legal hold has kept: earlier versions of records, deleted videos, and replaced files.
+    Hold {
+        #[command(flatten)]
+        args: ShowArgs,
+        /// The id of the user under legal hold.
+        #[arg(required_unless_present = "name")]
+        user: Option<u64>,
+        /// The user's name, instead of the id. A deleted account has none.
+        #[arg(long, conflicts_with = "user")]
+        name: Option<String>,
+    },
     /// Shows raw records. For example, `Favorite 1025` shows all likes of video 1025.
     Key {
         #[command(flatten)]
@@ -63,8 +75,32 @@ pub(crate) struct ShowArgs {
 
 pub(crate) async fn run(command: ShowCommand) -> Result<()> {
     let (args, request) = request(command);
-    let shown: ShowResponse = client::post(&args.admin.data, "/show", &request).await?;
+    let mut shown: ShowResponse = client::post(&args.admin.data, "/show", &request).await?;
+    if let FoundRecord::Hold(hold) = &mut shown.found {
+        add_pages(&args, hold).await?;
+    }
     output::print(&args.admin, &shown, text)
+}
+
+/// Appends the remaining pages to the first one.
+async fn add_pages(args: &ShowArgs, hold: &mut HoldPage) -> Result<()> {
+    while let Some(from) = hold.next.take() {
+        let request = ShowRequest {
+            subject: ShowSubject::Hold {
+                user: hold.user,
+                from,
+            },
+            is_local: args.local,
+        };
+        let shown: ShowResponse = client::post(&args.admin.data, "/show", &request).await?;
+        let FoundRecord::Hold(page) = shown.found else {
+            bail!("the node responded with another kind of record");
+        };
+        hold.kept.extend(page.kept);
+        hold.next = page.next;
+    }
+    hold.kept.sort_by_key(|it| it.time_ms);
+    Ok(())
 }
 
 /// Splits a subcommand into the common flags and the request.
@@ -77,6 +113,13 @@ fn request(command: ShowCommand) -> (ShowArgs, ShowRequest) {
         ShowCommand::Video { args, video } => (args, ShowSubject::Video(video)),
         ShowCommand::Conversation { args, user, other } => {
             (args, ShowSubject::Conversation(user, other))
+        }
+        ShowCommand::Hold { args, user, name } => {
+            let by_id = || ShowSubject::Hold {
+                user: user.expect("clap requires an id or a name"),
+                from: Vec::new(),
+            };
+            (args, name.map_or_else(by_id, ShowSubject::HoldNamed))
         }
         ShowCommand::Key {
             args,
@@ -133,6 +176,7 @@ fn text(shown: &ShowResponse) -> String {
             ["cover".to_owned(), blob(&video.cover)],
         ]),
         FoundRecord::Conversation(conversation) => messages(conversation),
+        FoundRecord::Hold(hold) => kept(hold),
         FoundRecord::Records(records) if records.list.is_empty() => "no such record".to_owned(),
         FoundRecord::Records(records) => {
             let lines = records
@@ -170,6 +214,27 @@ fn messages(conversation: &ConversationInfo) -> String {
         "users {low} and {high}: {count} messages. Most recent:\n\
              {rows}"
     )
+}
+
+fn kept(hold: &HoldPage) -> String {
+    let since = calendar_time(hold.since_ms);
+    let count = hold.kept.len();
+    let mut lines = vec![format!(
+        "user {} is under legal hold since {since}; kept records: {count}",
+        hold.user
+    )];
+    for record in &hold.kept {
+        let time = calendar_time(record.time_ms);
+        let fate = format!("{:?}", record.fate).to_lowercase();
+        let by = record
+            .by
+            .map_or_else(String::new, |user| format!(" by user {user}"));
+        lines.push(format!(
+            "{time} {fate}{by}: {}\n  {}",
+            record.key, record.value
+        ));
+    }
+    lines.join("\n")
 }
 
 fn blob(blob: &BlobInfo) -> String {

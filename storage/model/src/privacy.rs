@@ -4,6 +4,7 @@ mod audience;
 pub mod block;
 pub mod deletion;
 pub mod erasure;
+pub mod hold;
 pub mod journal;
 pub mod purge;
 pub mod reach;

@@ -9,6 +9,7 @@ mod chat;
 mod content;
 mod credentials;
 mod federation;
+mod hold;
 mod interactions;
 
 use std::collections::BTreeMap;
@@ -103,6 +104,8 @@ fn rules<V: View>() -> Vec<Rule<V>> {
         WithdrawnVideo => federation::withdrawal, "withdrawals from other servers";
         KnownHost => federation::host, "known servers";
         FollowActivity => update_existing, "remote follows";
+        KeptCopy => hold::copy, "copies kept by legal holds";
+        ReplacedOf => hold::file, "replaced files that were deleted, or kept by legal holds";
     }
 }
 

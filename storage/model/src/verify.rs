@@ -10,6 +10,7 @@ mod dates;
 mod deletion;
 mod federation;
 mod groups;
+mod holds;
 mod imports;
 mod media;
 mod moderation;
@@ -101,6 +102,7 @@ pub fn recount(view: &impl View) -> Result<Report, Fault> {
     moderation::recount(&mut audit)?;
     notifications::recount(&mut audit)?;
     deletion::recount(&mut audit)?;
+    holds::recount(&mut audit)?;
     imports::recount(&mut audit)?;
     federation::recount(&mut audit)?;
     totals::recount(&mut audit)?;

@@ -4,8 +4,10 @@
 //! A history is a log of random commands with repeats ([`steps`]). Replicas apply it with different
 //! batches, crashes and snapshots ([`replicas`]), and must give the same replies and end with the
 //! same bytes. An independent oracle must expect each reply ([`oracle`]), and queries must agree
-//! with it ([`queries`]). A restore of an earlier state must revive nothing ([`restores`]).
+//! with it ([`queries`]). A restore of an earlier state must revive nothing ([`restores`]), and a
+//! legal hold must lose nothing ([`holds`]).
 mod friends;
+mod holds;
 mod notifications;
 mod oracle;
 mod purges;
@@ -85,6 +87,8 @@ pub struct Stats {
     pub friends: u64,
     /// How often one was hidden although one of the two users followed the other.
     pub one_way_follows: u64,
+    /// How often a user under legal hold lost something.
+    pub kept: u64,
     /// The names of the operations that succeeded.
     succeeded: BTreeSet<&'static str>,
 }
@@ -104,6 +108,7 @@ impl AddAssign for Stats {
         self.queries += other.queries;
         self.friends += other.friends;
         self.one_way_follows += other.one_way_follows;
+        self.kept += other.kept;
         self.succeeded.extend(other.succeeded);
     }
 }
@@ -132,6 +137,7 @@ impl Stats {
             ("queries", self.queries),
             ("friends", self.friends),
             ("one-way follows", self.one_way_follows),
+            ("kept by holds", self.kept),
         ];
         let never = all.into_iter().filter(|(_, count)| *count == 0);
         never.map(|(name, _)| name).collect()
@@ -144,7 +150,7 @@ impl fmt::Display for Stats {
             f,
             "{} commands: {} done, {} rejected, {} repeats, {} expired, {} swept; \
              {} kills, {} power cuts, {} commands replayed, {} snapshots installed; {} queries; \
-             videos for friends: {} shown, {} hidden despite a one-way follow",
+             videos for friends: {} shown, {} hidden despite a one-way follow; {} kept by holds",
             self.commands,
             self.done,
             self.rejected,
@@ -157,7 +163,8 @@ impl fmt::Display for Stats {
             self.snapshots,
             self.queries,
             self.friends,
-            self.one_way_follows
+            self.one_way_follows,
+            self.kept
         )
     }
 }
@@ -258,6 +265,7 @@ impl History {
             .map_or(0, |it| it.sequence);
         let noted = self.oracle.note_outdated_sizes(self.replicas.state());
         noted.map_err(replicas::faulty)?;
+        let held = self.oracle.held_possessions();
         let expected = self.oracle.apply(&command);
         let is_purge = matches!(command.operation, Operation::Purge(_)) && !is_repeat;
         let before = is_purge.then(|| self.replicas.state().clone());
@@ -283,6 +291,7 @@ impl History {
             let what = format!("the reply was {reply:?}, the oracle expects {expected:?}");
             return Err(("replies", what));
         }
+        self.stats.kept += holds::check(&held, &self.oracle, &outcome.changes)?;
         self.replicas.second(&mut self.rng, &mut self.stats)
     }
 

@@ -12,6 +12,7 @@ mod decisions;
 mod deletion;
 mod details;
 mod federation;
+mod holds;
 mod import;
 mod labels;
 mod login;
@@ -47,6 +48,7 @@ use model::social::conversation::Folder;
 use model::time::Timestamp;
 use model::verify::Report;
 
+pub(super) use holds::Possession;
 pub(super) use social::set;
 
 /// Repeats are recognised for an hour, as the contract says.
@@ -183,6 +185,7 @@ pub(super) struct Oracle {
     imported: Option<UserId>,
     imported_videos: BTreeSet<u64>,
     pub(super) purges: BTreeSet<model::privacy::purge::PurgeId>,
+    pub(super) legal: holds::LegalHolds,
     pub(super) site: site::Site,
     used: BTreeSet<String>,
     retired: BTreeSet<String>,
@@ -263,6 +266,7 @@ impl Oracle {
                     self.follow_standings(standings);
                     self.follow_sources();
                     self.follow_identities();
+                    self.follow_files();
                     self.clock = self.clock.max(now);
                     self.stamped = command.stamp.0;
                     self.request_time = request_time;

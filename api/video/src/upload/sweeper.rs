@@ -223,7 +223,11 @@ impl Sweeper {
             for (key::ReplacedBlob { key }, since) in &page {
                 let age_ms = now.0.saturating_sub(since.0);
                 // An operator may have deleted a blob outside of this cluster's folders.
-                if age_ms > oldest_ms && !self.retire_if_missing(key).await? {
+                // The deadline of a blob under legal hold begins with the release.
+                if age_ms > oldest_ms
+                    && replaced::kept(&view, key)?.is_none()
+                    && !self.retire_if_missing(key).await?
+                {
                     oldest_ms = age_ms;
                 }
             }
@@ -264,7 +268,7 @@ impl Sweeper {
         [BlobKind::Video, BlobKind::Cover].map(|kind| blob_key::folder(&self.cluster, kind))
     }
 
-    /// Returns whether the state or a backup references a blob of this `age`. A new one may belong to an
+    /// Returns whether the state, a legal hold or a backup needs a blob of this `age`. A new one may belong to an
     /// upload, and a recently replaced one may still be playing.
     fn is_needed(&self, view: &SharedView, key: &str, age: Duration) -> Result<bool, Error> {
         if bucket::is_used(view, key)? {

@@ -17,7 +17,7 @@ use crate::id::UserId;
 use crate::moderation::outbox::{self, Hook};
 use crate::privacy::visibility;
 use crate::video::BlobRef;
-use crate::video::replaced;
+use crate::video::replaced::{self, ReplacedFile};
 
 /// Identifies an avatar by its user and content.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -150,7 +150,11 @@ pub(crate) fn release_avatar(
     tx.db.delete(&key::UsedAvatar {
         key: image.key.clone(),
     });
-    replaced::add(tx, image.key);
+    let file = ReplacedFile {
+        video: None,
+        file: image,
+    };
+    replaced::add(tx, key.user, file);
 }
 
 fn actor_record(tx: &Transaction<'_, impl View>) -> Result<(UserId, record::User), Error> {

@@ -7,16 +7,16 @@
 //! the bucket, and deletes nothing.
 use serde::{Deserialize, Serialize};
 
-use crate::account::profile::AvatarId;
+use crate::account::profile::{self, AvatarId};
 use crate::engine::command::Reply;
 use crate::engine::key;
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
-use crate::id::VideoId;
+use crate::id::{UserId, VideoId};
 use crate::video::BlobRef;
-use crate::video::replaced;
+use crate::video::replaced::{self, ReplacedFile};
 
 /// How many marks the state remembers: the latest. The sweeper deletes older ones from the bucket.
 pub const MARKS_MAX: usize = 64;
@@ -53,10 +53,18 @@ pub enum BlobOwner {
     Avatar(AvatarId),
 }
 
-/// Returns whether a video or an avatar references the blob `key`.
+impl BlobOwner {
+    /// Returns what a replaced blob of `user` has belonged to.
+    fn former(user: UserId, record: &ReplacedFile) -> Self {
+        let tag = profile::avatar_tag(&record.file);
+        let avatar = Self::Avatar(AvatarId { user, tag });
+        record.video.map_or(avatar, Self::Video)
+    }
+}
+
+/// Returns whether a video or an avatar references the blob `key`, or a legal hold keeps it.
 pub fn is_used(view: &impl View, key: &str) -> Result<bool, Fault> {
-    Ok(view.has(&key::UsedBlob { key: key.into() })?
-        || view.has(&key::UsedAvatar { key: key.into() })?)
+    Ok(owner(view, key)?.is_some())
 }
 
 /// Returns whether the state references the blob `key`, or once did.
@@ -66,17 +74,19 @@ pub fn is_known(view: &impl View, key: &str) -> Result<bool, Fault> {
         || view.has(&key::RetiredBlob { key: key.into() })?)
 }
 
-/// Returns the video or avatar that references the blob `key`.
+/// Returns the video or avatar that references the blob `key`, or for which a legal hold keeps it.
 pub fn owner(view: &impl View, key: &str) -> Result<Option<BlobOwner>, Fault> {
-    let video = view
-        .read(&key::UsedBlob { key: key.into() })?
-        .map(BlobOwner::Video);
-    Ok(video.or(view
-        .read(&key::UsedAvatar { key: key.into() })?
-        .map(BlobOwner::Avatar)))
+    if let Some(video) = view.read(&key::UsedBlob { key: key.into() })? {
+        return Ok(Some(BlobOwner::Video(video)));
+    }
+    if let Some(avatar) = view.read(&key::UsedAvatar { key: key.into() })? {
+        return Ok(Some(BlobOwner::Avatar(avatar)));
+    }
+    let kept = replaced::kept(view, key)?;
+    Ok(kept.map(|(user, record)| BlobOwner::former(user, &record)))
 }
 
-/// Returns up to `limit` referenced blobs with their owners, in key order, after the key `after`.
+/// Returns up to `limit` referenced or kept blobs with their owners, in key order, after the key `after`.
 pub fn used(
     view: &impl View,
     after: Option<&str>,
@@ -89,6 +99,17 @@ pub fn used(
     let avatars = view.list((), avatar.as_ref()).take(limit);
     let avatars = avatars.map(|entry| entry.map(|(blob, id)| (blob.key, BlobOwner::Avatar(id))));
     let mut blobs = videos.chain(avatars).collect::<Result<Vec<_>, _>>()?;
+    for hold in view.list((), None) {
+        let (key::LegalHold { user }, _) = hold?;
+        let last = after.map(|key| key::ReplacedOf {
+            user,
+            key: key.into(),
+        });
+        for entry in view.list(user, last.as_ref()).take(limit) {
+            let (kept, record) = entry?;
+            blobs.push((kept.key, BlobOwner::former(user, &record)));
+        }
+    }
     blobs.sort_by(|one, other| one.0.cmp(&other.0));
     blobs.truncate(limit);
     Ok(blobs)
@@ -104,6 +125,11 @@ pub fn blob(view: &impl View, key: &str, owner: BlobOwner) -> Result<BlobRef, Fa
             .read(&key::VideoById { video })?
             .and_then(|it| it.blobs().find(|it| it.key == key).cloned()),
         BlobOwner::Avatar(AvatarId { user, tag }) => view.read(&key::AvatarOf { user, tag })?,
+    };
+    // An avatar that was set again has the same tag, and another blob.
+    let found = match found.filter(|it| it.key == key) {
+        None => replaced::kept(view, key)?.map(|(_, record)| record.file),
+        found => found,
     };
     found.ok_or_else(|| Fault(format!("{owner:?} does not reference the blob {key}")))
 }

@@ -185,5 +185,6 @@ fn run(tx: &mut Transaction<'_, impl View>, issued: Timestamp, operation: Operat
         outbox::follow_events(tx)?;
         crate::social::push::follow_events(tx)?;
     }
+    crate::privacy::hold::follow_writes(tx, tx.now)?;
     Ok(reply)
 }

@@ -58,6 +58,7 @@ use crate::moderation::reversal::Prior;
 use crate::moderation::{FileHash, Progress};
 use crate::privacy::block::Barrier;
 use crate::privacy::erasure::ErasureProgress;
+use crate::privacy::hold::Kept;
 use crate::privacy::journal::JournalEntry;
 use crate::privacy::purge::{Part, Pending};
 use crate::privacy::visibility::VideoRef;
@@ -71,7 +72,7 @@ use crate::time::Timestamp;
 use crate::video::BlobRef;
 use crate::video::details::{Cues, Details};
 use crate::video::job::{Job, Task, Transcoders};
-use crate::video::replaced::Holds;
+use crate::video::replaced::{Holds, ReplacedFile};
 use crate::video::statistics::{PlayList, Statistics};
 use crate::video::upload::Upload;
 
@@ -382,6 +383,12 @@ keys! {
     0xfe02 ExposedTotp { user: UserId } => () [Custom, File("account.json"), Rule];
     /// The hash of the export link of a session.
     0xfe03 ExportLink { user: UserId, token: TokenHash } => CodeHash [Custom, Secret, Rule];
+    /// A user's blob that was replaced from level 15 on, until it is retired. A legal hold keeps it.
+    0xfe04 ReplacedOf { user: UserId, key: String } => ReplacedFile [Custom, Deleted, Rule];
+    /// Whose replaced blob this is.
+    0xfe05 ReplacedOwner { key: String } => UserId [Global, Deleted, Indirect];
+    /// What a user under legal hold lost at the log time `time`, oldest first; `tag` is a hash of it.
+    0xfe06 KeptCopy { user: UserId, time: Timestamp, tag: u64 } => Kept [Custom, Confidential, Rule];
 
     // Membership through an OpenID provider.
     /// An unused ticket, by the hash of its text; oldest first.

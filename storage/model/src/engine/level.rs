@@ -15,6 +15,8 @@ use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::Fault;
 use crate::privacy::erasure::ErasureProgress;
+use crate::privacy::hold::HoldFilter;
+use crate::privacy::purge::Part;
 
 /// The level of an empty state, until the first entries of its log raise it. The rules of [`OLDEST`] apply.
 pub const UNSET: u32 = 0;
@@ -107,6 +109,7 @@ impl Operation {
             Self::RecordCleaning(it) => it.properties.need.level(),
             Self::Import(it) => it.level(),
             Self::ReportBackup(it) => it.level(),
+            Self::Purge(it) if it.id.part == Part::Kept => V0_14,
             _ => UNSET,
         };
         level.max(audience.unwrap_or_default().level()).max(need)
@@ -124,6 +127,9 @@ impl RaiseLevel {
         let reaches_v0_13 = !tx.has_v0_13() && self.to >= V0_13;
         if (OLDEST..V0_14).contains(&tx.totals.level) && self.to >= V0_14 {
             crate::cluster::backup::upgrade(tx)?;
+        }
+        if !tx.has_v0_14() && self.to >= V0_14 {
+            tx.totals.held = HoldFilter::of(&tx.db)?;
         }
         tx.totals.level = tx.totals.level.max(self.to);
         if reaches_v0_13 {

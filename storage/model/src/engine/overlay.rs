@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::engine::key::{Key, KeyBytes};
+use crate::engine::read;
 use crate::engine::record::Record;
 use crate::engine::view::{Pair, View};
 use crate::error::Fault;
@@ -20,6 +21,13 @@ pub struct Overlay<'a, V> {
     changes: Changes,
     /// Each key that was put or deleted since the savepoint, with the pending change that it had before.
     undo: Vec<(KeyBytes, Option<Option<Vec<u8>>>)>,
+}
+
+/// Shows an [`Overlay`] as it was at its savepoint.
+pub(crate) struct Earlier<'a, V> {
+    overlay: &'a Overlay<'a, V>,
+    /// The position of each written key's first entry in `undo`.
+    first: BTreeMap<&'a [u8], usize>,
 }
 
 impl<'a, V: View> Overlay<'a, V> {
@@ -55,6 +63,18 @@ impl<'a, V: View> Overlay<'a, V> {
         self.undo.iter().map(|(key, _)| key.as_slice())
     }
 
+    /// Returns the state at the savepoint.
+    pub(crate) fn earlier(&self) -> Earlier<'_, V> {
+        let mut first = BTreeMap::new();
+        for (position, key) in self.written().enumerate() {
+            first.entry(key).or_insert(position);
+        }
+        Earlier {
+            overlay: self,
+            first,
+        }
+    }
+
     /// Marks the state to which [`Overlay::roll_back`] returns.
     pub(crate) fn set_savepoint(&mut self) {
         self.undo.clear();
@@ -73,6 +93,26 @@ impl<'a, V: View> Overlay<'a, V> {
     fn change(&mut self, key: KeyBytes, value: Option<Vec<u8>>) {
         let before = self.changes.insert(key.to_vec(), value);
         self.undo.push((key, before));
+    }
+}
+
+impl<V: View> Earlier<'_, V> {
+    /// Returns the keys that were put or deleted since the savepoint, in order and without repeats.
+    pub(crate) fn written(&self) -> impl Iterator<Item = &[u8]> {
+        self.first.keys().copied()
+    }
+
+    pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
+        match self.first.get(key).map(|it| &self.overlay.undo[*it].1) {
+            Some(Some(pending)) => Ok(pending.clone()),
+            Some(None) => self.overlay.base.get(key),
+            None => self.overlay.get(key),
+        }
+    }
+
+    pub(crate) fn read<K: Key>(&self, key: &K) -> Result<Option<K::Value>, Fault> {
+        let bytes = self.get(&key.bytes())?;
+        bytes.map(|it| read::decode::<K>(&it)).transpose()
     }
 }
 
@@ -180,6 +220,9 @@ mod tests {
         overlay.put(&like(3), &30);
         overlay.put(&like(4), &40);
         overlay.delete(&like(5));
+        let earlier = overlay.earlier();
+        let values = [1, 2, 3, 4].map(|video| earlier.read(&like(video)).unwrap());
+        assert_eq!(values, [Some(10), Some(20), None, None]);
         overlay.roll_back();
         assert_eq!(overlay.into_changes(), before);
     }

@@ -175,6 +175,9 @@ records! {
     // Resumable uploads.
     crate::video::upload::Upload,
 
+    // Legal holds.
+    crate::privacy::hold::Kept, crate::video::replaced::ReplacedFile,
+
     // Erasure.
     ErasureProgress, JournalEntry,
 

@@ -30,7 +30,7 @@ pub struct Sweep {
 }
 
 /// Permanently retires a blob key. A late `Publish` of that key is then rejected, so the blob can
-/// be deleted. If the blob is in use or held for a backup, nothing changes and the reply is
+/// be deleted. If the blob is in use, under legal hold or held for a backup, nothing changes and the reply is
 /// `Swept { removed: 0 }`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RetireBlob {
@@ -45,6 +45,7 @@ impl RetireBlob {
         }
         if replaced::since(&tx.db, &key)?.is_some() {
             tx.db.delete(&key::ReplacedBlob { key: key.clone() });
+            replaced::forget_owner(tx, &key)?;
         }
         // A retired key gets the same reply again: the sweeper may have stopped before it deleted
         // the blob.

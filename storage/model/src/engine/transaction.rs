@@ -5,7 +5,7 @@ use crate::engine::command::Reply;
 use crate::engine::event::Event;
 use crate::engine::key;
 use crate::engine::level;
-use crate::engine::overlay::Overlay;
+use crate::engine::overlay::{Earlier, Overlay};
 use crate::engine::read::Read;
 use crate::engine::record::{self, Totals, UserCounts, VideoCounts};
 use crate::engine::slot;
@@ -99,6 +99,14 @@ impl<'a, V: View> Transaction<'a, V> {
         match self.acting {
             Some(user) => Ok(user),
             None => self.token().map(|(_, user)| user),
+        }
+    }
+
+    /// Like [`Self::actor`], after the rule has run, which may have ended the session.
+    pub(crate) fn sender(&self, earlier: &Earlier<'_, V>) -> Result<Option<UserId>, Fault> {
+        match (self.acting, self.actor) {
+            (None, Some(token)) => Ok(earlier.read(&key::Session { token })?.map(|it| it.user)),
+            (acting, _) => Ok(acting),
         }
     }
 

@@ -13,8 +13,8 @@ use crate::engine::transaction::Transaction;
 use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::{UserId, VideoId};
-use crate::privacy::deletion;
 use crate::privacy::visibility::{self, Standing, UserState, VideoState};
+use crate::privacy::{deletion, hold};
 use crate::social::comment;
 use crate::social::notification::{self, Kind};
 use crate::time::Timestamp;
@@ -32,11 +32,7 @@ pub(super) fn enforce(
 ) -> Result<(), Error> {
     use Measure as M;
     match (measure, subject) {
-        (M::LegalHold, _) => {
-            let since = tx.db.read(&key::LegalHold { user })?.unwrap_or(tx.now);
-            tx.db.put(&key::LegalHold { user }, &since);
-            tx.emit(Event::LegalHoldChanged { user });
-        }
+        (M::LegalHold, _) => hold::place(tx, user)?,
         (M::ReleaseHold, _) if tx.db.has(&key::LegalHold { user })? => release_hold(tx, user)?,
         (M::LiftBar, Subject::Video(video)) => {
             if !bar::change(tx, video, false)? {
@@ -200,8 +196,7 @@ fn reset(tx: &mut Transaction<'_, impl View>, user: UserId, measure: Measure) ->
 
 /// Ends a legal hold, and makes the sweep return to the copied texts that it skipped.
 pub(crate) fn release_hold(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
-    tx.db.delete(&key::LegalHold { user });
-    tx.emit(Event::LegalHoldChanged { user });
+    hold::release(tx, user)?;
     if let Some((oldest, _)) = first(tx.db.list::<key::CopiedText>(user, None), 1)?.pop() {
         let mut progress = named(&tx.db, &key::Moderated {})?;
         progress.expired = progress.expired.min(oldest.case - 1);

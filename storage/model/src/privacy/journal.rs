@@ -16,8 +16,8 @@ use crate::engine::transaction::Transaction;
 use crate::engine::view::View;
 use crate::error::{Error, Fault};
 use crate::id::{CommentId, MessageId, UserId, VideoId};
-use crate::privacy::deletion;
 use crate::privacy::visibility::{Access, Standing, UserState, VideoState};
+use crate::privacy::{deletion, hold};
 use crate::social::{comment, message};
 use crate::time::Timestamp;
 use crate::{federation, moderation, video};
@@ -108,9 +108,11 @@ pub fn repeat(view: &impl View, entries: &[JournalEntry]) -> Result<Changes, Fau
     federation::review::enqueue_site(&mut tx)?;
     video::remix::review::enqueue_site(&mut tx)?;
     let repeated = entries.iter().try_for_each(|entry| {
+        tx.db.set_savepoint();
         entry.change.apply(&mut tx)?;
         record(&mut tx)?;
         quota::follow_events(&mut tx)?;
+        hold::follow_writes(&mut tx, entry.time)?;
         tx.events.clear();
         Ok(())
     });
@@ -257,8 +259,7 @@ impl Change {
                 let key = key::LegalHold { user };
                 if tx.db.has(&key::UserById { user })? && tx.db.has(&key)? != is_held {
                     if is_held {
-                        tx.db.put(&key, &tx.now);
-                        tx.emit(Event::LegalHoldChanged { user });
+                        hold::place(tx, user)?;
                     } else {
                         moderation::release_hold(tx, user)?;
                     }

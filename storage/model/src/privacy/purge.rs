@@ -48,6 +48,8 @@ pub enum Part {
     Group,
     /// Releases the files of a remix that contain a deleted or removed source. Its owner is the remix's author.
     Remix,
+    /// Removes the copies that a released [legal hold](super::hold) has kept, and releases its files.
+    Kept,
 }
 
 /// Identifies a purge. `owner` and `video` are zero where they do not apply.
@@ -90,7 +92,7 @@ pub struct Purge {
 }
 
 impl Part {
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Video,
         Self::Account,
         Self::Comments,
@@ -99,6 +101,7 @@ impl Part {
         Self::Spam,
         Self::Group,
         Self::Remix,
+        Self::Kept,
     ];
 
     /// Returns the name that operators see.
@@ -113,6 +116,7 @@ impl Part {
             Self::Spam => "spam",
             Self::Group => "group",
             Self::Remix => "remix",
+            Self::Kept => "kept",
         }
     }
 }

@@ -40,7 +40,7 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
             let claim = "the user whose data this purge removes";
             audit.expect_that(&key, &key::UserById { user: owner }, claim, move |it| {
                 video.0 == 0
-                    && (matches!(part, Part::Comments | Part::Spam)
+                    && (matches!(part, Part::Comments | Part::Spam | Part::Kept)
                         || it.standing.state == UserState::Deleted)
             })?;
         }

@@ -16,7 +16,7 @@ use crate::moderation;
 use crate::moderation::outbox::{self, Hook};
 use crate::privacy::visibility::VideoState;
 use crate::video::job::{self, JobId, Task};
-use crate::video::replaced;
+use crate::video::replaced::{self, ReplacedFile};
 use crate::video::{self, BlobRef, consent};
 
 /// The number of hash bytes in a file's [`tag`].
@@ -273,18 +273,25 @@ pub(crate) fn detach(
     video: VideoId,
     old: BlobRef,
 ) -> Result<(), Fault> {
-    disown(tx, video, old);
+    disown(tx, video, old)?;
     outbox::push(tx, Hook::Cdn, outbox::Subject::VideoHidden(video))?;
     Ok(())
 }
 
 /// Marks a blob of `video` as replaced. Its URL then redirects.
-pub(super) fn disown(tx: &mut Transaction<'_, impl View>, video: VideoId, old: BlobRef) {
+pub(super) fn disown(
+    tx: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    old: BlobRef,
+) -> Result<(), Fault> {
     let key = old.key.clone();
     let tag = tag(&old);
     tx.db.delete(&key::UsedBlob { key });
     tx.db.put(&key::FormerFile { video, tag }, &());
-    replaced::add(tx, old.key);
+    let author = video::named(&tx.db, video)?.author;
+    let video = Some(video);
+    replaced::add(tx, author, ReplacedFile { video, file: old });
+    Ok(())
 }
 
 impl RecordCleaning {

@@ -152,7 +152,7 @@ impl ConfirmRenditions {
         forget(tx, video)?;
         // No event is emitted and the CDN is not purged: the content is unchanged, and releasing the originals of
         // all existing videos would fill the webhook queues.
-        media::disown(tx, video, record.video.clone());
+        media::disown(tx, video, record.video.clone())?;
         record.video.key.clear();
         if let Some(media) = &mut record.media {
             let was_withheld = media.is_withheld();

@@ -4,6 +4,9 @@
 //! exists, because a restore would reference it. Each backup location therefore has a *hold*: the time
 //! of its oldest backup. A backup's time is a stamp and a replacement's time is log time, which is at
 //! least every earlier stamp. So no wrong clock releases a blob early.
+//!
+//! From level 15 on, a replaced blob has an owner. While that user is under [legal hold](crate::privacy::hold), the
+//! blob is *kept*: it is not served, but counts as [in use](crate::cluster::bucket::used).
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
@@ -14,8 +17,18 @@ use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::Fault;
-use crate::id::NodeId;
+use crate::id::{NodeId, UserId, VideoId};
+use crate::privacy::hold;
 use crate::time::Timestamp;
+use crate::video::BlobRef;
+
+/// What a replaced blob was.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplacedFile {
+    /// `None` for an avatar.
+    pub video: Option<VideoId>,
+    pub file: BlobRef,
+}
 
 /// The time of the oldest backup in each location. A directory is listed with the node that sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,12 +58,48 @@ pub fn is_held(view: &impl View, key: &str) -> Result<bool, Fault> {
     let Some(replaced) = since(view, key)? else {
         return Ok(false);
     };
-    Ok(holds(view)?.0.values().any(|oldest| *oldest <= replaced))
+    if holds(view)?.0.values().any(|oldest| *oldest <= replaced) {
+        return Ok(true);
+    }
+    // The backups from the time of a legal hold reference it too. The purge after the release moves its time past them.
+    owner(view, key)?.map_or(Ok(false), |user| hold::is_purge_queued(view, user))
 }
 
-pub(crate) fn add(tx: &mut Transaction<'_, impl View>, key: String) {
+/// Returns the owner and the description of the blob `key`, if it is replaced and a legal hold keeps it.
+pub fn kept(view: &impl View, key: &str) -> Result<Option<(UserId, ReplacedFile)>, Fault> {
+    match owner(view, key)? {
+        Some(user) if view.has(&key::LegalHold { user })? => {
+            let key = key.to_owned();
+            let record = view.read(&key::ReplacedOf { user, key })?;
+            Ok(record.map(|it| (user, it)))
+        }
+        _ => Ok(None),
+    }
+}
+
+/// Marks a blob of `user` as replaced.
+pub(crate) fn add(tx: &mut Transaction<'_, impl View>, user: UserId, record: ReplacedFile) {
     let now = tx.now;
-    tx.db.put(&key::ReplacedBlob { key }, &now);
+    let key = record.file.key.clone();
+    tx.db.put(&key::ReplacedBlob { key: key.clone() }, &now);
+    if tx.has_v0_14() {
+        tx.db.put(&key::ReplacedOwner { key: key.clone() }, &user);
+        tx.db.put(&key::ReplacedOf { user, key }, &record);
+    }
+}
+
+/// Removes the owner of a replaced blob, if it has one.
+pub(crate) fn forget_owner(tx: &mut Transaction<'_, impl View>, key: &str) -> Result<(), Fault> {
+    if let Some(user) = owner(&tx.db, key)? {
+        let key = key.to_owned();
+        tx.db.delete(&key::ReplacedOwner { key: key.clone() });
+        tx.db.delete(&key::ReplacedOf { user, key });
+    }
+    Ok(())
+}
+
+fn owner(view: &impl View, key: &str) -> Result<Option<UserId>, Fault> {
+    view.read(&key::ReplacedOwner { key: key.into() })
 }
 
 impl HoldBlobs {

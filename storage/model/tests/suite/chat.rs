@@ -1,5 +1,5 @@
 //! Samples and script syntax of groups, replies, reactions, and muted and cleared conversations.
-mod cost;
+pub(crate) mod cost;
 
 use model::engine::apply::Outcome;
 use model::engine::command::{Operation, Reply};

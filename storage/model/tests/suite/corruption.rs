@@ -314,6 +314,7 @@ const OPTIONAL: &[&str] = &[
     "CopiedText",
     "ExportLink",
     "ExposedTotp",
+    "KeptCopy",
     "KeysOfNode",
     "FeedOf",
     "FolderOf",
@@ -490,6 +491,10 @@ fn wrong_threads_unread_counts_groups_and_avatars_are_found() {
     corrupt::<key::MessageIn>(memory, |it| {
         it.reactions.iter_mut().for_each(|it| it.user.0 += 1);
     });
+    corrupt::<key::KeptCopy>(memory, |it| it.value.push(0));
+    corrupt::<key::KeptCopy>(memory, |it| it.key[1] ^= 1);
+    corrupt::<key::ReplacedOf>(memory, |it| it.file.key.push('x'));
+    corrupt::<key::Watermarks>(memory, |it| it.held.0 = 0);
     corrupt::<key::UserById>(memory, |it| it.avatar = Some(1));
     corrupt::<key::AvatarOf>(memory, |it| it.sha256[0] ^= 1);
     corrupt::<key::RecoveryOf>(memory, |it| it.codes.clear());

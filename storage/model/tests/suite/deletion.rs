@@ -10,6 +10,8 @@ use model::engine::level;
 use model::engine::overlay::Changes;
 use model::engine::record::Record as _;
 use model::id::{CommentId, NodeId, UserId, VideoId};
+use model::moderation::Subject;
+use model::moderation::action::Measure;
 use model::privacy::SetPrivacy;
 use model::privacy::block::{SetBlock, SetMute};
 use model::privacy::deletion::{DeleteAccount, DeleteVideo, ForceDelete};
@@ -25,6 +27,9 @@ use model::video::media::{ChooseCover, Need, RecordCleaning};
 
 use crate::samples::{blob, properties};
 use crate::world::{World, idempotency_key};
+
+/// The kinds of keys that name a file until it is swept.
+const REPLACED: [&str; 3] = ["ReplacedBlob", "ReplacedOf", "ReplacedOwner"];
 
 const CODE: CodeHash = CodeHash([1; 32]);
 
@@ -252,10 +257,12 @@ impl Fixture {
     }
 
     fn set_hold(&mut self, user: UserId, is_on: bool) {
-        let value = is_on.then(|| Timestamp(1).encode());
-        self.world
-            .memory
-            .commit(Changes::from([(key::LegalHold { user }.encode(), value)]));
+        let measure = if is_on {
+            Measure::LegalHold
+        } else {
+            Measure::ReleaseHold
+        };
+        self.run("", crate::moderation::decide(Subject::User(user), measure));
     }
 }
 
@@ -269,7 +276,7 @@ fn an_account_is_purged_completely_in_steps_of_any_size() {
         assert!(steps < previous, "{steps} steps of {limit} keys");
         previous = steps;
 
-        assert_eq!(fixture.kinds_with("gone"), ["ReplacedBlob"]);
+        assert_eq!(fixture.kinds_with("gone"), REPLACED);
         let kinds = fixture.kinds_naming(fixture.gone);
         assert_eq!(
             kinds,
@@ -278,10 +285,15 @@ fn an_account_is_purged_completely_in_steps_of_any_size() {
                 "VideoById",
                 "ConversationOf",
                 "MessageIn",
-                "Inbox"
+                "Inbox",
+                "ReplacedOf",
+                "ReplacedOwner"
             ]
         );
-        assert_eq!(fixture.kinds_naming(fixture.video), ["VideoById"]);
+        assert_eq!(
+            fixture.kinds_naming(fixture.video),
+            ["VideoById", "ReplacedOf"]
+        );
         let report = fixture.world.recount();
         assert_eq!(
             [report.comments, report.favorites, report.follows],
@@ -419,14 +431,14 @@ fn a_legal_hold_keeps_everything_that_its_user_owns_or_wrote() {
     let before = texts(&fixture);
     fixture.purge(2, |_| ());
     assert_eq!(texts(&fixture), before);
-    assert_eq!(fixture.kinds_with("bob-1"), ["ReplacedBlob"]);
+    assert_eq!(fixture.kinds_with("bob-1"), REPLACED);
     let id = PurgeId::of_video(bob, bobs);
     let reply = fixture.world.run("", Purge { id, limit: 9 }.into());
     assert!(matches!(reply, Reply::Rejected(_)), "{reply:?}");
 
     fixture.set_hold(gone, false);
     fixture.purge(2, |_| ());
-    assert_eq!(fixture.kinds_with("gone"), ["ReplacedBlob"]);
+    assert_eq!(fixture.kinds_with("gone"), REPLACED);
     assert_eq!(fixture.world.recount().comments, 0);
     assert_eq!(purge::oldest(&fixture.world.memory), Ok(None));
 }

@@ -328,6 +328,7 @@ fn user_records(out: &mut String) {
         stamped: Timestamp(1),
         request_time: Timestamp(1),
         provider_only_since: None,
+        held: Default::default(),
     };
     line(out, "Totals", &totals);
     let at_level_1 = record::Totals {

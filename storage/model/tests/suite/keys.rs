@@ -200,6 +200,9 @@ proptest! {
         round_trip(&key::PublishedBy { author: user, video: Newest(video) })?;
         round_trip(&key::Feed { published: Newest(time) })?;
         round_trip(&key::UsedBlob { key: text.clone() })?;
+        round_trip(&key::ReplacedOf { user, key: text.clone() })?;
+        round_trip(&key::ReplacedOwner { key: text.clone() })?;
+        round_trip(&key::KeptCopy { user, time, tag: b })?;
         round_trip(&key::RetiredBlob { key: text })?;
         round_trip(&key::Favorite { video, user })?;
         round_trip(&key::FavoriteBy { user, sequence: Newest(c) })?;

@@ -1,4 +1,6 @@
 //! Samples of moderation's commands and records. Its rules are in `scripts/moderation.txt`.
+pub(crate) mod holds;
+
 use model::engine::command::{Operation, Reply};
 use model::engine::read::Read as _;
 use model::engine::{key, level};
@@ -63,6 +65,7 @@ pub(crate) fn records(out: &mut String) {
     line(out, "Report", &first::<key::ReportById>(&world));
     line(out, "Action", &first::<key::ActionById>(&world));
     line(out, "Appeal", &first::<key::AppealOf>(&world));
+    holds::records(out);
 }
 
 pub(crate) fn report(subject: Subject) -> Operation {

@@ -199,6 +199,7 @@ fn transcript(outcome: &Outcome, shows_all: bool) -> String {
         ", view_count: 0",
         ", scopes: Scopes(0)",
         ", provider_only_since: None",
+        ", held: HoldFilter(0)",
         ", allows_downloads: false",
         ", allows_remixes: false",
         ", remix: None",

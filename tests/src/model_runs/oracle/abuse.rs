@@ -3,6 +3,7 @@ use model::error::Rejection;
 use model::id::UserId;
 use model::moderation::Subject;
 use model::moderation::action::Measure;
+use model::privacy::purge::{Part, PurgeId};
 use model::privacy::visibility::{Audience, Role, Standing, UserState, VideoState, ViewerStanding};
 
 use super::{Oracle, Video};
@@ -111,6 +112,7 @@ impl Oracle {
         self.reposts.retain(|it| it.0 != owner);
         self.follows.retain(|it| it.0 != owner);
         self.relations.requests.retain(|it| it.0 != owner);
-        self.remove_comments(owner, self.moderation.spam_comments[&owner]);
+        let purge = PurgeId::of_user(Part::Spam, owner);
+        self.remove_comments(purge, self.moderation.spam_comments[&owner]);
     }
 }

@@ -20,7 +20,7 @@ impl Oracle {
         by: Option<UserId>,
     ) -> Result<(Subject, UserId, Option<Action>), Rejection> {
         let role = by.map_or(Role::Admin, |by| self.role(by));
-        let needed = if matches!(it.measure, M::SetRole(_)) {
+        let needed = if matches!(it.measure, M::SetRole(_) | M::ReleaseHold) {
             Role::Admin
         } else {
             Role::Moderator
@@ -61,7 +61,7 @@ impl Oracle {
         {
             return Err(RoleRequired);
         }
-        if by == Some(user) && needed != Role::Admin {
+        if by == Some(user) && !matches!(it.measure, M::SetRole(_)) {
             return Err(Rejection::OwnCase);
         }
         Ok((subject, user, appealed.copied()))
@@ -280,6 +280,11 @@ impl Oracle {
             .filter(|_| reverses)
             .map(|it| it.access.labels);
         let restricts = match effect {
+            Some(M::LegalHold) => {
+                self.legal.users.insert(user);
+                None
+            }
+            Some(M::ReleaseHold) => self.release_hold(user).map(|()| None)?,
             Some(M::TakeDown) if self.bar_deleted(subject, user)? => Some(subject),
             Some(measure) if self.outlives(measure, subject, user, appealed.is_some())? => {
                 matches!(measure, M::Suspend(_)).then_some(Subject::User(user))
@@ -300,7 +305,11 @@ impl Oracle {
         if it.measure == M::ResetName {
             self.reset_name(user, id, stamp);
         }
-        let has_notice = !matches!(it.measure, M::Dismiss | M::LiftBar) || appealed.is_some();
+        let is_silent = matches!(
+            it.measure,
+            M::Dismiss | M::LiftBar | M::LegalHold | M::ReleaseHold
+        );
+        let has_notice = !is_silent || appealed.is_some();
         let can_appeal = is_adverse && appealed.is_none();
         self.moderation.actions.push(Action {
             id,

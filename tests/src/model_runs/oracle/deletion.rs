@@ -1,7 +1,5 @@
 //! The oracle's rules for deletions. One step does a whole purge here; [`super::super::purges`] checks that
 //! smaller steps have the same result.
-use std::collections::BTreeSet;
-
 use model::engine::command::{Operation, Reply};
 use model::error::Rejection;
 use model::id::{UserId, VideoId};
@@ -37,15 +35,14 @@ impl Oracle {
         })
     }
 
-    /// Removes the threads and replies of `owner` among the first `count` comments ever made.
-    pub(super) fn remove_comments(&mut self, owner: UserId, count: usize) {
+    /// Removes the threads and replies of the purge's owner among the first `count` comments ever made.
+    pub(super) fn remove_comments(&mut self, purge: PurgeId, count: usize) {
+        let owner = purge.owner;
         let own = self
             .comments
             .iter()
             .filter(|it| it.author == owner && self.ever[..count].contains(&(it.video, it.id)));
-        let own: BTreeSet<_> = own.map(|it| it.id).collect();
-        self.comments
-            .retain(|it| !own.contains(&it.id) && !own.contains(&it.reply_to.unwrap_or(it.id)));
+        self.purge_comments(purge, own.map(|it| it.id).collect());
     }
 
     pub(super) fn delete_video(&mut self, id: VideoId) -> Expected {
@@ -70,17 +67,20 @@ impl Oracle {
 
     fn purge(&mut self, id: PurgeId, now: u64) -> Expected {
         let PurgeId { part, owner, video } = id;
-        if !self.purges.remove(&id) {
-            return Err(Rejection::JobTaken);
-        }
+        let is_again = self.take_purge(id)?;
         let mut files = Vec::new();
         match part {
             Part::Video => {
                 self.queue_remix_purges(video);
                 self.likes.retain(|like| like.1 != video);
                 self.comment_likes.retain(|it| it.1 != video);
-                self.comments.retain(|it| it.video != video);
-                for it in self.videos.iter_mut().filter(|it| it.id == video) {
+                let comments = self.comments.iter().rev().filter(|it| it.video == video);
+                self.purge_comments(id, comments.map(|it| it.id).collect());
+                for it in self
+                    .videos
+                    .iter_mut()
+                    .filter(|it| it.id == video && !is_again)
+                {
                     it.access.audience = Audience::Public;
                     it.access.labels = Labels::default();
                     it.remix = None;
@@ -115,12 +115,14 @@ impl Oracle {
                 self.purges
                     .insert(PurgeId::of_user(Part::References, owner));
             }
-            Part::Comments => self.remove_comments(owner, self.ever.len()),
+            Part::Comments => self.remove_comments(id, self.ever.len()),
             Part::Spam | Part::Retired => self.purge_spam(owner),
-            // Nobody can read an empty group.
-            Part::Group => {}
+            Part::Group => self.purge_group(id),
+            Part::Kept => self.purge_kept(owner, now),
             Part::Remix => self.purge_remix(video, now)?,
-            Part::References => self.purges.retain(|it| it.part != part || it.owner < owner),
+            Part::References => self.purges.retain(|it| {
+                it.part != part || it.owner < owner || self.legal.users.contains(&it.owner)
+            }),
         }
         self.processing
             .replaced

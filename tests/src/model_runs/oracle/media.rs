@@ -454,7 +454,7 @@ impl Oracle {
             replaced, holds, ..
         } = &self.processing;
         let is_free = match replaced.get(key) {
-            Some(time) => holds.values().all(|oldest| oldest > time),
+            Some(time) => holds.values().all(|oldest| oldest > time) && !self.keeps_file(key),
             None => !self.used.contains(key),
         };
         if is_free {

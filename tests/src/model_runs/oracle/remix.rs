@@ -163,13 +163,13 @@ impl Oracle {
         self.release_mix(id, Status::Failed(SOURCE_DELETED.to_owned()), now)
     }
 
-    /// It waits for a report, and for the fingerprint of a barred video, which no history makes.
+    /// It waits for a report or a legal hold, and for the fingerprint of a barred video, which no history makes.
     fn request_removal(&mut self, me: UserId, id: VideoId, now: u64) -> Result<(), Rejection> {
         self.owns(me, id)?;
-        let is_reported = self.is_reported(Subject::Video(id));
+        let is_needed = self.is_reported(Subject::Video(id)) || self.legal.users.contains(&me);
         let has_transcoder = self.has_transcoder(self.request_time);
         let video = self.video(id)?;
-        let waits = is_reported || (video.is_barred && has_transcoder);
+        let waits = is_needed || (video.is_barred && has_transcoder);
         match &mut video.remix {
             Some(remix) if remix.sources.is_empty() => {}
             Some(remix) if waits && !remix.is_purged => {

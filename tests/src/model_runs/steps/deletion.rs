@@ -26,7 +26,8 @@ pub(super) fn operation(rng: &mut Rng, oracle: &Oracle, me: UserId) -> Operation
             DeleteAccount { verified_hash }.into()
         }
         _ => {
-            let id = rng.choose(&Vec::from_iter(&oracle.purges)).map(|it| **it);
+            let queued = oracle.purges.iter().chain(oracle.legal.skipped.keys());
+            let id = rng.choose(&Vec::from_iter(queued)).map(|it| **it);
             let id = id.unwrap_or(PurgeId::of_video(user, video));
             let limit = PURGE_MAX;
             Purge { id, limit }.into()

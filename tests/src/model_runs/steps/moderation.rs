@@ -13,13 +13,7 @@ use model::time::Timestamp;
 use super::{MINUTE_MS, Oracle, Steps, change_setting, comment, user, video};
 
 /// The model's `abuse_laws` cover these.
-const NOT_IN_ORACLE: [M; 5] = [
-    M::RemoveComments,
-    M::ResetAvatar,
-    M::ResetDisplayName,
-    M::LegalHold,
-    M::ReleaseHold,
-];
+const NOT_IN_ORACLE: [M; 3] = [M::RemoveComments, M::ResetAvatar, M::ResetDisplayName];
 
 impl Steps {
     pub(super) fn moderation_operation(&mut self, rng: &mut Rng, oracle: &Oracle) -> Operation {
@@ -45,6 +39,7 @@ impl Steps {
         // Reversals are twice as likely, so that most content stays visible.
         measures.extend([M::Restore, M::Approve, M::Unsuspend]);
         match rng.below(32) {
+            29 => legal_hold(rng, oracle).into(),
             30 => rare_operation(rng, oracle, subject),
             31 => RemoveSpam {
                 users: vec![user(rng, oracle)],
@@ -118,6 +113,17 @@ fn rare_operation(rng: &mut Rng, oracle: &Oracle, subject: Subject) -> Operation
             kept_email: Some("0@x".to_owned()),
         }
         .into(),
+    }
+}
+
+/// Releases a hold, or places one.
+fn legal_hold(rng: &mut Rng, oracle: &Oracle) -> Decide {
+    let user = user(rng, oracle);
+    let held = oracle.legal.users.first().filter(|_| rng.in_thousand(600));
+    Decide {
+        subject: Some(Subject::User(held.copied().unwrap_or(user))),
+        measure: held.map_or(M::LegalHold, |_| M::ReleaseHold),
+        ..promotion(rng, oracle)
     }
 }
 

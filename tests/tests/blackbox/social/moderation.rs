@@ -1,9 +1,11 @@
 //! The operator's moderation commands, in a cluster without an admin.
+use harness::client::expect_response;
+use reqwest::Method;
 use serde_json::{Value, json};
 use tests::cluster::Cluster;
 
 use crate::social::deletion::publish;
-use crate::video::renditions::admin;
+use crate::video::renditions::{admin, assert_nothing_is_missing, sweep, until_backlog};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_an_operator_moderates_before_there_is_an_admin() {
@@ -63,5 +65,69 @@ async fn slow_an_operator_moderates_before_there_is_an_admin() {
     node.call(&anna.token, "POST /appeals", appeal, 201).await;
     let verdict = admin(node, &["user", "close-case", &action, "--accept-appeal"]).await;
     verdict.expect("it is applied");
+    cluster.verify().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_a_legal_hold_keeps_edited_texts_and_replaced_files_until_its_release() {
+    let _ipv6 = harness::ports::prefer_ipv6();
+    let mut cluster = Cluster::start(1).await;
+    let node = &cluster.nodes[0];
+    let client = node.client();
+    let anna = client.register("anna").await;
+    let video = publish(&client, &anna, "the old title").await;
+    let comment = client.comment(&anna, video, "the old comment").await;
+    let comment = &expect_response("comment", comment)["comment"]["id"];
+    let image = &include_bytes!("../../../../api/web/icons/icon-180.png")[..];
+    let avatar = client.raw(Method::PUT, "/v1/me/avatar").body(image);
+    let response = avatar.bearer_auth(&anna.token).send().await;
+    assert_eq!(response.expect("a response").status(), 200);
+    // The hold comes after this, but the file still exists.
+    node.call(&anna.token, "DELETE /me/avatar", Value::Null, 204)
+        .await;
+
+    admin(node, &["user", "legal-hold", "anna"])
+        .await
+        .expect("placed");
+    let route = format!("DELETE /videos/{video}/comments/{comment}");
+    node.call(&anna.token, &route, Value::Null, 204).await;
+    let route = format!("PATCH /videos/{video}");
+    node.call(&anna.token, &route, json!({"title": "new"}), 200)
+        .await;
+    assert_eq!(sweep(&mut cluster).await, 1, "the avatar is kept");
+    let node = &cluster.nodes[0];
+    assert_eq!(assert_nothing_is_missing(node).await["named"], 3);
+    let shown = admin(node, &["show", "hold", "--name", "anna"]).await;
+    let kept = &shown.expect("shown")["hold"]["kept"];
+    let seen = json!([
+        [kept[0]["fate"], kept[0]["value"]["file"]["content_type"]],
+        [kept[1]["fate"], kept[1]["value"]["text"], kept[1]["by"]],
+        [kept[2]["fate"], kept[2]["value"]["title"], kept[2]["by"]],
+    ]);
+    let expected = json!([
+        ["replaced", "image/jpeg"],
+        ["removed", "the old comment", anna.id],
+        ["changed", "the old title", anna.id],
+    ]);
+    assert_eq!(seen, expected, "{kept}");
+    let id = anna.id.to_string();
+    assert!(
+        node.yin(&["show", "hold", &id])
+            .await
+            .contains("the old title")
+    );
+    cluster.verify().await;
+
+    admin(node, &["user", "release-hold", "anna"])
+        .await
+        .expect("released");
+    let error = admin(node, &["show", "hold", &id])
+        .await
+        .expect_err("no hold");
+    assert!(error.contains("legal hold on user"), "{error}");
+    until_backlog(node, "the purge", |it| it["purges"] == json!([])).await;
+    let copies = admin(node, &["show", "key", "KeptCopy"]).await;
+    assert_eq!(copies.expect("shown")["records"]["list"], json!([]));
+    assert_eq!(sweep(&mut cluster).await, 0, "the avatar is deleted");
     cluster.verify().await;
 }

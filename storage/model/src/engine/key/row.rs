@@ -54,6 +54,18 @@ macro_rules! keys {
             static ROWS: [Option<&Row>; tag::INDEXES] = Row::by_tag(TABLE);
             ROWS[tag::index(key)]
         }
+
+        /// Writes the record `value`, which is stored under `key`, to `out`, for example as JSON.
+        ///
+        /// # Errors
+        /// If the key is unknown, the record is corrupt, or `out` cannot represent it.
+        pub fn serialize_value<S: serde::Serializer>(key: &[u8], value: &[u8], out: S) -> Result<S::Ok, S::Error> {
+            use serde::ser::{Error as _, Serialize as _};
+            match tag::of(key) {
+                $($name::TAG => <$value as Record>::decode(value).map_err(S::Error::custom)?.serialize(out),)*
+                _ => Err(S::Error::custom("the key is unknown")),
+            }
+        }
     };
 }
 pub(super) use keys;
@@ -93,7 +105,8 @@ pub enum Owner {
 /// Where a user's export has the content of a key, or why it is omitted. A value can name a user, too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Export {
-    /// A path that the export's `README.txt` describes.
+    /// A path that the export's `README.txt` describes. A [legal hold](crate::privacy::hold) keeps the earlier values
+    /// of such a key, so an existing kind needs a new feature level to become one, or to stop being one.
     File(&'static str),
     /// It names no user.
     Impersonal,
@@ -196,7 +209,7 @@ pub fn describe(key: &[u8]) -> String {
 }
 
 #[cfg(test)]
-#[allow(unreachable_pub, reason = "`keys!` generates public items")]
+#[allow(unreachable_pub, dead_code, reason = "`keys!` generates public items")]
 mod tests {
     use crate::engine::key::{Export, Key, KeyBytes, KeyPart, Owner, Paging, Restore, Row, tag};
     use crate::engine::memory::Memory;

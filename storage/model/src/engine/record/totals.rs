@@ -4,6 +4,7 @@ use smallvec::SmallVec;
 
 use super::{Record, encode_as, read_body, unknown_version};
 use crate::error::Fault;
+use crate::privacy::hold::HoldFilter;
 use crate::time::Timestamp;
 
 /// The counters and times that nearly every command changes. They share one record, so updating
@@ -37,32 +38,35 @@ pub struct Totals {
     /// The log time at which `login.provider_only` was turned on. Every token check needs it, and reads this record
     /// anyway. It came with version 3.
     pub provider_only_since: Option<Timestamp>,
+    /// Tells most commands without a read that they concern no user under legal hold. It came with version 4.
+    pub held: HoldFilter,
 }
 
-/// Release 0.9.0 writes version 1 for the first entries of a log, until the level is set. It lacks the last four
-/// fields. Version 3 is written only if its field is set.
+/// Release 0.9.0 writes version 1 for the first entries of a log, until the level is set. It lacks the last five
+/// fields. Versions 3 and 4 are written only if their fields are set.
 impl Record for Totals {
-    const VERSION: u8 = 3;
+    const VERSION: u8 = 4;
 
     fn encode(&self) -> Vec<u8> {
         let mut bytes = encode_as(Self::VERSION, self);
-        if self.provider_only_since.is_none() {
-            bytes[0] = 2;
-            bytes.pop();
+        if self.held.is_empty() {
+            let unset = 1 + u8::from(self.provider_only_since.is_none());
+            bytes[0] -= unset;
+            bytes.truncate(bytes.len() - usize::from(unset));
         }
         bytes
     }
 
     fn migrate(version: u8, body: &[u8]) -> Result<Self, Fault> {
-        if version == 2 {
+        if let 2 | 3 = version {
             let mut padded = SmallVec::<[u8; 256]>::from_slice(body);
-            padded.push(0);
+            (version..Self::VERSION).for_each(|_| padded.push(0));
             return read_body(&padded);
         }
         if version != 1 {
             return Err(unknown_version(version, Self::VERSION));
         }
-        let body = [body, &[0; 4]].concat();
+        let body = [body, &[0; 5]].concat();
         let totals: Self = read_body(&body)?;
         Ok(Self {
             stamped: totals.clock,

@@ -102,6 +102,10 @@ stages! {
     Remix: RemixStage {
         Files = 0,
     }
+    Kept: KeptStage {
+        Files = 0,
+        Copies = 1,
+    }
 }
 
 impl Stage {

@@ -1,10 +1,11 @@
 //! One step of a purge: what each of its [stages](super::stages) does.
 mod chat;
+mod kept;
 mod remix;
 
 use super::stages::{
-    AccountStage, CommentsStage, GroupStage, ReferencesStage, RemixStage, SpamStage, Stage,
-    VideoStage,
+    AccountStage, CommentsStage, GroupStage, KeptStage, ReferencesStage, RemixStage, SpamStage,
+    Stage, VideoStage,
 };
 use super::{Part, Pending, Position, PurgeId, first_held, hold, list};
 use crate::account::profile;
@@ -28,7 +29,7 @@ use crate::social::saved::{self, Collection};
 use crate::social::{comment, favorite, relation};
 use crate::video::dates::Origin;
 use crate::video::job::{self, Task};
-use crate::video::replaced;
+use crate::video::replaced::{self, ReplacedFile};
 use crate::{moderation, video};
 
 /// The maximum number of accounts that share one scan for references.
@@ -109,6 +110,8 @@ impl<V: View> Step<'_, '_, V> {
             Stage::Group(GroupStage::Messages) => self.group_messages(owner),
             Stage::Group(GroupStage::Name) => self.group_name(owner),
             Stage::Remix(RemixStage::Files) => self.remix_files(video),
+            Stage::Kept(KeptStage::Files) => self.kept_files(owner),
+            Stage::Kept(KeptStage::Copies) => self.kept_copies(owner),
         };
         has_ended.map(Some)
     }
@@ -337,9 +340,11 @@ impl<V: View> Step<'_, '_, V> {
     fn video_record(&mut self) -> Ended {
         let video = self.id.video;
         let record = self.referenced(&key::VideoById { video })?;
-        for key in record.blobs().map(|blob| blob.key.clone()) {
-            self.tx.db.delete(&key::UsedBlob { key: key.clone() });
-            replaced::add(self.tx, key);
+        for file in record.blobs().cloned() {
+            let key = file.key.clone();
+            self.tx.db.delete(&key::UsedBlob { key });
+            let video = Some(video);
+            replaced::add(self.tx, record.author, ReplacedFile { video, file });
         }
         self.tx.db.put(&key::VideoById { video }, &record.stub());
         Ok(true)
@@ -425,7 +430,8 @@ impl<V: View> Step<'_, '_, V> {
             | Part::Retired
             | Part::Spam
             | Part::Group
-            | Part::Remix => {
+            | Part::Remix
+            | Part::Kept => {
                 return Ok(());
             }
         }

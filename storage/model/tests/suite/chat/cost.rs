@@ -28,12 +28,12 @@ struct Counting<'a> {
 }
 
 #[derive(Debug)]
-struct Cost {
-    keys_read: usize,
-    keys_written: usize,
+pub(crate) struct Cost {
+    pub(crate) keys_read: usize,
+    pub(crate) keys_written: usize,
     bytes_written: usize,
     /// The net growth of keys and values in bytes, divided by how often the write limit counts the command.
-    growth: usize,
+    pub(crate) growth: usize,
 }
 
 impl View for Counting<'_> {
@@ -53,7 +53,7 @@ impl View for Counting<'_> {
     }
 }
 
-fn measure(world: &mut World, actor: &str, operation: Operation) -> Cost {
+pub(crate) fn measure(world: &mut World, actor: &str, operation: Operation) -> Cost {
     let members = match &operation {
         Operation::CreateGroup(it) => it.members.len(),
         _ => 0,

@@ -553,6 +553,7 @@ impl Player {
             ),
             "notifications" => crate::notifications::query(view, self.user(args.word(0))),
             "bucket" => self.bucket(),
+            "kept" => crate::moderation::holds::kept(view, self.user(args.word(0))),
             "cluster" => self.cluster(),
             "join_tokens" => list(cluster::join_tokens(view).ok(), |it| format!("{it:?}")),
             "traffic" => self.traffic(args),

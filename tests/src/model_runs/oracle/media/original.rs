@@ -31,6 +31,7 @@ impl Oracle {
             || self.processing.jobs.contains_key(&downscale)
             || self.is_reported(Subject::Video(id))
             || self.is_reported(Subject::User(author))
+            || self.legal.users.contains(&author)
         {
             return Err(Rejection::JobTaken);
         }
