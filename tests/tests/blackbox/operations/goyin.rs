@@ -23,6 +23,8 @@ use crate::operations::config::has_risen;
 
 /// The folder of GoYin's tables, rows and dumps.
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/goyin");
+/// Private metadata in each video: a box with the place of the recording.
+const POSITION: &[u8] = b"\0\0\0\x1e\xa9xyz\0\x12\x15\xc7+48.8584+002.2945/";
 /// When the first video of the short test was published.
 const FIRST_VIDEO_MS: u64 = 1_692_523_210_000;
 /// A second dump: a name with an accent, and a video that cannot be found.
@@ -92,7 +94,9 @@ async fn small_bucket(cluster: &Cluster) -> String {
         ..BucketConfig::new(&endpoint, "us-east-1", "tiktok", access_key, secret_key)
     });
     let bucket = bucket.expect("a client of the bucket");
-    let videos = (10..=13).map(|number| (number, clip()));
+    let size = (8 + POSITION.len() as u32).to_be_bytes();
+    let file = [&clip()[..], &size, b"udta", POSITION].concat();
+    let videos = (10..=13).map(|number| (number, file.clone()));
     for (number, bytes) in videos.chain([(15, b"no video".repeat(99))]) {
         let key = format!("2023/08/20/{number}.mp4");
         let stored = bucket.put(&key, "video/mp4", bytes.into()).await;
@@ -145,6 +149,7 @@ async fn slow_a_dump_is_imported_once_however_often_it_is_read() {
         expected.map(|(noun, [read, taken, _, rejected])| (noun, [read, 0, taken, rejected]));
     assert_eq!(counts(&again), known, "{again:#}");
     cluster.verify().await;
+    assert_eq!(files_with_position(&cluster), 4, "only GoYin's have it");
 
     let client = cluster.nodes[0].client();
     let ann = log_in(&client, "ann", "secret-ann").await;
@@ -154,6 +159,15 @@ async fn slow_a_dump_is_imported_once_however_often_it_is_read() {
     log_in(&client, "ann-2", "secret-other").await;
     let bob = log_in(&client, "bob", "secret-bob").await;
     shows_what_was_taken(&client, &ann, &bob).await;
+}
+
+/// Counts the objects on the S3 server that contain [`POSITION`].
+fn files_with_position(cluster: &Cluster) -> usize {
+    let mut grep = Command::new("grep");
+    grep.args(["-rlF", "+48.8584"])
+        .arg(cluster.dir.path().join("s3"));
+    let output = grep.output().expect("grep runs");
+    String::from_utf8_lossy(&output.stdout).lines().count()
 }
 
 /// Checks the responses that an app gets after the short test's import.
