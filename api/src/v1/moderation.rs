@@ -138,7 +138,7 @@ struct Standing {
     role: &'static str,
     suspended: bool,
     legal_hold: bool,
-    /// The size of the uploaded videos, as for the storage quota.
+    /// What the user's videos count against the storage quota.
     stored_bytes: u64,
     /// Only for admins.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -33,7 +33,7 @@ pub(super) struct Account {
     /// This and `open_cases` are counted up to 1,000.
     comment_count: u64,
     open_cases: u64,
-    /// The size of the uploaded videos, as for the storage quota.
+    /// What the user's videos count against the storage quota.
     stored_bytes: u64,
 }
 

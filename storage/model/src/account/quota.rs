@@ -25,8 +25,6 @@ const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 const NEW_ACCOUNT_MS: u64 = 3 * DAY_MS;
 /// How many different comment texts of a user are remembered.
 const TEXTS_MAX: usize = 64;
-/// Renditions count only beyond this multiple of their upload's size, which those of a recording stay below.
-const FREE_RENDITIONS_FACTOR: u64 = 8;
 /// What a remix counts per millisecond until it is rendered: about the highest bit rate of 720p. Otherwise a user could
 /// queue any number of them.
 const UNRENDERED_BYTES_PER_MS: u64 = 400;
@@ -98,7 +96,7 @@ pub fn stored_bytes(view: &impl View, user: UserId) -> Result<u64, Fault> {
     Ok(view.read(&key::StoredBy { user })?.unwrap_or_default())
 }
 
-/// Returns whether a video still counts with only its upload, as it did before level 15, although more counts now. Its next
+/// Returns whether a remix still counts with only its upload, as it did before level 15. Its next
 /// change, or a [`QueueJobs`](video::ladder::QueueJobs), corrects that.
 pub fn is_outdated(
     view: &impl View,
@@ -296,34 +294,28 @@ pub(crate) fn forget_user(tx: &mut Transaction<'_, impl View>, user: UserId) -> 
 
 /// Returns the bytes that count against the author's quota at the feature level `level`; `None` for a deleted video.
 pub(crate) fn counted_size(video: &record::Video, level: u32) -> Option<u64> {
-    let derived = if level < level::V0_14 {
+    let mixed = if level < level::V0_14 {
         0
     } else {
-        derived_size(video)
+        mixed_size(video)
     };
-    (video.access.state != VideoState::Deleted).then_some(video.video.bytes.saturating_add(derived))
+    (video.access.state != VideoState::Deleted).then_some(video.video.bytes.saturating_add(mixed))
 }
 
-/// Returns what a video counts besides its upload. The size of a remix's upload says nothing about its other files.
-fn derived_size(video: &record::Video) -> u64 {
-    let Some(media) = &video.media else {
-        return 0;
-    };
-    let renditions = media.renditions.iter().map(|it| it.file.bytes);
-    let renditions = renditions.fold(0, u64::saturating_add);
-    if video.remix_sources().is_empty() {
-        return renditions.saturating_sub(video.video.bytes.saturating_mul(FREE_RENDITIONS_FACTOR));
+/// Returns what a remix counts besides its upload, whose size says nothing about the files that contain the source.
+fn mixed_size(video: &record::Video) -> u64 {
+    match &video.media {
+        Some(media) if !video.remix_sources().is_empty() => {
+            if media.status == Status::Processing {
+                let duration_ms = media.original.duration_ms;
+                return duration_ms.saturating_mul(UNRENDERED_BYTES_PER_MS);
+            }
+            let renditions = media.renditions.iter().map(|it| &it.file);
+            let files = renditions.chain(video.covers());
+            files.map(|it| it.bytes).fold(0, u64::saturating_add)
+        }
+        _ => 0,
     }
-    if media.status == Status::Processing {
-        return media
-            .original
-            .duration_ms
-            .saturating_mul(UNRENDERED_BYTES_PER_MS);
-    }
-    video
-        .covers()
-        .map(|it| it.bytes)
-        .fold(renditions, u64::saturating_add)
 }
 
 /// Makes the author's sum include the video's current size. Idempotent.

@@ -58,7 +58,7 @@ pub const RESERVED_NAMES: SettingSpec = SettingSpec {
 pub const STORED_BYTES: SettingSpec = quota(
     "quota.stored_bytes",
     "bytes",
-    "Maximum total size of one user's uploaded videos. 0 disables the quota.",
+    "Maximum total size of one user's uploaded videos, and of the renditions and covers of their remixes. 0 disables the quota.",
 );
 pub const UPLOADS: SettingSpec = quota(
     "quota.uploads_per_day",

@@ -16,6 +16,7 @@ use crate::engine::{key, level};
 use crate::error::{Error, Fault};
 use crate::id::VideoId;
 use crate::privacy::visibility::{self, Audience, UserState, VideoState};
+use crate::video::details;
 use crate::video::job::{self, Task};
 use crate::video::remix::{Kind, STITCH_MS_MAX};
 
@@ -108,10 +109,15 @@ pub fn is_copy(
         return Ok(true);
     }
     let record = named(view, &key::VideoById { video: original })?;
-    // A purge leaves no files to hash again, and no sign of whether the video was a stitch.
-    let source_ms = match record.blobs().next() {
-        Some(_) => source_ms(&record),
-        None => STITCH_MS_MAX,
+    let source_ms = if record.blobs().next().is_some() {
+        source_ms(&record)
+    } else if details::get(view, video)?.allows_remixes
+        || named(view, &key::VideoById { video })?.author == record.author
+    {
+        // A purge leaves no files to hash again, and no sign of whether the video was a stitch of this one.
+        STITCH_MS_MAX
+    } else {
+        0
     };
     Ok(has_most(
         after(&fingerprint.frames, source_ms, FINGERPRINT_RATE),

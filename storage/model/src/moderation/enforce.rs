@@ -249,7 +249,7 @@ pub(super) fn close_case(
         Measure::Dismiss => CaseStatus::Dismissed,
         Measure::Hold => return Ok(()),
         Measure::Label(_) if action.is_automated => return Ok(()),
-        // A group's name stays visible, and its messages return after a timed suspension.
+        // No suspension replaces a group's name, and its messages return after a timed suspension.
         Measure::Suspend(ms)
             if group.is_some_and(|it| it.is_name || (ms.is_some() && !is_deleted)) =>
         {

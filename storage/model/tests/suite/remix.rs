@@ -2,7 +2,6 @@
 mod copies;
 pub(crate) mod work;
 
-use model::account::quota;
 use model::engine::command::{Operation, Reply};
 use model::engine::key::{self, Key as _};
 use model::engine::level;
@@ -15,7 +14,6 @@ use model::privacy::visibility::{self, Context};
 use model::verify;
 use model::video::details::{Captions, Cue, Cues, SetCaptions};
 use model::video::job::{JobResult, Task};
-use model::video::media::Need;
 use model::video::remix::review::{self, ReviewRemixes};
 use model::video::remix::{self, Kind, NewRemix, Recipe, RemoveSource};
 use model::video::{self, BlobRef, Publish, details, feed, ladder};
@@ -385,30 +383,4 @@ fn the_recount_finds_a_wrong_availability_and_the_files_of_a_purged_remix() {
     site.settle();
     assert!(is_found(&site, |it| it.access.is_source_unavailable = false));
     assert!(is_found(&site, |it| it.cover = it.video.clone()));
-}
-
-#[test]
-fn renditions_of_other_videos_count_only_if_they_dwarf_the_upload() {
-    for (rendition_bytes, counted) in [(2_400, 300), (100_000, 97_900)] {
-        let mut world = World::at(1_000);
-        world.run("", level::raise(level::LATEST));
-        let user = world.register("alice");
-        let mut publish = upload("photos", None);
-        publish.properties.need = Need::Withheld;
-        let Reply::Published { video, .. } = world.run("alice", publish.into()) else {
-            panic!("the video was not published");
-        };
-        let JobResult::Transcoded(mut made) = work::result(Task::Transcode, "made") else {
-            panic!("a transcode has another result");
-        };
-        made.largest.as_mut().unwrap().file.bytes = rendition_bytes;
-        crate::ladder::finish(
-            &mut world,
-            video,
-            Task::Transcode,
-            JobResult::Transcoded(made),
-        );
-        assert_eq!(quota::stored_bytes(&world.memory, user), Ok(counted));
-        assert_eq!(world.recount().differences, []);
-    }
 }

@@ -142,7 +142,7 @@ impl Oracle {
         };
         let renditions: u64 = media.renditions.iter().map(|it| it.file.bytes).sum();
         match (video.sources(), &media.status) {
-            ([], _) => upload.max(renditions.saturating_sub(7 * upload)),
+            ([], _) => upload,
             (_, Status::Processing) => upload + 400 * media.original.duration_ms,
             _ => upload + renditions + video.covers.last().map_or(0, size),
         }

@@ -1,5 +1,5 @@
-//! Queues the jobs that existing videos are missing, the most watched video first, and counts their renditions against
-//! their authors' quotas.
+//! Queues the jobs that existing videos are missing, the most watched video first, and counts the files of old remixes
+//! against their authors' quotas.
 //!
 //! The leader scans all videos, and remembers the best candidates. It queues one whenever no backfill or transcript is
 //! waiting, so that a new upload never waits behind the whole library.

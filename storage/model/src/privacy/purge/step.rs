@@ -148,7 +148,7 @@ impl<V: View> Step<'_, '_, V> {
                 self.each(owner, |step, key: key::OpenCaseOf, summary| {
                     let case = key.case;
                     let subject = step.referenced(&key::CaseById { case })?.target.subject;
-                    // A group's name stays visible, so a moderator must still decide about it.
+                    // The group keeps its name, so a moderator must still decide about it.
                     let group = moderation::group::of(&step.tx.db, subject)?;
                     if summary.is_urgent() || group.is_some_and(|it| it.is_name) {
                         return Ok(());

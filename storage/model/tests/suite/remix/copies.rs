@@ -10,7 +10,7 @@ use model::video::job::{JobResult, Task};
 use model::video::ladder::QueueJobs;
 use sha2::{Digest as _, Sha256};
 
-use super::{add_remix, work};
+use super::{add_remix, upload, work};
 use crate::ladder::finish;
 use crate::moderation::decide;
 use crate::world::World;
@@ -27,14 +27,21 @@ fn hashed(scenes: &str) -> JobResult {
     JobResult::Fingerprint(Fingerprint::new(frames(scenes)))
 }
 
-/// Takes down a stitch whose source lasts six frames. Returns the source and the stitch.
-fn take_down_stitch(level: u32, result: JobResult) -> (World, [VideoId; 2]) {
+/// Takes down a stitch whose source lasts six frames. Returns an earlier video that allows no remixes, the source and the
+/// stitch.
+fn take_down_stitch(level: u32, result: JobResult) -> (World, [VideoId; 3]) {
     let mut world = World::at(1_000);
     world.run("", level::raise(level));
+    world.register("walker");
+    let mut publish = upload("walk", None);
+    publish.details.permissions.allows_remixes = None;
+    let Reply::Published { video, .. } = world.run("walker", publish.into()) else {
+        panic!("the video was not published");
+    };
     let [source, stitch] = add_remix(&mut world);
     world.run("", decide(Subject::Video(stitch), Measure::TakeDown));
     finish(&mut world, stitch, Task::Fingerprint, result);
-    (world, [source, stitch])
+    (world, [video, source, stitch])
 }
 
 pub(super) fn stored_sample() -> Fingerprint {
@@ -57,7 +64,7 @@ fn is_copy(world: &World, video: VideoId, scenes: &str) -> bool {
 
 #[test]
 fn the_own_part_and_the_whole_stitch_are_copies() {
-    let (world, [source, _]) = take_down_stitch(level::LATEST, hashed("abc"));
+    let (world, [_, source, _]) = take_down_stitch(level::LATEST, hashed("abc"));
     let found = ["abc", "Sab", "S", "STa"].map(|it| is_copy(&world, source, it));
     assert_eq!(found, [true, true, false, false]);
 }
@@ -66,7 +73,7 @@ fn the_own_part_and_the_whole_stitch_are_copies() {
 fn a_fingerprint_of_the_mixed_picture_is_made_again_once() {
     let failed = JobResult::Failed("undecodable".to_owned());
     for (result, knows_more) in [(hashed("abcd"), true), (failed, false)] {
-        let (mut world, [source, video]) = take_down_stitch(level::V0_13, hashed("STUVWXabc"));
+        let (mut world, [_, source, video]) = take_down_stitch(level::V0_13, hashed("STUVWXabc"));
         assert!(!is_copy(&world, source, "ST"));
         let queue = QueueJobs {
             video,
@@ -86,7 +93,8 @@ fn a_fingerprint_of_the_mixed_picture_is_made_again_once() {
 
 #[test]
 fn the_old_fingerprint_of_a_purged_stitch_spares_its_source() {
-    let (mut world, [source, video]) = take_down_stitch(level::V0_13, hashed("STUVWXabc"));
+    let (mut world, [unrelated, source, video]) =
+        take_down_stitch(level::V0_13, hashed("STUVWXabc"));
     assert_eq!(
         world.run("dancer", DeleteVideo { video }.into()),
         Reply::Done
@@ -95,4 +103,6 @@ fn the_old_fingerprint_of_a_purged_stitch_spares_its_source() {
     world.run("", level::raise(level::LATEST));
     assert!(!is_copy(&world, source, "ST"));
     assert!(is_copy(&world, VideoId(u64::MAX), "abc"));
+    // No stitch can have used this earlier video.
+    assert!(is_copy(&world, unrelated, "ST"));
 }
