@@ -35,6 +35,7 @@ export async function groupsStory({ browser, home, second, third, out, sample, s
   await step("lin renames the group, and noa reports the name", () => renameAndReport(cast));
   await step("noa clears the group, and finds it again", () => clearAndFind(cast));
   await step("maya deletes the reported message, and resets the name", () => moderate(cast, browser));
+  await step("noa blocks lin, and so leaves the group that has only the two", () => blockAndLeave(cast));
   lin.hasNoErrors(403);
   emil.hasNoErrors(404);
   noa.hasNoErrors(404);
@@ -214,6 +215,16 @@ async function moderate({ lin, emil, noa, third, out, sample }, browser) {
   await emil.sees("Your group message or group name was removed");
   maya.hasNoErrors();
   await maya.context.close();
+}
+
+async function blockAndLeave({ lin, noa, out, sample }) {
+  await lin.write("Message…", "Answer me");
+  await noa.chooseForMessage("Answer me", `Block @${sample.lin.name}`);
+  await noa.page.getByRole("dialog").getByText("You’ll leave groups that have only the two of you.").waitFor();
+  await glanceAt(noa, "block", out);
+  await noa.press("Block");
+  await noa.sees("You’re not in this group");
+  assert.doesNotMatch(await traceOf(noa), /Answer me/);
 }
 
 async function sendReport(person) {

@@ -1,5 +1,6 @@
 //! Samples and stored data of remixes, and the cases that are too large for their scripts.
 mod copies;
+mod rollback;
 pub(crate) mod work;
 
 use model::engine::command::{Operation, Reply};

@@ -139,13 +139,20 @@ impl World {
 
     /// Like [`Self::restore`]. The operator may choose to undo the deletions since the backup.
     pub(crate) fn restore_with(&mut self, undoes_deletions: bool) -> Outcome {
+        self.restore_by(Comparison::default(), undoes_deletions)
+    }
+
+    pub(crate) fn restore_by(
+        &mut self,
+        mut comparison: Comparison,
+        undoes_deletions: bool,
+    ) -> Outcome {
         let latest = std::mem::replace(&mut self.memory, self.backup.clone());
         let [known, last] = [&self.memory, &latest].map(|it| journal::length(it).unwrap());
         let mut entries = journal::entries(&latest, known + 1..=last).unwrap();
         entries.retain(|it| !(undoes_deletions && it.change.is_deletion()));
         let mut changes = journal::repeat(&self.memory, &entries).unwrap();
         self.memory.commit(changes.clone());
-        let mut comparison = Comparison::default();
         while let Some(step) = comparison.step(&self.memory, &latest, 1).unwrap() {
             changes.extend(step.clone());
             self.memory.commit(step);
