@@ -184,6 +184,10 @@ pub(crate) fn operation(
         .into(),
         "edit_video" => EditVideo {
             sharing,
+            labels: Labels {
+                is_sensitive: args.has("sensitive"),
+                ..Labels::default()
+            },
             ..EditVideo::title(video, args.option("title").map(str::to_owned))
         }
         .into(),
