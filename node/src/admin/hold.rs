@@ -1,6 +1,7 @@
 //! The response of `yin show hold`: what a legal hold has kept.
-use model::engine::key;
+use model::engine::key::{self, Key as _};
 use model::engine::read::Read as _;
+use model::engine::record::{Record as _, Video};
 use model::engine::view::View;
 use model::error::Fault;
 use model::id::UserId;
@@ -51,12 +52,20 @@ pub(super) fn page(view: &impl View, user: UserId, from: &[u8]) -> Result<Option
 
 fn record(item: &Item) -> Result<KeptRecord, Fault> {
     let name = key::describe(&item.key);
-    let value = key::serialize_value(&item.key, &item.value, serde_json::value::Serializer);
     Ok(KeptRecord {
         time_ms: item.time.0,
         fate: item.fate,
         by: item.actor.map(|it| it.0),
-        value: value.map_err(|error| Fault(format!("the kept {name}: {error}")))?,
+        value: json(item).map_err(|error| Fault(format!("the kept {name}: {error}")))?,
         key: name,
     })
+}
+
+fn json(item: &Item) -> anyhow::Result<serde_json::Value> {
+    let mut value = key::serialize_value(&item.key, &item.value, serde_json::value::Serializer)?;
+    // The stored form appends this field, so serde skips it.
+    if item.key.starts_with(key::VideoById::TAG) {
+        value["remix"] = serde_json::to_value(Video::decode(&item.value)?.remix)?;
+    }
+    Ok(value)
 }

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::engine::command::Reply;
 use crate::engine::key::{self, Key as _};
+use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
@@ -178,8 +179,8 @@ pub fn oldest(view: &impl View) -> Result<Option<Timestamp>, Fault> {
 /// Returns the user for whose legal hold a purge waits, if any.
 pub fn hold(view: &impl View, id: PurgeId, pending: &Pending) -> Result<Option<UserId>, Fault> {
     let has_ended = pending.position == Position::default();
-    let users = std::iter::once(id.owner).chain(pending.skipped.filter(|_| has_ended));
-    first_held(view, users)
+    let skipped = pending.skipped.filter(|_| has_ended);
+    Ok(held_owner(view, id)?.or(first_held(view, skipped)?))
 }
 
 /// Returns a purge that does not have to wait. The search begins at the owner `from`, and wraps around.
@@ -198,7 +199,17 @@ pub fn next(view: &impl View, part: Part, from: UserId) -> Result<Option<PurgeId
 
 /// Returns whether a purge that is queued at the log time `now` would wait for a legal hold or a moderator.
 pub(crate) fn would_wait(view: &impl View, id: PurgeId, now: Timestamp) -> Result<bool, Fault> {
-    Ok(first_held(view, [id.owner])?.is_some() || awaits_moderator(view, id, now)?)
+    Ok(held_owner(view, id)?.is_some() || awaits_moderator(view, id, now)?)
+}
+
+/// Returns the owner of a purge, if it waits for that user's legal hold.
+///
+/// From level 15 on, the purge of a remix does not. Its author would notice that, and the hold keeps all that it removes.
+fn held_owner(view: &impl View, id: PurgeId) -> Result<Option<UserId>, Fault> {
+    if id.part == Part::Remix && level::of(view)? >= level::V0_14 {
+        return Ok(None);
+    }
+    first_held(view, [id.owner])
 }
 
 /// A reported video or account keeps its data for a tenth of the erasure deadline, or until its case is closed. Otherwise its

@@ -89,12 +89,19 @@ impl Oracle {
         Ok(())
     }
 
+    /// Returns whether a purge waits for the hold of its owner.
+    pub(super) fn is_held_back(&self, id: PurgeId) -> bool {
+        self.legal.users.contains(&id.owner)
+            && (id.part != Part::Remix || self.level < level::V0_14)
+    }
+
     /// Takes a purge from the queue, unless it has to wait. Returns whether it runs only for what it has skipped.
     pub(super) fn take_purge(&mut self, id: PurgeId) -> Result<bool, Rejection> {
+        let is_held_back = self.is_held_back(id);
         let LegalHolds { users, skipped, .. } = &mut self.legal;
         let is_new = self.purges.contains(&id);
         let is_due = is_new || skipped.get(&id).is_some_and(|it| !users.contains(it));
-        if !is_due || users.contains(&id.owner) {
+        if !is_due || is_held_back {
             return Err(Rejection::JobTaken);
         }
         skipped.remove(&id);

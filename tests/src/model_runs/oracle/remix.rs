@@ -163,10 +163,11 @@ impl Oracle {
         self.release_mix(id, Status::Failed(SOURCE_DELETED.to_owned()), now)
     }
 
-    /// It waits for a report or a legal hold, and for the fingerprint of a barred video, which no history makes.
+    /// It waits for a report, and for the fingerprint of a barred video, which no history makes.
     fn request_removal(&mut self, me: UserId, id: VideoId, now: u64) -> Result<(), Rejection> {
         self.owns(me, id)?;
-        let is_needed = self.is_reported(Subject::Video(id)) || self.legal.users.contains(&me);
+        let is_needed =
+            self.is_reported(Subject::Video(id)) || self.is_held_back(PurgeId::of_remix(me, id));
         let has_transcoder = self.has_transcoder(self.request_time);
         let video = self.video(id)?;
         let waits = is_needed || (video.is_barred && has_transcoder);

@@ -26,7 +26,7 @@ pub const SOURCE_DELETED: &str =
 /// until it has new ones. It changes nothing unless the video is a remix.
 ///
 /// While a moderator may need those files, the remix is only hidden, and a [`purge`] does the rest. A rejection would
-/// reveal the report or the legal hold.
+/// reveal the report.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemoveSource {
     pub video: VideoId,

@@ -5,12 +5,14 @@ use model::engine::key::{self, Key};
 use model::engine::level;
 use model::engine::memory::Memory;
 use model::engine::read::Read as _;
+use model::engine::record::Record as _;
 use model::id::{UserId, VideoId};
 use model::moderation::Subject;
 use model::moderation::action::Measure;
 use model::privacy::deletion::DeleteVideo;
 use model::privacy::hold::{self, listing};
 use model::privacy::purge::{PURGE_MAX, Part, Purge, PurgeId};
+use model::restore::Comparison;
 use model::social::favorite::{Like, Unlike};
 use model::social::message::SendMessage;
 use model::video::EditVideo;
@@ -33,8 +35,12 @@ struct Site {
 
 impl Site {
     fn new() -> Self {
+        Self::at_level(level::LATEST)
+    }
+
+    fn at_level(level: u32) -> Self {
         let mut world = World::at(1000);
-        world.run("", level::raise(level::LATEST));
+        world.run("", level::raise(level));
         let [anna, ben, _] = ["anna", "ben", "carl"].map(|name| world.register(name));
         let video = world.publish("anna", "t");
         Self {
@@ -197,6 +203,41 @@ fn expired_views_are_kept_only_for_the_held_user() {
     assert!(
         copies.len() == 1 && format!("{copies:?}").contains(&views),
         "{copies:?}"
+    );
+}
+
+#[test]
+fn a_restore_that_keeps_level_14_stores_nothing_that_its_release_cannot_read() {
+    let mut site = Site::at_level(level::V0_13);
+    let Site {
+        anna, ben, video, ..
+    } = site;
+    let image = Some(blob("a", "image/jpeg"));
+    site.run(SetAvatar { image });
+    site.decide(ben, Measure::LegalHold);
+    site.world.back_up();
+    site.run(level::raise(level::LATEST));
+    site.decide(ben, Measure::ReleaseHold);
+    site.decide(anna, Measure::LegalHold);
+    site.run(SetAvatar { image: None });
+    site.run(EditVideo::title(video, Some("new".to_owned())));
+    site.run(DeleteVideo { video });
+    assert_eq!(site.all::<key::ReplacedOf>().len(), 1);
+    assert_ne!(site.all::<key::KeptCopy>(), []);
+
+    site.world.restore_by(Comparison::new(true), false);
+    let view = &site.world.memory;
+    assert_eq!(level::of(view), Ok(level::V0_13));
+    assert_eq!(view.has(&key::LegalHold { user: anna }), Ok(true));
+    assert_eq!(site.all::<key::ReplacedBlob>().len(), 1);
+    assert_eq!(site.all::<key::ReplacedOf>(), []);
+    assert_eq!(site.all::<key::ReplacedOwner>(), []);
+    assert_eq!(site.all::<key::KeptCopy>(), []);
+    assert_eq!(hold::is_purge_queued(view, ben), Ok(false));
+    assert_eq!(
+        site.all::<key::Watermarks>()[0].encode()[0],
+        2,
+        "the version"
     );
 }
 

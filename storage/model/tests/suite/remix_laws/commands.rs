@@ -1,4 +1,5 @@
 //! Chooses the commands of a history, and records in its lineage what they make.
+use model::cluster::bucket;
 use model::engine::command::Reply;
 use model::engine::key;
 use model::engine::read::Read as _;
@@ -22,7 +23,7 @@ use model::video::media::ChooseCover;
 use model::video::original::ConfirmRenditions;
 use model::video::remix::review::ReviewRemixes;
 use model::video::remix::{Kind, RemoveSource, SOURCES_MAX};
-use model::video::{self, EditVideo};
+use model::video::{self, BlobRef, EditVideo};
 
 use super::History;
 use super::reference::{Origin, Reference};
@@ -183,18 +184,16 @@ impl History {
 
     /// Checks that the author cannot destroy files under legal hold this way.
     fn remove_source(&mut self, video: VideoId, user: UserId) {
-        let files = |world: &World| {
-            let record = video::record(&world.memory, video).unwrap().unwrap();
-            Vec::from_iter(record.blobs().cloned())
-        };
-        let before = files(&self.world);
+        let before = video::record(&self.world.memory, video).unwrap().unwrap();
         if self.act(user, RemoveSource { video }) == Reply::Done {
             let origin = self.lineage.videos.get_mut(&video).unwrap();
             origin.awaits_removal = !origin.sources.is_empty();
         }
-        let is_held = self.world.memory.has(&key::LegalHold { user }).unwrap();
+        let view = &self.world.memory;
+        let is_held = before.author == user && view.has(&key::LegalHold { user }).unwrap();
+        let is_kept = |file: &BlobRef| bucket::is_used(view, &file.key).unwrap();
         assert!(
-            !is_held || files(&self.world) == before,
+            !is_held || before.blobs().all(is_kept),
             "seed {}",
             self.seed
         );

@@ -11,8 +11,8 @@ use crate::video::{self, remix};
 const REMIX_COST: usize = 5;
 
 impl<V: View> Step<'_, '_, V> {
-    /// Queues a purge of each remix of `source`. That has its own owner, so it waits for that remix's reports and legal
-    /// hold without delaying the others.
+    /// Queues a purge of each remix of `source`. That has its own owner, so it waits for that remix's reports
+    /// without delaying the others.
     pub(super) fn remixes(&mut self, source: VideoId) -> Ended {
         self.each(source, |step, key: key::RemixOf, ()| {
             let video = key.remix.0;
