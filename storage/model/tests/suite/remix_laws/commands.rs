@@ -28,7 +28,6 @@ use model::video::{self, BlobRef, EditVideo};
 use super::History;
 use super::reference::{Origin, Reference};
 use crate::remix::{self, work};
-use crate::world::World;
 
 impl History {
     /// Publishes the first videos. A crowd is more remixes of one video by one user than one command reviews.
