@@ -173,7 +173,13 @@ impl Comparison {
                 continue;
             }
             let before = tx.db.get(key)?;
+            tx.db.set_savepoint();
             (rule.apply)(&mut tx, latest, key)?;
+            if base.is_some() {
+                // `latest` has no copies for a legal hold that only `restored` has.
+                let now = tx.now;
+                crate::privacy::hold::follow_writes(&mut tx, now)?;
+            }
             if tx.db.get(key)? != before {
                 *self.changed.entry(rule.description).or_default() += 1;
             }

@@ -242,6 +242,28 @@ fn a_restore_that_keeps_level_14_stores_nothing_that_its_release_cannot_read() {
 }
 
 #[test]
+fn a_hold_keeps_what_the_edits_of_another_branch_remove() {
+    let base = Site::new().world.memory;
+    let mut other = Site::new();
+    let video = other.video;
+    other.run(EditVideo::title(video, Some("new".to_owned())));
+    let mut site = Site::with_hold();
+    let latest = &other.world.memory;
+    let view = &mut site.world.memory;
+    let mut comparison = Comparison::default();
+    while let Some(step) = comparison.step_since(Some(&base), view, latest, 1).unwrap() {
+        view.commit(step);
+    }
+    assert_eq!(
+        view.read(&key::VideoById { video }).unwrap().unwrap().title,
+        "new"
+    );
+    let kept = kept(view, site.anna);
+    assert!(kept.contains("title: \"t\""), "{kept}");
+    assert_eq!(site.world.recount().differences, []);
+}
+
+#[test]
 fn a_step_of_the_purge_is_bounded_by_keys_and_by_bytes() {
     let mut site = Site::with_hold();
     let id = PurgeId::of_user(Part::Kept, site.anna);
