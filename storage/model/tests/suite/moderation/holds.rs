@@ -100,7 +100,9 @@ pub(crate) fn kept(view: &Memory, user: UserId) -> String {
         let key = key::describe(&item.key);
         out += &format!("\n  {} {:?}{by}: {key} = {value}", item.time.0, item.fate);
     }
-    out.replace(&format!(", sha256: {:?}", blob("", "").sha256), "")
+    let mut parts = out.split(", sha256: ");
+    let first = parts.next().map(str::to_owned).unwrap();
+    parts.fold(first, |out, it| out + it.split_once(']').unwrap().1)
 }
 
 #[test]
