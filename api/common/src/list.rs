@@ -31,8 +31,7 @@ const HEADERS: [&str; 10] = [
 /// How many characters of an entry a message quotes.
 const QUOTED_CHARACTERS_MAX: usize = 40;
 
-const TABLE: &str =
-    "has several columns: keep only the column of the entries, with one on each line";
+const TABLE: &str = "has several columns: write one entry on each line, and nothing else";
 
 /// What the entries of a list are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,6 +12,8 @@ pub const HIDDEN: &str = "***";
 const PREFIXES: [&str; 3] = ["YINJOIN-", "AGE-SECRET-KEY-", "yin1."];
 /// No such secret is shorter, but a host name that begins like one usually is.
 const SECRET_BYTES_MIN: usize = 56;
+/// A text with one of these endings is the name of a file.
+const EXTENSIONS: [&str; 7] = [".toml", ".txt", ".csv", ".pem", ".crt", ".key", ".token"];
 
 /// Hides the credentials and the query of each URL in `text`, and the secrets that have a known prefix.
 #[must_use]
@@ -33,12 +35,15 @@ pub fn secrets(text: &str) -> Cow<'_, str> {
 #[must_use]
 pub fn path(path: &Path) -> String {
     let text = path.to_string_lossy();
-    let is_plain = |folder: &str| {
+    let is_plain = |part: &str| {
         let is_allowed = |it: u8| it.is_ascii_lowercase() || b".~".contains(&it);
-        folder.len() > 1 && folder.bytes().all(is_allowed)
+        part.bytes().all(is_allowed) && (part.len() > 1 || [".", "~"].contains(&part))
     };
     let first = text.trim_start_matches('/').split_once('/');
-    let is_path = first.is_some_and(|(folder, _)| is_plain(folder) || [".", "~"].contains(&folder));
+    let folder = path.parent().filter(|it| it.file_name().is_some());
+    let is_path = first.is_some_and(|(folder, _)| is_plain(folder))
+        || folder.is_some_and(Path::is_dir)
+        || EXTENSIONS.iter().any(|it| text.ends_with(it));
     match (is_path && !text.contains(['\n', '='])) || path.exists() {
         true => text.into_owned(),
         false => format!("{HIDDEN} (give the path of a file, not its contents)"),
@@ -110,7 +115,7 @@ mod tests {
 
     #[test]
     fn a_secret_in_place_of_a_path_or_a_name_is_hidden() {
-        for shown in ["/run/secrets/key", "./key", "secrets/key"] {
+        for shown in ["/run/secrets/key", "./key", "secrets/key", "Yin-2.toml"] {
             assert_eq!(path(Path::new(shown)), shown);
         }
         for secret in ["hunter2", "/K7MDENG/bPxRfi", "-----BEGIN\nab/cd"] {

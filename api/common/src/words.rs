@@ -31,7 +31,7 @@ use self::folded::{Accents, FoldedText};
 pub use self::review::{WordReview, file_checksum};
 use crate::list::{self, Entry, List, ListKind};
 use crate::options::WordOptions;
-use crate::text;
+use crate::{redact, text};
 
 /// The largest file with words: about a million.
 const FILE_BYTES_MAX: u64 = 16 << 20;
@@ -280,7 +280,7 @@ pub fn check_new_file(path: &str) -> Result<(), String> {
 fn read(path: &str) -> Result<String, String> {
     let path = Path::new(path);
     text::read(path, FILE_BYTES_MAX).map_err(|error| {
-        let path = crate::redact::path(path);
+        let path = redact::path(path);
         format!("{path} cannot be read on this node: {error}")
     })
 }

@@ -56,7 +56,8 @@ pub(crate) enum ConfigCommand {
         /// The preset.
         preset: Preset,
     },
-    /// Opens all settings in $VISUAL or $EDITOR, and applies the changes atomically.
+    /// Opens all settings as TOML in $VISUAL or $EDITOR, and applies the changes atomically. An emptied file changes
+    /// nothing.
     Edit {
         #[command(flatten)]
         admin: AdminArgs,

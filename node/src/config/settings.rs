@@ -433,7 +433,7 @@ impl Config {
                          @FILE` or YIN_TOKEN"
                     );
                 }
-                return Ok(Some(token.to_owned()));
+                return secret(Some(token.to_owned()), None);
             }
             Some(Ok("-")) => Some(Path::new("/dev/stdin")),
             Some(Ok(file)) => Some(Path::new(file)),

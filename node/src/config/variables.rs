@@ -21,6 +21,8 @@ const SECRETS: [&str; 8] = [
 ];
 /// The other variables without a flag. `import-videos.mjs` reads the token.
 const OTHERS: [&str; 3] = ["YIN_LOG", "YIN_DRILL", "YIN_API_TOKEN"];
+/// `yin serve` ignores these. The container image sets `YIN_ALL_ADDRESSES` for both commands, so it is not among them.
+const ONLY_FOR_UP: [&str; 2] = ["YIN_DOMAIN", "YIN_BEHIND_PROXY"];
 /// A test requires it to have every setting of the file.
 const EXAMPLE: &str = include_str!("../../../deploy/yin.toml");
 /// The similarity, from 0 to 1, from which a name counts as a misspelling.
@@ -54,13 +56,22 @@ pub(crate) fn likely_mistakes() -> impl Iterator<Item = String> {
     })
 }
 
-/// Returns notes that name all unknown variables.
+/// Returns notes that name all variables without effect.
 pub(crate) fn notes() -> impl Iterator<Item = String> {
     let all = UNKNOWN.get().into_iter().flatten();
     let others = all.filter(|it| it.resembles.is_none());
     let others = Vec::from_iter(others.map(|it| it.name.as_str())).join(", ");
     let note = format!("these environment variables are unknown, and have no effect: {others}");
-    likely_mistakes().chain((!others.is_empty()).then_some(note))
+    let notes = likely_mistakes().chain(ignored_by_serve());
+    notes.chain((!others.is_empty()).then_some(note))
+}
+
+fn ignored_by_serve() -> impl Iterator<Item = String> {
+    let is_serve = std::env::args_os().nth(1).is_some_and(|it| it == "serve");
+    let names = ONLY_FOR_UP.into_iter();
+    names
+        .filter(move |it| is_serve && std::env::var_os(it).is_some())
+        .map(|it| format!("the environment variable {it} has no effect: only `yin up` reads it"))
 }
 
 fn unknown(names: impl Iterator<Item = String>, yin: &Command) -> Vec<UnknownVariable> {

@@ -1,6 +1,6 @@
 //! Settings as people type and save them: the editor, lists, variables, and files with secrets.
 use harness::client::Outcome;
-use harness::cluster::{Node, command};
+use harness::cluster::{KEYS, Node, command};
 use harness::process::{path, yin};
 use harness::wait::{self, TIMEOUT};
 use serde_json::{Value, json};
@@ -135,7 +135,7 @@ async fn a_doubtful_word_file_in_the_configuration_filters_and_is_named() {
 
 #[tokio::test]
 async fn an_unknown_variable_is_named_without_its_value() {
-    let unknown = [("YIN_BACKUP_KEY_FILE", SECRET), ("YIN_PORT", SECRET)];
+    let unknown = ["YIN_BACKUP_KEY_FILE", "YIN_PORT", "YIN_DOMAIN"].map(|it| (it, SECRET));
     let cluster = Cluster::start_with(1, |_, node| {
         let variables = unknown.map(|(name, value)| (name.to_owned(), value.to_owned()));
         node.environment.extend(variables);
@@ -147,15 +147,23 @@ async fn an_unknown_variable_is_named_without_its_value() {
     let (_, of_command) = run(&["backup", "list", "--data", path(&node.data)], &unknown);
     assert!(of_command.contains("backup.key_file"), "{of_command}");
     for text in [status["suggestions"].to_string(), node.log()] {
-        for expected in ["YIN_BACKUP_KEY_FILE", "backup.key_file", "YIN_PORT"] {
+        for expected in [
+            "YIN_BACKUP_KEY_FILE",
+            "backup.key_file",
+            "YIN_PORT",
+            "YIN_DOMAIN",
+        ] {
             assert!(text.contains(expected), "{expected}: {text}");
         }
         assert!(!text.contains(SECRET) && !text.contains("YIN_S3_ACCESS_KEY"));
     }
 }
 
-#[test]
-fn no_error_or_help_repeats_a_secret() {
+#[tokio::test]
+async fn no_error_or_help_repeats_a_secret() {
+    let mut cluster = Cluster::start(1).await;
+    cluster.stop(0).await;
+    let endpoint = format!("http://{}", cluster.s3.address);
     let url = format!("ftp://ann:{SECRET}@localhost/?token={SECRET}");
     let texts = [
         format!("cluster.join = '{SECRET}'"),
@@ -165,8 +173,8 @@ fn no_error_or_help_repeats_a_secret() {
         format!("api.public_url = '{url}'"),
         format!("mail.password_file = '{SECRET}'"),
     ];
-    let folder = tempfile::tempdir().expect("a directory");
-    let serve = ["serve", "--data", path(folder.path())];
+    let data = path(&cluster.nodes[0].data);
+    let serve = ["serve", "--data", data, "--s3-endpoint", &endpoint];
     let mut results = Vec::from_iter(
         texts
             .iter()
@@ -207,7 +215,7 @@ async fn files_with_a_byte_order_mark_are_read() {
     let mut cluster = Cluster::start(1).await;
     cluster.stop(0).await;
     let folder = cluster.dir.path().to_owned();
-    for (name, key) in harness::cluster::KEYS {
+    for (name, key) in KEYS {
         let file = folder.join(name);
         std::fs::write(&file, format!("\u{feff}{key}\r\n")).expect("written");
         cluster.nodes[0].environment.extend([
@@ -230,20 +238,28 @@ async fn files_with_a_byte_order_mark_are_read() {
     .await;
 }
 
-#[test]
-fn empty_key_files_are_an_error() {
-    let folder = tempfile::tempdir().expect("a directory");
-    let file = folder.path().join("key");
+#[tokio::test]
+async fn empty_key_files_do_not_select_other_credentials() {
+    let cluster = Cluster::start(1).await;
+    let file = cluster.dir.path().join("key");
     std::fs::write(&file, "\n").expect("written");
+    let endpoint = format!("http://{}", cluster.s3.address);
+    let [(_, access_key), (_, secret_key)] = KEYS;
     let environment = [
-        ("YIN_S3_ENDPOINT", "http://127.0.0.1:1"),
+        ("YIN_S3_ENDPOINT", endpoint.as_str()),
+        ("YIN_S3_PATH_STYLE", "true"),
         ("YIN_S3_ACCESS_KEY", ""),
         ("YIN_S3_SECRET_KEY", ""),
         ("YIN_S3_ACCESS_KEY_FILE", path(&file)),
         ("YIN_S3_SECRET_KEY_FILE", path(&file)),
+        ("AWS_ACCESS_KEY_ID", access_key),
+        ("AWS_SECRET_ACCESS_KEY", secret_key),
     ];
-    let (is_done, printed) = run(&["backup", "list", "--from", "s3://backups"], &environment);
-    assert!(!is_done && printed.contains("is empty"), "{printed}");
+    let (is_done, printed) = run(
+        &["backup", "list", "--from", "s3://yin/backups"],
+        &environment,
+    );
+    assert!(!is_done && printed.contains("names is empty"), "{printed}");
 }
 
 #[tokio::test]
