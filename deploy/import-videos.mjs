@@ -17,7 +17,8 @@ Imports the videos in unpacked exports and other folders. The token needs the sc
   --unknown AUDIENCE   For videos whose audience is unknown: private (default), friends, followers, unlisted or public
   --keep-followers     Shows videos that were for followers to the followers at this site
 
-Exits with 1 if something could not be imported, and 2 after wrong arguments. Run it again to continue.`;
+Exits with 1 if something could not be imported or no video was found, and 2 after wrong arguments.
+Run it again to continue.`;
 const AUDIENCES = ["private", "friends", "followers", "unlisted", "public"];
 const CHUNK_BYTES = 8 << 20;
 /** A site may be unavailable for about two minutes, as during a restart. */
@@ -64,9 +65,7 @@ async function main() {
   for (const { reason, name } of skipped) {
     (HARMLESS.includes(reason) ? print : fail)(`skipped ${name}: ${texts[`import.skip.${reason}`]}`);
   }
-  if (items.length + known === 0 && skipped.some(({ reason }) => reason === "noRow")) {
-    fail("nothing was imported: the export has video files, but no table that lists them could be read");
-  }
+  if (items.length + known === 0) fail("nothing was imported: these folders have no video that can be imported");
   for (const link of links) fail(`download into the folder: ${link}`);
   if (items.some(({ video }) => video.may_be_uncut)) print(`warning: ${texts["import.uncut"]}`);
   const { fitting, exceeded } = withinQuotas(items, site.quotas ?? {}, await get("me/usage"));

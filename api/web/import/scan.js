@@ -77,11 +77,11 @@ export class Scan {
     return this.text(file, (text) => use(JSON.parse(text)));
   }
 
-  /** Calls `use` with each row and its index, and reports those for which it throws. */
+  /** Calls `use` with each row, and reports those for which it throws. */
   rows(file, rows, use) {
     rows.forEach((row, at) => {
       try {
-        use(row, at);
+        use(row);
       } catch {
         this.skip("damaged", `${file.path} (${at + 1})`);
       }

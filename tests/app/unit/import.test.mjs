@@ -338,7 +338,10 @@ test("an entry is read in any order, and a damaged one never gives its last slic
 
 /** Reads a Takeout folder whose table has these bytes. */
 async function withTable(table) {
-  const chosen = [new File([table], `${TAKEOUT}/video metadata/videos.csv`), new File([], `${TAKEOUT}/videos/Soup.mp4`)];
+  const chosen = [
+    new File([table], `${TAKEOUT}/video metadata/videos.csv`),
+    new File([], `${TAKEOUT}/videos/Soup.mp4`),
+  ];
   return read((await list(chosen)).files);
 }
 
@@ -363,8 +366,8 @@ test("a table that cannot be read as it is meant is named, with the cause", asyn
     [Buffer.from(`\uFEFF${saved("\t")}`, "utf16le"), "encoding", `${path}:1`],
     [saved(" "), "table", path],
     ["", "table", path],
-    [saved(",").replace(TIME, "03/01/2024 10:00"), "converted", `${path} (1)`],
-    [saved(",").replace("id1", "#NAME?"), "converted", `${path} (1)`],
+    [saved(",").replace(TIME, "03/01/2024 10:00"), "converted", `${path}:2`],
+    [saved(",").replace("id1", "#NAME?"), "converted", `${path}:2`],
   ]) {
     const { videos, skipped } = await withTable(table);
     assert.deepEqual([videos, skipped[0]], [[], { reason, name }]);

@@ -59,13 +59,13 @@ function readTable(scan, file, text, rows) {
   const path = file.path.normalize();
   if (!table && TABLE.test(path) && POSSIBLE_TABLE.test(path)) scan.skip("table", file.path);
   if (!table) return false;
-  const { columns, lines } = table;
-  scan.rows(file, lines, (cells, at) => {
+  const { columns, lines, numbers } = table;
+  scan.rows(file, lines, (cells) => {
     const cell = (name) => cells[columns[name]]?.trim();
     // Nothing tells whether 03/01/2024 is in March, or in which time zone.
     const isConverted = (time) => time && !(/^\d{4}-/.test(time) && timeOf(time));
     if (CONVERTED_ID.test(cell("id")) || [cell("published"), cell("created")].some(isConverted)) {
-      return scan.skip("converted", `${file.path} (${at + 1})`);
+      return scan.skip("converted", `${file.path}:${numbers.get(cells)}`);
     }
     const key = keyOf("youtube", cell("id") ?? `${cell("title")} ${cell("created")}`);
     const stated = Object.keys(AUDIENCES).find((it) => AUDIENCES[it].test(cell("privacy")?.normalize())) ?? "unknown";
@@ -83,9 +83,9 @@ function readTable(scan, file, text, rows) {
 }
 
 /**
- * Returns the columns of a table of videos, and its rows below the header.
+ * Returns the columns of a table of videos, its rows below the header, and their numbers in a spreadsheet.
  * @param {string} text
- * @returns {{ columns: Record<string, number>, lines: string[][] } | undefined}
+ * @returns {{ columns: Record<string, number>, lines: string[][], numbers: Map<string[], number> } | undefined}
  */
 function findTable(text) {
   for (const delimiter of DELIMITERS) {
@@ -94,9 +94,9 @@ function findTable(text) {
     for (const [at, headers] of rows.slice(0, ROWS_ABOVE_HEADER_MAX + 1).entries()) {
       const lines = rows.slice(at + 1);
       // A row of a video can look like a translated header.
-      if (headers.some((cell) => TIMESTAMP.test(cell))) break;
+      if (headers.some((cell) => /\d-\d\d-\d\dT\d/.test(cell))) break;
       const columns = namedColumns(headers) ?? translatedColumns(headers, lines);
-      if (columns) return { columns, lines };
+      if (columns) return { columns, lines, numbers: new Map(all.map((cells, index) => [cells, index + 1])) };
     }
   }
 }
