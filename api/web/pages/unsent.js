@@ -30,9 +30,10 @@ function Row({ entry }) {
   const [collection, id] = entry.path.split("/");
   const isComment = collection === "videos";
   const time = new Date(entry.writtenAt).toISOString();
+  const query = entry.linkKey ? `?key=${encodeURIComponent(entry.linkKey)}` : "";
   return html`
     <li>
-      <a href="#/${isComment ? "video" : "messages"}/${id}">
+      <a href="#/${isComment ? "video" : "messages"}/${id}${query}">
         <${Icon} name=${isComment ? "film" : isGroup(id) ? "people" : "person"} />
         <${UserLine} as="b" text=${entry.title || t(isComment ? "target.comment" : "target.message")} />
         <time datetime=${time}>${ago(time)}</time>

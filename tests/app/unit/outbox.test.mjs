@@ -310,9 +310,9 @@ test("texts from two tabs arrive once and in order, although requests are late, 
 
 test("a comment on an unlisted video keeps the key of its link", async () => {
   let isReachable = false;
-  const texts = cluster((apply, _, { url }) => {
+  const texts = cluster((apply, _, { query }) => {
     if (!isReachable) return refusal();
-    return String(url).includes("key=secret") ? apply() : reply(404, { code: 3002 });
+    return query.get("key") === "secret" ? apply() : reply(404, { code: 3002 });
   });
   app.linkKeys.set("7", "secret");
   write("a", "videos/7/comments");
