@@ -309,17 +309,16 @@ test("texts from two tabs arrive once and in order, although requests are late, 
 });
 
 test("a comment on an unlisted video keeps the key of its link", async () => {
-  let isReachable = false;
-  const texts = cluster((apply, _, { query }) => {
-    if (!isReachable) return refusal();
-    return query.get("key") === "secret" ? apply() : reply(404, { code: 3002 });
-  });
+  const texts = cluster((apply, _, { query }) =>
+    query.get("key") === "secret" ? apply() : reply(404, { code: 3002 }),
+  );
+  navigator.onLine = false;
   app.linkKeys.set("7", "secret");
   write("a", "videos/7/comments");
   await elapse(1_000);
   // As in a new tab.
   app.linkKeys.clear();
-  isReachable = true;
+  navigator.onLine = true;
   await elapse(60_000);
   assert.deepEqual([texts, states()], [["a"], []]);
 });
