@@ -20,6 +20,8 @@ use anyhow::{Context, Result, bail, ensure};
 
 /// The longest line. The tools write statements of 1 MiB, and at most 16 MiB.
 const LINE_BYTES_MAX: u64 = 64 << 20;
+const NOT_UTF8: &str =
+    "a text is not UTF-8: create the dump with `--default-character-set=utf8mb4`";
 
 /// One row, with the names of its columns.
 pub(crate) struct DumpedRow<'a> {
@@ -107,7 +109,7 @@ pub(crate) fn read_rows(
     }
     ensure!(
         wanted.iter().any(|table| tables.contains_key(*table)),
-        "it contains none of the tables {}: specify the uncompressed SQL output of `mysqldump`",
+        "it contains none of the tables {}: specify the uncompressed SQL output of `mysqldump`, in UTF-8",
         wanted.join(", ")
     );
     Ok(())
@@ -196,7 +198,7 @@ fn read_text(rest: &mut &[u8]) -> Result<String> {
                     text.push(b'\'');
                     *rest = after;
                 }
-                None => return Ok(String::from_utf8_lossy(&text).into_owned()),
+                None => return String::from_utf8(text).ok().context(NOT_UTF8),
             },
             b'\\' => {
                 let (escaped, after) = rest.split_first().context("unterminated string")?;
@@ -278,6 +280,13 @@ mod tests {
             assert_eq!(rows(&with_columns).unwrap(), [r#"user Some(7) "ann""#]);
         }
         assert!(rows(TABLE).unwrap().is_empty());
+    }
+
+    #[test]
+    fn a_text_in_another_encoding_is_rejected_with_its_line() {
+        let dump = b"INSERT INTO `user` (`username`) VALUES\n('Jos\xe9');\n";
+        let error = read_rows(&dump[..], &["user"], |_, _| Ok(())).unwrap_err();
+        assert_eq!(format!("{error:#}"), format!("line 2: {NOT_UTF8}"));
     }
 
     #[test]

@@ -161,6 +161,28 @@ async fn slow_a_dump_is_imported_once_however_often_it_is_read() {
     shows_what_was_taken(&client, &ann, &bob).await;
 }
 
+#[tokio::test]
+async fn slow_imported_texts_have_no_control_characters() {
+    let cluster = Cluster::start(1).await;
+    has_risen(&cluster.nodes[0]).await;
+    let dump = std::fs::read_to_string(format!("{FIXTURES}/dump.sql")).expect("read");
+    let file = cluster.dir.path().join("dump.sql");
+    std::fs::write(&file, dump.replace("'first'", "'a\x1b[2J\\r\\nb'")).expect("written");
+    let videos = small_bucket(&cluster).await;
+    import(&cluster, &["--mysql", path(&file), "--videos", &videos]);
+    let client = cluster.nodes[0].client();
+    let ann = log_in(&client, "ann", "secret-ann").await;
+    let titles = listed(
+        &client,
+        &ann,
+        "/douyin/publish/list/",
+        "video_list",
+        "title",
+    )
+    .await;
+    assert_eq!(titles, ["a [2J b"]);
+}
+
 /// Counts the objects on the S3 server that contain [`POSITION`].
 fn files_with_position(cluster: &Cluster) -> usize {
     let mut grep = Command::new("grep");
