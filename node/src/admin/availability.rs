@@ -126,7 +126,9 @@ pub(crate) async fn setting_warnings(
         api::federation::status::warning(&reading.view, admin.public_url.as_deref())?;
     drop(reading);
     stored.retain(|_, setting| !setting.value.is_empty());
-    if stored.is_empty() {
+    // A node's own configuration can have doubtful words, too.
+    let words = &admin.settings.used().words;
+    if stored.is_empty() && words.of_list.is_none() && words.of_file.is_none() {
         return Ok(Vec::new());
     }
     let status = admin.replica.status();
