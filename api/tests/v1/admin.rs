@@ -82,6 +82,10 @@ async fn only_community_settings_are_shown_and_changed() {
     );
     let names = put("names.reserved", json!({"value": "boss\n\nchief，root,"})).await;
     assert_eq!(names.is(200)["value"], "boss, chief, root");
+    let table = json!({"value": "a.example\nb.example,noop"});
+    let rejected = put("federation.blocked_domains", table).await;
+    assert!(rejected.text.contains("line 2"), "{}", rejected.text);
+    rejected.problem(400, "value_unknown", "value");
     assert_eq!(
         put("site.privacy", json!({"value": ""})).await.is(200)["value"],
         ""

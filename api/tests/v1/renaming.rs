@@ -127,6 +127,17 @@ async fn the_owner_recovers_an_account_that_a_thief_has_renamed() {
 }
 
 #[tokio::test]
+async fn reserved_names_that_were_stored_with_other_separators_apply() {
+    let (cluster, api) = start(1).await;
+    let anna = api.register("anna").await;
+    set(&cluster, &[("names.reserved", "boss、chief;owner")]).await;
+    for name in ["chief", "owner"] {
+        let renamed = rename(&anna, "anna", name).await;
+        renamed.problem(409, "name_reserved", "name");
+    }
+}
+
+#[tokio::test]
 async fn the_owner_regains_a_reserved_name_after_a_thief_and_a_moderator() {
     let (cluster, api) = start(1).await;
     let anna = api.register("anna").await;
