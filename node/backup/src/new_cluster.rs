@@ -148,6 +148,8 @@ pub struct Restored {
     pub summary: Vec<String>,
     /// Where the result differs from the request, or may do so.
     pub warnings: Vec<String>,
+    /// What must be done before the node can start.
+    pub obstacles: Vec<String>,
 }
 
 impl NewDirectory {
@@ -300,6 +302,7 @@ impl NewDirectory {
             report,
             summary: Vec::new(),
             warnings: Vec::new(),
+            obstacles: Vec::new(),
         })
     }
 }

@@ -109,8 +109,8 @@ pub async fn restore(data: &Path, order: &RestoreParams) -> Result<Restored> {
     if !order.is_test
         && let Err(error) = disk_space::check_space(data, START_BYTES_MIN, 0)
     {
-        let warning = format!("the node cannot start until you free up space: {error:#}");
-        restored.warnings.push(warning);
+        let obstacle = format!("the node cannot start until you free up space: {error:#}");
+        restored.obstacles.push(obstacle);
     }
     Ok(restored)
 }
@@ -176,6 +176,7 @@ async fn from_backup(
         left_out: chain.left_out,
         summary,
         warnings,
+        obstacles: videos.obstacles,
         ..restored
     })
 }

@@ -73,7 +73,7 @@ pub(crate) struct RestoreArgs {
     #[arg(long)]
     pub(crate) with_blobs: bool,
     /// Restores as much as possible if parts of the backup are missing or corrupt, and exits with 0 despite
-    /// warnings. Without this, such a restore fails, and one with warnings exits with 3.
+    /// warnings, if the result can start. Without this, such a restore fails, and one with warnings exits with 3.
     #[arg(long, alias = "despite-damage")]
     pub(crate) allow_incomplete: bool,
     /// The zone of the new node, for example a data centre.
@@ -83,7 +83,7 @@ pub(crate) struct RestoreArgs {
     pub(crate) access: AccessArgs,
 }
 
-/// Exits with 3 if it ended with warnings that the operator has not accepted.
+/// Exits with 3 if it ended with warnings that the operator has not accepted, or if the result cannot start yet.
 ///
 /// # Errors
 /// When the requested moment cannot be restored, or the data directory is not empty.
@@ -114,11 +114,12 @@ pub(crate) async fn run(flags: &RestoreArgs) -> Result<ExitCode> {
         }
         restored
     };
-    for warning in &restored.warnings {
+    for warning in restored.warnings.iter().chain(&restored.obstacles) {
         eprintln!("warning: {warning}");
     }
+    let is_accepted = restored.warnings.is_empty() || flags.allow_incomplete;
     Ok(output::exit_code(
-        restored.warnings.is_empty() || flags.allow_incomplete,
+        is_accepted && restored.obstacles.is_empty(),
     ))
 }
 

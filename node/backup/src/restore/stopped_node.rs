@@ -17,7 +17,8 @@ use yin_data::log_and_state::OpenResult;
 use yin_data::open_files::OpenFiles;
 use yin_data::{disk_space, log_and_state};
 
-use super::{RestoreParams, video_files};
+use super::RestoreParams;
+use super::video_files::{self, Findings};
 use crate::latest::Repeat;
 use crate::new_cluster::{LaterEntries, NewDirectory, Replayed, Restored, SOURCE};
 use crate::{create, latest, new_cluster, secrets, store, videos};
@@ -75,7 +76,8 @@ pub(super) async fn from_node(data: &Path, node: &Path, order: &RestoreParams) -
     stores.close().await;
     fs::remove_dir_all(&copy).with_context(|| format!("removing {}", copy.display()))?;
 
-    let mut warnings = restore_videos(node, &directory.0, &replayed, order).await?;
+    let videos = restore_videos(node, &directory.0, &replayed, order).await?;
+    let mut warnings = videos.warnings;
     if matches!(target, ReplayTarget::Time(time) if replayed.left_out.is_none() && time.0 > replayed.moment.written_ms)
     {
         warnings.push(format!(
@@ -89,42 +91,47 @@ pub(super) async fn from_node(data: &Path, node: &Path, order: &RestoreParams) -
     Ok(Restored {
         summary,
         warnings,
+        obstacles: videos.obstacles,
         ..restored
     })
 }
 
-/// Copies the local videos of the stopped `node`, or looks for those in its bucket. Returns warnings.
+/// Copies the local videos of the stopped `node`, or looks for those in its bucket.
 async fn restore_videos(
     node: &Path,
     directory: &DataDirectory,
     replayed: &Replayed,
     order: &RestoreParams,
-) -> Result<Vec<String>> {
+) -> Result<Findings> {
+    let mut findings = Findings::default();
     let view = replayed.view()?;
     let from = node.join(local::DIRECTORY);
     let began_locally = is_there(&node.join(local::FILE))?
         || (is_there(&from)? && !video_files::has_used_bucket(&view)?);
     if !began_locally {
         let warning = video_files::look_in_bucket(replayed, order, false).await?;
-        return Ok(Vec::from_iter(warning));
+        findings.warnings.extend(warning);
+        return Ok(findings);
     }
     if order.is_test {
-        return Ok(Vec::new());
+        return Ok(findings);
     }
     copy_local_videos(node, directory, order).await?;
-    let mut warnings = Vec::from_iter(copy_video_place(node, directory)?);
+    findings
+        .obstacles
+        .extend(copy_video_place(node, directory)?);
     let missing = videos::count_missing(directory, &view)?;
-    warnings.extend((missing > 0).then(|| {
+    findings.warnings.extend((missing > 0).then(|| {
         format!(
             "{missing} videos and covers are missing or truncated in {}. The node restores them \
              from its backup, if it has one; `yin verify --blobs` lists the rest",
             from.display()
         )
     }));
-    Ok(warnings)
+    Ok(findings)
 }
 
-/// Copies `videos.json`, or rebuilds it if it is missing or corrupt. Returns a warning if that is impossible.
+/// Copies `videos.json`, or rebuilds it if it is missing or corrupt. Returns advice if that is impossible.
 fn copy_video_place(node: &Path, directory: &DataDirectory) -> Result<Option<String>> {
     let path = node.join(local::FILE);
     if is_there(&path)? {

@@ -17,11 +17,16 @@ use crate::stored_file::{FILES, StoredFile};
 use crate::throttle::Throttle;
 use crate::{video_archive, videos};
 
+const UNNAMED_BUCKET: &str = "the videos had moved to a bucket that only the old data directory named, so the node \
+    starts only with --s3-endpoint, --s3-bucket and the keys. To do without the bucket, restore into a new directory \
+    with --with-blobs";
+
 /// Lines for the fields of the same names in [`Restored`](crate::new_cluster::Restored).
 #[derive(Default)]
 pub(super) struct Findings {
     pub(super) summary: Vec<String>,
     pub(super) warnings: Vec<String>,
+    pub(super) obstacles: Vec<String>,
 }
 
 /// Gives the state in `directory` its videos.
@@ -51,12 +56,10 @@ pub(super) async fn restore(
             copy(plan, &view, order, None).await?
         }
         (_, VideoStorage::Disk) => copy(plan, &view, order, Some(directory)).await?,
-        (_, VideoStorage::StoredBucket) if !is_named && !order.is_test => Some(
-            "the videos had moved to a bucket that only the old data directory named, so the node starts only with \
-             --s3-endpoint, --s3-bucket and the keys. To do without the bucket, restore into a new directory with \
-             --with-blobs"
-                .to_owned(),
-        ),
+        (_, VideoStorage::StoredBucket) if !is_named && !order.is_test => {
+            findings.obstacles.push(UNNAMED_BUCKET.to_owned());
+            None
+        }
         _ => look_in_bucket(replayed, order, plan.manifest.blob_lists.is_some()).await?,
     };
     findings.warnings.extend(warning);
@@ -201,10 +204,14 @@ pub(super) async fn look_in_bucket(
     has_copies: bool,
 ) -> Result<Option<String>> {
     if order.videos == Videos::Skip {
-        (order.report)(
+        let if_lost = match has_copies {
+            true => "If it is lost, restore into a new directory with --with-blobs",
+            false => "The source has no copies of them",
+        };
+        (order.report)(&format!(
             "note: the videos are in a bucket, and were not checked, because none was named with --config. Start the \
-             node with that bucket's settings. If it is lost, restore with --with-blobs",
-        );
+             node with that bucket's settings. {if_lost}"
+        ));
         return Ok(None);
     }
     let view = replayed.view()?;
