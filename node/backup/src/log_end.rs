@@ -2,6 +2,8 @@
 //!
 //! Segments are chained, which reveals a gap but not a missing end. So each timeline has one file outside the folder
 //! of the log, which is replaced after a segment is written. It may lag behind the log, and is never ahead of it.
+use std::collections::BTreeSet;
+
 use anyhow::Result;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
@@ -11,13 +13,14 @@ use raft::rebootstrap::has_operation;
 
 use crate::archive::Segment;
 use crate::catalog::{Catalog, History};
-use crate::manifest;
+use crate::new_cluster::Replayed;
 use crate::store::BackupStore;
+use crate::{journal, manifest};
 
 /// It sorts before the folder of the log, so a copy of a location in use reads it first.
 const ARCHIVED: &str = "archived";
-/// What a missing end means for a restore.
-pub(crate) const CONSEQUENCE: &str = "The last writes are lost, so revoked credentials may work again, and restricted \
+const MISSING: &str = "the end of the archived log is missing";
+const CONSEQUENCE: &str = "The last writes are lost, so revoked credentials may work again, and restricted \
     content may be visible. If this is a copy of the location, complete it and restore again";
 
 /// What a location says about the end of a timeline's log.
@@ -73,8 +76,15 @@ pub(crate) async fn check(
     timeline: TimelineId,
     history: &History,
 ) -> Result<LogEnd> {
-    let names = store.folder(ARCHIVED).names().await?;
-    if !names.contains(&timeline.to_string()) {
+    let recorded: BTreeSet<TimelineId> = store.parse_names(ARCHIVED, |it| it.parse().ok()).await?;
+    if let Some(&latest) = recorded.last().filter(|it| it.number > timeline.number)
+        && Catalog::load(store).await?.end() < Some((latest, 0))
+    {
+        return Ok(LogEnd::InDoubt(format!(
+            "{MISSING}: the site continued on timeline {latest}, of which the location has nothing. {CONSEQUENCE}"
+        )));
+    }
+    if !recorded.contains(&timeline) {
         // Manual backups alone archive nothing after their own moment.
         let is_archived = history.backups.iter().any(|it| it.is_scheduled);
         return Ok(match is_archived {
@@ -100,9 +110,33 @@ pub(crate) async fn check(
         return Ok(LogEnd::Complete);
     }
     Ok(LogEnd::InDoubt(format!(
-        "the end of the archived log is missing: it was archived up to entry {archived}, but the location has it only \
-         up to entry {last}. {CONSEQUENCE}"
+        "{MISSING}: it was archived up to entry {archived}, but the location has it only up to entry {last}. \
+         {CONSEQUENCE}"
     )))
+}
+
+/// Returns a warning if the journal of a `timeline` without a record proves writes after `end`, its latest state.
+///
+/// # Errors
+/// When the location cannot be listed, or the state cannot be read.
+pub(crate) async fn check_journal(
+    store: &BackupStore,
+    timeline: TimelineId,
+    end: &Replayed,
+) -> Result<Option<String>> {
+    if !journal::is_ahead(store, timeline, &end.view()?).await? {
+        return Ok(None);
+    }
+    // A running site may have archived more while `end` was built.
+    let catalog = Catalog::load(store).await?;
+    let continues = |(id, index)| id == timeline && index > end.moment.index;
+    let is_missing = !catalog.positions().any(continues);
+    Ok(is_missing.then(|| {
+        format!(
+            "{MISSING}: it ends with {}, but the journal has later deletions or moderation decisions. {CONSEQUENCE}",
+            end.moment
+        )
+    }))
 }
 
 fn path(timeline: TimelineId) -> String {
@@ -161,5 +195,24 @@ mod tests {
         store.delete(&segment).await.unwrap();
         let warning = end().await.unwrap().warning().unwrap();
         assert!(warning.contains("up to entry 20"), "{warning}");
+    }
+
+    #[tokio::test]
+    async fn a_later_timeline_of_which_only_the_record_is_left_is_missing() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = BackupStore::in_directory(dir.path());
+        let first = Timeline::default();
+        let history = Catalog::default().history("c", &first);
+        let later: TimelineId = "2.0000000b".parse().unwrap();
+        manifest::write_json(&store, &path(later), &20)
+            .await
+            .unwrap();
+        let end = || check(&store, "c", first.id, &history);
+        let warning = end().await.unwrap().warning().unwrap();
+        assert!(warning.contains("continued on timeline 2."), "{warning}");
+
+        let origin = format!("{TIMELINES}/{later}");
+        store.write_whole(&origin, Bytes::new()).await.unwrap();
+        assert_eq!(end().await.unwrap(), LogEnd::Complete);
     }
 }

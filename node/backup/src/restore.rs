@@ -276,19 +276,13 @@ async fn journal_after_log(
     end: &Replayed,
     order: &RestoreParams,
 ) -> Result<Option<String>> {
-    // A test restore reads the location of a running site, whose next round will archive those writes.
-    let (LogEnd::Unrecorded(timeline), false) = (log_end, order.is_test) else {
-        return Ok(None);
-    };
-    let is_ahead = journal::is_ahead(store, *timeline, &end.view()?).await?;
-    Ok(is_ahead.then(|| {
-        format!(
-            "the end of the archived log is missing: it ends with {}, but the journal has later deletions or \
-             moderation decisions. {}",
-            end.moment,
-            log_end::CONSEQUENCE
-        )
-    }))
+    match log_end {
+        // A test restore reads the location of a running site, whose journal may be a round ahead of its log.
+        LogEnd::Unrecorded(timeline) if !order.is_test => {
+            log_end::check_journal(store, *timeline, end).await
+        }
+        LogEnd::Unrecorded(_) | LogEnd::Complete | LogEnd::InDoubt(_) => Ok(None),
+    }
 }
 
 /// Copies a file of the state, and checks what was written.
