@@ -1,15 +1,19 @@
 //! With default settings, a backup restores the whole site, and a restore reports what its location lacks.
+mod log_end;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use harness::client::Login;
+use harness::cluster::Node;
 use harness::process::path;
-use harness::wait::{self, TIMEOUT};
-use serde_json::{Value, json};
+use model::engine::level;
+use serde_json::Value;
 use tests::cluster::Cluster;
 
 use super::{Uploads, empty_server, move_command, open_site, run_admin, up, upload, watch};
 use crate::cluster::replacement::status_when;
+use crate::cluster::upgrade::old_yin;
 use crate::durability::backups::{files_below, run};
 
 const NOT_COVERED: &str = "is not covered";
@@ -99,6 +103,18 @@ impl Site {
         self.restore_to(&self.cluster.nodes[0].data, flags).await
     }
 
+    /// Returns the id of the newest video.
+    async fn newest_video(&self) -> String {
+        let list = format!("GET /users/{}/videos", self.ada.id);
+        let videos = self.call(&list, 200).await;
+        videos["items"][0]["id"].as_str().expect("an id").to_owned()
+    }
+
+    async fn call(&self, route: &str, status: u16) -> Value {
+        let node = &self.cluster.nodes[0];
+        node.call(&self.ada.token, route, Value::Null, status).await
+    }
+
     /// Returns the files of the backups in folders with this name.
     fn files_in(&self, folder: &str) -> Vec<PathBuf> {
         let mut files = files_below(&self.backups);
@@ -143,7 +159,7 @@ async fn slow_a_site_that_returned_from_a_bucket_plays_every_video_after_the_los
     site.back_up_to(path(&site.backups)).await;
     site.upload().await;
     site.lose_disk().await;
-    site.restore(&["--with-blobs"]).await.expect("restored");
+    site.restore(&[]).await.expect("restored");
     up(&mut site.cluster).await;
     site.plays_every_video().await;
 }
@@ -207,7 +223,7 @@ async fn slow_a_site_that_moved_to_a_bucket_keeps_its_copies_and_is_told_to_name
 
     let other = site.cluster.dir.path().join("other");
     assert_warns(
-        site.restore_to(&other, &[]).await,
+        site.restore_to(&other, &["--allow-incomplete"]).await,
         "starts only with --s3-endpoint",
     );
     site.restore(&["--with-blobs"]).await.expect("restored");
@@ -260,66 +276,6 @@ async fn slow_a_data_directory_with_a_corrupt_videos_json_is_restored_and_starts
 }
 
 #[tokio::test]
-async fn slow_a_restore_warns_if_the_last_segment_of_the_log_is_lost() {
-    let mut site = Site::on_disk().await;
-    site.back_up_to(path(&site.backups)).await;
-    let node = &site.cluster.nodes[0];
-    let moment = node.query("status").expect("a status")["restorable"]["index"].to_string();
-    let earlier = site.files_in("log");
-    let token = &site.ada.token;
-    let list = format!("GET /users/{}/videos", site.ada.id);
-    let videos = node.call(token, &list, Value::Null, 200).await;
-    let video = videos["items"][0]["id"].as_str().expect("an id");
-    node.call(token, &format!("DELETE /videos/{video}"), Value::Null, 204)
-        .await;
-    node.call(token, "PATCH /me", json!({"bio": "later"}), 200)
-        .await;
-    site.lose_disk().await;
-    site.restore(&["--dry-run"]).await.expect("it is complete");
-
-    for segment in site
-        .files_in("log")
-        .iter()
-        .filter(|it| !earlier.contains(it))
-    {
-        fs::remove_file(segment).expect("deleted");
-    }
-    let missing = "the end of the archived log is missing";
-    for flags in [&["--dry-run"][..], &["--dry-run", "--index", &moment]] {
-        assert_warns(site.restore(flags).await, missing);
-    }
-    // Release 0.13 records no end, but its journal has the deletion.
-    fs::remove_file(&site.files_in("archived")[0]).expect("deleted");
-    site.restore(&["--dry-run"])
-        .await
-        .expect("the site may still run");
-    assert_warns(site.restore(&[]).await, missing);
-}
-
-#[tokio::test]
-async fn slow_an_idle_site_does_not_record_the_end_of_its_log_again() {
-    let mut site = Site::with_bucket().await;
-    site.back_up_to(path(&site.backups)).await;
-    site.upload().await;
-    site.cluster.stop(0).await;
-    let record = site.files_in("archived").pop().expect("a record");
-    let recorded = fs::read(&record).expect("read");
-    let segments = site.files_in("log").len();
-
-    // Each start marks the bucket.
-    site.cluster.run(0);
-    let has_swept = || async {
-        let jobs = site.cluster.nodes[0].query("jobs").ok()?;
-        let mut jobs = jobs.as_array()?.iter();
-        jobs.find(|it| it["name"] == "sweep-blobs")?["last_success_ms"].as_u64()
-    };
-    wait::until("a sweep", TIMEOUT, has_swept).await;
-    site.cluster.stop(0).await;
-    assert!(site.files_in("log").len() > segments);
-    assert_eq!(fs::read(&record).expect("read"), recorded);
-}
-
-#[tokio::test]
 async fn slow_status_says_whether_backups_are_encrypted() {
     let mut cluster = Cluster::start_without_transcoding().await;
     let says = async |cluster: &Cluster, words: &str| {
@@ -338,4 +294,89 @@ async fn slow_status_says_whether_backups_are_encrypted() {
     cluster.run(0);
     cluster.nodes[0].ready().await;
     says(&cluster, "backups are encrypted").await;
+}
+
+#[tokio::test]
+async fn slow_a_key_that_was_pasted_with_a_space_restores_the_backup() {
+    let mut site = Site::with_bucket().await;
+    let key = site.cluster.dir.path().join("backup.key");
+    let key_flag = ["--key-file", path(&key)];
+    run(&[&["backup", "keygen"][..], &key_flag].concat())
+        .await
+        .expect("a key");
+    site.cluster.stop(0).await;
+    site.cluster
+        .configure(&format!("[backup]\nkey_file = '{}'\n", path(&key)));
+    site.cluster.run(0);
+    site.cluster.nodes[0].ready().await;
+    site.admin(&format!("backup --to {}", path(&site.backups)))
+        .await;
+    site.lose_disk().await;
+
+    let text = fs::read_to_string(&key).expect("read");
+    let secret = text.lines().last().expect("a key");
+    fs::write(&key, format!("{secret} \n")).expect("written");
+    site.restore(&key_flag).await.expect("restored");
+}
+
+#[tokio::test]
+async fn slow_a_restore_of_an_earlier_moment_does_not_publish_a_withdrawn_like() {
+    let mut site = Site::on_disk().await;
+    let video = site.newest_video().await;
+    site.call(&format!("PUT /videos/{video}/like"), 204).await;
+    site.back_up_to(path(&site.backups)).await;
+    let status = site.cluster.nodes[0].query("status").expect("a status");
+    let liked = status["restorable"]["index"].to_string();
+    site.call(&format!("DELETE /videos/{video}/like"), 204)
+        .await;
+    site.lose_disk().await;
+
+    site.restore(&["--with-blobs", "--index", &liked])
+        .await
+        .expect("restored");
+    up(&mut site.cluster).await;
+    let likes = site
+        .call(&format!("GET /users/{}/likes", site.ada.id), 200)
+        .await;
+    assert_eq!(likes["items"].as_array().map(Vec::len), Some(0), "{likes}");
+    site.admin("verify").await;
+}
+
+#[tokio::test]
+#[ignore = "long: needs the previous release in YIN_OLD"]
+async fn an_upgraded_site_copies_the_videos_of_its_bucket_only_after_its_return_to_the_disk() {
+    let place = |dir: &Path, _| dir.join("site");
+    let equip = |_: &Path, node: &mut Node| node.program = Some(old_yin());
+    let cluster = Cluster::start_as(1, "[media]\njobs_max = 0\n", place, equip).await;
+    let ada = cluster.nodes[0].client().register("ada").await;
+    let mut site = Site::with_video(cluster, ada).await;
+    site.back_up_to(path(&site.backups)).await;
+    site.cluster.stop(0).await;
+    site.cluster.nodes[0].program = None;
+    site.cluster.run(0);
+    let is_upgraded = |it: &Value| it["level"] == level::LATEST;
+    status_when(&site.cluster.nodes[0], "the new level", is_upgraded).await;
+
+    site.upload().await;
+    site.admin("backup").await;
+    assert!(site.says_videos_are_not_covered());
+    let drill = site.admin("restore --drill").await;
+    assert!(drill.contains(NOT_COVERED), "{drill}");
+    for file in site.files_in("files") {
+        let contents = fs::read(file).expect("read");
+        assert!(site.uploads.values().all(|video| *video != contents));
+    }
+
+    site.admin("backup --with-blobs").await;
+    site.lose_disk().await;
+    site.lose_bucket();
+    site.restore(&["--with-blobs"]).await.expect("returned");
+    up(&mut site.cluster).await;
+    site.backups.set_file_name("later");
+    site.back_up_to(path(&site.backups)).await;
+    site.upload().await;
+    site.lose_disk().await;
+    site.restore(&[]).await.expect("restored");
+    up(&mut site.cluster).await;
+    site.plays_every_video().await;
 }
