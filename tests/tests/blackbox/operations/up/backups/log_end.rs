@@ -1,6 +1,7 @@
 //! A restore notices when the end of the archived log is lost, and only then.
 use std::cell::Cell;
 use std::fs;
+use std::time::Duration;
 
 use harness::process::path;
 use harness::wait::{self, TIMEOUT};
@@ -73,7 +74,9 @@ async fn slow_a_restore_of_a_busy_site_does_not_warn() {
     let is_done = Cell::new(false);
     // Each deletion extends the journal.
     let writing = async {
+        let mut pace = tokio::time::interval(Duration::from_millis(50));
         while !is_done.get() {
+            pace.tick().await;
             let node = &site.cluster.nodes[0];
             let route = format!("POST {comments}");
             let comment = node
