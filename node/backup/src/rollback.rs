@@ -274,7 +274,7 @@ impl Rollback<'_> {
         let (entries, gap) = crate::journal::later_than(&store, &state.view()?).await?;
         let built = build(&later.root, &self.whole_cluster(), &work.join("latest")).await;
         let shortfall = match &built {
-            Ok((plan, ..)) => plan.chain.shortfall.clone(),
+            Ok((plan, ..)) => plan.chain.shortfall.clone().or(plan.log_end.warning()),
             Err(error) => Some(format!("{error:#}")),
         };
         let shortfall = shortfall.map(|it| format!("the latest state cannot be rebuilt ({it})"));
