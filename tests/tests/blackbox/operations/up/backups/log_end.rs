@@ -1,13 +1,18 @@
 //! A restore notices when the end of the archived log is lost, and only then.
 use std::cell::Cell;
 use std::fs;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use harness::process::path;
 use harness::wait::{self, TIMEOUT};
 use serde_json::json;
+use tokio::process::Command;
 
-use super::{Site, assert_warns};
+use super::{Site, assert_warns, run_admin};
+use crate::social::app;
+
+const MISSING: &str = "the end of the archived log is missing";
 
 #[tokio::test]
 async fn slow_a_restore_warns_if_the_last_segment_of_the_log_is_lost() {
@@ -23,23 +28,16 @@ async fn slow_a_restore_warns_if_the_last_segment_of_the_log_is_lost() {
     site.lose_disk().await;
     site.restore(&["--dry-run"]).await.expect("it is complete");
 
-    for segment in site
-        .files_in("log")
-        .iter()
-        .filter(|it| !earlier.contains(it))
-    {
-        fs::remove_file(segment).expect("deleted");
-    }
-    let missing = "the end of the archived log is missing";
+    site.lose_segments_except(&earlier);
     for flags in [&["--dry-run"][..], &["--dry-run", "--index", &moment]] {
-        assert_warns(site.restore(flags).await, missing);
+        assert_warns(site.restore(flags).await, MISSING);
     }
     // Release 0.13 records no end, but its journal has the deletion.
     fs::remove_file(&site.files_in("archived")[0]).expect("deleted");
     site.restore(&["--dry-run"])
         .await
         .expect("the site may still run");
-    assert_warns(site.restore(&[]).await, missing);
+    assert_warns(site.restore(&[]).await, MISSING);
 }
 
 #[tokio::test]
@@ -68,7 +66,6 @@ async fn slow_an_idle_site_does_not_record_the_end_of_its_log_again() {
 #[tokio::test]
 async fn slow_a_restore_of_a_busy_site_does_not_warn() {
     let site = Site::with_bucket().await;
-    site.admin("config set backup.log_every_s 1").await;
     site.back_up_to(path(&site.backups)).await;
     let comments = format!("/videos/{}/comments", site.newest_video().await);
     let is_done = Cell::new(false);
@@ -86,17 +83,58 @@ async fn slow_a_restore_of_a_busy_site_does_not_warn() {
             site.call(&format!("DELETE {comments}/{id}"), 204).await;
         }
     };
+    let round = async |mib_per_s: u64| {
+        let files = site.files_in("journal").len();
+        // A changed setting starts a round at once.
+        site.admin(&format!("config set backup.mib_per_s {mib_per_s}"))
+            .await;
+        let has_grown = || async { (site.files_in("journal").len() > files).then_some(()) };
+        wait::until("a round of archiving", TIMEOUT, has_grown).await;
+    };
     let restoring = async {
-        for (round, flags) in [&[][..], &["--dry-run"], &["--exact"], &["--drill"]]
-            .into_iter()
-            .enumerate()
-        {
-            let has_grown = || async { (site.files_in("journal").len() > round).then_some(()) };
-            wait::until("a round of archiving", TIMEOUT, has_grown).await;
-            let data = site.cluster.dir.path().join(format!("restored{round}"));
-            site.restore_to(&data, flags).await.expect("no warning");
+        round(100).await;
+        for (number, flag) in (101..).zip(["--latest", "--dry-run", "--exact", "--drill"]) {
+            let data = site.cluster.dir.path().join(format!("restored{number}"));
+            let flags = [flag];
+            let (restored, ()) = tokio::join!(site.restore_to(&data, &flags), round(number));
+            restored.expect("no warning");
         }
         is_done.set(true);
     };
     tokio::join!(writing, restoring);
+}
+
+#[tokio::test]
+async fn slow_a_rollback_needs_a_choice_if_the_last_segment_of_the_log_is_lost() {
+    let mut site = Site::with_bucket().await;
+    site.back_up_to(path(&site.backups)).await;
+    site.cluster.stop(0).await;
+    let data = site.cluster.nodes[0].data.clone();
+    let copy = site.cluster.dir.path().join("copy");
+    app::run(Command::new("cp").arg("-a").args([&data, &copy])).await;
+    let mut earlier = Vec::new();
+    for _ in 0..2 {
+        earlier = site.files_in("log");
+        site.cluster.run(0);
+        site.cluster.nodes[0].ready().await;
+        site.upload().await;
+        site.cluster.stop(0).await;
+    }
+    site.lose_segments_except(&earlier);
+    fs::remove_dir_all(&data).expect("deleted");
+    fs::rename(&copy, &data).expect("moved");
+
+    let error = run_admin(&site.cluster, "rollback")
+        .await
+        .expect_err(MISSING);
+    assert!(error.contains(MISSING), "{error}");
+    site.admin("rollback --allow-incomplete").await;
+}
+
+impl Site {
+    fn lose_segments_except(&self, kept: &[PathBuf]) {
+        for segment in self.files_in("log").iter().filter(|it| !kept.contains(it)) {
+            fs::remove_file(segment).expect("deleted");
+        }
+    }
 }
