@@ -53,9 +53,7 @@ pub(super) async fn set_captions(State(api): State<V1>, request: Request) -> Han
     let call = V1Call::receive(&api, request, captions::FILE_BYTES_MAX).await?;
     let caller = call.authenticate_writer().await?;
     let (video, language) = target(&call)?;
-    let file = call.body.clone();
-    let cues = api_common::runtime::run(&call.app.parts.blocking, move || captions::parse(&file))
-        .await??;
+    let cues = call.app.pictures.parse_captions(call.body.clone()).await?;
     let found = call.find(Code::VideoNotFound, |view, viewer| {
         model::video::item(view, viewer, video)
     });

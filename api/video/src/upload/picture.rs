@@ -16,6 +16,7 @@ use bytes::Bytes;
 use media::worker::{CoverOutcome, CoverReport, CoverWorker, CoverWorkerError};
 use media::{Cleaned, Clip, Dimensions, Input, InvalidVideo, Picture, Subtitles, TranscodeError};
 use model::id::UserId;
+use model::video::details::Cues;
 use tokio::io::AsyncReadExt;
 use tokio::sync::Semaphore;
 use tokio::{fs, time};
@@ -23,13 +24,16 @@ use tokio::{fs, time};
 /// How long an upload waits for a decoder before it gets a generated poster.
 const DECODER_WAIT: Duration = Duration::from_secs(10);
 
+use crate::captions;
+
 pub use media::{Container, SNIFF_BYTES};
 
 /// The largest cover that a child process may make from untrusted bytes.
 const COVER_BYTES_MAX: u64 = 4 << 20;
-/// How many videos this process parses concurrently. Each may need 50 MB of memory, and disk space for a copy.
+/// How many videos and caption files this process parses concurrently. A video may need 50 MB of memory, and disk
+/// space for a copy.
 const PARSERS_MAX: usize = 4;
-/// One video is parsed at a time for each such part of the memory budget.
+/// One file is parsed at a time for each such part of the memory budget.
 const BYTES_PER_PARSER: usize = 256 << 20;
 /// The number of default pictures of each kind: a few megabytes in all.
 const DEFAULTS: u64 = 256;
@@ -100,18 +104,31 @@ impl Pictures {
         self.parse(move || media::declares_ai(&path, kind)).await
     }
 
+    /// Reads an uploaded caption file; see [`captions::parse`].
+    pub async fn parse_captions(&self, file: Bytes) -> Result<Cues, ApiError> {
+        self.run_parser(move || captions::parse(&file)).await?
+    }
+
     /// Runs a parser that reads a video's index into this process's memory.
     async fn parse<T: Send + 'static>(
         &self,
         parser: impl FnOnce() -> Result<T, InvalidVideo> + Send + 'static,
+    ) -> Result<T, ApiError> {
+        let parsed = self.run_parser(parser).await?;
+        parsed.map_err(|reason| rejected(&reason))
+    }
+
+    /// Waits for one of the `parsers`, and holds it until `parser` ends, even if the caller leaves.
+    async fn run_parser<T: Send + 'static>(
+        &self,
+        parser: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ApiError> {
         let slot = Arc::clone(&self.parsers).acquire_owned().await;
         let parse = move || {
             let _slot = slot;
             parser()
         };
-        let parsed = runtime::run(&self.blocking, parse).await?;
-        parsed.map_err(|reason| rejected(&reason))
+        Ok(runtime::run(&self.blocking, parse).await?)
     }
 
     /// Returns the worker for one of the `turns`, with its share of the memory that is free now.
@@ -145,7 +162,7 @@ impl Pictures {
         count: usize,
         scratch: &Path,
     ) -> Vec<Subtitles> {
-        let Some(transcoder) = self.cover_worker.transcoder() else {
+        let Some(transcoder) = self.decoder().transcoder() else {
             return Vec::new();
         };
         let read = time::timeout(6 * self.wait, async {
