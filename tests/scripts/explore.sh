@@ -16,7 +16,7 @@ tests=("${@:2}")
 # By default, the tests that use the seed.
 [ $# -gt 1 ] || tests=(scripts_reach abuse::fuzz:: cursors:: search:: sei:: clean:: hostile:: shapes:: words::
     register:: keys:: laws:: marks:: overlay:: time:: breaker:: memtable:: _differential:: state_cache::
-    state_snapshot:: accidents::)
+    state_snapshot:: accidents:: long_non_ascii_inputs)
 while [ "$SECONDS" -lt $((60 * $1)) ]; do
     seed=$((RANDOM << 15 | RANDOM))
     export YIN_SEED=$seed

@@ -23,6 +23,14 @@ async fn start() -> (Cluster, u32) {
     (cluster, pid)
 }
 
+/// One address gets only half of the memory for bodies.
+fn two_addresses(cluster: &Cluster) -> [Client; 2] {
+    [1, 2].map(|number| {
+        let address = std::net::Ipv4Addr::new(127, 0, 0, number);
+        Client::at_address(cluster.nodes[0].url(), Some(address.into()))
+    })
+}
+
 /// Returns the most memory that a process has used, without its program. `None` if it has ended.
 fn peak_mib(pid: &str) -> Option<u64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
@@ -84,11 +92,7 @@ fn padded(start: &str, unit: &str, end: &str) -> String {
 #[tokio::test]
 async fn twenty_of_the_largest_logins_fit_into_a_small_budget() {
     let (cluster, pid) = start().await;
-    // One address gets only half of the memory for bodies.
-    let clients = [1, 2].map(|number| {
-        let address = std::net::Ipv4Addr::new(127, 0, 0, number);
-        Client::at_address(cluster.nodes[0].url(), Some(address.into()))
-    });
+    let clients = two_addresses(&cluster);
     let login = "/douyin/user/login/";
     let form = "username=ann&password=secret";
     for (path, body, expected) in [
@@ -112,6 +116,22 @@ async fn twenty_of_the_largest_logins_fit_into_a_small_budget() {
         for response in responses {
             assert!(response.contains(expected), "{response}");
         }
+    }
+}
+
+#[tokio::test]
+async fn slow_twenty_of_the_largest_caption_files_fit_into_a_small_budget() {
+    let (cluster, pid) = start().await;
+    let Login { token, .. } = cluster.nodes[0].client().register("ann").await;
+    let file = padded("", "0:01,000 --> 0:02,000\na\n", "");
+    let clients = two_addresses(&cluster);
+    let requests = clients.iter().cycle().take(20).map(|client| {
+        let request = client.raw(Method::PUT, "/v1/videos/1/captions/en");
+        request.bearer_auth(&token).body(file.clone())
+    });
+    let (responses, _) = send_within_budget(pid, "captions", requests.collect()).await;
+    for response in responses {
+        assert!(response.starts_with("404"), "{response}");
     }
 }
 

@@ -1,9 +1,10 @@
-//! Automatic captions with real processes.
+//! Caption files, subtitle tracks and automatic captions, with real processes.
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
+use harness::client::{Login, clip};
 use harness::cluster::Node;
 use harness::process::path;
 use harness::{tier, wait};
@@ -11,7 +12,7 @@ use reqwest::Method;
 use serde_json::Value;
 use tests::cluster::Cluster;
 
-use super::renditions::{download, publish, until_backlog};
+use super::renditions::{download, feed, publish, until_backlog};
 use crate::durability::backups::run;
 
 /// Prints what `whisper-cli` prints for one word after a pause. It starts no process, which the sandbox forbids.
@@ -22,6 +23,8 @@ auto-detected language: en (p = 0.9)
 total time = 1 ms' >&2
 echo '[00:00:00.000 --> 00:00:00.900]   Kelp'
 ";
+
+const KELP: &str = "WEBVTT\n\n00:00:00.100 --> 00:00:00.500\nKelp\n";
 
 /// Returns a video whose sound is the output of an ffmpeg filter.
 fn video(directory: &Path, sound: &str) -> Vec<u8> {
@@ -70,6 +73,85 @@ async fn find(node: &Node, word: &str) -> (Value, String) {
     assert_eq!(video["captions"][0]["automatic"], true, "{video}");
     let file = download(&video["captions"][0]["url"]).await;
     (video, String::from_utf8(file).expect("UTF-8"))
+}
+
+/// Returns an SRT file whose second cue would overflow the stack of a recursive lexer.
+fn with_a_long_cue() -> String {
+    let long = "好".repeat(100_000);
+    format!("1\n00:00:00,100 --> 00:00:00,500\nKelp\n\n2\n00:00:00,500 --> 00:00:00,900\n{long}\n")
+}
+
+/// Sends captions for the first video, and returns the status and the body of the response.
+async fn put(node: &Node, author: &Login, file: &str) -> String {
+    let request = node.client().raw(Method::PUT, "/v1/videos/1/captions/en");
+    let request = request.bearer_auth(&author.token).body(file.to_owned());
+    let response = request.send().await.expect("the node responds");
+    let status = response.status().as_u16();
+    format!("{status} {}", response.text().await.expect("a body"))
+}
+
+/// Returns the WebVTT file of the newest video.
+async fn published(node: &Node) -> String {
+    let file = download(&feed(node).await[0]["captions"][0]["url"]).await;
+    String::from_utf8(file).expect("UTF-8")
+}
+
+#[tokio::test]
+async fn a_long_cue_is_rejected_with_its_line() {
+    let cluster = Cluster::start_without_transcoding().await;
+    let node = &cluster.nodes[0];
+    let author = node.client().register("anna").await;
+    let response = put(node, &author, &with_a_long_cue()).await;
+    assert!(response.starts_with("400"), "{response}");
+    assert!(response.contains("line 6: the cue is longer"), "{response}");
+}
+
+#[tokio::test]
+async fn slow_a_long_cue_of_a_subtitle_track_is_dropped() {
+    if tier::lacks(&["ffmpeg"]) {
+        return;
+    }
+    let cluster = Cluster::start(1).await;
+    let node = &cluster.nodes[0];
+    let [track, video] = ["track.srt", "video.mkv"].map(|it| cluster.dir.path().join(it));
+    std::fs::write(&track, with_a_long_cue()).expect("written");
+    let mut ffmpeg = Command::new("ffmpeg");
+    ffmpeg.args("-v error -f lavfi -i color=s=64x64:r=5:d=1 -i".split(' '));
+    ffmpeg.args([path(&track), "-c:s", "copy", path(&video)]);
+    harness::process::run(ffmpeg).expect("a video");
+    let author = node.client().register("anna").await;
+    publish(node, &author, std::fs::read(video).expect("a video")).await;
+    assert_eq!(published(node).await, KELP);
+}
+
+#[tokio::test]
+async fn a_saved_file_is_read_as_it_is_meant_or_rejected_with_its_line() {
+    let cluster = Cluster::start_without_transcoding().await;
+    let node = &cluster.nodes[0];
+    let author = node.client().register("anna").await;
+    publish(node, &author, clip()).await;
+    let times = "00:00:00,100 --> 00:00:00,500";
+    let mut misread = Vec::new();
+    for (file, expected) in [
+        (KELP.replace("\n\n", "\n \n") + " \nNOTE too dull?\n", KELP),
+        (
+            format!("{{\\rtf1\\ansi\n1\\\n{times}\\\nKelp}}"),
+            "line 1: the file is rich text",
+        ),
+        (
+            format!("1\n{times}\nKelp\n\n2\n{times} Krill\n"),
+            "line 6: text follows the times",
+        ),
+    ] {
+        let mut result = put(node, &author, &file).await;
+        if result.starts_with("204") {
+            result = published(node).await;
+        }
+        if !result.contains(expected) || result.contains("NOTE") {
+            misread.push((file, result));
+        }
+    }
+    assert_eq!(misread, []);
 }
 
 #[tokio::test]
