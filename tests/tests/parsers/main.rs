@@ -10,14 +10,16 @@ use std::time::{Duration, Instant};
 
 use harness::rng::Rng;
 use harness::tier;
+use rustix::time::{ClockId, clock_gettime};
 
 use crate::targets::Target;
 
 /// The stack of tokio's workers and blocking threads.
 const STACK_BYTES: usize = 2 << 20;
-const QUICK_INPUTS: u64 = 24;
+/// A run that has had no valid input goes on for at most this many inputs.
+const INPUTS_UNTIL_VALID_MAX: u64 = 1_000;
 const LONG_RUN: Duration = Duration::from_mins(5);
-/// A parser that takes longer for one input is not linear.
+/// A parser that takes more CPU time for one input is not linear.
 const INPUT_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// Tries inputs while `goes_on` returns true for the number of the next one. The seed and that number determine it.
@@ -28,11 +30,12 @@ fn fuzz(target: &Target, goes_on: impl Fn(u64) -> bool) {
     let mut accepted = 0;
     let mut peak_bytes = 0;
     let mut slowest = Duration::ZERO;
-    while goes_on(tried) {
+    while goes_on(tried) || accepted == 0 && tried < INPUTS_UNTIL_VALID_MAX {
         let name = format!("{}: input {tried} of seed {seed}", target.name);
         let rng = &mut Rng::for_purpose(seed, &name);
-        let input = inputs::generate(&samples, target.bytes_max, tried < QUICK_INPUTS, rng);
-        let began = Instant::now();
+        let is_non_ascii = tried < target.quick_inputs;
+        let input = inputs::generate(&samples, target.bytes_max, is_non_ascii, rng);
+        let began = cpu_time();
         let parse = AssertUnwindSafe(|| {
             allocation_counter::measure(|| accepted += u64::from((target.parse)(&input, rng)))
         });
@@ -42,7 +45,7 @@ fn fuzz(target: &Target, goes_on: impl Fn(u64) -> bool) {
             peak_bytes <= target.memory_max,
             "{name} took {peak_bytes} bytes"
         );
-        slowest = slowest.max(began.elapsed());
+        slowest = slowest.max(cpu_time().saturating_sub(began));
         tried += 1;
     }
     println!(
@@ -51,6 +54,12 @@ fn fuzz(target: &Target, goes_on: impl Fn(u64) -> bool) {
     );
     assert!(accepted > 0, "{} accepted no input", target.name);
     tier::assert_fast(slowest, INPUT_TIME_MAX);
+}
+
+/// Returns the CPU time of this thread.
+fn cpu_time() -> Duration {
+    let time = clock_gettime(ClockId::ThreadCPUTime);
+    time.try_into().expect("it is not negative")
 }
 
 fn on_a_workers_stack(target: &Target, goes_on: impl Fn(u64) -> bool + Send) {
@@ -69,7 +78,7 @@ macro_rules! fuzzers {
 
             #[test]
             fn long_non_ascii_inputs_stay_within_bounds() {
-                on_a_workers_stack(&$target, |number| number < QUICK_INPUTS);
+                on_a_workers_stack(&$target, |number| number < $target.quick_inputs);
             }
 
             #[test]

@@ -44,6 +44,8 @@ pub(crate) struct Target {
     pub(crate) bytes_max: usize,
     /// The most that it may allocate at a time.
     pub(crate) memory_max: u64,
+    /// The number of inputs in the quick test, which should take about a second.
+    pub(crate) quick_inputs: u64,
     pub(crate) samples: fn() -> Samples,
     /// Returns whether the input was accepted.
     pub(crate) parse: fn(&[u8], &mut Rng) -> bool,
@@ -53,6 +55,7 @@ pub(crate) const CAPTIONS: Target = Target {
     name: "captions",
     bytes_max: captions::FILE_BYTES_MAX,
     memory_max: 16 * MIB,
+    quick_inputs: 24,
     samples: || {
         let samples = include_str!("../../../api/video/src/captions/samples.txt").split("==== ");
         let files = samples.filter_map(|it| it.split_once('\n')?.1.split_once("----\n"));
@@ -73,6 +76,7 @@ pub(crate) const FORMS: Target = Target {
     name: "forms",
     bytes_max: BODY_BYTES_MAX,
     memory_max: 3 * MIB,
+    quick_inputs: 100,
     samples: || {
         let form = "username=ann&password=a+b%20c&text=%E4%BD%A0&empty".to_owned();
         Samples::Texts(vec![form], &["&", "&a", "=", "%", "%ff", "+"])
@@ -84,6 +88,7 @@ pub(crate) const MULTIPART: Target = Target {
     name: "multipart",
     bytes_max: BODY_BYTES_MAX,
     memory_max: 8 * MIB,
+    quick_inputs: 500,
     samples: || {
         let body = "--XX\r\nContent-Disposition: form-data; filename=\"a.mp4\"; name=\"data\"\r\n\r\nvideo\r\n\
             --XX\r\nContent-Disposition: form-data; name=title\r\n\
@@ -122,6 +127,7 @@ pub(crate) const CONTAINERS: Target = Target {
     // The limit of the index. The rest of a file is not read into memory.
     bytes_max: 32 << 20,
     memory_max: 64 * MIB,
+    quick_inputs: 60,
     samples: || Samples::Clips(Clip::all()),
     parse: |file, _| {
         let dir = tempfile::tempdir().expect("a folder");
@@ -139,6 +145,7 @@ pub(crate) const ACTIVITIES: Target = Target {
     name: "activities",
     bytes_max: activitypub::MAX_DOCUMENT_BYTES,
     memory_max: 10 * MIB,
+    quick_inputs: 500,
     samples: || {
         let key = PrivateKey::for_tests(0).public_key().to_pem();
         let person = json!({
@@ -191,6 +198,7 @@ pub(crate) const SEARCH_QUERIES: Target = Target {
     bytes_max: 400,
     // Most of it is the index.
     memory_max: 16 * MIB,
+    quick_inputs: 500,
     samples: || {
         let syntax = &[" ", "#", "a1", "zh", "ال", "ㄱ", "一"];
         Samples::Texts(SEARCHED.map(str::to_owned).into(), syntax)

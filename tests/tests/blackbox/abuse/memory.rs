@@ -1,5 +1,6 @@
 //! Small requests that are large once they are parsed stay within the smallest common memory budget.
 use std::io::Write as _;
+use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use flate2::write::ZlibEncoder;
@@ -21,14 +22,6 @@ async fn start() -> (Cluster, u32) {
     .await;
     let pid = cluster.nodes[0].process.as_ref().expect("it runs").pid();
     (cluster, pid)
-}
-
-/// One address gets only half of the memory for bodies.
-fn two_addresses(cluster: &Cluster) -> [Client; 2] {
-    [1, 2].map(|number| {
-        let address = std::net::Ipv4Addr::new(127, 0, 0, number);
-        Client::at_address(cluster.nodes[0].url(), Some(address.into()))
-    })
 }
 
 /// Returns the most memory that a process has used, without its program. `None` if it has ended.
@@ -89,49 +82,65 @@ fn padded(start: &str, unit: &str, end: &str) -> String {
     format!("{start}{}{end}", unit.repeat(count))
 }
 
-#[tokio::test]
-async fn twenty_of_the_largest_logins_fit_into_a_small_budget() {
-    let (cluster, pid) = start().await;
-    let clients = two_addresses(&cluster);
-    let login = "/douyin/user/login/";
-    let form = "username=ann&password=secret";
-    for (path, body, expected) in [
-        (login, padded(form, "&a", ""), "more than 200 fields"),
-        (login, padded(form, "a", ""), "password is longer"),
-        (
-            "/v1/views",
-            padded(
-                "{\"views\":[",
-                "{\"video_id\":\"1\",\"watched_ms\":1},",
-                "0]}",
-            ),
-            "more than 10000 values",
-        ),
-    ] {
-        let requests = clients.iter().cycle().take(20).map(|client| {
-            let request = client.raw(Method::POST, path).body(body.clone());
-            request.header("content-type", "application/x-www-form-urlencoded")
-        });
-        let (responses, _) = send_within_budget(pid, expected, requests.collect()).await;
-        for response in responses {
-            assert!(response.contains(expected), "{response}");
-        }
+/// Sends a request twenty times at once, each from its own address, because one gets only half of the memory for
+/// bodies. The node may refuse the last ones, for which that memory does not suffice.
+async fn send_twenty(
+    cluster: &Cluster,
+    node: u32,
+    expected: &str,
+    request: impl Fn(&Client) -> RequestBuilder,
+) {
+    let requests = (1..=20).map(|number| {
+        let address = Ipv4Addr::new(127, 0, 0, number).into();
+        request(&Client::at_address(cluster.nodes[0].url(), Some(address)))
+    });
+    let (mut responses, _) = send_within_budget(node, expected, requests.collect()).await;
+    responses.retain(|it| !it.contains("overloaded"));
+    assert!(responses.len() >= 10, "{responses:?}");
+    for response in responses {
+        assert!(response.contains(expected), "{response}");
     }
 }
 
 #[tokio::test]
-async fn slow_twenty_of_the_largest_caption_files_fit_into_a_small_budget() {
+async fn slow_twenty_of_the_largest_logins_fit_into_a_small_budget() {
+    let (cluster, pid) = start().await;
+    for (unit, expected) in [("&a", "more than 200 fields"), ("a", "password is longer")] {
+        let form = padded("username=ann&password=secret", unit, "");
+        let login = |client: &Client| {
+            let request = client.raw(Method::POST, "/douyin/user/login/");
+            let request = request.header("content-type", "application/x-www-form-urlencoded");
+            request.body(form.clone())
+        };
+        send_twenty(&cluster, pid, expected, login).await;
+    }
+}
+
+#[tokio::test]
+async fn slow_twenty_of_the_largest_lists_and_caption_files_fit_into_a_small_budget() {
     let (cluster, pid) = start().await;
     let Login { token, .. } = cluster.nodes[0].client().register("ann").await;
-    let file = padded("", "0:01,000 --> 0:02,000\na\n", "");
-    let clients = two_addresses(&cluster);
-    let requests = clients.iter().cycle().take(20).map(|client| {
-        let request = client.raw(Method::PUT, "/v1/videos/1/captions/en");
-        request.bearer_auth(&token).body(file.clone())
-    });
-    let (responses, _) = send_within_budget(pid, "captions", requests.collect()).await;
-    for response in responses {
-        assert!(response.starts_with("404"), "{response}");
+    let words = padded(r#"{"muted_words":["#, r#""a","#, r#""a"]}"#);
+    let cues = padded("", "0:01,000 --> 0:02,000\na\n", "");
+    for (method, path, body, expected) in [
+        (
+            Method::PATCH,
+            "/v1/me/feed-preferences",
+            words,
+            "more than 10000 values",
+        ),
+        (
+            Method::PUT,
+            "/v1/videos/1/captions/en",
+            cues,
+            "no such video",
+        ),
+    ] {
+        let write = |client: &Client| {
+            let request = client.raw(method.clone(), path).bearer_auth(&token);
+            request.body(body.clone())
+        };
+        send_twenty(&cluster, pid, expected, write).await;
     }
 }
 

@@ -81,18 +81,22 @@ fn with_a_long_cue() -> String {
     format!("1\n00:00:00,100 --> 00:00:00,500\nKelp\n\n2\n00:00:00,500 --> 00:00:00,900\n{long}\n")
 }
 
-/// Sends captions for the first video, and returns the status and the body of the response.
-async fn put(node: &Node, author: &Login, file: &str) -> String {
-    let request = node.client().raw(Method::PUT, "/v1/videos/1/captions/en");
+/// Sends captions, and returns the status and the body of the response.
+async fn put(node: &Node, author: &Login, video: &str, file: &str) -> String {
+    let path = format!("/v1/videos/{video}/captions/en");
+    let request = node.client().raw(Method::PUT, &path);
     let request = request.bearer_auth(&author.token).body(file.to_owned());
     let response = request.send().await.expect("the node responds");
     let status = response.status().as_u16();
     format!("{status} {}", response.text().await.expect("a body"))
 }
 
-/// Returns the WebVTT file of the newest video.
+/// Waits until the only video is published, and returns its WebVTT file.
 async fn published(node: &Node) -> String {
-    let file = download(&feed(node).await[0]["captions"][0]["url"]).await;
+    let video = wait::until("the video", 3 * wait::TIMEOUT, || async {
+        feed(node).await.pop()
+    });
+    let file = download(&video.await["captions"][0]["url"]).await;
     String::from_utf8(file).expect("UTF-8")
 }
 
@@ -101,7 +105,7 @@ async fn a_long_cue_is_rejected_with_its_line() {
     let cluster = Cluster::start_without_transcoding().await;
     let node = &cluster.nodes[0];
     let author = node.client().register("anna").await;
-    let response = put(node, &author, &with_a_long_cue()).await;
+    let response = put(node, &author, "1", &with_a_long_cue()).await;
     assert!(response.starts_with("400"), "{response}");
     assert!(response.contains("line 6: the cue is longer"), "{response}");
 }
@@ -130,6 +134,8 @@ async fn a_saved_file_is_read_as_it_is_meant_or_rejected_with_its_line() {
     let node = &cluster.nodes[0];
     let author = node.client().register("anna").await;
     publish(node, &author, clip()).await;
+    let videos = feed(node).await;
+    let video = videos[0]["id"].as_str().unwrap();
     let times = "00:00:00,100 --> 00:00:00,500";
     let mut misread = Vec::new();
     for (file, expected) in [
@@ -143,7 +149,7 @@ async fn a_saved_file_is_read_as_it_is_meant_or_rejected_with_its_line() {
             "line 6: text follows the times",
         ),
     ] {
-        let mut result = put(node, &author, &file).await;
+        let mut result = put(node, &author, video, &file).await;
         if result.starts_with("204") {
             result = published(node).await;
         }
