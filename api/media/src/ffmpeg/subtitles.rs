@@ -34,14 +34,22 @@ impl Transcoder {
         let mut tracks = Vec::new();
         // Without an output, ffmpeg describes the input and fails.
         let listing = invocation(&source, OutputAccess::None);
-        let on_line = |line: &str| streams.extend(stream(line).filter(|_| streams.len() < count));
+        let mut has_sound = false;
+        let on_line = |line: &str| {
+            has_sound |= line.contains(": Audio: ");
+            streams.extend(stream(line).filter(|_| streams.len() < count));
+        };
         if let Err(error @ TranscodeError::Retry { .. }) =
             self.run_job(&listing, [input; 2], on_line).await
         {
             return Err(error);
         }
+        // Without a decoder, ffmpeg does not know where reordered frames start in Matroska. It would count from the
+        // first cue.
+        let is_start_unknown = kind == Container::MATROSKA && !has_sound;
+        let times = if is_start_unknown { "-copyts" } else { "" };
         for (index, language) in streams {
-            let args = format!("{source} -map 0:{index} -f srt pipe:1");
+            let args = format!("{source} {times} -map 0:{index} -f srt pipe:1");
             let mut extraction = invocation(&args, OutputAccess::Stdout);
             extraction.limits.file_bytes = FILE_BYTES_MAX;
             self.run_job(&extraction, [input, scratch], |_| ()).await?;
