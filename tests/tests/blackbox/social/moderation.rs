@@ -1,9 +1,14 @@
 //! The operator's moderation commands, in a cluster without an admin.
+use std::path::PathBuf;
+
 use harness::client::expect_response;
+use harness::cluster::Node;
+use harness::process::path;
 use reqwest::Method;
 use serde_json::{Value, json};
 use tests::cluster::Cluster;
 
+use crate::durability::backups::{self, files_below, run};
 use crate::social::deletion::publish;
 use crate::video::renditions::{admin, assert_nothing_is_missing, sweep, until_backlog};
 
@@ -78,13 +83,8 @@ async fn slow_a_legal_hold_keeps_edited_texts_and_replaced_files_until_its_relea
     let video = publish(&client, &anna, "the old title").await;
     let comment = client.comment(&anna, video, "the old comment").await;
     let comment = &expect_response("comment", comment)["comment"]["id"];
-    let image = &include_bytes!("../../../../api/web/icons/icon-180.png")[..];
-    let avatar = client.raw(Method::PUT, "/v1/me/avatar").body(image);
-    let response = avatar.bearer_auth(&anna.token).send().await;
-    assert_eq!(response.expect("a response").status(), 200);
     // The hold comes after this, but the file still exists.
-    node.call(&anna.token, "DELETE /me/avatar", Value::Null, 204)
-        .await;
+    set_and_remove_avatar(node, &anna.token).await;
 
     admin(node, &["user", "legal-hold", "anna"])
         .await
@@ -130,4 +130,45 @@ async fn slow_a_legal_hold_keeps_edited_texts_and_replaced_files_until_its_relea
     assert_eq!(copies.expect("shown")["records"]["list"], json!([]));
     assert_eq!(sweep(&mut cluster).await, 0, "the avatar is deleted");
     cluster.verify().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_a_backup_has_the_copies_and_files_of_a_legal_hold() {
+    let _ipv6 = harness::ports::prefer_ipv6();
+    let cluster = Cluster::start(1).await;
+    let node = &cluster.nodes[0];
+    let anna = node.client().register("anna").await;
+    admin(node, &["user", "legal-hold", "anna"])
+        .await
+        .expect("placed");
+    set_and_remove_avatar(node, &anna.token).await;
+    let show = ["show", "hold", "--name", "anna"];
+    let hold = admin(node, &show).await.expect("shown")["hold"].take();
+    let kept = hold["kept"].as_array().expect("a list");
+    let file = kept.iter().find(|it| it["fate"] == "replaced");
+    let bytes = &file.expect("the avatar")["value"]["file"]["bytes"];
+
+    let location = cluster.dir.path().join("backups");
+    let backup = ["backup", "--with-blobs", "--to", path(&location)];
+    admin(node, &backup).await.expect("a backup");
+    let copies = files_below(&location);
+    let has_size = |file: &PathBuf| *bytes == file.metadata().expect("it exists").len();
+    assert!(copies.iter().any(has_size), "{copies:?}");
+
+    let data = cluster.dir.path().join("restored");
+    run(&["restore", "--from", path(&location), "--data", path(&data)])
+        .await
+        .expect("restored");
+    let restored = backups::start(&cluster, &data, &[]).await;
+    assert_eq!(admin(&restored, &show).await.expect("shown")["hold"], hold);
+    assert_eq!(assert_nothing_is_missing(&restored).await["named"], 1);
+}
+
+async fn set_and_remove_avatar(node: &Node, token: &str) {
+    let image = &include_bytes!("../../../../api/web/icons/icon-180.png")[..];
+    let avatar = node.client().raw(Method::PUT, "/v1/me/avatar").body(image);
+    let response = avatar.bearer_auth(token).send().await;
+    assert_eq!(response.expect("a response").status(), 200);
+    node.call(token, "DELETE /me/avatar", Value::Null, 204)
+        .await;
 }
