@@ -82,8 +82,8 @@ async fn only_community_settings_are_shown_and_changed() {
     );
     let names = put("names.reserved", json!({"value": "boss\n\nchief，root,"})).await;
     assert_eq!(names.is(200)["value"], "boss, chief, root");
-    let table = json!({"value": "a.example\nb.example,noop"});
-    let rejected = put("federation.blocked_domains", table).await;
+    let table = json!({"value": "boss,1\nchief,2"});
+    let rejected = put("names.reserved", table).await;
     assert!(rejected.text.contains("line 2"), "{}", rejected.text);
     rejected.problem(400, "value_unknown", "value");
     assert_eq!(
