@@ -251,7 +251,7 @@ impl World {
             is_scheduled: false,
             is_claim,
             retention,
-            with_blobs: false,
+            with_blobs: true,
             mib_per_s: 1_000,
         };
         let progress = watch::Sender::default();
