@@ -2,9 +2,10 @@
 use anyhow::{Context as _, Result};
 use api_common::calendar::calendar_time;
 use model::cluster::{setting, timeline};
+use model::engine::level;
 use model::moderation::admin;
 use model::privacy::journal::{self, JournalEntry};
-use model::restore::Comparison;
+use model::restore::{COPIED_RECORDS_LEVEL, Comparison};
 use model::time;
 use storage::state::SharedView;
 
@@ -48,11 +49,12 @@ pub(super) async fn select(
     let own = timeline::current(&restored.view()?)?.id;
     let ids: std::collections::BTreeSet<_> = catalog.positions().map(|it| it.0).collect();
     let mut chosen = plan.timeline;
-    for id in ids.into_iter().rev().take_while(|it| *it > plan.timeline) {
+    for &id in ids.iter().rev().take_while(|it| **it > plan.timeline) {
         let ancestors = catalog.timeline(&plan.store, id).await?.ancestors;
-        let mut shared = ancestors
-            .iter()
-            .take_while(|it| it.shared_index >= restored.moment.index);
+        // A claim records no shared part of a timeline that never wrote here, such as that of a rollback.
+        let mut shared = ancestors.iter().take_while(|it| {
+            it.shared_index >= restored.moment.index || (it.id != own && !ids.contains(&it.id))
+        });
         if shared.any(|it| it.id == own) {
             chosen = id;
             break;
@@ -87,11 +89,9 @@ pub(super) fn repeat(
         ]);
     }
     if let Some(latest) = latest {
-        // The location's journal is written after its log, so it may lack the last entries.
-        let known = entries.last().map_or(0, |it| it.number);
-        let first = known.max(journal::length(&restored.view()?)?) + 1;
-        entries.extend(journal::entries(latest, first..=journal::length(latest)?)?);
+        entries = complete(entries, &restored.view()?, latest)?;
     }
+    let is_too_old = level_conflict(restored, latest, keeps_level)?.is_some();
     let count = entries.len();
     let mut lines = Vec::new();
     entries.retain(|it| scope == Repeat::All || !it.change.is_deletion());
@@ -103,7 +103,7 @@ pub(super) fn repeat(
         ));
     }
     let mut known_ms = restored.moment.written_ms;
-    if let Some(latest) = latest {
+    if let Some(latest) = latest.filter(|_| !is_too_old) {
         lines.extend(
             compare(restored, latest, keeps_level)
                 .context("repeating later revocations, which --exact omits")?,
@@ -123,6 +123,55 @@ pub(super) fn repeat(
         calendar_time(known_ms)
     ));
     Ok(lines)
+}
+
+/// Returns why [`repeat`] applies only the journal, if the records of `latest` need a higher level than the one to keep.
+pub(super) fn level_conflict(
+    restored: &Replayed,
+    latest: Option<&SharedView>,
+    keeps_level: bool,
+) -> Result<Option<String>> {
+    let Some(latest) = latest.filter(|_| keeps_level) else {
+        return Ok(None);
+    };
+    let own = level::of(&restored.view()?)?;
+    let needed = level::of(latest)?.min(COPIED_RECORDS_LEVEL);
+    Ok((own < needed).then(|| {
+        format!(
+            "at feature level {own}, only deletions and moderation decisions can be repeated: later password changes, \
+             revocations and restrictions need level {needed}"
+        )
+    }))
+}
+
+/// Adds the entries that `latest` has beyond `restored` to those `of_files`. The files are written after the log, so
+/// they may lack the last entries, and retention deletes the first.
+fn complete(
+    of_files: Vec<JournalEntry>,
+    restored: &SharedView,
+    latest: &SharedView,
+) -> Result<Vec<JournalEntry>> {
+    let numbers = journal::length(restored)? + 1..=journal::length(latest)?;
+    let mut of_state = journal::entries(latest, numbers)?.into_iter().peekable();
+    let mut entries = Vec::new();
+    for entry in of_files {
+        // The others are from an abandoned timeline, or later than the log, and keep their places.
+        let is_shared = journal::contains(latest, &entry)?;
+        let earlier = || of_state.next_if(|it| is_shared && it.number <= entry.number);
+        entries.extend(std::iter::from_fn(earlier));
+        if entries.last() != Some(&entry) {
+            entries.push(entry);
+        }
+    }
+    let of_state = Vec::from_iter(of_state);
+    // They precede the entries that are later than the log.
+    let last = of_state.last().map(|it| (it.number, it.time));
+    let is_later = |it: &&JournalEntry| {
+        last.is_some_and(|(number, time)| it.number > number && it.time >= time)
+    };
+    let place = entries.len() - entries.iter().rev().take_while(is_later).count();
+    entries.splice(place..place, of_state);
+    Ok(entries)
 }
 
 fn compare(restored: &Replayed, latest: &SharedView, keeps_level: bool) -> Result<Vec<String>> {

@@ -255,6 +255,8 @@ async fn repeat(
         ))?);
     }
     let view = built.as_ref().map(|it| it.1.view()).transpose()?;
+    let conflict = latest::level_conflict(replayed, view.as_ref(), order.keeps_level)?;
+    warnings.extend(conflict.map(|it| order.tolerate(it)).transpose()?);
     let end = built.as_ref().map_or(replayed, |it| &it.1);
     warnings.extend(journal_after_log(&plan.store, &log_end, end, order).await?);
     let lines = block_in_place(|| {

@@ -5,40 +5,47 @@
 //! the result is a new node of the same cluster, on a new timeline. It does not take the location over, because the
 //! original may still be running.
 mod later;
+mod repeat;
 mod watch;
 
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use anyhow::{Context as _, Result, anyhow, ensure};
 use model::cluster::{backup, timeline};
-use model::privacy::journal;
-use model::restore::Comparison;
+use model::privacy::journal::AssignedIds;
 use raft::rebootstrap::{self, ReplayTarget};
+use serde::{Deserialize, Serialize};
 use storage::state::{SharedView, StateStore as _};
 use tokio::task::block_in_place;
 use yin_data::backup_location::BackupLocation;
-use yin_data::bucket::local::{self, VideoPlace};
 use yin_data::directory::{DataDirectory, StoredIdentity, UNARCHIVED};
 use yin_data::log_and_state::LogAndState;
 
-use self::later::{Branch, Finding, LaterHistory, OwnHistory};
+use self::later::{Finding, OwnHistory};
 pub use self::watch::{check_claim, job};
-use crate::latest::{self, Repeat};
+use crate::latest::Repeat;
 use crate::new_cluster::{LaterEntries, NewDirectory, Replayed, Succession};
-use crate::plan::{self, Plan, Selection};
 use crate::repair::WorkDirectory;
-use crate::store::{BackupAccess, BackupStore};
-use crate::throttle::Throttle;
-use crate::{restore, secrets, videos};
+use crate::secrets;
+use crate::store::BackupAccess;
 
 /// Exists from when the node knows that it is outdated until it is rolled back, so that an outage of the location
 /// cannot make it serve. It holds the number of the location's latest timeline.
 const OUTDATED: &str = "outdated.json";
-/// Exists if the node started without seeing the history in its location. It holds the last log index at that start.
+/// Exists if the node started without seeing the history in its location; see [`Uncompared`].
 const UNCOMPARED: &str = "uncompared.json";
 /// A location that takes longer to list is compared while the node serves.
 const LIST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// What a node had when it began to serve without a comparison.
+#[derive(Serialize, Deserialize)]
+struct Uncompared {
+    /// The last log index at the latest such start.
+    index: u64,
+    /// From the first one.
+    ids: AssignedIds,
+}
 
 /// A node that is not serving, and what to repeat in it.
 pub struct Rollback<'a> {
@@ -78,7 +85,11 @@ impl Rollback<'_> {
         let finding = tokio::time::timeout(LIST_TIMEOUT, self.find(&own)).await;
         match finding.context("it does not respond").flatten() {
             Ok(Finding::Later(later)) => {
-                return later.shows_older_copy(&state.view, self.directory);
+                let is_due = later.shows_older_copy(&state.view, self.directory)?;
+                if is_due {
+                    later.note(self.directory)?;
+                }
+                return Ok(is_due);
             }
             Ok(Finding::Current) => return self.directory.remove(UNCOMPARED).map(|()| false),
             Ok(Finding::Nothing) => {}
@@ -90,9 +101,14 @@ impl Rollback<'_> {
                 );
             }
         }
+        let earlier = self.directory.load::<Uncompared>(UNCOMPARED)?;
+        let uncompared = Uncompared {
+            index: own.last_index(),
+            ids: earlier.map_or_else(|| AssignedIds::of(&state.view), |it| Ok(it.ids))?,
+        };
         // A full disk must not prevent a start.
         if !later::was_kept_out(&state.view)?
-            && let Err(error) = self.directory.save(UNCOMPARED, &own.last_index())
+            && let Err(error) = self.directory.save(UNCOMPARED, &uncompared)
         {
             tracing::warn!(
                 error = format!("{error:#}"),
@@ -159,7 +175,6 @@ impl Rollback<'_> {
         }
         let error = match self.find(&self.history(&view, own.moment.index)).await {
             Ok(Finding::Later(later)) => {
-                later.note(self.directory)?;
                 self.repeat_later(own, &later, work, summary).await?;
                 return Ok(Some(later.timeline.number));
             }
@@ -170,10 +185,10 @@ impl Rollback<'_> {
             ),
             Err(error) => error,
         };
-        self.tolerate(
-            &format!("the backup location cannot be read ({error:#})"),
-            summary,
-        )?;
+        let reason = format!("the backup location cannot be read ({error:#})");
+        // A new timeline needs a number beyond those of the location.
+        ensure!(known.is_some(), reason);
+        self.tolerate(&reason, summary)?;
         Ok(known)
     }
 
@@ -202,112 +217,12 @@ impl Rollback<'_> {
     fn tolerate(&self, reason: &str, summary: &mut Vec<String>) -> Result<()> {
         ensure!(
             self.allow_incomplete || self.repeat == Repeat::Nothing,
-            "{reason}"
+            "{reason}. Remove that cause, or run `yin rollback --allow-incomplete` on the stopped node to continue regardless"
         );
         summary.push(format!(
             "Incomplete: {reason}. Removed content and revoked credentials may return."
         ));
         Ok(())
-    }
-
-    async fn repeat_later(
-        &self,
-        own: &Replayed,
-        later: &LaterHistory,
-        work: &Path,
-        summary: &mut Vec<String>,
-    ) -> Result<()> {
-        match later.branch {
-            _ if self.repeat == Repeat::Nothing => {
-                summary.extend(latest::repeat(
-                    own,
-                    Vec::new(),
-                    None,
-                    self.repeat,
-                    self.keeps_level,
-                )?);
-                Ok(())
-            }
-            Branch::AtEnd => self.repeat_in(own, later, work, summary).await,
-            Branch::Earlier { index, .. } => {
-                let selection = Selection {
-                    timeline: Some(timeline::current(&own.view()?)?.id),
-                    target: Some(ReplayTarget::Index(index)),
-                    ..self.whole_cluster()
-                };
-                let (_, _directory, shared) = match build(
-                    &later.root,
-                    &selection,
-                    &work.join("shared"),
-                )
-                .await
-                {
-                    Ok(built) => built,
-                    Err(error) => {
-                        let reason = format!(
-                            "the last state that both histories share cannot be rebuilt ({error:#})"
-                        );
-                        return self.tolerate(&reason, summary);
-                    }
-                };
-                // The two histories give the same ids to different objects. The shared state has none of those.
-                let base = shared.view()?;
-                self.repeat_in(&shared, later, work, summary).await?;
-                block_in_place(|| transfer(&base, &shared.view()?, own, self.keeps_level))
-            }
-            Branch::Unknown => self.tolerate(
-                "the location does not show where its history branched from this node's",
-                summary,
-            ),
-        }
-    }
-
-    /// Repeats the later history in `state`, which belongs to it.
-    async fn repeat_in(
-        &self,
-        state: &Replayed,
-        later: &LaterHistory,
-        work: &Path,
-        summary: &mut Vec<String>,
-    ) -> Result<()> {
-        let store = later.root.folder(&self.identity.cluster_id);
-        let (entries, gap) = crate::journal::later_than(&store, &state.view()?).await?;
-        let built = build(&later.root, &self.whole_cluster(), &work.join("latest")).await;
-        let shortfall = match &built {
-            Ok((plan, ..)) => plan.chain.shortfall.clone().or(plan.log_end.warning()),
-            Err(error) => Some(format!("{error:#}")),
-        };
-        let shortfall = shortfall.map(|it| format!("the latest state cannot be rebuilt ({it})"));
-        for reason in shortfall.into_iter().chain(gap) {
-            self.tolerate(&reason, summary)?;
-        }
-        // An earlier state would undo what this node has.
-        let built = built
-            .ok()
-            .filter(|(plan, ..)| plan.chain.end.index > state.moment.index);
-        let view = built.as_ref().map(|it| it.2.view()).transpose()?;
-        summary.extend(block_in_place(|| {
-            latest::repeat(state, entries, view.as_ref(), self.repeat, self.keeps_level)
-        })?);
-        // A replaced cover or avatar is a file that the copy lacks.
-        if VideoPlace::is_local(self.directory) {
-            let named = block_in_place(|| videos::named_by(&state.view()?))?;
-            let blobs = local::open_blobs(self.directory)?;
-            let missing = videos::restore(&named, &[], &store, &blobs).await?.len();
-            if missing > 0 {
-                summary.push(format!(
-                    "{missing} video files are missing: `yin verify --blobs` lists them."
-                ));
-            }
-        }
-        Ok(())
-    }
-
-    fn whole_cluster(&self) -> Selection {
-        Selection {
-            cluster: Some(self.identity.cluster_id.clone()),
-            ..Selection::default()
-        }
     }
 }
 
@@ -320,39 +235,4 @@ impl Prepared {
         }
         Ok(self.summary)
     }
-}
-
-/// Builds a state of the location in the new directory `path`.
-async fn build(
-    root: &BackupStore,
-    selection: &Selection,
-    path: &Path,
-) -> Result<(Plan, NewDirectory, Replayed)> {
-    let throttle = Throttle::unlimited();
-    let plan = plan::plan(root, selection, &throttle).await?;
-    if let (Some(reason), Some(_)) = (&plan.chain.shortfall, selection.target) {
-        bail!("{reason}");
-    }
-    let (directory, state) = restore::build(path, &plan, 0, &throttle).await?;
-    Ok((plan, directory, state))
-}
-
-/// Applies to `own` what was repeated between the states `base` and `repeated`. Blocks.
-fn transfer(
-    base: &SharedView,
-    repeated: &SharedView,
-    own: &Replayed,
-    keeps_level: bool,
-) -> Result<()> {
-    let numbers = journal::length(base)? + 1..=journal::length(repeated)?;
-    own.repeat(&journal::entries(repeated, numbers)?)?;
-    let mut comparison = Comparison::new(keeps_level);
-    let mut read = own.state.read()?;
-    while let Some(changes) =
-        comparison.step_since(Some(base), &read.view, repeated, latest::COMPARED_AT_ONCE)?
-    {
-        own.state.commit(changes, read.marker)?;
-        read = own.state.read()?;
-    }
-    Ok(())
 }

@@ -403,7 +403,7 @@ fn warnings_of_corruption(admin: &AdminContext) -> Vec<String> {
     match admin.directory.kept_corruption() {
         Ok(kept) => kept
             .iter()
-            .filter(|path| !is_intact(path))
+            .filter(|path| !matches!(is_intact(path), Ok(true)))
             .map(|path| {
                 let path = path.display();
                 format!("corrupt data was kept for analysis: once the site works, `rm -r {path}` frees its disk space")

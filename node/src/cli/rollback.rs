@@ -68,9 +68,7 @@ pub(crate) async fn run(flags: &RollbackArgs) -> Result<()> {
     };
     let prepared = rollback.prepare().await;
     stores.close().await;
-    let advice =
-        "nothing was changed. Remove the cause, or add --allow-incomplete to continue regardless";
-    let Some(prepared) = prepared.context(advice)? else {
+    let Some(prepared) = prepared.context("nothing was changed")? else {
         println!("No later history was found, so nothing was changed.");
         return Ok(());
     };

@@ -53,8 +53,7 @@ pub(crate) async fn roll_back(
             Err(error) => error,
         };
         let obstacle = format!(
-            "its data is an older copy, and later deletions, restrictions and revocations cannot be repeated: {error:#}. \
-             Remove that cause. Or stop the node, and run `yin rollback --allow-incomplete` to serve regardless"
+            "its data is an older copy, and later deletions, restrictions and revocations cannot be repeated: {error:#}"
         );
         tracing::warn!("startup is blocked: {obstacle}");
         startup.report(&obstacle);

@@ -11,9 +11,11 @@ mod credentials;
 mod federation;
 mod hold;
 mod interactions;
+mod own_edits;
 
 use std::collections::BTreeMap;
 
+pub use self::own_edits::keep_own_edits;
 use crate::engine::key::{self, Key, KeyPart as _};
 use crate::engine::level::{self, RaiseLevel};
 use crate::engine::overlay::{Changes, Overlay};
@@ -110,7 +112,7 @@ fn rules<V: View>() -> Vec<Rule<V>> {
 }
 
 /// The last level that changed the form of a record which a rule copies.
-const COPIED_RECORDS_LEVEL: u32 = level::V0_13;
+pub const COPIED_RECORDS_LEVEL: u32 = level::V0_13;
 
 impl Comparison {
     /// With `keeps_level`, the level rises only as far as the copied records need, so that the previous release can
@@ -141,7 +143,8 @@ impl Comparison {
     }
 
     /// Like [`Self::step`], also for two states that have both continued from `base`. `latest` must then have no
-    /// account or video that `base` lacks, because `restored` may use the same id for another.
+    /// account or video that `base` lacks, because `restored` may use the same id for another. It must have the
+    /// changes of [`keep_own_edits`].
     pub fn step_since<V: View>(
         &mut self,
         base: Option<&V>,

@@ -10,7 +10,7 @@ use storage::state::SharedView;
 use yin_data::backup_location::BackupLocation;
 use yin_data::directory::{DataDirectory, UNARCHIVED, is_there};
 
-use super::{OUTDATED, UNCOMPARED};
+use super::{OUTDATED, UNCOMPARED, Uncompared};
 use crate::archive::digest;
 use crate::catalog::{Catalog, History};
 use crate::ownership::{FOREIGN, verified_index};
@@ -82,7 +82,7 @@ impl LaterHistory {
 
     /// Returns whether this history had ended when the node started without seeing it.
     pub(super) fn was_missed(&self, view: &SharedView, directory: &DataDirectory) -> Result<bool> {
-        let Some(start) = directory.load::<u64>(UNCOMPARED)? else {
+        let Some(Uncompared { index: start, .. }) = directory.load(UNCOMPARED)? else {
             return Ok(false);
         };
         Ok(match self.branch {

@@ -7,7 +7,7 @@ use model::cluster::backup;
 use tokio_util::sync::CancellationToken;
 use yin_data::backup_location::BackupLocation;
 
-use super::later::{self, Branch, Finding, LaterHistory, OwnHistory};
+use super::later::{self, Finding, LaterHistory, OwnHistory};
 use crate::source::BackupSource;
 
 /// Returns the job that cancels `restart` once the node must be rolled back.
@@ -31,8 +31,7 @@ pub fn job(source: BackupSource, restart: CancellationToken) -> Box<dyn Job> {
                 return Ok(());
             }
             let missed = find_missed(&source, BackupLocation::from_argument(&location)?).await?;
-            // With an unknown branch, a restart would only stop the site.
-            if let Some(later) = missed.filter(|it| it.branch != Branch::Unknown) {
+            if let Some(later) = missed {
                 later.note(&source.directory)?;
                 tracing::warn!("the backup location shows that this node runs on an older copy of its data: restarting");
                 restart.cancel();

@@ -18,8 +18,8 @@ const REQUIRED: [&str; 4] = ["log", "state", "seal.json", "identity.json"];
 const OPTIONAL: [&str; 4] = ["renewing.json", "founding.json", "former.json", STARTS];
 
 /// Returns whether the data in `aside` was replaced by [`DataDirectory::stage_rollback`].
-pub fn is_intact(aside: &Path) -> bool {
-    aside.join(INTACT).exists()
+pub fn is_intact(aside: &Path) -> Result<bool> {
+    is_there(&aside.join(INTACT))
 }
 
 impl DataDirectory {
@@ -86,7 +86,7 @@ impl DataDirectory {
             pending.extend(is_there(&new.join(name))?.then_some(name));
         }
         let aside = self.move_aside(&pending)?;
-        if is_intact(&new) {
+        if is_intact(&new)? {
             fs::write(aside.join(INTACT), "")?;
         }
         for name in pending {

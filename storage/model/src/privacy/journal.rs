@@ -15,7 +15,7 @@ use crate::engine::read::Read;
 use crate::engine::transaction::Transaction;
 use crate::engine::view::View;
 use crate::error::{Error, Fault};
-use crate::id::{CommentId, MessageId, UserId, VideoId};
+use crate::id::{CommentId, MessageId, SLOT_BITS, UserId, VideoId};
 use crate::privacy::visibility::{Access, Standing, UserState, VideoState};
 use crate::privacy::{deletion, hold};
 use crate::social::{comment, message};
@@ -76,6 +76,51 @@ pub enum Change {
     SearchEnded {
         user: UserId,
     },
+}
+
+/// How many ids of each kind a state has assigned. In all histories that continue it, these ids mean the same objects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AssignedIds {
+    users: u64,
+    videos: u64,
+    comments: u64,
+    messages: u64,
+    /// Numbers the remote accounts.
+    sequence: u64,
+}
+
+impl AssignedIds {
+    pub fn of(view: &impl View) -> Result<Self, Fault> {
+        let totals = view.read(&key::Watermarks {})?.unwrap_or_default();
+        Ok(Self {
+            users: totals.users,
+            videos: totals.videos,
+            comments: totals.comments,
+            messages: totals.messages,
+            sequence: totals.sequence,
+        })
+    }
+
+    /// Returns whether the object of `change` has one of these ids.
+    #[must_use]
+    pub fn cover(self, change: Change) -> bool {
+        let (id, count) = match change {
+            Change::Video { video, .. }
+            | Change::Bar { video, .. }
+            | Change::Withdrawn { video, .. } => (video.0, self.videos),
+            Change::User { user, .. }
+            | Change::LegalHold { user, .. }
+            | Change::HistoryCleared { user }
+            | Change::OptedOut { user }
+            | Change::SearchEnded { user } => match user.is_remote() {
+                true => (user.0 - UserId::FIRST_REMOTE.0, self.sequence),
+                false => (user.0, self.users),
+            },
+            Change::CommentDeleted { comment, .. } => (comment.0, self.comments),
+            Change::MessageDeleted { message, .. } => (message.0, self.messages),
+        };
+        id >> SLOT_BITS <= count
+    }
 }
 
 /// Returns the number of entries.

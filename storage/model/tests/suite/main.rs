@@ -10,6 +10,7 @@ mod acme;
 mod admin;
 mod backups;
 mod bars;
+mod branches;
 mod chat;
 mod chat_laws;
 mod codes;

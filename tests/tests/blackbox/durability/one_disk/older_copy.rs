@@ -55,25 +55,29 @@ async fn slow_later_removals_are_repeated_before_the_copy_serves() {
 async fn slow_a_copy_starts_without_its_location_and_catches_up_when_that_returns() {
     let mut story = Story::begin(yin()).await;
     story.remove().await;
-    let backups = story.site.backups();
-    let away = backups.with_extension("away");
-    fs::rename(&backups, &away).unwrap();
-    fs::write(&backups, "not a directory").unwrap();
+    story.disconnect();
     story.put_back().await;
+    for flag in ["--exact", "--allow-incomplete"] {
+        let error = story
+            .site
+            .run(&format!("rollback {flag}"))
+            .await
+            .unwrap_err();
+        assert!(error.contains("location cannot be read"), "{error}");
+    }
     story.site.start().await.unwrap();
     story.site.token = log_in(&story.site, "correct horse").await;
     // The other history gave the same id to a video that it deleted.
     let new = story.site.upload(6_000).await.unwrap();
     let edit = json!({"title": "Edited in the copy"});
-    let route = format!("PATCH /videos/{}", story.kept.id);
+    let route = format!("PATCH /videos/{}", story.private.id);
     story
         .site
         .node
         .call(&story.site.token, &route, edit, 200)
         .await;
 
-    fs::remove_file(&backups).unwrap();
-    fs::rename(&away, &backups).unwrap();
+    story.reconnect();
     story
         .site
         .node
@@ -92,12 +96,68 @@ async fn slow_a_copy_starts_without_its_location_and_catches_up_when_that_return
     );
     story.site.token = log_in(&story.site, "another horse").await;
     assert_eq!(story.site.plays(&new).await, Some(true));
-    assert_eq!(
-        as_guest(&story.site, &story.kept).await.unwrap()["title"],
-        "Edited in the copy"
-    );
+    let own = story
+        .site
+        .request(Method::GET, &format!("videos/{}", story.private.id));
+    assert_eq!(send(own).await.unwrap()["title"], "Edited in the copy");
     story.site.run("backup claim").await.unwrap();
     story.site.run("verify --blobs").await.unwrap();
+}
+
+#[tokio::test]
+async fn slow_a_copy_from_before_the_oldest_backup_repeats_all_removals() {
+    let mut story = Story::begin(yin()).await;
+    story.remove().await;
+    story.expire_history().await;
+    story.put_back().await;
+    story.site.start().await.unwrap();
+    assert_eq!(story.public().await, [true, false, false, false]);
+
+    // If it has also served, no shared state is left to compare with.
+    story.site.stop().await;
+    story.disconnect();
+    story.put_back().await;
+    story.site.start().await.unwrap();
+    story.site.token = log_in(&story.site, "correct horse").await;
+    let new = story.site.upload(7_000).await.unwrap();
+    story.reconnect();
+    story
+        .site
+        .node
+        .wait_for_log("yin rollback --allow-incomplete")
+        .await;
+    assert!(!story.site.node.is_ready().await);
+    story.site.kill();
+    story.site.run("rollback --allow-incomplete").await.unwrap();
+    story.site.start().await.unwrap();
+    assert_eq!(story.public().await[..3], [true, false, false]);
+    assert_eq!(story.site.plays(&new).await, Some(true));
+}
+
+#[tokio::test]
+async fn slow_a_restore_repeats_the_restrictions_after_a_rollback() {
+    let mut story = Story::begin(yin()).await;
+    story.site.start().await.unwrap();
+    let index = story.site.node.query("status").unwrap()["applied_index"].clone();
+    story.site.stop().await;
+    replace(&story.site.node.data, &story.copy).await;
+    story.remove().await;
+    story.put_back().await;
+    story.site.start().await.unwrap();
+    story.site.run("backup claim").await.unwrap();
+    story.site.run("backup").await.unwrap();
+    story.site.stop().await;
+
+    fs::remove_dir_all(&story.site.node.data).unwrap();
+    let from = story.site.backups();
+    let restore = format!(
+        "restore --from {} --timeline 1 --index {index}",
+        path(&from)
+    );
+    let printed = story.site.run(&restore).await.unwrap();
+    assert!(!printed.contains("another history"), "{printed}");
+    story.site.start().await.unwrap();
+    assert_eq!(story.public().await, [true, false, false, false]);
 }
 
 #[tokio::test]
@@ -271,6 +331,38 @@ impl Story {
             .await
             .expect("a new password");
         site.stop().await;
+    }
+
+    /// Continues the site with a deletion and a backup, and deletes the earlier history as retention does.
+    async fn expire_history(&mut self) {
+        let site = &mut self.site;
+        let mut expired = files(&site.backups());
+        let folders = ["backups", "log", "journal"];
+        expired.retain(|file| {
+            file.parent()
+                .is_some_and(|it| folders.iter().any(|name| it.ends_with(name)))
+        });
+        site.start().await.expect("a start");
+        let new = site.upload(6_000).await.expect("an upload");
+        site.delete(&new.id).await;
+        site.run("backup").await.expect("a backup");
+        site.stop().await;
+        for file in expired {
+            fs::remove_file(file).expect("a file");
+        }
+    }
+
+    /// Makes the backup location unusable.
+    fn disconnect(&self) {
+        let backups = self.site.backups();
+        fs::rename(&backups, backups.with_extension("away")).expect("a directory");
+        fs::write(&backups, "not a directory").expect("a file");
+    }
+
+    fn reconnect(&self) {
+        let backups = self.site.backups();
+        fs::remove_file(&backups).expect("a file");
+        fs::rename(backups.with_extension("away"), &backups).expect("a directory");
     }
 
     async fn put_back(&self) {

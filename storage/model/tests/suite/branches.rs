@@ -1,0 +1,84 @@
+//! Two histories continue from one state. The one that is kept gets the other's restrictions, and keeps its own edits.
+use model::account::profile::{EditProfile, SetAvatar};
+use model::engine::command::Operation;
+use model::engine::key;
+use model::engine::level;
+use model::engine::read::Read as _;
+use model::id::{UserId, VideoId};
+use model::privacy::journal::{AssignedIds, Change};
+use model::privacy::visibility::VideoState;
+use model::restore::{Comparison, keep_own_edits};
+use model::video::EditVideo;
+
+use crate::samples::blob;
+use crate::world::World;
+
+fn site() -> (World, UserId, VideoId) {
+    let mut world = World::at(1000);
+    world.run("", level::raise(level::LATEST));
+    let anna = world.register("anna");
+    let video = world.publish("anna", "call 555");
+    world.run("anna", avatar("first"));
+    world.run("anna", bio("at 5 Elm Street"));
+    (world, anna, video)
+}
+
+fn avatar(name: &str) -> Operation {
+    let mut image = blob(name, "image/jpeg");
+    image.sha256[0] = name.as_bytes()[0];
+    SetAvatar { image: Some(image) }.into()
+}
+
+fn bio(text: &str) -> Operation {
+    EditProfile {
+        bio: Some(text.to_owned()),
+        display_name: None,
+    }
+    .into()
+}
+
+#[test]
+fn later_edits_survive_the_edits_of_the_other_history() {
+    let (base, anna, video) = site();
+    let title = |text: &str| EditVideo::title(video, Some(text.to_owned())).into();
+    let mut other = site().0;
+    other.run("anna", bio("at home"));
+    other.run("anna", title("call 777"));
+    let mut own = site().0;
+    own.run("anna", avatar("second"));
+    own.run("anna", title("no calls"));
+    let user = key::UserById { user: anna };
+    let chosen = own.memory.read(&user).unwrap().unwrap().avatar;
+
+    let edits = keep_own_edits(&base.memory, &own.memory, &other.memory);
+    other.memory.commit(edits.unwrap());
+    let mut comparison = Comparison::default();
+    while let Some(step) = comparison
+        .step_since(Some(&base.memory), &own.memory, &other.memory, 1)
+        .unwrap()
+    {
+        own.memory.commit(step);
+    }
+    let profile = own.memory.read(&user).unwrap().unwrap();
+    assert_eq!((&*profile.bio, profile.avatar), ("at home", chosen));
+    let record = own.memory.read(&key::VideoById { video }).unwrap();
+    assert_eq!(record.unwrap().title, "no calls");
+    assert_eq!(own.recount().differences, []);
+}
+
+#[test]
+fn only_the_ids_from_before_the_branch_are_shared() {
+    let (mut world, anna, old) = site();
+    let ids = AssignedIds::of(&world.memory).unwrap();
+    let ben = world.register("ben");
+    let new = world.publish("anna", "new");
+    let state = VideoState::Deleted;
+    assert_eq!(
+        [old, new].map(|video| ids.cover(Change::Video { video, state })),
+        [true, false]
+    );
+    assert_eq!(
+        [anna, ben].map(|user| ids.cover(Change::HistoryCleared { user })),
+        [true, false]
+    );
+}
