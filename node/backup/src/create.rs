@@ -30,7 +30,8 @@ use crate::store::BackupStore;
 use crate::stored_file::{Checksum, FILES, FileStream, StoredFile};
 use crate::throttle::Throttle;
 use crate::{
-    archive, journal, manifest, ownership, retention, store, unrecorded, video_archive, videos,
+    archive, journal, manifest, ownership, retention, rollback, store, unrecorded, video_archive,
+    videos,
 };
 
 /// Where the links are while a backup is made, below the data directory.
@@ -105,7 +106,7 @@ pub async fn make(
     progress: &watch::Sender<BackupProgress>,
 ) -> Result<BackupName> {
     if order.is_claim {
-        ownership::claim(source, &order.to).await?;
+        ownership::claim(source, &order.to, rollback::unchecked_end(source)?).await?;
     }
     let owned = ownership::acquire(source, &order.to).await?;
     let id = announce(source, &owned, order, progress).await?;

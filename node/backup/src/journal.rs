@@ -106,6 +106,12 @@ pub(crate) async fn is_ahead(
     Ok(files.any(|file| file.timeline == timeline && file.last > length))
 }
 
+/// Returns the latest position at which a file was written.
+pub(crate) async fn end(store: &BackupStore) -> Result<Option<(TimelineId, u64)>> {
+    let files = list(store).await?;
+    Ok(files.iter().map(|it| (it.timeline, it.index)).max())
+}
+
 async fn read(store: &BackupStore, file: JournalFile) -> Result<Vec<JournalEntry>> {
     manifest::read_json(store, &file.path()).await
 }

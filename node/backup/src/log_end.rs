@@ -118,6 +118,25 @@ pub(crate) async fn check(
     )))
 }
 
+/// Returns the latest position that the records or the journal prove, even if the log has lost it.
+///
+/// # Errors
+/// When the location cannot be listed.
+pub(crate) async fn proven(store: &BackupStore) -> Result<Option<(TimelineId, u64)>> {
+    let recorded: BTreeSet<TimelineId> = store.parse_names(ARCHIVED, |it| it.parse().ok()).await?;
+    let mut end = None;
+    if let Some(&timeline) = recorded.last() {
+        let index = manifest::read_json(store, &path(timeline)).await;
+        let index = index.unwrap_or_else(|error| {
+            let error = format!("{error:#}");
+            tracing::warn!(error, "it is unknown how far the log was archived");
+            0
+        });
+        end = Some((timeline, index));
+    }
+    Ok(end.max(journal::end(store).await?))
+}
+
 /// Returns a warning if the journal of a `timeline` without a record proves writes after `end`, its latest state.
 ///
 /// # Errors

@@ -204,17 +204,27 @@ pub(crate) async fn acquire(
     Ok(owned)
 }
 
-/// Starts a timeline that supersedes everything in `location`, so that this cluster owns it from now on.
-pub(crate) async fn claim(source: &BackupSource, location: &BackupLocation) -> Result<()> {
+/// Starts a timeline that supersedes everything in `location`, so that this cluster owns it from now on. If it has
+/// lost its contents, that holds only up to the log index `unchecked_end`.
+pub(crate) async fn claim(
+    source: &BackupSource,
+    location: &BackupLocation,
+    unchecked_end: Option<u64>,
+) -> Result<()> {
     let (_, catalog) = open(source, location).await?;
     let view = source.read().await?.0.view;
     let latest = catalog.end().map_or(0, |(id, _)| id.number);
-    let latest = latest.max(timeline::current(&view)?.id.number);
+    let own = timeline::current(&view)?.id;
+    let latest = latest.max(own.number);
+    let was_emptied = catalog.end().is_none() || catalog.resets.contains(&own);
     let start = StartTimeline {
         id: timeline_after(latest),
         cause: Cause::Claim,
         shared_index: verified_index(&view, location)?,
-        supersedes: (latest, u64::MAX),
+        supersedes: (
+            latest,
+            unchecked_end.filter(|_| was_emptied).unwrap_or(u64::MAX),
+        ),
     };
     source.write(Operation::StartTimeline(start)).await?;
     tracing::warn!(target: "audit", %location, "an operator claimed the backup location for this cluster");

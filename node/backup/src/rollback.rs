@@ -23,6 +23,7 @@ use yin_data::directory::{DataDirectory, StoredIdentity, UNARCHIVED};
 use yin_data::log_and_state::LogAndState;
 
 use self::later::{Finding, OwnHistory};
+pub(crate) use self::watch::unchecked_end;
 pub use self::watch::{check_claim, job};
 use crate::latest::Repeat;
 use crate::new_cluster::{LaterEntries, NewDirectory, Replayed, Succession};
@@ -43,6 +44,8 @@ const LIST_TIMEOUT: Duration = Duration::from_secs(10);
 struct Uncompared {
     /// The last log index at the latest such start.
     index: u64,
+    /// The same at the first one; `None` if the node had made no backup.
+    first_index: Option<u64>,
     /// From the first one.
     ids: AssignedIds,
 }
@@ -91,6 +94,9 @@ impl Rollback<'_> {
                 }
                 return Ok(is_due);
             }
+            Ok(Finding::Current) if later::is_claim_unchecked(&timeline::current(&state.view)?) => {
+                return Ok(false);
+            }
             Ok(Finding::Current) => return self.directory.remove(UNCOMPARED).map(|()| false),
             Ok(Finding::Nothing) => {}
             Err(error) => {
@@ -101,10 +107,14 @@ impl Rollback<'_> {
                 );
             }
         }
-        let earlier = self.directory.load::<Uncompared>(UNCOMPARED)?;
-        let uncompared = Uncompared {
-            index: own.last_index(),
-            ids: earlier.map_or_else(|| AssignedIds::of(&state.view), |it| Ok(it.ids))?,
+        let index = own.last_index();
+        let uncompared = match self.directory.load::<Uncompared>(UNCOMPARED)? {
+            Some(earlier) if earlier.first_index.is_some() => Uncompared { index, ..earlier },
+            _ => Uncompared {
+                index,
+                first_index: backup::status(&state.view)?.latest.map(|_| index),
+                ids: AssignedIds::of(&state.view)?,
+            },
         };
         // A full disk must not prevent a start.
         if !later::was_kept_out(&state.view)?
@@ -176,7 +186,7 @@ impl Rollback<'_> {
         let error = match self.find(&self.history(&view, own.moment.index)).await {
             Ok(Finding::Later(later)) => {
                 self.repeat_later(own, &later, work, summary).await?;
-                return Ok(Some(later.timeline.number));
+                return Ok(Some(later.number));
             }
             Ok(Finding::Current) if known.is_none() => return Ok(None),
             Ok(Finding::Current) => anyhow!("its later history is gone"),

@@ -2,7 +2,7 @@
 use anyhow::{Context as _, Result};
 use bytes::Bytes;
 use model::cluster::backup::{self, BackupTask};
-use model::cluster::timeline::{self, TimelineId};
+use model::cluster::timeline::{self, Cause, Timeline, TimelineId};
 use raft::rebootstrap::entry_stamp;
 use storage::log::LogStore as _;
 use storage::log::segment::SegmentLog;
@@ -13,6 +13,7 @@ use yin_data::directory::{DataDirectory, UNARCHIVED, is_there};
 use super::{OUTDATED, UNCOMPARED, Uncompared};
 use crate::archive::digest;
 use crate::catalog::{Catalog, History};
+use crate::log_end;
 use crate::ownership::{FOREIGN, verified_index};
 use crate::store::{BackupAccess, BackupStore};
 
@@ -27,7 +28,7 @@ pub(super) struct OwnHistory<'a> {
 
 /// What a location shows of a node's data.
 pub(super) enum Finding {
-    /// It has no history of this cluster.
+    /// It has no history of this cluster, or has lost the earlier one.
     Nothing,
     /// The node has all that the location has.
     Current,
@@ -38,8 +39,10 @@ pub(super) enum Finding {
 pub(super) struct LaterHistory {
     pub(super) location: BackupLocation,
     pub(super) root: BackupStore,
-    /// The location's latest timeline.
-    pub(super) timeline: TimelineId,
+    /// The highest timeline number of the location and the node.
+    pub(super) number: u32,
+    /// The node's timeline that it continues.
+    pub(super) shared: TimelineId,
     pub(super) branch: Branch,
 }
 
@@ -97,8 +100,13 @@ impl LaterHistory {
 
     /// Records that the node in `directory` must not serve until it is rolled back.
     pub(super) fn note(&self, directory: &DataDirectory) -> Result<()> {
-        directory.save(OUTDATED, &self.timeline.number)
+        directory.save(OUTDATED, &self.number)
     }
+}
+
+/// Returns whether `timeline` began with the claim of an emptied location, by a node that may be an older copy.
+pub(super) fn is_claim_unchecked(timeline: &Timeline) -> bool {
+    timeline.cause == Cause::Claim && timeline.supersedes.1 != u64::MAX
 }
 
 /// Returns whether the latest round of archiving found another cluster's history in the location.
@@ -123,21 +131,38 @@ impl OwnHistory<'_> {
         let root = access.open(&location)?;
         let store = root.folder(self.cluster_id);
         let catalog = Catalog::load(&store).await?;
-        let own = timeline::current(self.view)?;
-        let Some((timeline, end)) = catalog.end() else {
+        let mut own = timeline::current(self.view)?;
+        let Some(archived) = catalog.end() else {
             return Ok(Finding::Nothing);
         };
+        let proven = log_end::proven(&store).await?;
+        let proven = proven.filter(|it| *it > archived.max((own.id, self.last_index())));
+        let (timeline, end) = proven.unwrap_or(archived);
+        let number = timeline.number.max(own.id.number);
         if timeline.number < own.id.number {
-            return Ok(Finding::Current);
+            let parent = own.ancestors.first().map(|it| it.id);
+            if !is_claim_unchecked(&own)
+                || parent != Some(timeline)
+                || (timeline.number, end) <= own.supersedes
+            {
+                return Ok(Finding::Current);
+            }
+            own = catalog.timeline(&store, timeline).await?;
         }
         let history = catalog.history(self.cluster_id, &own);
         if timeline == own.id && end <= self.last_index() {
             let digests = history.digest_at(&store, end).await?.zip(self.entry(end)?);
             if digests.is_none_or(|(archived, entry)| archived == digest(&entry)) {
-                return Ok(Finding::Current);
+                // The node may have written to the mount point of a missing disk.
+                return Ok(match catalog.resets.contains(&own.id) {
+                    true => Finding::Nothing,
+                    false => Finding::Current,
+                });
             }
         }
-        let branch = self.branch(&store, &catalog, &history, timeline).await;
+        let branch = self
+            .branch(&store, &catalog, &history, [own.id, timeline])
+            .await;
         // The names show a later history, so a file that cannot be read must not make the node look current.
         let branch = branch.unwrap_or_else(|error| {
             let error = format!("{error:#}");
@@ -150,7 +175,8 @@ impl OwnHistory<'_> {
         Ok(Finding::Later(LaterHistory {
             location,
             root,
-            timeline,
+            number,
+            shared: own.id,
             branch,
         }))
     }
@@ -164,9 +190,8 @@ impl OwnHistory<'_> {
         store: &BackupStore,
         catalog: &Catalog,
         history: &History,
-        latest: TimelineId,
+        [own, latest]: [TimelineId; 2],
     ) -> Result<Branch> {
-        let own = timeline::current(self.view)?.id;
         let last = self.last_index();
         let mut limit = last;
         if latest != own {

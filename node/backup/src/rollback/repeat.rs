@@ -2,7 +2,6 @@
 use std::path::Path;
 
 use anyhow::{Result, bail};
-use model::cluster::timeline;
 use model::privacy::journal;
 use model::restore::{Comparison, keep_own_edits};
 use raft::rebootstrap::ReplayTarget;
@@ -17,7 +16,7 @@ use crate::new_cluster::{NewDirectory, Replayed};
 use crate::plan::{self, Plan, Selection};
 use crate::store::BackupStore;
 use crate::throttle::Throttle;
-use crate::{restore, videos};
+use crate::{log_end, restore, videos};
 
 impl Rollback<'_> {
     pub(super) async fn repeat_later(
@@ -41,7 +40,7 @@ impl Rollback<'_> {
             Branch::AtEnd => self.repeat_in(own, later, work, summary).await,
             Branch::Earlier { index, .. } => {
                 let selection = Selection {
-                    timeline: Some(timeline::current(&own.view()?)?.id),
+                    timeline: Some(later.shared),
                     target: Some(ReplayTarget::Index(index)),
                     ..self.whole_cluster()
                 };
@@ -131,7 +130,14 @@ impl Rollback<'_> {
         let (entries, mut gap) = crate::journal::later_than(&store, &state.view()?).await?;
         let built = build(&later.root, &self.whole_cluster(), &work.join("latest")).await;
         let shortfall = match &built {
-            Ok((plan, ..)) => plan.chain.shortfall.clone().or(plan.log_end.warning()),
+            Ok((plan, _, end)) => {
+                let evidence = log_end::check_journal(&store, plan.timeline, end).await?;
+                plan.chain
+                    .shortfall
+                    .clone()
+                    .or(plan.log_end.warning())
+                    .or(evidence)
+            }
             Err(error) => Some(format!("{error:#}")),
         };
         let shortfall = shortfall.map(|it| format!("the latest state cannot be rebuilt ({it})"));

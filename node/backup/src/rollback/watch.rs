@@ -8,6 +8,7 @@ use tokio_util::sync::CancellationToken;
 use yin_data::backup_location::BackupLocation;
 
 use super::later::{self, Finding, LaterHistory, OwnHistory};
+use super::{UNCOMPARED, Uncompared};
 use crate::source::BackupSource;
 
 /// Returns the job that cancels `restart` once the node must be rolled back.
@@ -53,6 +54,15 @@ pub async fn check_claim(source: &BackupSource, location: &BackupLocation) -> Re
          revocations: stop it, run `yin rollback --from {location}`, start it, and repeat this command"
     );
     Ok(())
+}
+
+/// Returns the last log index that this node had when it began to serve without seeing its backups. A location that has
+/// lost them may be a missing mount, so its claim must not supersede what returns with a later end.
+pub(crate) fn unchecked_end(source: &BackupSource) -> Result<Option<u64>> {
+    let start = source.directory.load::<Uncompared>(UNCOMPARED)?;
+    Ok(start
+        .and_then(|it| it.first_index)
+        .filter(|_| is_alone(source)))
 }
 
 /// Returns the later history in `location`, if the node would have repeated it had it seen it at its start.

@@ -31,7 +31,7 @@ impl Prior {
         match (action.measure, action.target.subject) {
             (Measure::Suspend(_), _) => prior.action = in_force,
             (Measure::Label(_), Subject::Video(video)) => {
-                prior.labels = record(video)?.chosen_labels()
+                prior.labels = record(video)?.chosen_labels();
             }
             (measure, Subject::Video(video)) if measure.is_takedown() => {
                 match record(video)?.access.state {

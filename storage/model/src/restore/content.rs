@@ -167,6 +167,7 @@ pub(super) fn video<V: View>(
     latest: &V,
     key: key::VideoById,
 ) -> Result<(), Error> {
+    super::hold::deleted_video(tx, latest, key.video)?;
     withhold(tx, latest, key.video)?;
     let Some((mut record, new)) = both_videos(tx, latest, key.video)? else {
         return Ok(());

@@ -5,8 +5,9 @@ use crate::engine::read::Read;
 use crate::engine::transaction::Transaction;
 use crate::engine::view::View;
 use crate::error::{Error, Fault};
-use crate::id::UserId;
-use crate::video::replaced;
+use crate::id::{UserId, VideoId};
+use crate::privacy::visibility::VideoState;
+use crate::video::replaced::{self, ReplacedFile};
 
 /// Adds the later copies of a user who is still held.
 pub(super) fn copy<V: View>(
@@ -40,6 +41,29 @@ pub(super) fn file<V: View>(
         None => {
             if latest.has(&key::RetiredBlob { key: key.clone() })? {
                 replaced::forget_owner(tx, &key)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Keeps the files of a video that a held user has both published and deleted after the restored moment.
+pub(super) fn deleted_video<V: View>(
+    tx: &mut Transaction<'_, V>,
+    latest: &V,
+    video: VideoId,
+) -> Result<(), Fault> {
+    if let Some(record) = latest.read(&key::VideoById { video })?
+        && record.access.state == VideoState::Deleted
+        && is_held(tx, record.author)?
+    {
+        for file in record.blobs() {
+            if bucket::is_used(latest, &file.key)? && !bucket::is_known(&tx.db, &file.key)? {
+                let file = ReplacedFile {
+                    video: Some(video),
+                    file: file.clone(),
+                };
+                replaced::add(tx, record.author, file);
             }
         }
     }

@@ -234,6 +234,12 @@ impl Oracle {
         user.is_some_and(|user| self.moderation.services.contains(&user))
     }
 
+    fn is_suspended_longer(&self, user: UserId, new: &Action) -> bool {
+        let old = self.in_force(Subject::User(user)).and_then(|it| it.ends);
+        self.standing(user).state == UserState::Suspended
+            && new.ends.is_some_and(|new| old.is_none_or(|old| old > new))
+    }
+
     /// Decides as if every takedown had a bar.
     pub(super) fn apply_decision(
         &mut self,
@@ -259,14 +265,7 @@ impl Oracle {
             _ if !reverses => return Err(ActionNotApplicable),
             (Some(old), _) => self.reverse(old, now),
         };
-        let is_longer = |new| {
-            self.standing(user).state == UserState::Suspended
-                && self
-                    .in_force(Subject::User(user))
-                    .and_then(|it| it.ends)
-                    .is_none_or(|old| old > new)
-        };
-        if action.ends.is_some_and(is_longer) {
+        if self.is_suspended_longer(user, &action) {
             return Err(Rejection::LongerSuspension);
         }
         if matches!(

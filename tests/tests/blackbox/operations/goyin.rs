@@ -94,7 +94,9 @@ async fn small_bucket(cluster: &Cluster) -> String {
         ..BucketConfig::new(&endpoint, "us-east-1", "tiktok", access_key, secret_key)
     });
     let bucket = bucket.expect("a client of the bucket");
-    let size = (8 + POSITION.len() as u32).to_be_bytes();
+    let size = u32::try_from(8 + POSITION.len())
+        .expect("small")
+        .to_be_bytes();
     let file = [&clip()[..], &size, b"udta", POSITION].concat();
     let videos = (10..=13).map(|number| (number, file.clone()));
     for (number, bytes) in videos.chain([(15, b"no video".repeat(99))]) {

@@ -343,7 +343,10 @@ impl History {
         let all = self.known.all(user, naming.to);
         let was_member = all
             .iter()
-            .take(own.last.unwrap_or(u64::MAX) as usize)
+            .take(
+                own.last
+                    .map_or(usize::MAX, |it| it.try_into().expect("a small number")),
+            )
             .any(|it| it.id == naming.id);
         self.known.groups[&naming.to].ever.contains(&user) && (was_member || blocks)
     }

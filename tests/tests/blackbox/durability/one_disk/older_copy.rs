@@ -154,10 +154,74 @@ async fn slow_a_restore_repeats_the_restrictions_after_a_rollback() {
         "restore --from {} --timeline 1 --index {index}",
         path(&from)
     );
-    let printed = story.site.run(&restore).await.unwrap();
-    assert!(!printed.contains("another history"), "{printed}");
+    // It warns that this timeline was abandoned.
+    let printed = story.site.run(&restore).await.unwrap_err();
+    assert!(
+        printed.contains("two histories") && printed.contains("Repeated: passwords: 1"),
+        "{printed}"
+    );
     story.site.start().await.unwrap();
     assert_eq!(story.public().await, [true, false, false, false]);
+}
+
+#[tokio::test]
+async fn slow_a_claim_of_an_empty_mount_point_does_not_abandon_later_removals() {
+    let mut story = Story::begin(yin()).await;
+    story.remove().await;
+    let backups = story.site.backups();
+    let away = backups.with_extension("away");
+    fs::rename(&backups, &away).unwrap();
+    story.put_back().await;
+    story.site.start().await.unwrap();
+    story.site.run("backup claim").await.unwrap();
+    story.site.stop().await;
+    story.site.start().await.unwrap();
+    story.site.stop().await;
+
+    fs::remove_dir_all(&backups).unwrap();
+    fs::rename(&away, &backups).unwrap();
+    story.site.start().await.unwrap();
+    assert_eq!(story.public().await, [true, false, false, false]);
+    story.site.run("backup claim").await.unwrap();
+    story.site.healthy().await;
+}
+
+#[tokio::test]
+async fn slow_a_copy_notices_later_writes_whose_segments_are_all_lost() {
+    let mut story = Story::begin(yin()).await;
+    let before = files(&story.site.backups());
+    story.remove().await;
+    for file in files(&story.site.backups()) {
+        if !before.contains(&file) && file.parent().unwrap().ends_with("log") {
+            fs::remove_file(file).unwrap();
+        }
+    }
+    story.put_back().await;
+    story.site.spawn();
+    story
+        .site
+        .node
+        .wait_for_log("the end of the archived log is missing")
+        .await;
+    assert!(!story.site.node.is_ready().await);
+}
+
+#[tokio::test]
+async fn slow_a_copy_gets_the_files_that_a_later_legal_hold_has_kept() {
+    let mut story = Story::begin(yin()).await;
+    let site = &mut story.site;
+    site.start().await.unwrap();
+    site.run("user legal-hold ada --reason order")
+        .await
+        .unwrap();
+    let held = site.upload(5_000).await.unwrap();
+    site.delete(&held.id).await;
+    site.stop().await;
+    story.put_back().await;
+    assert!(!held.file.exists());
+    story.site.start().await.unwrap();
+    assert_eq!(fs::read(&held.file).unwrap(), held.bytes);
+    story.site.run("verify --blobs --hashes").await.unwrap();
 }
 
 #[tokio::test]
