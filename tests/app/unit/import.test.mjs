@@ -374,3 +374,14 @@ test("a table that cannot be read as it is meant is named, with the cause", asyn
     assert.ok(TEXTS[`import.skip.${reason}`]);
   }
 });
+
+test("a file that may belong to an unusable row is private", async () => {
+  for (const [id, time, reason] of [
+    ["#NAME?", TIME, "converted"],
+    ["id2", "03/01/2024 10:00", "converted"],
+    ["", TIME, "damaged"],
+  ]) {
+    const { videos, skipped } = await withTable(`${saved(",")}\n${id},,Soup,Private,${time}`);
+    assert.deepEqual([column(videos, "audience"), column(skipped, "reason")], [["private"], [reason]]);
+  }
+});

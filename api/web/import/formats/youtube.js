@@ -37,8 +37,9 @@ export async function readYouTube(scan) {
   }
   for (const root of roots) scan.roots.add(root);
   const files = scan.remaining().filter(({ path }) => IN_ANY_PART.test(path) || roots.includes(folderOf(path, 2)));
-  const matches = files.map((file) => matchOf(file, [...rows.values()])).filter((match) => match.rows.length > 0);
-  const missing = new Set(rows.values());
+  const isUsable = (row) => !row.isUnusable;
+  const matches = files.map((file) => matchOf(file, [...rows.values()])).filter((match) => match.rows.some(isUsable));
+  const missing = new Set([...rows.values()].filter(isUsable));
   for (const group of groupBy(matches, (match) => match.rows.map((row) => row.key).join()).values()) {
     // Two exports may have the same file.
     const distinct = [...groupBy(group, ({ path, size }) => `${size} ${nameOf(path)}`).values()];
@@ -61,7 +62,12 @@ function readTable(scan, file, text, rows) {
   if (!table) return false;
   const { columns, lines, numbers } = table;
   scan.rows(file, lines, (cells) => {
-    const cell = (name) => cells[columns[name]]?.trim();
+    const cell = (column) => cells[columns[column]]?.trim();
+    const title = cell("title");
+    const name = fileNameOf(title);
+    // If the row is unusable, its file must not get the audience of another row with the same title.
+    const standIn = { key: `unusable:${rows.size}`, name, title, audience: "private", isUnusable: true };
+    rows.set(standIn.key, standIn);
     // Nothing tells whether 03/01/2024 is in March, or in which time zone.
     const isConverted = (time) => time && !(/^\d{4}-/.test(time) && timeOf(time));
     if (CONVERTED_ID.test(cell("id")) || [cell("published"), cell("created")].some(isConverted)) {
@@ -70,10 +76,11 @@ function readTable(scan, file, text, rows) {
     const key = keyOf("youtube", cell("id") ?? `${cell("title")} ${cell("created")}`);
     const stated = Object.keys(AUDIENCES).find((it) => AUDIENCES[it].test(cell("privacy")?.normalize())) ?? "unknown";
     const isContradicted = rows.has(key) && rows.get(key).audience !== stated;
+    rows.delete(standIn.key);
     rows.set(key, {
       key,
-      name: fileNameOf(cell("title")),
-      title: cell("title"),
+      name,
+      title,
       description: cell("description"),
       time: timeOf(cell("published")) ?? timeOf(cell("created")),
       audience: isContradicted || /reject|fail|delet|remov/i.test(cell("state")) ? "private" : stated,
