@@ -4,6 +4,8 @@ use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::Path;
 
+use model::text::is_hidden;
+
 /// The largest file with certificates. All public roots together have about 200 kB.
 const PEM_BYTES_MAX: u64 = 4 << 20;
 
@@ -53,6 +55,12 @@ pub fn read_pem(path: &Path) -> io::Result<Vec<u8>> {
     let file = read_bytes(path, PEM_BYTES_MAX)?;
     let (text, ..) = encoding_rs::UTF_8.decode(&file);
     Ok(text.into_owned().into_bytes())
+}
+
+/// Removes white space and invisible characters around a text. Copied text has them, and so do joined files.
+#[must_use]
+pub fn trim(text: &str) -> &str {
+    text.trim_matches(|it: char| it.is_whitespace() || is_hidden(it))
 }
 
 fn read_bytes(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {

@@ -2,7 +2,6 @@
 //!
 //! The key file is an age identity file, so `age --decrypt --identity FILE` reads any file of a backup. New keys
 //! are post-quantum (ML-KEM-768 with X25519), for which that program needs version 1.3. X25519 keys work, too.
-use std::fs::File;
 use std::io::{self, Read, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
@@ -11,6 +10,7 @@ use std::sync::Arc;
 use age::secrecy::ExposeSecret as _;
 use age::{DecryptError, Decryptor, Encryptor, IdentityFile, NoCallbacks};
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use api_common::{redact, text};
 use bytes::{Buf as _, Bytes};
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt as _, TryStreamExt as _};
@@ -64,12 +64,9 @@ impl BackupKey {
 
     /// Reads an identity file. Files are encrypted for each key in it.
     pub(crate) fn read(path: &Path) -> Result<Self> {
-        let shown = path.display();
-        let mut bytes = Vec::new();
-        File::open(path)
-            .and_then(|file| file.take(KEY_FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
-            .with_context(|| format!("reading the backup key {shown}"))?;
-        let text = secret_keys(&bytes).with_context(|| format!("the backup key {shown}"))?;
+        let context = || format!("reading the backup key {}", redact::path(path));
+        let file = text::read(path, KEY_FILE_BYTES_MAX).with_context(context)?;
+        let text = secret_keys(&file).with_context(context)?;
         let identities = IdentityFile::from_buffer(text.as_bytes())?;
         let mut public = Vec::new();
         identities.write_recipients_file(&mut public)?;
@@ -147,15 +144,10 @@ impl BackupKey {
 }
 
 /// Returns the lines of a key file that have keys, without the white space around them. No error quotes the file.
-fn secret_keys(file: &[u8]) -> Result<String> {
-    ensure!(
-        file.len() as u64 <= KEY_FILE_BYTES_MAX,
-        "it is larger than {} KiB, so it is not a key file",
-        KEY_FILE_BYTES_MAX >> 10
-    );
+fn secret_keys(file: &str) -> Result<String> {
     let mut keys = String::new();
-    for (number, line) in (1..).zip(api_common::text::decode(file)?.lines()) {
-        let line = line.trim();
+    for (number, line) in (1..).zip(file.lines()) {
+        let line = text::trim(line);
         if line.is_empty() || line.starts_with('#') {
             continue;
         }
@@ -246,6 +238,7 @@ mod tests {
         for saved in [
             text.replace('\n', " \n \t").into_bytes(),
             text.replace('\n', "\u{a0}\n\n").into_bytes(),
+            text.replace('\n', "\u{200b}\n").into_bytes(),
             text.trim_end().into(),
             marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
             marked.encode_utf16().flat_map(u16::to_be_bytes).collect(),
@@ -253,6 +246,12 @@ mod tests {
         ] {
             assert_eq!(read(&saved).as_ref(), Ok(&clean));
         }
+    }
+
+    #[test]
+    fn a_secret_in_place_of_the_path_is_not_repeated() {
+        let error = BackupKey::read(Path::new("hunter2Secret")).err().unwrap();
+        assert!(!format!("{error:#}").contains("hunter2"), "{error:#}");
     }
 
     #[test]
@@ -280,7 +279,7 @@ mod tests {
                 "line 2: the text is not UTF-8",
             ),
             ("# nothing\n".into(), "it has no line that begins"),
-            (text.repeat(1_000).into(), "larger than 64 KiB"),
+            (text.repeat(1_000).into(), "more than 65536 bytes"),
         ] {
             let error = read(&saved).unwrap_err();
             assert!(error.contains(expected), "{error}");

@@ -3,7 +3,6 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use api_common::{redact, text};
-use model::text::is_hidden;
 
 /// The largest file with a secret. The longest are session tokens, with a few kB.
 const FILE_BYTES_MAX: u64 = 64 << 10;
@@ -13,7 +12,7 @@ pub fn secret(value: Option<String>, file: Option<&Path>) -> Result<Option<Strin
     // Compose files and scripts often set a variable that has no value. It must not hide the file.
     let value = value.filter(|value| file.is_none() || !value.trim().is_empty());
     match (value, file) {
-        (Some(value), _) => Ok(Some(trim(&value).to_owned())),
+        (Some(value), _) => Ok(Some(text::trim(&value).to_owned())),
         (None, Some(path)) => {
             let context = || format!("reading the secret in {}", redact::path(path));
             read(path).map(Some).with_context(context)
@@ -33,15 +32,10 @@ pub fn environment_secret(name: &str, file: Option<&Path>) -> Result<Option<Stri
 
 fn read(path: &Path) -> Result<String> {
     let text = text::read(path, FILE_BYTES_MAX)?;
-    let secret = trim(&text);
+    let secret = text::trim(&text);
     ensure!(
         !secret.contains(['\n', '\r']),
         "the file has several lines: keep only the secret, on one line"
     );
     Ok(secret.to_owned())
-}
-
-/// Text that was copied from a web page can have invisible characters around it.
-fn trim(text: &str) -> &str {
-    text.trim_matches(|it: char| it.is_whitespace() || is_hidden(it))
 }
