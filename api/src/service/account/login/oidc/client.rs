@@ -38,10 +38,8 @@ pub(super) struct Cache(Mutex<Option<(Instant, Fetched)>>);
 
 impl Document {
     pub(super) fn parse(bytes: &[u8]) -> Option<Self> {
-        let text = String::from_utf8_lossy(bytes);
-        serde_json::from_str(text.trim_start_matches('\u{feff}'))
-            .ok()
-            .map(Self)
+        let text = api_common::text::decode(bytes).ok()?;
+        serde_json::from_str(&text).ok().map(Self)
     }
 
     /// Returns `None` if the member is missing or has another type.
@@ -139,4 +137,15 @@ pub(super) fn is_protected(url: &Url) -> bool {
         None => false,
     };
     url.scheme() == "https" || (url.scheme() == "http" && is_local)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_document_may_have_a_byte_order_mark_but_no_damaged_text() {
+        assert!(Document::parse("\u{feff}{}".as_bytes()).is_some());
+        assert!(Document::parse(b"{\"sub\": \"ren\xe9\"}").is_none());
+    }
 }
