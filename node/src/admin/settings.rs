@@ -91,6 +91,9 @@ pub(crate) struct EditRequest {
     pub(crate) value: String,
     /// The revision that the author saw, to detect concurrent changes. `None`: the current one.
     pub(crate) seen: Option<u64>,
+    /// The value was stored before, so doubts about it do not reject it.
+    #[serde(default)]
+    pub(crate) is_rollback: bool,
 }
 
 /// Which nodes use the latest settings.
@@ -279,7 +282,8 @@ fn edits(
 ) -> Result<Vec<SettingEdit>, String> {
     let latest = |name: &str| stored.get(name).map_or(0, |setting| setting.revision);
     let mut edits = BTreeMap::new();
-    for EditRequest { name, value, seen } in requested {
+    for request in requested {
+        let EditRequest { name, value, .. } = request;
         let (setting, node) = setting::split_node(name);
         // Unchanged values are not validated. A rollback contains them, and they may belong to a setting that only
         // other builds know, or to a node that has left.
@@ -294,13 +298,15 @@ fn edits(
                 return Err(cluster_settings::unknown(name));
             }
             String::new()
-        } else {
+        } else if request.is_rollback {
             cluster_options::check(setting, value)?
+        } else {
+            cluster_options::check_entered(setting, value)?
         };
         if let Some(node) = node.filter(|_| !stays && !value.is_empty()) {
             check_canary(members, setting, node)?;
         }
-        let seen = seen.unwrap_or_else(|| latest(name));
+        let seen = request.seen.unwrap_or_else(|| latest(name));
         edits.insert(name.clone(), (value, seen));
     }
     for EditRequest { name, .. } in requested {
@@ -466,6 +472,7 @@ mod tests {
                 name: name.to_owned(),
                 value: value.to_owned(),
                 seen: None,
+                is_rollback: false,
             };
             let members = BTreeSet::from([NodeId(1), NodeId(2)]);
             edits(&members, &[requested], &stored).map(|edits| edits.len())

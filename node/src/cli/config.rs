@@ -157,6 +157,7 @@ pub(crate) async fn run(command: &ConfigCommand) -> Result<()> {
                         name: it.name,
                         value: (*value).to_owned(),
                         seen: Some(it.revision),
+                        is_rollback: false,
                     })
                 });
             change(admin, note, edits.collect()).await
@@ -214,6 +215,7 @@ async fn set(flags: &ConfigSetArgs) -> Result<()> {
         name,
         value,
         seen: None,
+        is_rollback: false,
     };
     change(&flags.admin, &flags.note, vec![edit]).await
 }
@@ -273,6 +275,7 @@ async fn rollback(admin: &AdminArgs, note: &ChangeNote, to: Option<u64>) -> Resu
             name: name.clone(),
             value: new.get(name).cloned().unwrap_or_default(),
             seen: None,
+            is_rollback: true,
         });
         let note = ChangeNote {
             reason: config_changes::rollback_reason(target, &note.reason),

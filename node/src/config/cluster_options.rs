@@ -193,6 +193,12 @@ pub(crate) fn check(name: &str, value: &str) -> Result<String, String> {
         let tried = ClusterOptions::new(Options::default()).set(row, &normal);
         tried.map_err(|reason| format!("{name} cannot have this value: {reason}"))?;
     }
+    Ok(normal)
+}
+
+/// Like [`check`], for a value that a person has just entered. It also rejects a doubtful word file.
+pub(crate) fn check_entered(name: &str, value: &str) -> Result<String, String> {
+    let normal = check(name, value)?;
     if name == WORDS_FILE {
         api_common::words::check_new_file(&normal)?;
     }
@@ -323,6 +329,9 @@ pub(crate) mod tests {
         for (name, value, expected) in [
             ("api.requests_max", "0", "16 to 1000000"),
             ("api.list_items_max", "5", "was removed"),
+            ("api.words.Names", "x", "api.words.Names is not"),
+            ("Registration=Secret", "x", "Registration is not"),
+            ("my.Secret", "x", "*** is not"),
             ("cluster.voters", "4", "1, 3 or 5"),
             ("api.limits.write_per_user", "7", "RATE/BURST"),
             ("api.cdn_url", "cdn.example", "https"),

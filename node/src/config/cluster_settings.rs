@@ -388,7 +388,14 @@ pub(crate) fn unknown(name: &str) -> String {
              deletes a stored value. If none is stored, delete the setting from yin.toml"
         );
     }
-    let name = api_common::redact::name(name);
+    // Capitals suggest a secret, unless the name begins like that of a setting.
+    let small = name.to_ascii_lowercase();
+    let start = api_common::redact::name(&small);
+    let is_typo = specs().any(|it| it.name.split('.').next() == start.split('.').next());
+    let name = match is_typo {
+        true => &name[..start.len()],
+        false => api_common::redact::name(name),
+    };
     format!("{name} is not a cluster setting: `yin config list` shows all settings")
 }
 

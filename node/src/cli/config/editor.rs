@@ -157,6 +157,7 @@ fn to_edits(all: &SettingsResponse, text: &str) -> Result<Edits> {
                 name: setting.name.clone(),
                 value,
                 seen: Some(setting.revision),
+                is_rollback: false,
             });
         }
     }

@@ -118,6 +118,21 @@ async fn the_first_doubtful_entry_of_a_list_is_named() {
 }
 
 #[tokio::test]
+async fn a_rollback_returns_to_a_doubtful_word_file() {
+    let cluster = closed_site().await;
+    let node = &cluster.nodes[0];
+    let file = cluster.dir.path().join("words.txt");
+    let set = ["set", "api.words.file", path(&file)];
+    std::fs::write(&file, "spam\n").expect("written");
+    config(node, &set).expect("it is set");
+    config(node, &["set", "api.words.file", "--default"]).expect("it is reset");
+    std::fs::write(&file, "spam\nf[u]ck\n").expect("written");
+    config(node, &set).expect_err("it is doubtful");
+    config(node, &["rollback"]).expect("it is rolled back");
+    assert_eq!(value(node, "api.words.file"), path(&file));
+}
+
+#[tokio::test]
 async fn a_doubtful_word_file_in_the_configuration_filters_and_is_named() {
     let folder = tempfile::tempdir().expect("a directory");
     let file = folder.path().join("words.txt");
