@@ -289,14 +289,16 @@ fn read(path: &str) -> Result<String, String> {
 fn listed(options: &WordOptions) -> impl Iterator<Item = Entry<'_>> {
     let all = list::stored(options.list.as_deref().unwrap_or_default());
     all.filter_map(|mut entry| {
-        entry.text = list::without_comment(entry.text);
+        if !entry.is_quoted {
+            entry.text = list::without_comment(entry.text);
+        }
         (!entry.text.is_empty()).then_some(entry)
     })
 }
 
 /// Returns the word that an entry allows.
 fn exception(entry: &str) -> Option<&str> {
-    entry.strip_prefix(['+', '＋'])
+    entry.strip_prefix(list::PLUS_SIGNS)
 }
 
 #[cfg(test)]
@@ -451,6 +453,21 @@ mod tests {
             assert_eq!(filter.masked(text).as_deref(), Some(masked), "{text}");
         }
         assert_eq!(filter.masked("fine"), None);
+    }
+
+    #[test]
+    fn quoted_entries_filter_as_they_were_entered() {
+        let entered = r##""win 1,000", "#ad", junk, "+junk, food""##;
+        let options = WordOptions {
+            list: Some(list::stored_form("api.words.list", entered).unwrap()),
+            ..WordOptions::default()
+        };
+        let filter = WordFilter::load(&options).unwrap();
+        for word in ["win 1,000", "#ad", "junk"] {
+            assert_eq!(filter.find(word), Some(word));
+        }
+        assert_eq!(filter.find("win 1 ad for junk food"), None);
+        assert_eq!(WordReview::new(&options).unwrap().of_list, None);
     }
 
     #[test]

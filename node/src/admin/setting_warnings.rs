@@ -256,6 +256,7 @@ mod tests {
             ("api.words.list spam,+ham", "\"+ham\" allows no"),
             ("api.words.list spam,+spam", "\"spam\" is allowed"),
             ("api.words.list spam|ham", "one phrase"),
+            ("api.words.list \"spam,ham\"", "ends at a comma"),
             ("api.words.file /dev/null", "no words"),
             ("breaker.bucket.slow_ms 10", ""),
             ("breaker.leader.slow_ms 10", "200 ms is used"),

@@ -45,6 +45,9 @@ impl WordReview {
                 let is_useless = without_exceptions.find(allowed).is_none();
                 is_useless.then_some("allows no listed word")
             }
+            None if entry.starts_with('"') && entry.matches('"').count() == 1 => {
+                Some("ends at a comma: between quotes, write a semicolon instead")
+            }
             None if filter.find(entry).is_some() => None,
             None if without_exceptions.find(entry).is_some() => Some("is allowed by a + entry"),
             None => Some("has no word that can be matched"),
