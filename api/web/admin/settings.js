@@ -76,7 +76,9 @@ function Editor({ setting, onChange }) {
   const [choice, setChoice] = useState(value);
   const [revision, setRevision] = useState(setting.revision);
   const scale = unit === "bytes" ? MEGABYTE : 1;
-  const shown = kind === "number" ? `${Number((value / scale).toFixed(2))}` : value;
+  // A row of words above a new line would be taken for a table.
+  const text = name === "api.words.list" ? value.replace(/[,，] */g, "\n") : value;
+  const shown = kind === "number" ? `${Number((value / scale).toFixed(2))}` : text;
   const [stored, setStored] = useState(shown);
   const submit = async (entered) => {
     const isNumber = kind === "number" && entered !== "";
