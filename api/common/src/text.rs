@@ -9,26 +9,45 @@ use model::text::is_hidden;
 /// The largest file with certificates. All public roots together have about 200 kB.
 const PEM_BYTES_MAX: u64 = 4 << 20;
 
-/// A file has bytes that are not valid in its encoding.
+/// Why a file is not text, with the line of the first such byte, counted from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("line {line}: the text is not UTF-8: save the file with the encoding UTF-8")]
-pub struct NotText {
-    /// The line of the first such byte, counted from 1.
-    pub line: usize,
+pub enum NotText {
+    #[error("line {line}: the text is not UTF-8: save the file with the encoding UTF-8")]
+    Malformed { line: usize },
+    #[error(
+        "line {line}: the file has NUL bytes, as UTF-16 does: save it as plain text with the encoding UTF-8"
+    )]
+    Nul { line: usize },
 }
 
 /// Decodes UTF-8, or the encoding that a byte order mark names. The result has no such mark.
 ///
 /// # Errors
-/// If the file has another encoding. A guess could change names and secrets unnoticed.
+/// If the file has another encoding, or NUL characters. A guess could change names and secrets unnoticed.
 pub fn decode(file: &[u8]) -> Result<Cow<'_, str>, NotText> {
     let (text, _, is_malformed) = encoding_rs::UTF_8.decode(file);
-    if !is_malformed {
-        return Ok(text);
+    if text.contains('\0') {
+        let line = line_of('\0', &text);
+        return Err(NotText::Nul { line });
     }
-    let valid = text.split(char::REPLACEMENT_CHARACTER).next();
-    let line = valid.unwrap_or_default().split('\n').count();
-    Err(NotText { line })
+    if is_malformed {
+        let line = line_of(char::REPLACEMENT_CHARACTER, &text);
+        return Err(NotText::Malformed { line });
+    }
+    Ok(text)
+}
+
+/// Returns `text` with LF at the end of each line. Converting CRLF twice leaves CR CR LF.
+#[must_use]
+pub fn with_line_feeds(text: &str) -> String {
+    text.replace("\r\r\n", "\n")
+        .replace("\r\n", "\n")
+        .replace('\r', "\n")
+}
+
+fn line_of(character: char, text: &str) -> usize {
+    let before = text.split(character).next().unwrap_or_default();
+    with_line_feeds(before).split('\n').count()
 }
 
 /// Reads and [`decode`]s a file, which may also be a pipe. This blocks the thread.
@@ -38,12 +57,6 @@ pub fn decode(file: &[u8]) -> Result<Cow<'_, str>, NotText> {
 pub fn read(path: &Path, bytes_max: u64) -> io::Result<String> {
     let file = read_bytes(path, bytes_max)?;
     let text = decode(&file).map_err(io::Error::other)?;
-    if let Some((before, _)) = text.split_once('\0') {
-        return Err(io::Error::other(format!(
-            "line {}: the file has NUL bytes, as UTF-16 does: save it as plain text with the encoding UTF-8",
-            before.split('\n').count()
-        )));
-    }
     Ok(text.into_owned())
 }
 
@@ -103,6 +116,16 @@ mod tests {
 
     #[test]
     fn another_encoding_is_rejected_with_its_line() {
-        assert_eq!(decode(b"a\r\nb\ncr\xe8me\n"), Err(NotText { line: 3 }));
+        for end in ["\n", "\r\n", "\r", "\r\r\n"] {
+            let start = format!("a{end}{end}cr");
+            let latin1 = [start.as_bytes(), b"\xe8me"].concat();
+            assert_eq!(decode(&latin1), Err(NotText::Malformed { line: 3 }));
+            let binary = [start.as_bytes(), b"\0"].concat();
+            assert_eq!(decode(&binary), Err(NotText::Nul { line: 3 }));
+        }
+        for text in ["cream", "crème"] {
+            let unmarked = Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
+            assert_eq!(decode(&unmarked), Err(NotText::Nul { line: 1 }));
+        }
     }
 }

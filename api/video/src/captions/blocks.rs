@@ -2,6 +2,7 @@
 //! format, or is reported.
 //!
 //! The parsers of `fasrt` skip a malformed cue without saying where, and reject many files that players accept.
+use api_common::text::with_line_feeds;
 use model::video::details::Cue;
 
 use super::times::{self, Times};
@@ -12,7 +13,7 @@ pub(super) const CUE_BYTES_MAX: usize = 32 << 10;
 /// Each line takes memory, even an empty one. The shortest cues fill a track with 30,000 lines.
 const LINES_MAX: usize = 100_000;
 /// Word processors write the last four for a break within a paragraph, or between pages.
-const LINE_BREAKS: [char; 6] = ['\n', '\r', '\u{b}', '\u{c}', '\u{2028}', '\u{2029}'];
+const LINE_BREAKS: [char; 5] = ['\n', '\u{b}', '\u{c}', '\u{2028}', '\u{2029}'];
 /// The events of ASS that have no text for viewers.
 const SILENT_EVENTS: [&str; 5] = ["comment", "picture", "sound", "movie", "command"];
 
@@ -24,10 +25,7 @@ const STRAY_TEXT: &str =
 pub(super) type Block = (usize, Result<Cue, &'static str>);
 
 pub(super) fn blocks(file: &str) -> Vec<Block> {
-    let file = file
-        .replace('\u{feff}', "")
-        .replace("\r\r\n", "\n")
-        .replace("\r\n", "\n");
+    let file = with_line_feeds(&file.replace('\u{feff}', ""));
     let lines = Vec::from_iter(file.split(LINE_BREAKS).take(LINES_MAX + 1));
     if lines.len() > LINES_MAX {
         let reason = "the file has more than 100,000 lines: shorten it";
@@ -113,7 +111,7 @@ fn timed_blocks(lines: &[&str], is_vtt: bool) -> Vec<Block> {
     let ends = starts[1..].iter().map(|next| file.label_of(*next));
     for (&start, end) in starts.iter().zip(ends.chain([lines.len()])) {
         let body = file.body(start + 1, end);
-        let times = times::of_line(lines[start], is_unpadded);
+        let times = times::of_line(lines[start], is_unpadded, is_vtt);
         blocks.push((start + 1, cue(times, &body.text, strip)));
         blocks.extend(report(body.stray));
     }
@@ -135,7 +133,7 @@ struct Body {
     text: String,
     /// The index of its first line.
     first: Option<usize>,
-    /// The index of the first line that an empty one separates from the cue. It may be a note that is not for viewers.
+    /// The index of the first line that follows an empty one, and does not continue the cue.
     stray: Option<usize>,
 }
 
@@ -165,7 +163,10 @@ impl TimedFile<'_> {
             }
             if self.is_vtt && begins_block(self.lines, at) && begins_comment(line) {
                 is_comment = true;
-            } else if is_separated && (is_comment || body.first.is_some()) {
+            } else if is_separated
+                && (is_comment || body.first.is_some())
+                && !self.continues_cue(line)
+            {
                 is_comment = false;
                 body.stray.get_or_insert(at);
             }
@@ -176,6 +177,14 @@ impl TimedFile<'_> {
             }
         }
         body
+    }
+
+    /// Returns whether a line after an empty one begins another paragraph of the cue. SRT has no other blocks, but
+    /// the next cue may have lost its times, or a WebVTT file its header.
+    fn continues_cue(&self, line: &str) -> bool {
+        let is_label = self.is_numbered && is_number(line);
+        let is_time = line.matches(':').count() > 1 && !line.contains(char::is_alphabetic);
+        !(self.is_vtt || is_label || is_time || begins_comment(line))
     }
 }
 

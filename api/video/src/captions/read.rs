@@ -17,7 +17,7 @@ const TRANSITION_MS: u64 = 10;
 /// Names the first line that is wrong. A browser would skip such a cue, and its author would not notice.
 /// Also rejects a camera's telemetry.
 pub fn parse(file: &[u8]) -> Result<Cues, ApiError> {
-    let file = text::decode(file)
+    let file = text::decode(without_padding(file))
         .map_err(|error| ApiError::invalid(Code::CaptionsInvalid, "body", error.to_string()))?;
     let blocks = blocks(&file);
     if telemetry::is_log(&valid(&blocks)) {
@@ -57,6 +57,16 @@ pub fn embedded(srt: &[u8], trim: Trim) -> Cues {
     match telemetry::may_be_log(&cues) {
         true => Cues::default(),
         false => cut(cues.into_iter(), trim),
+    }
+}
+
+/// Some programs end a file with NUL bytes.
+fn without_padding(file: &[u8]) -> &[u8] {
+    let (text, rest) = file.split_at(memchr::memchr(0, file).unwrap_or(file.len()));
+    if rest.iter().all(|it| *it == 0) {
+        text
+    } else {
+        file
     }
 }
 
@@ -203,6 +213,9 @@ mod tests {
         }
         let latin1 = parse(b"1\n00:00:01,000 --> 00:00:02,000\ncr\xe8me").unwrap_err();
         assert!(latin1.message.starts_with("line 3: the text is not UTF-8"));
+        let unmarked = Vec::from_iter(SRT.encode_utf16().flat_map(u16::to_le_bytes));
+        let message = parse(&unmarked).unwrap_err().message;
+        assert!(message.starts_with("line 1: the file has NUL"), "{message}");
     }
 
     const SRT: &str =
@@ -219,6 +232,11 @@ mod tests {
             (VTT, "\n\nNOTE ask\nlegal\n\n", "\n\u{a0}\n"),
             (VTT, "\n", " \r\n"),
             (VTT, "000\nCafé", "000\n\nCafé"),
+            (VTT, "000\nCafé", "000 foo:bar line:0 -x-a:1\nCafé"),
+            (SRT, "é\n", "é\n\n"),
+            (SRT, "é\n", "é\n \n\n"),
+            (SRT, "\n", "\n\n"),
+            (SRT, "42\n", "42\n\0\0"),
             (SRT, "\n\n", "\n \n\n"),
             (SRT, "\n\n", "\n"),
             (SRT, "\n00", "\n\n00"),
@@ -238,6 +256,8 @@ mod tests {
         let unnumbered = "00:01,000 --> 00:02,000\n42\n00:03,000 --> 00:04,000\nb";
         let cues = parse(unnumbered.as_bytes()).unwrap();
         assert_eq!(shown(&cues), "1000-2000 42|3000-4000 b");
+        let paragraphs = parse(b"0:00:01.000,0:00:02.000\na\n\n42\n\nb").unwrap();
+        assert_eq!(shown(&paragraphs), "1000-2000 a\n42\nb");
     }
 
     #[test]
@@ -258,13 +278,16 @@ mod tests {
                 "5: the times",
             ),
             (SRT, times, "", "6: this text"),
-            (SRT, "\n\n", "\n\nask legal\n\n", "6: this text"),
-            (SRT, "42\n", "42\n \nask legal", "10: this text"),
+            (SRT, "\n\n", "\n\nNOTE ask legal\n\n", "6: this text"),
+            (SRT, "2\n00:00:03,000 --> ", "", "6: this text"),
+            (SRT, "42\n", "42\n \nNOTE ask legal", "10: this text"),
             (SRT, "00:00:01,000 --> 00:00:02,000\n", "", "1: this text"),
             (SRT, "\n\n", &many_lines, "100001: the file has more"),
             (VTT, "é\n", "é\n\n", "6: this text"),
             (VTT, "NOTE", "Note", "7: this text"),
             (VTT, "\n42", " 42", "11: text follows"),
+            (VTT, "\n42", " Ann: 42", "11: text follows"),
+            (VTT, "WEBVTT\n\n", "", "5: this text"),
             (ASS, "\\N", "\n", "4: this text"),
             (
                 ASS,

@@ -1,6 +1,6 @@
 //! Reads the start and the end of a cue.
 
-/// The names of WebVTT's cue settings, current and former, and of SRT's coordinates.
+/// The settings in SRT: those of WebVTT, current and former, which converters leave there, and coordinates.
 const SETTINGS: [&str; 15] = [
     "align", "line", "position", "region", "size", "vertical", "a", "d", "l", "s", "t", "x1", "x2",
     "y1", "y2",
@@ -16,13 +16,16 @@ const INVALID: &str = "the times are not valid: write them like 00:00:01.500 -->
 pub(super) type Times = Result<[u64; 2], &'static str>;
 
 /// Reads a line such as `00:01.500 --> 00:04.000 align:start`, and drops its settings.
-pub(super) fn of_line(line: &str, is_unpadded: bool) -> Times {
+pub(super) fn of_line(line: &str, is_unpadded: bool, is_vtt: bool) -> Times {
     let (start, rest) = line.split_once("-->").ok_or(INVALID)?;
     let mut words = rest.split_whitespace();
     let times = of_pair(start, words.next().unwrap_or_default(), is_unpadded)?;
     let is_setting = |word: &str| {
-        word.split_once(':')
-            .is_some_and(|(name, _)| SETTINGS.iter().any(|it| it.eq_ignore_ascii_case(name)))
+        word.split_once(':').is_some_and(|(name, value)| {
+            // WebVTT requires that unknown settings are ignored.
+            is_vtt && name.is_ascii() && !name.is_empty() && !value.is_empty()
+                || SETTINGS.iter().any(|it| it.eq_ignore_ascii_case(name))
+        })
     };
     if !words.all(is_setting) {
         return Err("text follows the times: move it to the next line");
