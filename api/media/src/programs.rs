@@ -15,6 +15,11 @@ impl CoverWorker {
         is_usable.then(|| self.sandboxed(ffmpeg))
     }
 
+    /// Returns ffmpeg for work that needs no encoder and little memory, even if this worker cannot transcode.
+    pub fn demuxer(&self) -> Option<Transcoder> {
+        self.ffmpeg.as_ref().map(|it| self.sandboxed(it))
+    }
+
     /// Sets `ffmpeg` and `ffmpeg_problem`, after running the program once in its sandbox.
     ///
     /// `configured` is the operator's choice, which is used even without a sandbox; an empty path disables ffmpeg.

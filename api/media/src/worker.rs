@@ -25,7 +25,6 @@ use crate::cover_outcome::CoverError;
 pub use crate::cover_outcome::CoverOutcome;
 use crate::ffmpeg;
 use crate::ffmpeg::{Transcoder, Whisper};
-use crate::inspect::inspect;
 use crate::invalid::InvalidVideo;
 pub use crate::process::CoverWorkerError;
 use crate::process::{self, EXIT_CHILD_FAILED, print_missing};
@@ -121,10 +120,11 @@ impl CoverWorker {
     }
 
     /// Inspects `input` and writes its cover to `output`, which is created or emptied. Both paths must be
-    /// absolute. Dropping the future kills the child.
+    /// absolute. Dropping the future kills the child. If the child crashes, ffmpeg needs the `known` facts of `input`.
     pub async fn make_cover(
         &self,
         input: &Path,
+        known: Option<&Clip>,
         output: &Path,
     ) -> Result<CoverReport, CoverWorkerError> {
         let args = self.child_args();
@@ -148,7 +148,7 @@ impl CoverWorker {
             // Our decoder may need more time or memory than the child may use, and ffmpeg less.
             Err(
                 failure @ (CoverWorkerError::TimedOut { .. } | CoverWorkerError::Crashed { .. }),
-            ) => match clip_of(input).await {
+            ) => match known.cloned() {
                 Some(clip) => {
                     tracing::warn!(%failure, "a cover is left to ffmpeg");
                     clip
@@ -193,13 +193,6 @@ impl CoverWorker {
 async fn restore(output: &Path, picture: Vec<u8>) -> Result<(), String> {
     let kept = tokio::fs::write(output, picture).await;
     kept.map_err(|error| format!("the picture was lost: {error}"))
-}
-
-/// Returns the facts of a video; `None` if it is rejected.
-async fn clip_of(path: &Path) -> Option<Clip> {
-    let path = path.to_owned();
-    let inspected = tokio::task::spawn_blocking(move || inspect(&path)).await;
-    inspected.ok()?.ok()
 }
 
 /// Runs `<program> <args> <input> <output>` with an empty environment and returns its report. The child

@@ -293,10 +293,24 @@ pub(super) fn invocation(args: &str, output: OutputAccess) -> Invocation {
     }
 }
 
+async fn inspect_input(path: &Path) -> Result<Input, TranscodeError> {
+    let path = path.to_owned();
+    in_background(move || Input::inspect(&path)).await
+}
+
 impl Transcoder {
     /// Checks that ffmpeg can decode the first frame of `input`, an absolute path, and returns its dimensions.
     pub async fn examine(&self, input: &Path) -> Result<Dimensions, TranscodeError> {
-        let source = self.open(input).await?;
+        self.examine_as(input, inspect_input(input).await?).await
+    }
+
+    /// Like [`Self::examine`], for a file that is inspected already. This process does not parse it again.
+    pub async fn examine_as(
+        &self,
+        path: &Path,
+        input: Input,
+    ) -> Result<Dimensions, TranscodeError> {
+        let source = self.open_as(path, input).await?;
         let end = source.end(&self.packets(&source, None).await?)?;
         let (width, height) = source.first.size;
         Ok(Dimensions {
@@ -307,8 +321,10 @@ impl Transcoder {
     }
 
     pub(super) async fn open(&self, path: &Path) -> Result<Source, TranscodeError> {
-        let owned = path.to_owned();
-        let input = in_background(move || Input::inspect(&owned)).await?;
+        self.open_as(path, inspect_input(path).await?).await
+    }
+
+    async fn open_as(&self, path: &Path, input: Input) -> Result<Source, TranscodeError> {
         // Without `-map`, ffmpeg prefers the largest track.
         let args = format!(
             "{} -map 0:V:0 -vf {SHOW_FRAMES} -frames:v 1 -f null -",

@@ -20,7 +20,8 @@ pub struct Subtitles {
 }
 
 impl Transcoder {
-    /// Returns the first `count` text tracks of `input`, except forced ones, which translate only some parts.
+    /// Returns the first `count` text tracks of `input`, except forced ones, which translate only some parts. A track
+    /// that is damaged or too large is left out, so the only error is [`TranscodeError::Retry`].
     ///
     /// Both paths must be absolute. Dropping the future kills ffmpeg.
     pub async fn subtitles(
@@ -52,7 +53,10 @@ impl Transcoder {
             let args = format!("{source} {times} -map 0:{index} -f srt pipe:1");
             let mut extraction = invocation(&args, OutputAccess::Stdout);
             extraction.limits.file_bytes = FILE_BYTES_MAX;
-            self.run_job(&extraction, [input, scratch], |_| ()).await?;
+            match self.run_job(&extraction, [input, scratch], |_| ()).await {
+                Err(TranscodeError::Unsupported { .. }) => continue,
+                extracted => extracted?,
+            }
             let srt = tokio::fs::read(scratch).await;
             let srt = srt.map_err(TranscodeError::retry)?;
             tracks.push(Subtitles { language, srt });

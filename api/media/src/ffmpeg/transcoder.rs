@@ -2,7 +2,7 @@
 
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
-use std::os::unix::process::CommandExt;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -164,7 +164,8 @@ impl Transcoder {
             (child, errors) = self.run_once(&second, files, timeout, on_line).await?;
         }
         // Decoders report a failed allocation in their own words, or crash.
-        let may_lack_memory = errors.contains("get_buffer") || child.status.code().is_none();
+        let has_crashed = child.status.signal().is_some_and(|it| it != libc::SIGXFSZ);
+        let may_lack_memory = errors.contains("get_buffer") || has_crashed;
         if self.is_short_of_memory && may_lack_memory {
             return Err(TranscodeError::retry("too little memory is free"));
         }

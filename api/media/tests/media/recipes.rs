@@ -194,7 +194,7 @@ async fn cover(path: &Path, ffmpeg: &Path, needs_ffmpeg: bool) -> Result<RgbImag
     let mut output = path.as_os_str().to_owned();
     output.push(".jpg");
     let output = PathBuf::from(output);
-    let mut report = cover_worker().make_cover(path, &output).await;
+    let mut report = cover_worker().make_cover(path, None, &output).await;
     let outcome = |report: &Result<CoverReport, CoverWorkerError>| match report {
         Ok(CoverReport::Clip { cover, .. }) => Some(cover.clone()),
         _ => None,
@@ -204,7 +204,8 @@ async fn cover(path: &Path, ffmpeg: &Path, needs_ffmpeg: bool) -> Result<RgbImag
             ffmpeg: Some(ffmpeg.to_owned()),
             ..cover_worker()
         };
-        report = worker.make_cover(path, &output).await;
+        let known = media::inspect(path).ok();
+        report = worker.make_cover(path, known.as_ref(), &output).await;
     }
     if !matches!(
         outcome(&report),

@@ -113,7 +113,10 @@ async fn slow_hdr_charts_have_the_expected_colours() {
         let made = transcoder.transcode(&source, &target, &rendition, &|_| {});
         made.await.unwrap();
         let mut pictures = vec![("rendition", media::cover(&rendition).unwrap().bytes)];
-        worker(ffmpeg).make_cover(&source, &cover).await.unwrap();
+        worker(ffmpeg)
+            .make_cover(&source, None, &cover)
+            .await
+            .unwrap();
         pictures.push(("cover", std::fs::read(&cover).unwrap()));
         transcoder.cover(&source, Some(10), &cover).await.unwrap();
         pictures.push(("chosen cover", std::fs::read(&cover).unwrap()));
@@ -258,7 +261,10 @@ async fn a_cover_whose_correction_was_interrupted_reports_it() {
     let ffmpeg = script(folder.path(), body);
     let source = fixture("hevc.mp4");
     let cover = folder.path().join("cover");
-    let report = worker(&ffmpeg).make_cover(&source, &cover).await.unwrap();
+    let report = worker(&ffmpeg)
+        .make_cover(&source, None, &cover)
+        .await
+        .unwrap();
     let expected = CoverReport::Clip {
         clip: media::inspect(&source).unwrap(),
         cover: CoverOutcome::Uncorrected,

@@ -71,7 +71,7 @@ pub(crate) async fn pid_in(path: &Path) -> String {
 async fn a_video_gets_facts_and_a_cover() {
     let (_dir, output) = output();
     let report = cover_worker()
-        .make_cover(&fixture("clip2.mp4"), &output)
+        .make_cover(&fixture("clip2.mp4"), None, &output)
         .await
         .unwrap();
     let clip = media::inspect(&fixture("clip2.mp4")).unwrap();
@@ -93,13 +93,13 @@ async fn a_file_of_another_type_is_rejected() {
     let (_dir, output) = output();
     let (_other, html) = file_of(b"<html>");
     assert_eq!(
-        cover_worker().make_cover(&html, &output).await,
+        cover_worker().make_cover(&html, None, &output).await,
         Ok(CoverReport::Rejected(InvalidVideo::Other {
             what: "a web page".into()
         }))
     );
     let nowhere = cover_worker()
-        .make_cover(Path::new("/nowhere"), &output)
+        .make_cover(Path::new("/nowhere"), None, &output)
         .await;
     assert!(
         matches!(&nowhere, Err(CoverWorkerError::Crashed { stderr, .. }) if stderr.contains("No such file")),
@@ -132,7 +132,7 @@ async fn a_dark_cover_stays_unless_ffmpeg_makes_another() {
             ..CoverWorker::new("/bin/sh", ["-c", &script])
         };
         assert_eq!(
-            worker.make_cover(&video, &output).await,
+            worker.make_cover(&video, None, &output).await,
             Ok(report(outcome))
         );
         assert_eq!(std::fs::read(&output).unwrap(), picture, "{ffmpeg:?}");
@@ -143,7 +143,10 @@ async fn a_dark_cover_stays_unless_ffmpeg_makes_another() {
 async fn a_codec_we_do_not_decode_waits_for_ffmpeg() {
     let (_dir, output) = output();
     let hevc = fixture("hevc.mp4");
-    let without = cover_worker().make_cover(&hevc, &output).await.unwrap();
+    let without = cover_worker()
+        .make_cover(&hevc, None, &output)
+        .await
+        .unwrap();
     let clip = media::inspect(&hevc).unwrap();
     let reason = CoverError::Codec {
         codec: "hvc1".into(),
@@ -160,7 +163,7 @@ async fn a_codec_we_do_not_decode_waits_for_ffmpeg() {
         ffmpeg: Some("/nowhere/ffmpeg".into()),
         ..cover_worker()
     };
-    let report = broken.make_cover(&hevc, &output).await.unwrap();
+    let report = broken.make_cover(&hevc, None, &output).await.unwrap();
     let CoverReport::Clip {
         clip: same,
         cover: CoverOutcome::None(CoverError::Undecodable { reason: cause }),
@@ -179,7 +182,10 @@ async fn a_codec_we_do_not_decode_waits_for_ffmpeg() {
             ffmpeg: Some(ffmpeg.clone()),
             ..cover_worker()
         };
-        let report = with.make_cover(&fixture(name), &output).await.unwrap();
+        let report = with
+            .make_cover(&fixture(name), None, &output)
+            .await
+            .unwrap();
         assert!(
             matches!(
                 report,
@@ -215,7 +221,7 @@ async fn slow_corrupt_frames_never_hang_or_kill_the_caller() {
         let (_input, path) = file_of(&bytes);
         let start = Instant::now();
         // Any result is fine, even a crash of the child. Only this process must survive.
-        let result = cover_worker().make_cover(&path, &output).await;
+        let result = cover_worker().make_cover(&path, None, &output).await;
         assert!(
             !matches!(
                 result,
@@ -256,15 +262,14 @@ async fn ffmpeg_gets_its_turn_after_a_child_that_was_killed() {
         ..CoverWorker::new("/bin/sh", ["-c", script])
     };
     let video = fixture("clip2.mp4");
-    let made = CoverReport::Clip {
-        clip: media::inspect(&video).unwrap(),
-        cover: CoverOutcome::Made,
-    };
-    assert_eq!(worker.make_cover(&video, &output).await, Ok(made));
+    let clip = media::inspect(&video).unwrap();
+    let report = worker.make_cover(&video, Some(&clip), &output).await;
+    let cover = CoverOutcome::Made;
+    assert_eq!(report, Ok(CoverReport::Clip { clip, cover }));
     assert_eq!(std::fs::read(&output).unwrap(), [0xff, 0xd8, 0xff]);
 
     let (_other, html) = file_of(b"<html>");
-    let rejected = worker.make_cover(&html, &output).await;
+    let rejected = worker.make_cover(&html, None, &output).await;
     assert!(
         matches!(rejected, Err(CoverWorkerError::Crashed { .. })),
         "{rejected:?}"

@@ -17,23 +17,23 @@ use media::worker::{CoverOutcome, CoverReport, CoverWorker, CoverWorkerError};
 use media::{Cleaned, Clip, Dimensions, Input, InvalidVideo, Picture, Subtitles, TranscodeError};
 use model::id::UserId;
 use model::video::details::Cues;
+use model::video::media::Trim;
 use tokio::io::AsyncReadExt;
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::{fs, time};
-
-/// How long an upload waits for a decoder before it gets a generated poster.
-const DECODER_WAIT: Duration = Duration::from_secs(10);
 
 use crate::captions;
 
 pub use media::{Container, SNIFF_BYTES};
 
+/// How long an upload waits for a decoder before it gets a generated poster, and a caption file for a parser.
+const DECODER_WAIT: Duration = Duration::from_secs(10);
 /// The largest cover that a child process may make from untrusted bytes.
 const COVER_BYTES_MAX: u64 = 4 << 20;
-/// How many videos and caption files this process parses concurrently. A video may need 50 MB of memory, and disk
-/// space for a copy.
+/// How many uploaded videos this process parses concurrently, and how many caption files. A video may need 50 MB of
+/// memory, and disk space for a copy.
 const PARSERS_MAX: usize = 4;
-/// One file is parsed at a time for each such part of the memory budget.
+/// One file of each kind is parsed at a time for each such part of the memory budget.
 const BYTES_PER_PARSER: usize = 256 << 20;
 /// The number of default pictures of each kind: a few megabytes in all.
 const DEFAULTS: u64 = 256;
@@ -53,7 +53,8 @@ pub struct Pictures {
     /// The number of `turns`.
     decoders: usize,
     memory: MemoryLimit,
-    parsers: Arc<Semaphore>,
+    video_parsers: Arc<Semaphore>,
+    caption_parsers: Arc<Semaphore>,
     wait: Duration,
     avatars: DefaultPictures,
     backgrounds: DefaultPictures,
@@ -74,7 +75,8 @@ impl Pictures {
             turns: Semaphore::new(decoders),
             decoders,
             memory,
-            parsers: Arc::new(Semaphore::new(parsers)),
+            video_parsers: Arc::new(Semaphore::new(parsers)),
+            caption_parsers: Arc::new(Semaphore::new(parsers)),
             wait: DECODER_WAIT,
             avatars: DefaultPictures::new(media::avatar),
             backgrounds: DefaultPictures::new(media::background),
@@ -106,29 +108,42 @@ impl Pictures {
 
     /// Reads an uploaded caption file; see [`captions::parse`].
     pub async fn parse_captions(&self, file: Bytes) -> Result<Cues, ApiError> {
-        self.run_parser(move || captions::parse(&file)).await?
+        let slot = time::timeout(self.wait, acquire(&self.caption_parsers)).await;
+        let slot = slot.map_err(|_| self.overloaded())?;
+        self.run_parser(slot, move || captions::parse(&file))
+            .await?
     }
 
-    /// Runs a parser that reads a video's index into this process's memory.
+    /// Reads a subtitle track of an upload; see [`captions::embedded`].
+    pub(crate) async fn parse_track(&self, srt: Vec<u8>, trim: Trim) -> Result<Cues, ApiError> {
+        self.parse(move || Ok(captions::embedded(&srt, trim))).await
+    }
+
+    /// Runs a parser that reads a part of a video, such as its index, into this process's memory.
     async fn parse<T: Send + 'static>(
         &self,
         parser: impl FnOnce() -> Result<T, InvalidVideo> + Send + 'static,
     ) -> Result<T, ApiError> {
-        let parsed = self.run_parser(parser).await?;
+        let slot = acquire(&self.video_parsers).await;
+        let parsed = self.run_parser(slot, parser).await?;
         parsed.map_err(|reason| rejected(&reason))
     }
 
-    /// Waits for one of the `parsers`, and holds it until `parser` ends, even if the caller leaves.
+    /// Holds `slot` until `parser` ends, even if the caller leaves.
     async fn run_parser<T: Send + 'static>(
         &self,
+        slot: OwnedSemaphorePermit,
         parser: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ApiError> {
-        let slot = Arc::clone(&self.parsers).acquire_owned().await;
         let parse = move || {
             let _slot = slot;
             parser()
         };
         Ok(runtime::run(&self.blocking, parse).await?)
+    }
+
+    fn overloaded(&self) -> ApiError {
+        ApiError::after(Code::Overloaded, self.wait)
     }
 
     /// Returns the worker for one of the `turns`, with its share of the memory that is free now.
@@ -138,13 +153,17 @@ impl Pictures {
     }
 
     /// Checks a file that only ffmpeg reads. Returns `None` if this node cannot do that now: the transcoder then does.
-    pub(crate) async fn examine(&self, video: &Path) -> Result<Option<Dimensions>, ApiError> {
+    pub(crate) async fn examine(
+        &self,
+        video: &Path,
+        input: &Input,
+    ) -> Result<Option<Dimensions>, ApiError> {
         let Some(transcoder) = self.decoder().transcoder() else {
             return Ok(None);
         };
         let examined = time::timeout(2 * self.wait, async {
             let _turn = self.turns.acquire().await;
-            transcoder.examine(video).await
+            transcoder.examine_as(video, input.clone()).await
         });
         match examined.await {
             Ok(Ok(dimensions)) => Ok(Some(dimensions)),
@@ -155,27 +174,28 @@ impl Pictures {
         }
     }
 
-    /// Returns up to `count` subtitle tracks; none if this node cannot read them now. The video is published regardless.
+    /// Returns up to `count` subtitle tracks; none if this node has no ffmpeg. Fails if it cannot read them now, because
+    /// the stored file will not have them.
     pub(crate) async fn subtitles(
         &self,
         video: (&Path, Container),
         count: usize,
         scratch: &Path,
-    ) -> Vec<Subtitles> {
-        let Some(transcoder) = self.decoder().transcoder() else {
-            return Vec::new();
+    ) -> Result<Vec<Subtitles>, ApiError> {
+        let Some(demuxer) = self.decoder().demuxer() else {
+            return Ok(Vec::new());
         };
         let read = time::timeout(6 * self.wait, async {
             let _turn = self.turns.acquire().await;
-            transcoder.subtitles(video, count, scratch).await
+            demuxer.subtitles(video, count, scratch).await
         });
         let read = read.await.map_err(|it| it.to_string());
         read.and_then(|it| it.map_err(|it| it.to_string()))
-            .unwrap_or_else(|error| {
+            .map_err(|error| {
                 if is_new_cause("subtitles") {
                     tracing::warn!(error, "the subtitles of an upload could not be read");
                 }
-                Vec::new()
+                self.overloaded()
             })
     }
 
@@ -192,7 +212,7 @@ impl Pictures {
         let turn = time::timeout(self.wait, self.turns.acquire()).await;
         drop(waiting);
         if let Ok(turn) = turn {
-            let report = self.decoder().make_cover(video, output).await;
+            let report = self.decoder().make_cover(video, Some(clip), output).await;
             drop(turn);
             match report {
                 Ok(CoverReport::Rejected(reason)) => return Err(rejected(&reason)),
@@ -225,7 +245,7 @@ impl Pictures {
         let waiting = QueueTimer::start(COVERS);
         let slot = time::timeout(self.wait, self.turns.acquire()).await;
         drop(waiting);
-        let _slot = slot.map_err(|_| ApiError::after(Code::Overloaded, self.wait))?;
+        let _slot = slot.map_err(|_| self.overloaded())?;
         let rejected = |reason: String| ApiError::invalid(Code::NotAnImage, "body", reason);
         match self.decoder().make_avatar(input, output, icon_side).await {
             Ok(Ok(())) => Ok(read_cover(output).await?),
@@ -283,6 +303,11 @@ impl From<Picture> for Cover {
             bytes: picture.bytes.into(),
         }
     }
+}
+
+async fn acquire(parsers: &Arc<Semaphore>) -> OwnedSemaphorePermit {
+    let slot = Arc::clone(parsers).acquire_owned().await;
+    slot.expect("the semaphore is never closed")
 }
 
 /// Rejects a file whose first [`SNIFF_BYTES`] show that it cannot become a video.
@@ -360,6 +385,51 @@ impl DefaultPictures {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Has one parser of each kind. `script` replaces all child processes.
+    fn small(script: &str) -> Pictures {
+        let worker = CoverWorker {
+            ffmpeg: Some("/ffmpeg".into()),
+            ffmpeg_problem: Some("the memory budget allows no media job".to_owned()),
+            ..CoverWorker::new("/bin/sh", ["-c", script])
+        };
+        let memory = MemoryLimit {
+            bytes: BYTES_PER_PARSER,
+            ..MemoryLimit::NONE
+        };
+        let pool = Arc::new(runtime::ThreadPool);
+        Pictures {
+            wait: Duration::from_millis(100),
+            ..Pictures::new(worker, &UploadOptions::default(), memory, pool)
+        }
+    }
+
+    #[tokio::test]
+    async fn caption_files_and_uploads_do_not_wait_for_each_other() {
+        let pictures = small("exit 1");
+        let file = Bytes::from("00:01,000 --> 00:02,000\na");
+        let track = || pictures.parse_track(file.to_vec(), Trim::default());
+        let upload = acquire(&pictures.video_parsers).await;
+        let cues = pictures.parse_captions(file.clone()).await.unwrap();
+        assert!(time::timeout(pictures.wait, track()).await.is_err());
+        drop(upload);
+
+        let _other = acquire(&pictures.caption_parsers).await;
+        assert_eq!(track().await.unwrap(), cues);
+        let error = pictures.parse_captions(file.clone()).await.unwrap_err();
+        assert_eq!(error.code, Code::Overloaded);
+    }
+
+    #[tokio::test]
+    async fn subtitles_that_cannot_be_read_now_are_not_lost() {
+        for script in ["kill -9 $$", "exit 127", "exec sleep 600"] {
+            let file = Path::new("/dev/null");
+            let read = small(script)
+                .subtitles((file, Container::MP4), 1, file)
+                .await;
+            assert_eq!(read.unwrap_err().code, Code::Overloaded, "{script}");
+        }
+    }
 
     #[tokio::test]
     async fn an_image_is_not_rejected_for_a_fault_of_the_machine() {

@@ -34,7 +34,7 @@ pub(super) async fn extract(
     let kind = pictures.classify(video).await?.kind();
     for track in pictures
         .subtitles((video, kind), TRACKS_MAX, &scratch)
-        .await
+        .await?
     {
         let mut names = [&track.language[..], fallback]
             .into_iter()
@@ -42,7 +42,7 @@ pub(super) async fn extract(
         let language = names
             .find(|it| it != "und")
             .unwrap_or_else(|| "und".to_owned());
-        let cues = captions::embedded(&track.srt, trim);
+        let cues = pictures.parse_track(track.srt, trim).await?;
         if !cues.0.is_empty() && all.iter().all(|it| it.language != language) {
             all.push(Captions { language, cues });
         }

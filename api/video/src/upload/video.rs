@@ -150,7 +150,10 @@ impl ReceivedVideo {
         let pictures = &uploads.parts.pictures;
         match pictures.classify(&self.file.path).await? {
             Input::Unparsed { reason, .. } if !self.can_convert => Err(rejected(&reason)),
-            input @ Input::Unparsed { .. } => Ok((input, pictures.examine(&self.file.path).await?)),
+            input @ Input::Unparsed { .. } => {
+                let examined = pictures.examine(&self.file.path, &input).await?;
+                Ok((input, examined))
+            }
             input @ Input::Parsed(_) => Ok((input, None)),
         }
     }

@@ -129,6 +129,35 @@ async fn slow_a_long_cue_of_a_subtitle_track_is_dropped() {
 }
 
 #[tokio::test]
+async fn slow_a_small_node_keeps_the_subtitle_track_beside_one_that_is_too_large() {
+    if tier::lacks(&["ffmpeg"]) {
+        return;
+    }
+    let budget = ["--memory-bytes", "256000000"].map(str::to_owned);
+    let cluster = Cluster::start_with(1, |_, node| node.extra = budget.to_vec()).await;
+    let node = &cluster.nodes[0];
+    let [large, track, video] =
+        ["large.srt", "track.vtt", "video.mkv"].map(|it| cluster.dir.path().join(it));
+    let cue = |it| {
+        format!(
+            "{it}\n00:00:00,{it} --> 00:00:01,000\n{}\n\n",
+            "a".repeat(2_000)
+        )
+    };
+    std::fs::write(&large, String::from_iter((100..800).map(cue))).expect("written");
+    std::fs::write(&track, KELP).expect("written");
+    let mut ffmpeg = Command::new("ffmpeg");
+    ffmpeg.args("-v error -f lavfi -i color=s=64x64:r=5:d=1".split(' '));
+    ffmpeg.args(["-i", path(&large), "-i", path(&track)]);
+    ffmpeg.args("-map 0 -map 1 -map 2 -c:s srt".split(' '));
+    ffmpeg.arg(&video);
+    harness::process::run(ffmpeg).expect("a video");
+    let author = node.client().register("anna").await;
+    publish(node, &author, std::fs::read(video).expect("a video")).await;
+    assert_eq!(published(node).await, KELP);
+}
+
+#[tokio::test]
 async fn a_saved_file_is_read_as_it_is_meant_or_rejected_with_its_line() {
     let cluster = Cluster::start_without_transcoding().await;
     let node = &cluster.nodes[0];
@@ -140,6 +169,9 @@ async fn a_saved_file_is_read_as_it_is_meant_or_rejected_with_its_line() {
     let mut misread = Vec::new();
     for (file, expected) in [
         (KELP.replace("\n\n", "\n \n") + " \nNOTE too dull?\n", KELP),
+        (KELP.replace("500\n", "500 foo:bar\n"), KELP),
+        (format!("1\n{times}\nKelp\n\nKrill\n"), "\nKelp\nKrill\n"),
+        (KELP.replace("", "\0"), "line 1: the file has NUL bytes"),
         (
             format!("{{\\rtf1\\ansi\n1\\\n{times}\\\nKelp}}"),
             "line 1: the file is rich text",
