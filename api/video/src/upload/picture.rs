@@ -26,7 +26,7 @@ use crate::captions;
 
 pub use media::{Container, SNIFF_BYTES};
 
-/// How long an upload waits for a decoder before it gets a generated poster, and a caption file for a parser.
+/// How long an upload waits for a decoder before it gets a generated poster. Other waits are multiples of it.
 const DECODER_WAIT: Duration = Duration::from_secs(10);
 /// The largest cover that a child process may make from untrusted bytes.
 const COVER_BYTES_MAX: u64 = 4 << 20;
@@ -108,7 +108,7 @@ impl Pictures {
 
     /// Reads an uploaded caption file; see [`captions::parse`].
     pub async fn parse_captions(&self, file: Bytes) -> Result<Cues, ApiError> {
-        let slot = time::timeout(self.wait, acquire(&self.caption_parsers)).await;
+        let slot = time::timeout(3 * self.wait, acquire(&self.caption_parsers)).await;
         let slot = slot.map_err(|_| self.overloaded())?;
         self.run_parser(slot, move || captions::parse(&file))
             .await?
