@@ -218,9 +218,10 @@ async fn slow_a_copy_gets_the_files_that_a_later_legal_hold_has_kept() {
     site.delete(&held.id).await;
     site.stop().await;
     story.put_back().await;
-    assert!(!held.file.exists());
+    let file = story.site.node.data.join(&held.file);
+    assert!(!file.exists());
     story.site.start().await.unwrap();
-    assert_eq!(fs::read(&held.file).unwrap(), held.bytes);
+    assert_eq!(fs::read(file).unwrap(), held.bytes);
     story.site.run("verify --blobs --hashes").await.unwrap();
 }
 
