@@ -1,5 +1,6 @@
 //! Parses log filters: `YIN_LOG`, the cluster setting `log.filter`, and the argument of `yin log-level`.
 use anyhow::{Context, Result, bail};
+use api_common::redact;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::Directive;
@@ -31,9 +32,10 @@ pub(crate) fn parse_filter(text: &str) -> Result<EnvFilter> {
                 .all(|it| it.is_alphanumeric() || "_-:".contains(it))
             && part.parse::<Directive>().is_ok();
         if !is_level && !is_rule {
+            let is_plain = part.split(['=', ':']).all(|it| redact::name(it) == it);
             bail!(
                 "{:?} is neither a level (error, warn, info, debug, trace, off) nor a rule like access=debug",
-                api_common::redact::name(part)
+                if is_plain { part } else { redact::HIDDEN }
             );
         }
     }
