@@ -40,7 +40,7 @@ const UNCOMPARED: &str = "uncompared.json";
 const LIST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What a node had when it began to serve without a comparison.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Copy, Serialize, Deserialize)]
 struct Uncompared {
     /// The last log index at the latest such start.
     index: u64,
@@ -63,6 +63,8 @@ pub struct Rollback<'a> {
     pub keeps_level: bool,
     /// Repeats what can be read, in place of failing.
     pub allow_incomplete: bool,
+    /// The node is starting, and must not serve after a failure. A command that fails changes nothing.
+    pub is_start: bool,
 }
 
 /// The new node, in a working directory.
@@ -88,11 +90,7 @@ impl Rollback<'_> {
         let finding = tokio::time::timeout(LIST_TIMEOUT, self.find(&own)).await;
         match finding.context("it does not respond").flatten() {
             Ok(Finding::Later(later)) => {
-                let is_due = later.shows_older_copy(&state.view, self.directory)?;
-                if is_due {
-                    later.note(self.directory)?;
-                }
-                return Ok(is_due);
+                return later.shows_older_copy(&state.view, self.directory);
             }
             Ok(Finding::Current) if later::is_claim_unchecked(&timeline::current(&state.view)?) => {
                 return Ok(false);
@@ -108,13 +106,16 @@ impl Rollback<'_> {
             }
         }
         let index = own.last_index();
-        let uncompared = match self.directory.load::<Uncompared>(UNCOMPARED)? {
-            Some(earlier) if earlier.first_index.is_some() => Uncompared { index, ..earlier },
-            _ => Uncompared {
-                index,
-                first_index: backup::status(&state.view)?.latest.map(|_| index),
-                ids: AssignedIds::of(&state.view)?,
-            },
+        let has_backups = backup::status(&state.view)?.latest.is_some();
+        let earlier = self.directory.load::<Uncompared>(UNCOMPARED)?;
+        // The first backup has begun the location's history after that start.
+        let earlier = earlier.filter(|it| it.first_index.is_some() || !has_backups);
+        let uncompared = Uncompared {
+            index,
+            first_index: earlier
+                .and_then(|it| it.first_index)
+                .or(has_backups.then_some(index)),
+            ids: earlier.map_or_else(|| AssignedIds::of(&state.view), |it| Ok(it.ids))?,
         };
         // A full disk must not prevent a start.
         if !later::was_kept_out(&state.view)?
@@ -185,6 +186,9 @@ impl Rollback<'_> {
         }
         let error = match self.find(&self.history(&view, own.moment.index)).await {
             Ok(Finding::Later(later)) => {
+                if self.is_start {
+                    later.note(self.directory)?;
+                }
                 self.repeat_later(own, &later, work, summary).await?;
                 return Ok(Some(later.number));
             }

@@ -65,6 +65,7 @@ pub(crate) async fn run(flags: &RollbackArgs) -> Result<()> {
         repeat: Repeat::of_flags(flags.exact, flags.undelete),
         keeps_level: true,
         allow_incomplete: flags.allow_incomplete,
+        is_start: false,
     };
     let prepared = rollback.prepare().await;
     stores.close().await;

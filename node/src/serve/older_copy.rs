@@ -32,6 +32,7 @@ pub(crate) async fn roll_back(
         repeat: Repeat::All,
         keeps_level: false,
         allow_incomplete: false,
+        is_start: true,
     };
     startup.report("comparing its data with the backup location");
     if !rollback.is_due().await? {

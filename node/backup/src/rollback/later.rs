@@ -94,7 +94,9 @@ impl LaterHistory {
                 is_concurrent,
                 ..
             } => last_write <= start && !is_concurrent,
-            Branch::AtEnd | Branch::Unknown => verified_index(view, &self.location)? <= start,
+            Branch::AtEnd => verified_index(view, &self.location)? <= start,
+            // A location that this node never wrote to may be that of a test copy.
+            Branch::Unknown => (1..=start).contains(&verified_index(view, &self.location)?),
         })
     }
 

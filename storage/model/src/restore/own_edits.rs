@@ -3,7 +3,7 @@
 //! The rules take whole records from the latest state. So that state first gets the fields that it has left unchanged, and
 //! the texts and pictures that were edited in both. Credentials and restrictions that it has changed stay its own.
 use super::differences;
-use crate::account::methods::LoginMethods;
+use crate::account::methods::{self, LoginMethods};
 use crate::engine::key::{self, Key};
 use crate::engine::overlay::{Changes, Overlay};
 use crate::engine::read::Read;
@@ -30,25 +30,19 @@ pub fn keep_own_edits<V: View>(base: &V, own: &V, latest: &V) -> Result<Changes,
         restriction(&old.privacy, &own.privacy, &mut new.standing.privacy);
     })?;
     merge.each::<key::NameHistoryOf>(edit)?;
-    merge.each::<key::MethodsOf>(|base, own, new| {
-        let has = |it: &LoginMethods, id| it.passkeys.iter().any(|it| it.id == id);
-        new.passkeys
-            .retain(|it| has(own, it.id) || !has(base, it.id));
-        if new.totp.map(|it| it.secret) == base.totp.map(|it| it.secret) {
-            new.totp = own.totp;
-        }
-        if new.identity == base.identity && own.identity.is_none() {
-            new.identity = None;
-            new.is_passwordless = false;
-        }
-    })?;
+    merge.login_methods()?;
     merge.each::<key::GroupById>(|base, own, new| edit(&base.name, &own.name, &mut new.name))?;
     merge.each::<key::CommentOn>(|base, own, new| edit(&base.text, &own.text, &mut new.text))?;
     merge.each::<key::VideoById>(|base, own, new| {
         edit(&base.title, &own.title, &mut new.title);
         edit(&base.cover, &own.cover, &mut new.cover);
-        if (new.access, new.schedule) == (base.access, base.schedule) {
-            (new.access, new.schedule) = (own.access, own.schedule);
+        let is_same =
+            (new.access.audience, new.access.link) == (base.access.audience, base.access.link);
+        restriction(&base.access, &own.access, &mut new.access);
+        if is_same {
+            new.access.audience = own.access.audience;
+            new.access.link = own.access.link;
+            restriction(&base.schedule, &own.schedule, &mut new.schedule);
         }
     })?;
     merge.details()?;
@@ -80,6 +74,31 @@ impl<V: View> Merge<'_, V> {
                 merge(&base, &own, &mut new);
                 self.merged.put(&key, &new);
             }
+        }
+        Ok(())
+    }
+
+    /// An account with only a password has no record. A mere login changes that of the others.
+    fn login_methods(&mut self) -> Result<(), Fault> {
+        for key @ key::MethodsOf { user } in self.changed()? {
+            let base = methods::of(self.base, user)?;
+            let own = methods::of(self.own, user)?;
+            let mut new = methods::of(self.latest, user)?;
+            let password = |view: &V| {
+                let account = view.read(&key::AccountOf { user })?;
+                Ok::<_, Fault>(account.map(|it| it.password_hash))
+            };
+            if credentials(&new) == credentials(&base)
+                && password(self.latest)? == password(self.base)?
+            {
+                new = own;
+            } else {
+                // What was added here may be from whoever had the revoked credentials.
+                let has = |it: &LoginMethods, id| it.passkeys.iter().any(|it| it.id == id);
+                new.passkeys
+                    .retain(|it| has(&own, it.id) || !has(&base, it.id));
+            }
+            self.merged.put(&key, &new);
         }
         Ok(())
     }
@@ -117,6 +136,16 @@ impl<V: View> Merge<'_, V> {
         }
         Ok(())
     }
+}
+
+/// Returns the methods without what a login changes.
+fn credentials(methods: &LoginMethods) -> impl PartialEq + use<> {
+    let passkeys = Vec::from_iter(methods.passkeys.iter().map(|it| it.id));
+    (
+        passkeys,
+        methods.totp.map(|it| it.secret),
+        methods.identity.clone(),
+    )
 }
 
 /// The own value is the later one, if it has changed.

@@ -6,7 +6,7 @@ use model::engine::level;
 use model::engine::read::Read as _;
 use model::id::{UserId, VideoId};
 use model::privacy::journal::{AssignedIds, Change};
-use model::privacy::visibility::VideoState;
+use model::privacy::visibility::{Audience, VideoState};
 use model::restore::{Comparison, keep_own_edits};
 use model::video::EditVideo;
 
@@ -37,6 +37,18 @@ fn bio(text: &str) -> Operation {
     .into()
 }
 
+fn merge(base: &World, own: &mut World, mut other: World) {
+    let edits = keep_own_edits(&base.memory, &own.memory, &other.memory);
+    other.memory.commit(edits.expect("three states"));
+    let mut comparison = Comparison::default();
+    while let Some(step) = comparison
+        .step_since(Some(&base.memory), &own.memory, &other.memory, 1)
+        .expect("a step")
+    {
+        own.memory.commit(step);
+    }
+}
+
 #[test]
 fn later_edits_survive_the_edits_of_the_other_history() {
     let (base, anna, video) = site();
@@ -50,20 +62,40 @@ fn later_edits_survive_the_edits_of_the_other_history() {
     let user = key::UserById { user: anna };
     let chosen = own.memory.read(&user).unwrap().unwrap().avatar;
 
-    let edits = keep_own_edits(&base.memory, &own.memory, &other.memory);
-    other.memory.commit(edits.unwrap());
-    let mut comparison = Comparison::default();
-    while let Some(step) = comparison
-        .step_since(Some(&base.memory), &own.memory, &other.memory, 1)
-        .unwrap()
-    {
-        own.memory.commit(step);
-    }
+    merge(&base, &mut own, other);
     let profile = own.memory.read(&user).unwrap().unwrap();
     assert_eq!((&*profile.bio, profile.avatar), ("at home", chosen));
     let record = own.memory.read(&key::VideoById { video }).unwrap();
     assert_eq!(record.unwrap().title, "no calls");
     assert_eq!(own.recount().differences, []);
+}
+
+#[test]
+fn a_later_audience_survives_another_restriction_of_the_other_history() {
+    let share = |world: &mut World, video, audience, comments_off| {
+        let mut edit = EditVideo::title(video, None);
+        edit.sharing.audience = audience;
+        edit.sharing.comments_off = comments_off;
+        world.run("anna", edit.into());
+    };
+    let [mut base, mut own, mut other] = [(); 3].map(|()| site().0);
+    let video = site().2;
+    for world in [&mut base, &mut own, &mut other] {
+        share(world, video, Some(Audience::Followers), None);
+    }
+    share(&mut other, video, None, Some(true));
+    share(&mut own, video, Some(Audience::Public), None);
+    merge(&base, &mut own, other);
+    let access = own
+        .memory
+        .read(&key::VideoById { video })
+        .unwrap()
+        .unwrap()
+        .access;
+    assert_eq!(
+        (access.audience, access.comments_off),
+        (Audience::Public, true)
+    );
 }
 
 #[test]
