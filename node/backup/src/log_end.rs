@@ -29,7 +29,7 @@ pub(crate) enum LogEnd {
     Complete,
     /// The text gives the evidence.
     InDoubt(String),
-    /// The last segment of this timeline has no record: the site was idle, or the file is old or missing.
+    /// The log of this timeline was archived without a record, as before release 0.14.
     Unrecorded(TimelineId),
 }
 
@@ -106,11 +106,8 @@ pub(crate) async fn check(
         let origin = catalog.timeline(store, timeline).await?;
         last = catalog.history(cluster, &origin).last_index();
     }
-    if archived == last {
+    if archived <= last {
         return Ok(LogEnd::Complete);
-    }
-    if archived < last {
-        return Ok(LogEnd::Unrecorded(timeline));
     }
     Ok(LogEnd::InDoubt(format!(
         "{MISSING}: it was archived up to entry {archived}, but the location has it only up to entry {last}. \

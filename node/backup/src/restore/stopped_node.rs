@@ -12,8 +12,8 @@ use storage::state::StateStore as _;
 use tokio::task::block_in_place;
 use yin_data::bucket::local::{self, VideoPlace};
 use yin_data::config::StorageConfig;
-use yin_data::directory::{DataDirectory, is_there};
-use yin_data::log_and_state::OpenResult;
+use yin_data::directory::{DataDirectory, StoredIdentity, is_there};
+use yin_data::log_and_state::{LogAndState, OpenResult};
 use yin_data::open_files::OpenFiles;
 use yin_data::{disk_space, log_and_state};
 
@@ -24,28 +24,13 @@ use crate::new_cluster::{LaterEntries, NewDirectory, Replayed, Restored, SOURCE}
 use crate::{create, latest, new_cluster, secrets, store, videos};
 
 pub(super) async fn from_node(data: &Path, node: &Path, order: &RestoreParams) -> Result<Restored> {
-    let shown = node.display();
     let _lock = lock_for_reading(node)?;
     let directory = NewDirectory::begin(data)?;
     // Opening log and state writes to them, so a copy is opened.
     let copy = data.join(SOURCE);
     block_in_place(|| copy_node(node, &copy, order.spare_bytes))?;
     let source = DataDirectory::lock(&copy)?;
-    let mut identity = match source.identity()? {
-        Some(identity) if identity.is_established => identity,
-        _ => bail!(
-            "{shown} contains no node that has ever run: specify the data directory of one that has"
-        ),
-    };
-    let config = StorageConfig::default();
-    let files = OpenFiles::claim(0);
-    let stores = match log_and_state::open(&config, files, &source, &mut identity)? {
-        OpenResult::Ready(stores) => stores,
-        OpenResult::Corrupt(what) => {
-            let advice = identity.corruption_advice(node, "use another node's, or a backup");
-            bail!("the data in {shown} is corrupt ({what}): {advice}")
-        }
-    };
+    let (identity, stores) = open(node, &source)?;
     let extent = quorum_recovery::extent(&*stores.log, &*stores.state)?;
     (order.report)(&format!(
         "the log of node {} ends at entry {}. Other nodes or a backup may have writes after entry {}",
@@ -63,6 +48,8 @@ pub(super) async fn from_node(data: &Path, node: &Path, order: &RestoreParams) -
         new_cluster::replay(stores.state.clone(), &later, ReplayTarget::End).await?;
         view = Some(stores.state.read()?.view);
     }
+    let conflict = latest::level_conflict(&replayed, view.as_ref(), order.keeps_level)?;
+    let conflict = conflict.map(|it| order.tolerate(it)).transpose()?;
     let mut summary = block_in_place(|| {
         latest::repeat(
             &replayed,
@@ -78,6 +65,7 @@ pub(super) async fn from_node(data: &Path, node: &Path, order: &RestoreParams) -
 
     let videos = restore_videos(node, &directory.0, &replayed, order).await?;
     let mut warnings = videos.warnings;
+    warnings.extend(conflict);
     if matches!(target, ReplayTarget::Time(time) if replayed.left_out.is_none() && time.0 > replayed.moment.written_ms)
     {
         warnings.push(format!(
@@ -94,6 +82,27 @@ pub(super) async fn from_node(data: &Path, node: &Path, order: &RestoreParams) -
         obstacles: videos.obstacles,
         ..restored
     })
+}
+
+/// Opens `source`, which is a copy of the data in `node`.
+fn open(node: &Path, source: &DataDirectory) -> Result<(StoredIdentity, LogAndState)> {
+    let shown = node.display();
+    let mut identity = match source.identity()? {
+        Some(identity) if identity.is_established => identity,
+        _ => bail!(
+            "{shown} contains no node that has ever run: specify the data directory of one that has"
+        ),
+    };
+    let config = StorageConfig::default();
+    let files = OpenFiles::claim(0);
+    let stores = match log_and_state::open(&config, files, source, &mut identity)? {
+        OpenResult::Ready(stores) => stores,
+        OpenResult::Corrupt(what) => {
+            let advice = identity.corruption_advice(node, "use another node's, or a backup");
+            bail!("the data in {shown} is corrupt ({what}): {advice}")
+        }
+    };
+    Ok((identity, stores))
 }
 
 /// Copies the local videos of the stopped `node`, or looks for those in its bucket.

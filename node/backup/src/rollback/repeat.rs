@@ -12,6 +12,7 @@ use yin_data::bucket::local::{self, VideoPlace};
 use super::later::{Branch, LaterHistory};
 use super::{Rollback, UNCOMPARED, Uncompared};
 use crate::latest::{self, Repeat};
+use crate::log_end::LogEnd;
 use crate::new_cluster::{NewDirectory, Replayed};
 use crate::plan::{self, Plan, Selection};
 use crate::store::BackupStore;
@@ -131,12 +132,13 @@ impl Rollback<'_> {
         let built = build(&later.root, &self.whole_cluster(), &work.join("latest")).await;
         let shortfall = match &built {
             Ok((plan, _, end)) => {
-                let evidence = log_end::check_journal(&store, plan.timeline, end).await?;
-                plan.chain
-                    .shortfall
-                    .clone()
-                    .or(plan.log_end.warning())
-                    .or(evidence)
+                let evidence = match plan.log_end {
+                    LogEnd::Unrecorded(timeline) => {
+                        log_end::check_journal(&store, timeline, end).await?
+                    }
+                    _ => plan.log_end.warning(),
+                };
+                plan.chain.shortfall.clone().or(evidence)
             }
             Err(error) => Some(format!("{error:#}")),
         };
