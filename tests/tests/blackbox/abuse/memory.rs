@@ -13,6 +13,9 @@ use tests::cluster::Cluster;
 const BUDGET_MIB: u64 = 256;
 const BODY_BYTES_MAX: usize = 1 << 20;
 const TOO_LARGE: &str = "too many pixels";
+const OVERLOADED: &str = "overloaded";
+/// How often a request is sent while a busy node rejects it.
+const ATTEMPTS: usize = 10;
 
 /// Starts one node, and returns its process id.
 async fn start() -> (Cluster, u32) {
@@ -83,23 +86,69 @@ fn padded(start: &str, unit: &str, end: &str) -> String {
 }
 
 /// Sends a request twenty times at once, each from its own address, because one gets only half of the memory for
-/// bodies. The node may refuse the last ones, for which that memory does not suffice.
+/// bodies. Those for which the node lacks the memory or the time are sent again, until it has parsed twenty.
 async fn send_twenty(
     cluster: &Cluster,
     node: u32,
     expected: &str,
     request: impl Fn(&Client) -> RequestBuilder,
 ) {
-    let requests = (1..=20).map(|number| {
-        let address = Ipv4Addr::new(127, 0, 0, number).into();
-        request(&Client::at_address(cluster.nodes[0].url(), Some(address)))
-    });
-    let (mut responses, _) = send_within_budget(node, expected, requests.collect()).await;
-    responses.retain(|it| !it.contains("overloaded"));
-    assert!(responses.len() >= 10, "{responses:?}");
-    for response in responses {
-        assert!(response.contains(expected), "{response}");
+    let mut left = 20;
+    for _ in 0..ATTEMPTS {
+        let requests = (1..=20).take(left).map(|number| {
+            let address = Ipv4Addr::new(127, 0, 0, number).into();
+            request(&Client::at_address(cluster.nodes[0].url(), Some(address)))
+        });
+        let (responses, _) = send_within_budget(node, expected, requests.collect()).await;
+        for response in responses.iter().filter(|it| !it.contains(OVERLOADED)) {
+            assert!(response.contains(expected), "{response}");
+            left -= 1;
+        }
+        if left == 0 {
+            return;
+        }
     }
+    panic!("{left} requests were never parsed");
+}
+
+/// Sends an image `count` times at once, until all are accepted while a decoder is measured. Returns false if it is too
+/// large.
+async fn is_accepted(
+    node: u32,
+    what: &str,
+    count: usize,
+    put: impl Fn() -> RequestBuilder,
+) -> bool {
+    let mut left = count;
+    let mut is_measured = false;
+    for _ in 0..ATTEMPTS {
+        let requests = (0..left.max(1)).map(|_| put()).collect();
+        let (responses, decoders) = send_within_budget(node, what, requests).await;
+        is_measured |= decoders > 0;
+        for response in responses.iter().filter(|it| !it.contains(OVERLOADED)) {
+            if response.contains(TOO_LARGE) {
+                return false;
+            }
+            assert!(response.starts_with("200"), "{what}: {response}");
+            left = left.saturating_sub(1);
+        }
+        if left == 0 && is_measured {
+            return true;
+        }
+    }
+    panic!("{what}: {left} were never decoded, or no decoder was measured");
+}
+
+/// Returns whether the header of an image is rejected for its size.
+async fn is_too_large(put: impl Fn() -> RequestBuilder) -> bool {
+    for _ in 0..ATTEMPTS {
+        let response = send(put()).await;
+        if !response.contains(OVERLOADED) {
+            assert!(response.starts_with("400"), "{response}");
+            return response.contains(TOO_LARGE);
+        }
+    }
+    panic!("the node stays overloaded");
 }
 
 #[tokio::test]
@@ -156,34 +205,35 @@ async fn slow_photos_and_the_largest_avatars_fit_into_a_small_budget() {
     // The header decides, so a file without pixels is either too large or corrupt.
     let mut side = 0;
     for step in (6..15).rev().map(|bit| 1 << bit) {
-        if !send(put(png(side + step, 0))).await.contains(TOO_LARGE) {
+        if !is_too_large(|| put(png(side + step, 0))).await {
             side += step;
         }
     }
-    // The limit follows the free memory.
-    side -= side / 50;
-    for (what, image, count) in [
-        ("the largest PNG", png(side, side), 2),
-        ("12 megapixels", jpeg(4_032, 3_024, BASELINE), 1),
+    // The limit follows the free memory, so it may have fallen meanwhile.
+    let mut fits = false;
+    for percent in [98, 95, 90, 80] {
+        let side = side * percent / 100;
+        let image = png(side, side);
+        fits = is_accepted(pid, "the largest PNG", 2, || put(image.clone())).await;
+        if fits {
+            break;
+        }
+    }
+    assert!(fits, "no PNG of nearly {side} pixels was accepted");
+    for (what, image) in [
+        ("12 megapixels", jpeg(4_032, 3_024, BASELINE)),
         (
             "12 megapixels, progressive",
             jpeg(4_032, 3_024, PROGRESSIVE),
-            1,
         ),
-        ("50 megapixels", jpeg(8_160, 6_144, BASELINE), 1),
+        ("50 megapixels", jpeg(8_160, 6_144, BASELINE)),
     ] {
-        let requests = (0..count).map(|_| put(image.clone())).collect();
-        let (responses, decoders) = send_within_budget(pid, what, requests).await;
-        assert!(decoders > 0, "{what}: no decoder was measured");
-        for response in responses {
-            assert!(response.starts_with("200"), "{what}: {response}");
-        }
+        assert!(
+            is_accepted(pid, what, 1, || put(image.clone())).await,
+            "{what}"
+        );
     }
-    let rejected = send(put(jpeg(8_160, 6_144, PROGRESSIVE))).await;
-    assert!(
-        rejected.starts_with("400") && rejected.contains(TOO_LARGE),
-        "{rejected}"
-    );
+    assert!(is_too_large(|| put(jpeg(8_160, 6_144, PROGRESSIVE))).await);
 }
 
 /// Returns a transparent square in RGBA, with the pixels of its first `rows`.
