@@ -30,6 +30,8 @@ pub const V0_13: u32 = 14;
 pub const V0_14: u32 = 15;
 /// The highest level that this build supports.
 pub const LATEST: u32 = V0_14;
+/// The level of the previous release, which is the lowest at which a node serves.
+pub const PREVIOUS: u32 = V0_13;
 
 /// Begins the error of [`check`] for a level below [`OLDEST`].
 pub const TOO_OLD: &str = "this data is too old for this release of yin";
@@ -63,14 +65,7 @@ pub fn check(level: u32) -> Result<(), Fault> {
              start the newer build again"
         )));
     }
-    let Some(release) = upgraded_by(level) else {
-        return Ok(());
-    };
-    Err(Fault(format!(
-        "{TOO_OLD} (feature level {level}): upgrade or restore it with yin {release} first. Run that release on all \
-         nodes until `yin status` shows its feature level, make a backup, and stop each node cleanly. If this node has just \
-         joined, upgrade the other nodes first, and join again with an empty data directory"
-    )))
+    Ok(())
 }
 
 /// Returns the last release that reads data at `level`; `None` unless that level is too old for this build.
