@@ -350,7 +350,6 @@ impl RaftNetworkV2<Types> for Peer {
                 closed = &mut cancel => return Err(StreamingError::Closed(closed)),
                 renewed = snapshot_schedule::renew(&core, reach, bytes) => renewed,
             };
-            let renewed = renewed.map_err(|error| Unreachable::new(&error))?;
             self.is_renewed = true;
             if renewed {
                 // openraft requests the snapshot again at once, and gets the newer one.

@@ -110,7 +110,6 @@ impl Replica {
             tokio::spawn(health::run(Arc::clone(&core))),
             tokio::spawn(core.until_stopped(member_survey::watch_learners(Arc::clone(&core)))),
             tokio::spawn(snapshot_schedule::run(Arc::clone(&core))),
-            tokio::spawn(core.until_stopped(snapshot_schedule::replace_old_log(Arc::clone(&core)))),
             tokio::spawn(core.until_stopped(stale_copy::notify_all(Arc::clone(&core)))),
             tokio::spawn(core.until_stopped(election::run(Arc::clone(&core)))),
             tokio::spawn(core.until_stopped(leader_check::run(Arc::clone(&core)))),

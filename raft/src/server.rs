@@ -188,7 +188,7 @@ impl ServiceHandler {
     ) -> Result<Bytes, HandlerError> {
         let reported: StartAnnouncement = codec::decode(self.service.name, body)?;
         if let Err(error) = check_disk_responds(core) {
-            // The sender repeats its announcement after a timeout, but not after a rejection.
+            // A node of 0.13 repeats its announcement after a timeout, but not after a rejection.
             tokio::time::sleep(left * 2).await;
             return Err(error);
         }

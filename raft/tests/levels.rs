@@ -1,8 +1,7 @@
 //! Feature levels: one cluster with old and new builds, upgraded node by node.
 use std::time::Duration;
 
-use model::engine::command::Reply;
-use model::engine::level::{self, LATEST, OLDEST};
+use model::engine::level::{self, LATEST, PREVIOUS};
 use model::federation::member::SetSearchable;
 use model::id::NodeId;
 
@@ -10,12 +9,12 @@ use crate::interface::{Consistency, Error};
 use crate::options::Options;
 use crate::tests::support::cluster::Cluster;
 use crate::tests::support::commands;
-use crate::tests::support::wait::{eventually, until};
+use crate::tests::support::wait::eventually;
 
 /// Options of the previous release.
 fn old(node: NodeId) -> Options {
     Options {
-        level: OLDEST,
+        level: PREVIOUS,
         ..Options::new(node)
     }
 }
@@ -41,7 +40,7 @@ async fn a_level_begins_when_the_last_member_was_upgraded() {
         })
         .await;
         tokio::time::sleep(Duration::from_secs(10)).await;
-        let expected = if waits_for.is_empty() { LATEST } else { OLDEST };
+        let expected = if waits_for.is_empty() { LATEST } else { PREVIOUS };
         assert_eq!(level(&cluster, upgraded).await, expected);
     }
     assert_eq!(cluster.settled().await, ["meanwhile"; 3]);
@@ -59,13 +58,13 @@ async fn slow_a_level_waits_for_a_silent_member_and_for_a_learner() {
     tokio::time::sleep(Duration::from_secs(10)).await;
     assert_eq!(
         level(&cluster, 1).await,
-        OLDEST,
+        PREVIOUS,
         "the learner's build is old"
     );
     cluster.restart(4).await;
     cluster.isolate(4);
     tokio::time::sleep(Duration::from_secs(10)).await;
-    assert_eq!(level(&cluster, 1).await, OLDEST, "the learner is silent");
+    assert_eq!(level(&cluster, 1).await, PREVIOUS, "the learner is silent");
     let waits_for = cluster.node(1).replica.survey().waits_for();
     assert_eq!(waits_for, [NodeId(4)].into());
     cluster.hub.heal();
@@ -91,31 +90,5 @@ async fn a_command_of_a_later_level_does_not_get_into_the_log() {
             panic!("it was taken");
         };
         assert!(reason.contains("feature level"), "{reason}");
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_snapshot_from_before_an_earlier_upgrade_is_replaced_for_a_new_node_or_at_the_start() {
-    for has_newcomer in [true, false] {
-        let mut cluster = Cluster::with(1, old).await;
-        let replica = &cluster.node(1).replica;
-        replica.snapshot_now().await.unwrap();
-        replica.purge_log(1).await.unwrap();
-        until("the purge", replica, |it| it.purged_index > 0).await;
-        let raised = cluster.node(1).write(level::raise(OLDEST + 1)).await;
-        assert_eq!(raised.unwrap().reply, Reply::Done);
-        let upgraded = replica.status().applied_index;
-        cluster.make = Options::new;
-        let node = if has_newcomer {
-            cluster.join(2).await;
-            cluster.node(2)
-        } else {
-            cluster.restart(1).await;
-            cluster.node(1)
-        };
-        until("a later snapshot", &node.replica, |it| {
-            it.snapshot_index >= upgraded
-        })
-        .await;
     }
 }

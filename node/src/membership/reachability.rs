@@ -28,8 +28,7 @@ pub(crate) struct Reachability {
 }
 
 impl Reachability {
-    /// Returns whether this node and the voters find `node` at `address`. A voter that is down, or runs release 0.11,
-    /// does not count.
+    /// Returns whether this node and the voters find `node` at `address`. A voter that is down does not count.
     pub(crate) async fn is_dialable(&self, node: NodeId, address: SocketAddr) -> bool {
         let expected = Some(PeerId(node.0));
         let me = NodeId(self.endpoint.me().0);

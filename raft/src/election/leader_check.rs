@@ -49,13 +49,13 @@ pub(crate) enum Probe<'a> {
     Measure(#[serde(borrow)] Raw<'a>),
     /// A quorum has agreed to replace the leader of this term.
     Replace(u64),
-    /// From the leader of this term, which has no quorum and may not receive probes. 0.11 and 0.12 reject it.
+    /// From the leader of this term, which has no quorum and may not receive probes.
     NoQuorum(u64),
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ProbeResponse {
-    /// What this node's disk, or a follower's stalls, add to a write. Only 0.11 and 0.12 use a follower's.
+    /// What the leader's disk adds to a write; zero from a follower.
     pub(crate) delay: Duration,
     /// This node finds the leader slow, has none, or is a leader without a quorum.
     pub(crate) wants_leader: bool,
@@ -141,7 +141,7 @@ pub(crate) async fn respond(
         core.election_timer.lock().fence(*term, core.election());
     }
     ProbeResponse {
-        delay: own_delay(core),
+        delay: Duration::ZERO,
         wants_leader,
     }
 }

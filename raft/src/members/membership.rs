@@ -160,10 +160,8 @@ async fn run(core: &Core, raft: &Raft, admin: Admin) -> AdminOutcome {
     // This may take a while, so the next check comes after it.
     if let Admin::AddLearner { node, .. } = admin
         && member_of(raft, node).is_none()
-        && let Err(error) = snapshot_schedule::before_newcomer(core).await
     {
-        let reason = format!("a new node needs a snapshot: {error}");
-        return AdminOutcome::Later { reason };
+        snapshot_schedule::before_newcomer(core).await;
     }
     if let Some(obstacle) = not_now(core, raft, &admin) {
         return obstacle;

@@ -30,7 +30,7 @@ use serde::{Deserialize, Serialize};
 use storage::metadata::MetadataStore;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use transport::network::{Error, HandlerError, PeerId};
+use transport::network::{HandlerError, PeerId};
 
 use crate::codec;
 use crate::core::Core;
@@ -265,12 +265,8 @@ pub(crate) async fn announce(core: &Core, peer: PeerId) -> Result<(), String> {
     let body = codec::encode(&core.starts.announcement());
     let timeout = core.request_timeout(peer.0);
     let response = core.network.request(peer, service::START, body, timeout);
-    let heard = match response.await {
-        Ok(response) => codec::decode(service::START.name, &response),
-        // The peer runs a build that does not know this request.
-        Err(Error::Rejected { .. }) => return Ok(()),
-        Err(error) => return Err(error.to_string()),
-    };
+    let response = response.await.map_err(|error| error.to_string())?;
+    let heard = codec::decode(service::START.name, &response);
     let reason = match heard.map_err(|error| error.to_string())? {
         StartResponse::Later { number } => {
             let latest = core.starts.announcement().number;

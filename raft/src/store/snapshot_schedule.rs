@@ -1,21 +1,14 @@
 //! Decides when to build a snapshot: after a given number of entries or bytes, or when a peer would otherwise
 //! have too much log to replay. The next snapshot is deferred while a peer is still receiving the previous one.
-//!
-//! The log of an upgraded site may have entries whose rules this build lacks. A peer gets a snapshot in their place.
-use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures_util::TryFutureExt as _;
-use model::engine::command::Operation;
-use model::engine::level;
 use tokio::time::Instant;
 
 use crate::core::Core;
 use crate::interface::{Error, Status};
-use crate::types::Payload;
-use crate::{codec, status};
+use crate::status;
 
 const EVERY: Duration = Duration::from_secs(1);
 /// How long a requested snapshot may take.
@@ -29,10 +22,6 @@ const BYTES_PER_APPLIED: u64 = 16;
 /// While a peer gets the latest snapshot, the next one is due only after this many times as much. That is up to
 /// 1 GiB of log, and 128 MB of memory for the places of its entries.
 const LATE_TIMES: u64 = 4;
-/// How often the replacement of an old log is retried, for example on a full disk.
-const RETRY_EVERY: Duration = Duration::from_secs(60);
-/// How much of the log is searched before other tasks may run.
-const SEARCH_BYTES: usize = 64 << 10;
 
 /// Has snapshots taken when they are due, until the replica stops.
 pub(crate) async fn run(core: Arc<Core>) {
@@ -89,65 +78,34 @@ fn behind(core: &Core) -> u64 {
         .bytes(status.snapshot_index + 1..status.applied_index + 1)
 }
 
-/// Takes a snapshot if the latest one, or the beginning of the log, is too old for this build. Every node does so after
-/// its start, because any may become the leader of a new node, and `yin repair` needs a base. Retries until it stops.
-pub(crate) async fn replace_old_log(core: Arc<Core>) {
-    let mut recovered = core.is_recovered.subscribe();
-    if recovered.wait_for(|it| *it).await.is_err() {
-        return;
-    }
-    let status = status::now(&core);
-    let has_whole_log = status.purged_index == 0;
-    let reach = if has_whole_log {
-        0
-    } else {
-        status.snapshot_index
-    };
-    if !may_be_too_old(&core, reach).await {
-        return;
-    }
-    while let Err(error) = take_now(&core).and_then(|()| before_newcomer(&core)).await {
-        tracing::warn!(%error, "could not replace the log of an earlier release with a snapshot");
-        tokio::time::sleep(RETRY_EVERY).await;
-    }
-}
-
-/// Makes a new node start from a snapshot, if applying the whole log is more expensive, or impossible.
-///
-/// # Errors
-/// As [`renew`].
-pub(crate) async fn before_newcomer(core: &Core) -> Result<(), Error> {
+/// Makes a new node start from a snapshot, if that is cheaper than applying the whole log.
+pub(crate) async fn before_newcomer(core: &Core) {
     // openraft sends the log as long as it has the first entry. The others stay, for followers that lag.
-    if status::now(core).purged_index == 0 && renew(core, 0, 0).await? {
-        let purged = core.raft()?.trigger().purge_log(1).await;
-        purged.map_err(|fatal| core.unavailable(fatal.to_string()))?;
+    if status::now(core).purged_index == 0
+        && renew(core, 0, 0).await
+        && let Ok(raft) = core.raft()
+        && let Err(error) = raft.trigger().purge_log(1).await
+    {
+        tracing::warn!(%error, "could not purge the log; a new node will apply all of it");
     }
-    Ok(())
 }
 
-/// Takes a new snapshot if a peer would have more to apply after the latest one than a new one costs, or might
-/// lack the rules for it. Returns true when there is a newer one now. The latest one has `bytes` bytes and ends at entry
-/// `reach`, 0 when there is none.
-///
-/// # Errors
-/// If the latest one may be too old for the peer, and no new one can be built.
-pub(crate) async fn renew(core: &Core, reach: u64, bytes: u64) -> Result<bool, Error> {
-    if may_be_too_old(core, reach).await {
-        return take_now(core).await.map(|()| true);
-    }
+/// Takes a new snapshot if a peer would have more to apply after the latest one than a new one costs. Returns
+/// true when there is a newer one now. The latest one has `bytes` bytes and ends at entry `reach`, 0 when
+/// there is none.
+pub(crate) async fn renew(core: &Core, reach: u64, bytes: u64) -> bool {
     let behind = core.log.bytes(reach + 1..u64::MAX);
     let is_stale = behind >= core.options.limits.stale_bytes
         && behind.saturating_mul(BYTES_PER_APPLIED) >= bytes;
-    let is_cheaper = is_stale && !core.is_disk_low() && !is_needed(core, &status::now(core));
-    if !is_cheaper {
-        return Ok(false);
+    if !is_stale || core.is_disk_low() || is_needed(core, &status::now(core)) {
+        return false;
     }
     tracing::info!(behind, "a peer needs a snapshot; building a new one");
     match take_now(core).await {
-        Ok(()) => Ok(true),
+        Ok(()) => true,
         Err(error) => {
             tracing::warn!(%error, "could not build a new snapshot; sending the peer an old one");
-            Ok(false)
+            false
         }
     }
 }
@@ -181,42 +139,4 @@ pub(crate) async fn take_now(core: &Core) -> Result<(), Error> {
             return Err(core.unavailable("timed out building the snapshot"));
         }
     }
-}
-
-/// Returns whether the entries after `reach` may begin at a feature level that this build does not support.
-async fn may_be_too_old(core: &Core, reach: u64) -> bool {
-    match next_level(core, reach).await {
-        Ok(None) => false,
-        Ok(Some(first)) if reach == 0 => level::upgraded_by(first).is_some(),
-        // The entry does not record the level before it. Builds with level 14 raise only from supported levels.
-        Ok(Some(next)) => next < level::V0_13,
-        Err(error) => {
-            tracing::warn!(%error, "could not search the log for feature levels");
-            true
-        }
-    }
-}
-
-/// Returns the first level that an applied entry after `reach` raises the cluster to.
-async fn next_level(core: &Core, mut reach: u64) -> io::Result<Option<u32>> {
-    let end = core.applied.progress.applied();
-    while reach < end {
-        let entries = core.log.read(reach + 1..end + 1, SEARCH_BYTES)?;
-        if entries.is_empty() {
-            break;
-        }
-        for (index, bytes) in entries {
-            reach = index;
-            let Payload::Normal(batch) = codec::decode_entry(&bytes)?.payload else {
-                continue;
-            };
-            for command in codec::decode_batch(&batch)? {
-                if let Operation::RaiseLevel(raise) = command.operation {
-                    return Ok(Some(raise.to));
-                }
-            }
-        }
-        tokio::task::yield_now().await;
-    }
-    Ok(None)
 }

@@ -10,7 +10,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::{self, Fuse};
-use model::engine::level;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::base::BoxStream;
 use openraft::raft::AppendEntriesRequest;
@@ -102,7 +101,7 @@ impl Appends {
 
 /// Encodes the response to the writes that `node` has forwarded, and ensures that it learns of their commit.
 ///
-/// From feature level 13 on, the id of a committed entry follows the outcomes. Older builds cannot decode that.
+/// For a voter, the id of a committed entry follows the outcomes.
 pub(crate) fn encode_response(core: &Core, node: u64, outcomes: &[WriteOutcome]) -> Bytes {
     let is_committed = |outcome: &WriteOutcome| {
         matches!(
@@ -114,7 +113,6 @@ pub(crate) fn encode_response(core: &Core, node: u64, outcomes: &[WriteOutcome])
     if let Some(committed) = committed
         && outcomes.iter().any(is_committed)
         && !pacing::is_learner(core, node)
-        && core.level().is_ok_and(|it| it >= level::V0_12)
     {
         return codec::encode(&(outcomes, WireLogId::from(committed)));
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use api_common::options::{PasswordOptions, Rate, RateLimits};
 use harness::rng::Rng;
-use model::engine::level::{LATEST, OLDEST};
+use model::engine::level::{LATEST, PREVIOUS};
 use model::id::NodeId;
 use raft::options::{Blocking, Limits, Options, Timing};
 
@@ -169,7 +169,7 @@ impl RunConfig {
     /// Returns the highest feature level that a node's build knows in its `life`-th process.
     pub(crate) fn level(&self, node: u64, life: u64) -> u32 {
         if node <= self.older && life == 1 {
-            OLDEST
+            PREVIOUS
         } else {
             LATEST
         }

@@ -9,7 +9,6 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt as _, TryStreamExt as _};
-use model::engine::level;
 use storage::blob::local::LocalBlobs;
 use storage::blob::{Blobs, ByteRange, Download, Error, Writer};
 use tokio::sync::watch;
@@ -19,6 +18,8 @@ use crate::directory::{DataDirectory, StoredIdentity};
 
 /// How long a request waits for the first check after a start.
 const CHECK_WAIT: Duration = Duration::from_secs(10);
+/// The data directories of earlier feature levels do not record their bucket.
+const RECORDED_FROM_LEVEL: u32 = 13;
 
 /// What a node knows about the identity of its bucket.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -46,8 +47,7 @@ impl MonitoredBucket {
     /// Reads the findings of earlier runs, and derives the initial standing from them.
     pub fn load_findings(&self, directory: &DataDirectory, identity: &StoredIdentity) {
         self.integrity.load(directory);
-        // Release 0.11 did not record its bucket.
-        if identity.is_established && identity.level < level::V0_12 && !self.is_local() {
+        if identity.is_established && identity.level < RECORDED_FROM_LEVEL && !self.is_local() {
             let mut record = self.integrity.record.lock();
             record.bucket.get_or_insert_with(|| self.location());
         }

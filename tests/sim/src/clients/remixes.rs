@@ -10,7 +10,6 @@ use checkers::visibility::requests::{Request, is_conclusive};
 use futures_util::future::join_all;
 use harness::rng::Rng;
 use model::engine::command::{Operation, Reply};
-use model::engine::level;
 use model::error::Rejection;
 use model::id::{UserId, VideoId};
 use model::privacy::block::SetBlock;
@@ -82,12 +81,11 @@ impl Client {
         }
     }
 
-    /// Returns the request time at `node`; `None` if it is down, or its feature level has no remixes.
+    /// Returns the request time at `node`; `None` if it is down.
     async fn request_time(&self, node: u64) -> Option<Timestamp> {
         let reading = self.context.endpoints.on(node, |replica| async move {
             let view = replica.read(Consistency::Local, ATTEMPT).await.ok()?.view;
-            let has_remixes = level::of(&view).ok()? >= level::V0_13;
-            time::request_time(&view).ok().filter(|_| has_remixes)
+            time::request_time(&view).ok()
         });
         timeout(ATTEMPT, reading).await.ok()??
     }
