@@ -88,6 +88,8 @@ pub(crate) struct Core {
     pub(crate) status: watch::Sender<Status>,
     /// True once this node has applied everything that was committed before it started.
     pub(crate) is_recovered: watch::Sender<bool>,
+    /// The cache of [`crate::members::old_builds::is_upgraded`]: a level never falls.
+    pub(crate) is_upgraded: AtomicBool,
     pub(crate) leader_contact: LeaderContact,
     /// When this node first asked for a read index since it last got one.
     pub(crate) unanswered_since: Mutex<Option<Instant>>,
@@ -190,6 +192,7 @@ impl Core {
             leadership: watch::Sender::default(),
             status: watch::Sender::new(Status::before_start()),
             is_recovered: watch::Sender::default(),
+            is_upgraded: AtomicBool::default(),
             leader_contact: LeaderContact::begin(),
             unanswered_since: Mutex::default(),
             leader_breaker: LeaderBreaker::new(),

@@ -22,6 +22,7 @@ use transport::network::PeerId;
 
 use crate::codec;
 use crate::core::{Core, Raft};
+use crate::members::old_builds;
 use crate::message::{WireVoteRequest, WireVoteResponse, service};
 use crate::recovery::stale_copy;
 use crate::types::{Types, Vote};
@@ -116,6 +117,9 @@ fn update_timer(core: &Core, raft: &Raft) {
 }
 
 fn may_stand(core: &Core, raft: &Raft) -> bool {
+    if old_builds::block_upgrade(core) {
+        return false;
+    }
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
     // A voter whose removal is not committed may be the only one with the latest entries.

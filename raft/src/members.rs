@@ -4,6 +4,7 @@ pub mod leader_placement;
 pub(crate) mod maintenance;
 pub mod member_survey;
 pub(crate) mod membership;
+pub(crate) mod old_builds;
 pub(crate) mod pacing;
 pub mod plan;
 pub mod role_reason;

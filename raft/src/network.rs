@@ -25,7 +25,7 @@ use transport::network::{Error, Network, PeerId, Service};
 
 use crate::codec::{self, Raw};
 use crate::core::Core;
-use crate::members::pacing;
+use crate::members::{old_builds, pacing};
 use crate::message::{
     Appended, SnapshotHead, SnapshotRest, SnapshotTaken, Transfer, Transferred, WireVoteRequest,
     WireVoteResponse, encode_append, service,
@@ -234,6 +234,10 @@ impl Peer {
     /// When the peer does not respond. It may have a part of the snapshot, and would drop that part if all of
     /// the snapshot came again.
     async fn announce(&self, vote: Vote, info: &SnapshotInfo) -> RpcResult<(Bytes, u64)> {
+        if let Some(core) = self.core.upgrade() {
+            let checked = old_builds::check(&core, self.peer).await;
+            checked.map_err(|rejection| RPCError::Unreachable(Unreachable::new(&rejection)))?;
+        }
         let head = SnapshotHead {
             vote: vote.into(),
             bytes: info.bytes,

@@ -87,7 +87,8 @@ threads=$(($(nproc) * 5 / 2))
 [ "$threads" -le "$by_memory" ] || threads=$((by_memory > 0 ? by_memory : 1))
 if [ -n "${YIN_LONG:-}" ]; then
     YIN_OLD=${YIN_OLD:-$(tests/scripts/old-yin.sh)}
-    export YIN_OLD NEXTEST_PROFILE=long
+    YIN_OLDER=${YIN_OLDER:-$(tests/scripts/old-yin.sh a1bf339d)}
+    export YIN_OLD YIN_OLDER NEXTEST_PROFILE=long
     tests/scripts/monitoring-tools.sh victoria-metrics otel-collector >/dev/null
     test_flags+=(--include-ignored)
     threads=1

@@ -76,21 +76,15 @@ pub struct StoredIdentity {
     pub is_established: bool,
     /// The last known addresses of the cluster's nodes, `host:port`.
     pub peers: Vec<(u64, String)>,
-    /// The highest feature level that log and state may contain. A build that does not know it must not start
-    /// here.
-    #[serde(default = "unsupported_level")]
+    /// The highest feature level that this node has applied. A build that does not know it must not start here.
+    #[serde(default)]
     pub level: u32,
     /// The generation of the last start. It rises with each start, even if the clock was set back.
     #[serde(default)]
     pub generation: u64,
 }
 
-/// The level of a file without one, which is older than any supported release.
-fn unsupported_level() -> u32 {
-    1
-}
-
-/// Release 0.9.0 writes a text instead of `true`. Its file must be readable, to be rejected as too old.
+/// Release 0.9.0 writes a text instead of `true`.
 fn bool_or_text<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<bool, D::Error> {
     #[derive(Deserialize)]
     #[serde(untagged)]

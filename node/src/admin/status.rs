@@ -19,6 +19,7 @@ use yin_data::disk_space;
 use crate::admin::context::{AdminContext, AdminState, ReadyNode};
 use crate::admin::protocol::{MemberInfo, StatusResponse};
 use crate::admin::{availability, blobs, clocks, community, erasure, memory, roles, views};
+use crate::membership::feature_level;
 use crate::membership::observer::{STUCK_AFTER, role_name};
 
 /// Gossip needs about three rounds to find that a peer is alive.
@@ -333,7 +334,8 @@ pub(crate) fn warnings_of_node(
     let status = admin.replica.status();
     let data = admin.directory.path().display();
     let stall = admin.replica.disk().stall();
-    let mut warnings = Vec::from_iter(stall.map(|_| warning_of_stall(admin.me.0)));
+    let mut warnings = Vec::from_iter(feature_level::obstacle(&admin.replica));
+    warnings.extend(stall.map(|_| warning_of_stall(admin.me.0)));
     if let Some(reason) = &status.stopped {
         warnings.push(format!(
             "this replica has stopped: {reason}. See `yin logs --level error`"

@@ -1,7 +1,6 @@
 //! The jobs that maintain cluster membership: this node's address, its view of the other nodes and, on the
 //! leader, the membership plan. `node/wiring.rs` lists all jobs.
 use std::collections::{BTreeMap, BTreeSet};
-use std::future::ready;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -134,22 +133,6 @@ impl Membership {
                 result
             }
         })
-    }
-
-    /// Stores the feature level in the data directory, so that an older build cannot start there.
-    pub(crate) fn store_level(self) -> Box<dyn Job> {
-        let mut stored = 0;
-        let mut store = move || {
-            let level = self.replica.level()?;
-            if level > stored {
-                self.directory
-                    .change_identity(|identity| identity.level = level)?;
-                stored = level;
-            }
-            Ok(())
-        };
-        let spec = Spec::every_node("store-feature-level").every(CHECK_EVERY);
-        spec.run(move || ready(store()))
     }
 
     /// Asks another node to confirm this node's membership and address. A node that was away for long may

@@ -11,6 +11,7 @@ use anyhow::{Context, Result, bail, ensure};
 use model::cluster::timeline::{self, Cause, StartTimeline};
 use model::cluster::{RetireNode, backup, secrets};
 use model::engine::command::{Operation, RequestId};
+use model::engine::level;
 use model::id::NodeId;
 use raft::quorum_recovery::{self, LogExtent, Members, QuorumRecovery};
 use raft::rebootstrap::ReplayTarget;
@@ -172,12 +173,9 @@ impl Survivor<'_> {
         // Stored first. If this command is killed before its end, the next start deletes the note.
         let others = members.voters.iter().filter(|node| **node != me);
         directory.save_former_voters(&others.map(|node| node.0).collect::<Vec<_>>())?;
-        let start = (
-            RequestId(random::bytes()),
-            Operation::StartTimeline(timeline),
-        );
+        let operations = self.first_operations(timeline)?;
         let recovering =
-            quorum_recovery::become_only_voter(me, &*self.stores.log, self.state, vec![start]);
+            quorum_recovery::become_only_voter(me, &*self.stores.log, self.state, operations);
         let QuorumRecovery { former, last_index } = recovering
             .await
             .context("making this node the only voter")?;
@@ -190,6 +188,18 @@ impl Survivor<'_> {
             list(former.iter())
         );
         Ok(())
+    }
+
+    /// Returns the commands that precede all writes after the recovery.
+    fn first_operations(&self, timeline: StartTimeline) -> Result<Vec<(RequestId, Operation)>> {
+        let is_old = level::of(&self.state.read()?.view)? < level::PREVIOUS;
+        let raise = is_old.then(|| level::raise(level::PREVIOUS));
+        let operations = raise
+            .into_iter()
+            .chain([Operation::StartTimeline(timeline)]);
+        Ok(Vec::from_iter(
+            operations.map(|it| (RequestId(random::bytes()), it)),
+        ))
     }
 
     /// Fails if this node has missed the latest key rotation in its log: it could never again sign a certificate.

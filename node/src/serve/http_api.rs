@@ -46,6 +46,7 @@ pub(crate) struct ApiDependencies {
     pub(crate) edge: Edge,
     pub(crate) members: watch::Receiver<Arc<MemberList>>,
     pub(crate) draining: watch::Receiver<bool>,
+    pub(crate) load: Load,
     pub(crate) traces: Traces,
     pub(crate) cover_worker: CoverWorker,
 }
@@ -53,7 +54,6 @@ pub(crate) struct ApiDependencies {
 /// The API, ready to serve.
 pub(crate) struct HttpApi {
     pub(crate) router: Router,
-    pub(crate) load: Load,
     pub(crate) health: Health,
     pub(crate) feeds: Arc<FeedCounter>,
     pub(crate) app: App,
@@ -89,7 +89,6 @@ impl Job for UpdateReadiness {
 
 /// Connects the API with this node's parts.
 pub(crate) fn build(parts: ApiDependencies) -> Result<HttpApi> {
-    let load = Load::default();
     let disks = UploadDisks::new(&parts.data, &parts.config.storage);
     let options = parts.config.api.clone();
     let cities = CityData::find(parts.config.admin.city_data.as_deref());
@@ -125,7 +124,7 @@ pub(crate) fn build(parts: ApiDependencies) -> Result<HttpApi> {
             may_vote && observer::is_namesake(&members.borrow(), me, node)
         }),
         draining: parts.draining,
-        load: load.clone(),
+        load: parts.load,
         traces: parts.traces,
         memory: parts.config.budget.api,
     };
@@ -137,7 +136,6 @@ pub(crate) fn build(parts: ApiDependencies) -> Result<HttpApi> {
     tokio::spawn(app.waits.measure());
     Ok(HttpApi {
         router,
-        load,
         health,
         feeds,
         app,

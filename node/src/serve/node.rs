@@ -1,7 +1,9 @@
 //! `yin serve`: starts and stops the components of a node in order.
+mod upgrade;
 mod wiring;
 
 use std::net::SocketAddr;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -113,32 +115,44 @@ pub(crate) async fn run(mut config: Config) -> Result<ExitReason> {
         let node =
             RunningNode::start(&config, directory, bucket, identity, stores, tasks, files).await?;
         admin_state.set_running(node.admin_context(&config, https.clone()));
+        let waited = node.begin(&config, &startup).await;
         let http = HttpServer {
             listener: startup.end().await,
             bounds: bounds.with_https(https),
             admin_state,
         };
-        let stopped_by = node.serve(&config, http).await;
+        let stopped_by = match waited {
+            ControlFlow::Continue(()) => node.serve(&config, http).await,
+            ControlFlow::Break(ended) => ended,
+        };
         // After corruption, the process replaces itself, so nothing has to be closed in order.
         if stopped_by.is_ok() || node.stores.corruption().is_none() {
             node.stop().await;
         }
         stopped_by
     };
-    let ended = match running.await {
+    let ended = exit_reason(running.await, &signalled, &own_stores);
+    run_count.end(&ended);
+    ended
+}
+
+/// A signal overrides a restart, and corrupt data overrides an error.
+fn exit_reason(
+    ended: Result<ExitReason>,
+    signalled: &CancellationToken,
+    stores: &LogAndState,
+) -> Result<ExitReason> {
+    match ended {
         Ok(ExitReason::Moved) if signalled.is_cancelled() => Ok(ExitReason::Stopped),
-        Ok(end) => Ok(end),
-        Err(error) if own_stores.corruption().is_some() => {
+        Err(error) if stores.corruption().is_some() => {
             tracing::error!(
                 error = format!("{error:#}"),
                 "local data is corrupt; restarting to rejoin as a learner, if the cluster has other nodes"
             );
             Ok(ExitReason::Corrupt)
         }
-        Err(error) => Err(error),
-    };
-    run_count.end(&ended);
-    ended
+        ended => ended,
+    }
 }
 
 /// The background tasks of a node, and the signals that stop it.
@@ -192,6 +206,7 @@ struct RunningNode {
     clock: Arc<dyn Clock>,
     address: SocketAddr,
     started: Instant,
+    load: api::Load,
     draining: watch::Sender<bool>,
     tasks: NodeTasks,
 }
@@ -271,9 +286,23 @@ impl RunningNode {
             clock,
             address,
             started: Instant::now(),
+            load: api::Load::default(),
             draining: watch::channel(false).0,
             tasks,
         })
+    }
+
+    /// Connects this node to its peers, and waits until it may serve or has to end.
+    async fn begin(&self, config: &Config, startup: &Startup) -> ControlFlow<Result<ExitReason>> {
+        self.spawn_peer_jobs(config, startup.address);
+        let signal = signals::signalled();
+        let signalled = self.tasks.signalled.clone();
+        // A task of its own: the signal must also stop a node that is about to start again.
+        tokio::spawn(async move {
+            signal.await;
+            signalled.cancel();
+        });
+        self.wait_for_level(startup).await
     }
 
     /// Serves clients until the node has to end, then finishes running requests.
@@ -287,7 +316,7 @@ impl RunningNode {
         }
         let http_api = http_api::build(self.api_dependencies(config))?;
         self.connect_to_peers(&http_api.app);
-        self.spawn_jobs(config, http_address, &http_api, &http.admin_state);
+        self.spawn_jobs(config, &http_api, &http.admin_state);
         let http_stop = CancellationToken::new();
         let mut serving = self.tasks.tracker.spawn(api::serve(
             http.listener,
@@ -301,22 +330,13 @@ impl RunningNode {
             cluster = %self.address,
             "serving"
         );
-        let signal = signals::signalled();
         signals::notify(&[NotifyState::Ready, NotifyState::Status("serving")]);
-        let signalled = self.tasks.signalled.clone();
-        // A task of its own: the signal must also stop a node that is about to start again.
-        tokio::spawn(async move {
-            signal.await;
-            signalled.cancel();
-        });
         let ended = tokio::select! {
-            () = self.tasks.signalled.cancelled() => Ok(ExitReason::Stopped),
-            end = self.wait_for_exit_reason() => Ok(end),
+            ended = self.wait_for_end() => ended,
             ended = &mut serving => ended
                 .context("the HTTP server")
                 .and_then(|served| served.context("serving HTTP"))
                 .map(|()| ExitReason::Stopped),
-            reason = self.replica_stopped() => Err(anyhow::anyhow!("the replica has stopped: {reason}")),
         };
         // Corrupt data gives no more responses, so there is little to wait for.
         if ended.is_err() && self.stores.corruption().is_some() {
@@ -369,6 +389,14 @@ impl RunningNode {
         self.tasks.backups.finish(&self.backup_job()).await;
         let departure = *self.tasks.leave.borrow();
         drain::finish(departure, &self.replica, NodeId(self.identity.node)).await;
+    }
+
+    async fn wait_for_end(&self) -> Result<ExitReason> {
+        tokio::select! {
+            () = self.tasks.signalled.cancelled() => Ok(ExitReason::Stopped),
+            end = self.wait_for_exit_reason() => Ok(end),
+            reason = self.replica_stopped() => Err(anyhow::anyhow!("the replica has stopped: {reason}")),
+        }
     }
 
     /// Waits until this node has to leave: an operator drained it and load balancers had time to notice, it

@@ -2,14 +2,15 @@
 use std::sync::Arc;
 
 use anyhow::Result;
+use model::engine::level;
 use model::error::Fault;
 use storage::log::{LogOpenError, salvage};
 use storage::state::StateOpenError;
 use yin_data::bucket::MonitoredBucket;
 use yin_data::directory::{DataDirectory, REJOIN, StoredIdentity};
-use yin_data::log_and_state;
 use yin_data::log_and_state::{LogAndState, OpenResult};
 use yin_data::open_files::OpenFiles;
+use yin_data::{log_and_state, media_cache};
 
 use crate::config::own_address;
 use crate::config::settings::Config;
@@ -60,6 +61,10 @@ pub(crate) async fn node(
         identity = directory.change_identity(|it| it.is_established = true)?;
     }
     bucket.load_findings(directory, &identity);
+    if bucket.is_local() && identity.level < level::PREVIOUS {
+        // Release 0.9.0 cached local videos too.
+        media_cache::delete(directory.path());
+    }
     loop {
         line::set_node(identity.node);
         startup.wait_for_clock(&identity).await?;

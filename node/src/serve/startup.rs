@@ -1,5 +1,6 @@
 //! Reports startup progress to the log, the service manager and operators. The HTTP port is open from the
 //! beginning, and responds with "not ready".
+use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -31,6 +32,8 @@ const GRACE: Duration = Duration::from_secs(1);
 pub(crate) struct Startup {
     /// The most client connections that the limit of open files allows.
     pub(crate) connections_max: usize,
+    /// The address of the HTTP listener.
+    pub(crate) address: SocketAddr,
     progress: watch::Sender<String>,
     listener: TcpListener,
     server: JoinHandle<std::io::Result<()>>,
@@ -56,6 +59,7 @@ impl Startup {
         ));
         Ok(Self {
             connections_max,
+            address: listener.local_addr().context("the HTTP listener")?,
             progress: watch::channel("initializing".to_owned()).0,
             listener: TcpListener::from_std(listener).context("the HTTP listener")?,
             server,

@@ -1,6 +1,8 @@
 //! Cluster-wide maintenance on the leader. It raises the feature level once every member's build supports a
 //! higher one, and advances log time after a long downtime of the cluster.
 //!
+//! A level at which this build does not serve is raised without waiting for silent members: see [`old_builds`].
+//!
 //! Both are commands that the leader proposes ahead of queued writes. The model defines their effects.
 use model::engine::command::{Operation, Reply};
 use model::engine::level;
@@ -10,6 +12,7 @@ use crate::core::Core;
 use crate::interface::{Consistency, Error};
 use crate::leader_breaker::RequestOrigin;
 use crate::members::member_survey::{self, Members, SurveyResult};
+use crate::members::old_builds;
 use crate::message::{AdminOutcome, WriteOutcome};
 use crate::read;
 use crate::time::stamp::ClockReading;
@@ -22,6 +25,9 @@ pub(crate) async fn act(core: &Core, term: u64, members: &Members, surveyed: &Su
         return tracing::warn!(%error, "could not determine log time");
     }
     raise(core, members, surveyed).await;
+    if !old_builds::is_upgraded(core) {
+        return;
+    }
     let Some(clocks) = surveyed.clocks else {
         // Too few voters responded. The next check may bring more.
         return;
@@ -55,6 +61,9 @@ pub(crate) async fn act(core: &Core, term: u64, members: &Members, surveyed: &Su
 /// Moves log time to the clocks of a majority, however far that is: an operator has confirmed them.
 pub(crate) async fn accept_clocks(core: &Core, members: &Members) -> AdminOutcome {
     let rejected = |reason: String| AdminOutcome::Rejected { reason };
+    if !old_builds::is_upgraded(core) {
+        return rejected("the cluster's data is not upgraded yet: see `yin status`".to_owned());
+    }
     let term = core.leader().term;
     let known = core.level().and_then(|level| Ok((level, core.log_time()?)));
     let (level, log_time) = match known {
@@ -86,14 +95,17 @@ pub(crate) async fn accept_clocks(core: &Core, members: &Members) -> AdminOutcom
     }
 }
 
-/// Raises the feature level if every member knows a higher one.
+/// Raises the feature level as far as the members allow.
 async fn raise(core: &Core, members: &Members, surveyed: &SurveyResult) {
     let survey = &surveyed.survey;
     let levels = survey.members.values().map(|member| member.level);
-    let common = levels.min().filter(|_| survey.silent.is_empty());
-    let Some(common) = common.filter(|common| *common > survey.level) else {
+    let Some(mut common) = levels.min().filter(|common| *common > survey.level) else {
         return;
     };
+    let level_min = old_builds::level_min(survey.known_level);
+    if !survey.silent.is_empty() && survey.level >= level_min {
+        return;
+    }
     // A learner's report may be missing, or date from before a downgrade.
     let learners = members
         .learners
@@ -102,13 +114,15 @@ async fn raise(core: &Core, members: &Members, surveyed: &SurveyResult) {
         .filter(|node| *node != core.me());
     let reports =
         member_survey::query_all(core, learners.clone(), ClockReading::now(&*core.clock)).await;
-    if reports.values().filter(|it| it.level >= common).count() < learners.count() {
+    common = reports.values().map(|it| it.level).fold(common, u32::min);
+    if !survey.silent.is_empty() || reports.len() < learners.count() {
+        // A silent member may run the previous release.
+        common = common.min(level_min);
+    }
+    if common <= survey.level || common < level_min {
         return;
     }
-    tracing::info!(
-        feature_level = common,
-        "all members support a new feature level; activating it"
-    );
+    tracing::info!(feature_level = common, "activating a new feature level");
     let outcome = propose(core, level::raise(common)).await;
     if !matches!(outcome, WriteOutcome::Done { .. }) {
         tracing::warn!(?outcome, "could not raise the feature level; retrying");
@@ -145,7 +159,7 @@ async fn jump(core: &Core, term: u64, to: ClockReading, is_ordered: bool) -> Wri
 async fn propose(core: &Core, operation: Operation) -> WriteOutcome {
     let times = || -> Result<(Timestamp, Timestamp), Error> {
         let stamp = core.stamp_at_once()?;
-        // In a new cluster, request time equals the stamp.
+        // Before the first level, the stamp decides whether a request has expired.
         let issued = match core.level()? {
             level::UNSET => stamp,
             _ => core.request_time()?,

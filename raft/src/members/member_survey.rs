@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use model::engine::level;
 use model::id::NodeId;
 use model::time::Timestamp;
 use parking_lot::Mutex;
@@ -19,6 +20,7 @@ use transport::network::PeerId;
 
 use crate::codec;
 use crate::core::Core;
+use crate::members::old_builds::level_min;
 use crate::members::pacing::is_learner;
 use crate::message::{NodeInfo, service};
 use crate::time::stamp::{ClockReading, MajorityClocks};
@@ -57,6 +59,14 @@ pub struct MemberReport {
 }
 
 impl Survey {
+    /// Returns the members that run a build from before the previous release.
+    #[must_use]
+    pub fn old_builds(&self) -> BTreeSet<NodeId> {
+        let members = self.members.iter();
+        let old = members.filter(|(_, member)| member.level < level_min(self.known_level));
+        old.map(|(node, _)| *node).collect()
+    }
+
     /// Returns the members that prevent a higher feature level, because they run an older build or
     /// do not respond.
     #[must_use]
@@ -232,7 +242,11 @@ pub(crate) async fn query_all(
     seen.await.into_iter().flatten().collect()
 }
 
-async fn fetch_report(core: &Core, node: u64, reading: ClockReading) -> Option<MemberReport> {
+pub(crate) async fn fetch_report(
+    core: &Core,
+    node: u64,
+    reading: ClockReading,
+) -> Option<MemberReport> {
     let began = core.clock.since_boot();
     let sent_at = Instant::now();
     let timeout = TIMEOUT.max(core.request_timeout(node).min(core.election() * 2));
@@ -249,8 +263,13 @@ async fn fetch_report(core: &Core, node: u64, reading: ClockReading) -> Option<M
         match response.map(|response| codec::decode::<NodeInfo>(service::PEEK.name, &response)) {
             Ok(Ok(about)) => about,
             Ok(Err(error)) => {
-                tracing::warn!(%error, peer = node, "could not decode a peer's status report");
-                return None;
+                // Only an old build responds in another form.
+                tracing::debug!(%error, peer = node, "could not decode a peer's status report");
+                NodeInfo {
+                    now: reading.at(half_way),
+                    is_disk_low: false,
+                    level: level::UNSET,
+                }
             }
             Err(error) => {
                 tracing::debug!(%error, peer = node, "a peer did not respond to a status request");
@@ -269,7 +288,8 @@ async fn fetch_report(core: &Core, node: u64, reading: ClockReading) -> Option<M
 /// look healthy.
 fn own_report(core: &Core, node: u64) -> Option<MemberReport> {
     let survey = Arc::clone(&core.survey.lock());
-    let is_wanted = survey.members.contains_key(&NodeId(node))
+    let theirs = survey.members.get(&NodeId(node));
+    let is_wanted = theirs.is_some_and(|it| it.level >= level_min(survey.known_level))
         && is_learner(core, core.me())
         && core.applied.disk.stall().is_none();
     let last = survey

@@ -34,6 +34,7 @@ use transport::network::{HandlerError, PeerId};
 
 use crate::codec;
 use crate::core::Core;
+use crate::members::old_builds;
 use crate::message::{Start, StartAnnouncement, StartResponse, service};
 use crate::status;
 use crate::store::reconcile;
@@ -236,8 +237,11 @@ fn voters(core: &Core) -> Result<BTreeSet<u64>, Fault> {
 /// Returns once this node may follow `leader`.
 ///
 /// # Errors
-/// When `leader` does not respond, or knows that this node is an older copy.
+/// When `leader` does not respond, runs an [old build](old_builds), or knows that this node is an older copy.
 pub(crate) async fn before_following(core: &Core, leader: PeerId) -> Result<(), HandlerError> {
+    if !old_builds::is_upgraded(core) {
+        Box::pin(old_builds::check(core, leader)).await?;
+    }
     if core.starts.takes_part() {
         return Ok(());
     }

@@ -25,6 +25,7 @@ use crate::codec::SequenceBuilder;
 use crate::core::{Core, yield_to_others};
 use crate::election;
 use crate::interface::Error;
+use crate::members::old_builds;
 use crate::message::{Write, WriteOutcome};
 use crate::options::FAR_IN_FLIGHT_MAX;
 use crate::queued::{Missing, MissingReason, OutcomeReceiver, QueuedWrite, queued_write};
@@ -115,6 +116,7 @@ fn affected_sessions(actor: Option<TokenHash>, outcome: &WriteOutcome) -> Vec<Se
 
 fn enqueue(core: &Core, write: Write) -> ControlFlow<WriteOutcome, OutcomeReceiver> {
     check(core, write.operation.is_essential())?;
+    check_upgraded(core, &write.operation)?;
     check_level(core, write.operation.level())?;
     let (queued, receiver) = queued_write(write);
     match core.proposals.try_send(queued) {
@@ -178,6 +180,18 @@ fn check(core: &Core, is_essential: bool) -> ControlFlow<WriteOutcome> {
         return ControlFlow::Break(core.rejected(reason));
     }
     ControlFlow::Continue(())
+}
+
+/// Keeps commands out of the log until this build serves at the cluster's level. The sender retries meanwhile.
+fn check_upgraded(core: &Core, operation: &Operation) -> ControlFlow<WriteOutcome> {
+    let is_first = matches!(
+        operation,
+        Operation::Bootstrap(_) | Operation::RaiseLevel(_)
+    );
+    if is_first || old_builds::is_upgraded(core) {
+        return ControlFlow::Continue(());
+    }
+    ControlFlow::Break(WriteOutcome::NotLeader { leader: None })
 }
 
 /// Keeps a command out of the log while some members may not know it.

@@ -1,4 +1,4 @@
-//! Rejects a data directory that is too old or too new for this build, before anything changes it.
+//! Rejects a data directory that is too new for this build, before anything changes it.
 use anyhow::{Result, anyhow};
 use model::engine::level;
 use model::error::Fault;
@@ -20,7 +20,7 @@ impl DataDirectory {
                 return Ok(());
             }
         }
-        // After a crash, the state may be older than the identity, and would need older rules to catch up.
+        // A newer build may have crashed before it noted its level in the identity.
         salvage::stored_level(&self.state()).map_or(Ok(()), check)
     }
 }

@@ -27,6 +27,7 @@ use crate::admin::{community, erasure};
 use crate::config::settings::Config;
 use crate::membership::address::FollowOwnName;
 use crate::membership::certificates::{RenewCertificate, UpdateAccess};
+use crate::membership::feature_level;
 use crate::membership::jobs::{ConfirmAddress, Membership, StoreAddresses};
 use crate::membership::leadership::PlaceLeader;
 use crate::membership::reachability::Reachability;
@@ -51,6 +52,7 @@ impl RunningNode {
             edge: self.services.edge.edge.clone(),
             members: self.gossip.members(),
             draining: self.draining.subscribe(),
+            load: self.load.clone(),
             traces: self.services.traces.requests.clone(),
             cover_worker: self.cover_worker.clone(),
         }
@@ -129,16 +131,25 @@ impl RunningNode {
         }
     }
 
-    pub(super) fn spawn_jobs(
-        &self,
-        config: &Config,
-        http: SocketAddr,
-        http_api: &HttpApi,
-        state: &AdminState,
-    ) {
+    /// Starts the jobs that connect this node to its peers. They propose no command, so they run at any feature level.
+    pub(super) fn spawn_peer_jobs(&self, config: &Config, http: SocketAddr) {
+        let membership = || self.membership();
+        let mut jobs = vec![
+            StoreAddresses::job(membership()),
+            membership().watch_members(),
+            membership().find_cluster(self.gossip.clone(), config.cluster.join.clone()),
+            self.gossip_reporter(config, http).job(),
+            UpdateAccess::job(self.replica.clone(), self.endpoint.clone()),
+        ];
+        jobs.extend(self.address_jobs(config));
+        self.runner
+            .spawn(jobs, &self.tasks.tracker, &self.tasks.stop);
+    }
+
+    pub(super) fn spawn_jobs(&self, config: &Config, http_api: &HttpApi, state: &AdminState) {
         let tasks = &self.tasks.tracker;
         let stop = &self.tasks.stop;
-        let mut jobs = self.jobs(config, http, http_api);
+        let mut jobs = self.jobs(config, http_api);
         if let Some(admin) = state.running().cloned() {
             jobs.push(crate::admin::rotation::deferred_job(admin.clone()));
             let area = Arc::new(AdminArea {
@@ -157,24 +168,20 @@ impl RunningNode {
         tasks.spawn(backups.run(self.backup_job(), stop.clone()));
     }
 
-    /// Returns all background jobs of this node.
-    fn jobs(&self, config: &Config, http: SocketAddr, http_api: &HttpApi) -> Vec<Box<dyn Job>> {
+    /// Returns the background jobs of a node that serves.
+    fn jobs(&self, config: &Config, http_api: &HttpApi) -> Vec<Box<dyn Job>> {
         let me = NodeId(self.identity.node);
         let replica = || self.replica.clone();
-        let membership = || self.membership();
         let feeds = || http_api.feeds.clone();
         let mut jobs = vec![
-            StoreAddresses::job(membership()),
-            membership().store_level(),
-            membership().watch_members(),
-            membership().follow_plan(SealExchange(self.services.admission.clone())),
-            membership().find_cluster(self.gossip.clone(), config.cluster.join.clone()),
+            feature_level::store_job(replica(), self.directory.clone(), self.identity.level),
+            self.membership()
+                .follow_plan(SealExchange(self.services.admission.clone())),
             Box::new(PlaceLeader {
                 replica: replica(),
                 observer: self.observer.clone(),
                 placement: LeaderPlacement::default(),
             }),
-            self.gossip_reporter(config, http, http_api).job(),
             self.services.settings.job(http_api.app.clone()),
             Box::new(ExpirySweep {
                 replica: replica(),
@@ -215,7 +222,6 @@ impl RunningNode {
         jobs.push(community::metrics_job(replica()));
         let acme = self.tasks.acme.iter();
         jobs.extend(acme.flat_map(|it| it.jobs(&self.services.admission)));
-        jobs.extend(self.address_jobs(config));
         jobs
     }
 
@@ -249,10 +255,9 @@ impl RunningNode {
         jobs.into_iter().flatten()
     }
 
-    fn key_jobs(&self) -> [Box<dyn Job>; 4] {
+    fn key_jobs(&self) -> [Box<dyn Job>; 3] {
         let exchange = SealExchange(self.services.admission.clone());
         [
-            UpdateAccess::job(self.replica.clone(), self.endpoint.clone()),
             Box::new(RenewCertificate {
                 node: self.services.admission.clone(),
                 endpoint: self.endpoint.clone(),
@@ -287,12 +292,7 @@ impl RunningNode {
         }
     }
 
-    fn gossip_reporter(
-        &self,
-        config: &Config,
-        http: SocketAddr,
-        http_api: &HttpApi,
-    ) -> GossipReporter {
+    fn gossip_reporter(&self, config: &Config, http: SocketAddr) -> GossipReporter {
         let (http_url, url_source) = http_api::own_url(config, http, self.address);
         GossipReporter {
             network: self.network.clone(),
@@ -300,7 +300,7 @@ impl RunningNode {
             replica: self.replica.clone(),
             reserve: self.reserve.clone(),
             integrity: self.bucket.integrity.clone(),
-            load: http_api.load.clone(),
+            load: self.load.clone(),
             http_url,
             url_source,
             cluster_name: config.cluster.own_name(),

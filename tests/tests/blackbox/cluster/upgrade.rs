@@ -1,4 +1,5 @@
 //! Upgrades a running cluster from the previous release.
+mod older_peers;
 mod sites;
 
 use std::path::PathBuf;
