@@ -110,8 +110,8 @@ impl Workload for Chat {
     fn step<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             client.roam();
-            if client.rng.below(GROUP_ONE_IN) == 0 && self.groups.step(client).await {
-                return;
+            if client.rng.below(GROUP_ONE_IN) == 0 {
+                return self.groups.step(client).await;
             }
             let side = client.rng.index(2);
             match client.rng.below(10) {
