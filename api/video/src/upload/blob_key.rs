@@ -5,6 +5,7 @@
 //! 3f0c…9a/c/20231231/8Yd…A.jpg      a cover
 //! 3f0c…9a/m/5be1…07                 a mark: see sweeper::marks
 //! 3f0c…9a/u/1025/7731…4/9c…e2        a piece of a resumable upload: see pieces
+//! v/20231231/kZx…Q.mp4              a video from before feature level 1, of any cluster
 //! ```
 //!
 //! Clusters that share a bucket therefore never collide. A video's record contains its full key.
@@ -13,6 +14,9 @@ use api_common::runtime::Random;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use model::time::Timestamp;
+
+/// The folders of videos and covers from before feature level 1. All clusters in a bucket share them.
+pub(crate) const SHARED_FOLDERS: [&str; 2] = ["v/", "c/"];
 
 /// The kinds of blobs in a cluster's folder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,8 +4,8 @@
 //! A log entry retires each key before the blob is deleted, so that a late `Publish` of that key is rejected.
 //!
 //! Only blobs that certainly belong to this cluster are deleted: those under its id, provided that no other cluster
-//! with the same id has left a mark there ([`marks`]). Blobs without a cluster id are deleted only after an
-//! operator has claimed them. A local disk holds the only copy, so it has a stricter rule ([`local`]).
+//! with the same id has left a mark there ([`marks`]). Blobs without a cluster id are deleted only if the
+//! state has released them. A local disk holds the only copy, so it has a stricter rule ([`local`]).
 mod audit;
 pub mod job;
 mod local;
@@ -18,7 +18,7 @@ use api_common::runtime;
 use api_common::runtime::Random;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt, TryStreamExt};
-use model::cluster::bucket;
+use model::cluster::{bucket, timeline};
 use model::engine::command::{Operation, Reply, RequestId};
 use model::engine::key;
 use model::engine::read::Read as _;
@@ -32,7 +32,7 @@ use storage::blob::{self, Blobs};
 use storage::state::SharedView;
 
 pub use self::audit::BlobAudit;
-use crate::upload::blob_key::{self, BlobKind};
+use crate::upload::blob_key::{self, BlobKind, SHARED_FOLDERS};
 use crate::upload::pieces;
 
 /// The time limit of one read or write of the replica.
@@ -132,17 +132,18 @@ impl Sweeper {
             is_unmarked: !is_marked,
             ..Swept::default()
         };
-        for folder in self.folders() {
+        let shared = self.shared_folders(&self.read(Consistency::Local).await?.view)?;
+        for folder in self.folders().iter().chain(&shared) {
             let mut keys = match scope {
-                SweepScope::Replaced => self.replaced_in(&folder),
-                SweepScope::All => self.blobs.list(&folder).map_err(Error::from).boxed(),
+                SweepScope::Replaced => self.replaced_in(folder),
+                SweepScope::All => self.blobs.list(folder).map_err(Error::from).boxed(),
             };
             while let Some(entry) = keys.next().await {
                 let (key, age_s) = entry?;
 
                 swept.seen += 1;
-                // An unknown blob may belong to a copy of this cluster that cannot write its mark either.
-                if !is_marked
+                // An unknown blob may belong to another cluster, or to a copy that cannot write its mark either.
+                if (!is_marked || shared.contains(folder))
                     && !bucket::is_known(&self.read(Consistency::Local).await?.view, &key)?
                 {
                     continue;
@@ -266,6 +267,28 @@ impl Sweeper {
     /// Returns the folders that only this cluster uses.
     pub fn folders(&self) -> [String; 2] {
         [BlobKind::Video, BlobKind::Cover].map(|kind| blob_key::folder(&self.cluster, kind))
+    }
+
+    /// Returns the [`SHARED_FOLDERS`] in which the state has released a blob. A restored cluster has none, because its
+    /// original may still use the blob.
+    fn shared_folders(&self, view: &SharedView) -> Result<Vec<String>, Error> {
+        let ancestors = timeline::current(view)?.ancestors;
+        if ancestors.iter().any(|it| it.cluster_id != self.cluster) {
+            return Ok(Vec::new());
+        }
+        let mut folders = Vec::new();
+        for folder in SHARED_FOLDERS {
+            let start = key::ReplacedBlob { key: folder.into() };
+            let replaced = view.list((), Some(&start)).next().transpose()?;
+            let start = key::RetiredBlob { key: folder.into() };
+            let retired = view.list((), Some(&start)).next().transpose()?;
+            if replaced.is_some_and(|(it, _)| it.key.starts_with(folder))
+                || retired.is_some_and(|(it, _)| it.key.starts_with(folder))
+            {
+                folders.push(folder.to_owned());
+            }
+        }
+        Ok(folders)
     }
 
     /// Returns whether the state, a legal hold or a backup needs a blob of this `age`. A new one may belong to an

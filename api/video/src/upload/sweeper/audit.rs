@@ -41,12 +41,14 @@ impl Sweeper {
 
         let mut found = 0;
         let mut orphaned = 0;
-        for folder in self.folders() {
-            let mut keys = self.blobs.list(&folder);
+        let shared = self.shared_folders(&view)?;
+        for folder in self.folders().iter().chain(&shared) {
+            let is_exclusive = self.blobs.on_disk().is_none() && !shared.contains(folder);
+            let mut keys = self.blobs.list(folder);
             while let Some((key, age_s)) = keys.try_next().await? {
                 if bucket::is_used(&view, &key)? {
                     found += 1;
-                } else if (self.blobs.on_disk().is_none() || bucket::is_known(&view, &key)?)
+                } else if (is_exclusive || bucket::is_known(&view, &key)?)
                     && !self.is_needed(&view, &key, Duration::from_secs(age_s))?
                 {
                     orphaned += 1;
