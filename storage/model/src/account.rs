@@ -324,7 +324,7 @@ impl ResetPassword {
             recovery = Recovery::default();
             methods::reset(tx, self.user)?;
         }
-        if tx.has_v0_13() || operator_code.is_some() {
+        if tx.has_v0_13() || (operator_code.is_some() && tx.has_v0_11()) {
             withdraw_grants(tx, self.user)?;
         }
         Alert::PasswordReset.send(tx, self.user)?;

@@ -12,6 +12,7 @@ pub mod engine;
 pub mod error;
 pub mod federation;
 pub mod id;
+pub mod legacy;
 pub mod moderation;
 pub mod names;
 pub mod page;

@@ -33,12 +33,14 @@ pub use self::role::IssueServiceToken;
 use crate::cluster::setting::{self, SettingKind, SettingSpec};
 use crate::engine::event::Event;
 use crate::engine::key::{self, Key, KeyPart, Newest};
+use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::record;
 use crate::engine::transaction::Transaction;
 use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::{CommentId, MessageId, UserId, VideoId};
+use crate::legacy;
 use crate::privacy::erasure;
 use crate::privacy::visibility::{self, Audience, Role, Standing, UserState, VideoState};
 use crate::time::Timestamp;
@@ -169,7 +171,10 @@ fn reveal(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Result<(), Err
     if !record.access.is_published() {
         return Ok(());
     }
-    bar::check(tx, video)?;
+    match tx.has_v0_11() {
+        true => bar::check(tx, video)?,
+        false => legacy::bars::hold_if_barred(tx, video, record)?,
+    }
     let subject = outbox::Subject::VideoUpdated(video);
     Ok(outbox::push(tx, Hook::Moderation, subject)?)
 }
@@ -213,7 +218,7 @@ pub(crate) fn review_again(
 }
 
 fn is_reviewed(tx: &Transaction<'_, impl View>, author: UserId) -> Result<bool, Fault> {
-    if tx.is_import() {
+    if tx.is_import() || !tx.has(level::COMMUNITY) {
         return Ok(false);
     }
     let is_selected = match setting::applied::<String>(&tx.db, &REVIEW)?.as_str() {
@@ -246,7 +251,10 @@ pub(crate) fn track(
 ) -> Result<(), Fault> {
     let state = record.access.state;
     set(tx, &Queue::Review.key(video.0), state == VideoState::Held)?;
-    bar::track(tx, video, record)
+    match tx.has_v0_11() {
+        true => bar::track(tx, video, record),
+        false => legacy::bars::track(tx, video, record),
+    }
 }
 
 /// Ends the suspensions that are due, and removes copied texts that are older than the erasure deadline.
@@ -306,7 +314,7 @@ fn next_id(tx: &mut Transaction<'_, impl View>) -> Result<u64, Fault> {
 }
 
 /// Reads a record that another one refers to.
-fn named<K: Key>(view: &impl View, key: &K) -> Result<K::Value, Fault> {
+pub(crate) fn named<K: Key>(view: &impl View, key: &K) -> Result<K::Value, Fault> {
     view.read(key)?.ok_or_else(|| {
         let key = key::describe(&key.encode());
         Fault(format!("{key} is referenced but not stored"))
@@ -320,12 +328,15 @@ fn below<K: Key>(owner: impl KeyPart, after: Option<u64>) -> Vec<u8> {
     })
 }
 
-fn first<T>(items: impl Iterator<Item = Result<T, Fault>>, limit: usize) -> Result<Vec<T>, Fault> {
+pub(crate) fn first<T>(
+    items: impl Iterator<Item = Result<T, Fault>>,
+    limit: usize,
+) -> Result<Vec<T>, Fault> {
     items.take(limit).collect()
 }
 
 /// Adds a key to a set, or removes it. Writes nothing if nothing changes.
-fn set(
+pub(crate) fn set(
     tx: &mut Transaction<'_, impl View>,
     key: &impl Key<Value = ()>,
     is_member: bool,

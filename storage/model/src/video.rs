@@ -367,7 +367,7 @@ pub(crate) fn set_access(
     tx.db.put(&key::VideoById { video }, record);
     moderation::track(tx, video, record)?;
     // A takedown of only the post lifts this bar again. One that a restore repeats needs it.
-    if new.state == VideoState::TakenDown && old.state != new.state {
+    if tx.has_v0_11() && new.state == VideoState::TakenDown && old.state != new.state {
         moderation::bar::impose(tx, video, record)?;
     }
     tx.emit(Event::VideoAccessChanged { video, old, new });

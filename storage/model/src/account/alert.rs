@@ -78,6 +78,9 @@ impl Alert {
         tx: &mut Transaction<'_, impl View>,
         user: UserId,
     ) -> Result<(), Fault> {
+        if !tx.has_v0_10() {
+            return Ok(());
+        }
         notification::add(tx, user, Kind::Alert.about(None, self as u64), None)?;
         // Reports and warnings can come in bursts, so their mails have the rate of the notification.
         let is_due = !matches!(self, Self::UrgentReport | Self::SiteWarning)

@@ -147,7 +147,7 @@ impl ChangeLoginMethod {
         let mut new = old.clone();
         let is_announced = !matches!(self.change, MethodChange::BeginTotp(_));
         self.change.apply(tx, &mut new)?;
-        if new.identity != old.identity {
+        if tx.has_v0_11() && new.identity != old.identity {
             tx.active_actor()?;
             // Otherwise a leaver could continue with a friend's identity.
             if old.identity.is_some() {
@@ -166,13 +166,15 @@ impl ChangeLoginMethod {
         if old.has_second_factor() || !new.has_second_factor() {
             return Ok(Reply::Done);
         }
-        // The password alone sufficed to obtain these, and a recovery code now replaces the second factor.
-        let mut recovery = account::recovery(&tx.db, user)?;
-        recovery.codes.clear();
-        recovery.cancel_pending(tx, user)?;
-        account::store(tx, user, &recovery)?;
-        new.pending_totp = None;
-        store(tx, user, &new)?;
+        if tx.has_v0_11() {
+            // The password alone sufficed to obtain these, and a recovery code now replaces the second factor.
+            let mut recovery = account::recovery(&tx.db, user)?;
+            recovery.codes.clear();
+            recovery.cancel_pending(tx, user)?;
+            account::store(tx, user, &recovery)?;
+            new.pending_totp = None;
+            store(tx, user, &new)?;
+        }
         // From now on, whatever can act as staff has passed the second factor.
         let mut ended = token::all(&tx.db, user)?;
         ended.retain(|(hash, it)| *hash != current && it.scopes.allows(Scope::Moderate));
@@ -245,7 +247,9 @@ pub(crate) fn store(
     if old.identity != methods.identity {
         if let Some(identity) = &old.identity {
             tx.db.delete(&identity.key());
-            former_identity::add(tx, user, identity.digest())?;
+            if tx.has_v0_11() {
+                former_identity::add(tx, user, identity.digest())?;
+            }
         }
         if let Some(identity) = &methods.identity {
             if tx.db.has(&identity.key())? {

@@ -214,7 +214,8 @@ pub(crate) fn spend_as_new(
     user: UserId,
     text: &str,
 ) -> Result<(), Error> {
-    if !tx.is_import()
+    if tx.has_v0_10()
+        && !tx.is_import()
         && let Some(limit) = site::limit(&tx.db, &site::NEW_ACCOUNT_ACTIONS)?
         && new_until(&tx.db, user, tx.now)?.is_some()
     {

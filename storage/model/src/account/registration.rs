@@ -13,6 +13,7 @@ use crate::account::{self, CodeHash, Recovery, former_identity, provider};
 use crate::cluster::site;
 use crate::engine::command::Reply;
 use crate::engine::key::{self, Key as _};
+use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
@@ -115,7 +116,7 @@ pub fn check_admission(
     }
     match site::value(view, &site::REGISTRATION)?.as_deref() {
         Some("closed") => Err(Rejection::RegistrationClosed.into()),
-        Some("provider") => {
+        Some("provider") if level::of(view)? >= level::V0_11 => {
             // Otherwise a member could create accounts for strangers, by unlinking each.
             match former_identity::user(view, identity.ok_or(Rejection::ProviderRequired)?)? {
                 Some(_) => Err(Rejection::IdentityHeld.into()),
@@ -225,8 +226,9 @@ impl Register {
             check_name(&tx.db, &self.forms)?;
         }
         let is_index_complete = indexed(&tx.db)? == tx.totals.users;
-        let is_first_admin =
-            tx.totals.users == 0 && invitation.as_ref().is_some_and(|it| it.note == FIRST_ADMIN);
+        let is_first_admin = tx.totals.users == 0
+            && tx.has(level::V0_9)
+            && invitation.as_ref().is_some_and(|it| it.note == FIRST_ADMIN);
 
         let user = user::create(tx, self.name, self.password_hash.clone(), tx.stamp)?;
         let login = Login {
@@ -262,7 +264,9 @@ impl Register {
                 creator: invitation.creator,
                 note: invitation.note.clone(),
             };
-            tx.db.put(&key::InvitedWith { user }, &used);
+            if tx.has_v0_10() {
+                tx.db.put(&key::InvitedWith { user }, &used);
+            }
             invitation.uses_left -= 1;
             match invitation.uses_left {
                 0 => tx.db.delete(&key),
@@ -294,7 +298,7 @@ impl IndexNames {
 impl CreateInvitation {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let creator = (!self.is_operator).then(|| tx.actor_with(Role::Moderator));
-        let creator = creator.transpose()?;
+        let creator = creator.transpose()?.filter(|_| tx.has_v0_10());
         let stored = invitations(&tx.db, Timestamp(0))?;
         let id = stored.first().map_or(0, |it| it.id + 1).max(tx.now.0);
         let (valid, expired): (Vec<_>, Vec<_>) = stored.iter().partition(|it| it.expires > tx.now);

@@ -20,6 +20,7 @@ use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::UserId;
+use crate::legacy;
 use crate::privacy::deletion::{barred_name, name_hash};
 use crate::time::Timestamp;
 use crate::video::statistics::DAY_MS;
@@ -200,6 +201,10 @@ impl ChangeName {
             return Err(Rejection::NameChangedRecently { retry_ms }.into());
         }
         self.check(&tx.db, user, &history)?;
+        // Two accounts from before level 6 can have had this name.
+        if tx.has_v0_14() && user::named(&tx.db, &self.name)?.is_some_and(|it| it != user) {
+            return Err(Rejection::NameTaken.into());
+        }
 
         if tx.has_v0_13() {
             history.add(FormerName {
@@ -338,7 +343,9 @@ pub(crate) fn set_name(
     let new = user::canonical_name(&name);
     if old != new {
         tx.db.put(&barred_name(&record.name), &());
-        tx.db.delete(&key::UserByName { folded: old });
+    }
+    if old != new || (tx.has_v0_14() && user::named(&tx.db, &name)? != Some(user)) {
+        legacy::names::remove(tx, user, &record.name)?;
         tx.db.put(&key::UserByName { folded: new }, &user);
     }
     record.name = name;

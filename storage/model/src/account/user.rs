@@ -19,6 +19,7 @@ use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::federation::remote::{self, Exclusions};
 use crate::id::UserId;
+use crate::legacy;
 use crate::page::Page;
 use crate::privacy::block::Barrier;
 use crate::privacy::deletion;
@@ -305,15 +306,19 @@ pub fn account(view: &impl View, name: &str) -> Result<Option<LoginAccount>, Fau
 
 /// Returns the user with this name, in any spelling that looks alike.
 pub fn named(view: &impl View, name: &str) -> Result<Option<UserId>, Fault> {
-    let folded = canonical_name(name);
-    view.read(&key::UserByName { folded })
+    for folded in legacy::names::forms(view, name)? {
+        if let Some(user) = view.read(&key::UserByName { folded })? {
+            return Ok(Some(user));
+        }
+    }
+    Ok(None)
 }
 
 /// Returns the first ten distinct names that `text` mentions, as written. They need not exist. The address
 /// of an account on another server mentions nobody.
 pub fn mentions<'a>(view: &impl View, text: &'a str) -> Result<Vec<&'a str>, Fault> {
     let may_have_address = text.contains('@') && text.contains('.');
-    if !may_have_address {
+    if !may_have_address || level::of(view)? < level::V0_11 {
         return Ok(text::mentions(text, None));
     }
     let site = crate::federation::site::stored(view)?;
@@ -325,7 +330,7 @@ pub fn mentions<'a>(view: &impl View, text: &'a str) -> Result<Vec<&'a str>, Fau
 /// unknown name ends at a change of script if a user has the part before it.
 pub fn mentioned_name<'a>(view: &impl View, mention: &'a str) -> Result<&'a str, Fault> {
     let mut prefixes = text::script_prefixes(mention).peekable();
-    if prefixes.peek().is_some() {
+    if prefixes.peek().is_some() && level::of(view)? >= level::V0_10 {
         for name in std::iter::once(mention).chain(prefixes) {
             // The owner of a prefix must not inherit the mentions of a former name.
             if named(view, name)?.is_some()
@@ -368,7 +373,7 @@ pub(crate) fn create(
 ) -> Result<UserId, Error> {
     check_free(&tx.db, &name)?;
 
-    let folded = canonical_name(&name);
+    let folded = legacy::names::form_at(tx.totals.level, &name);
     let slot = slot::of_name(&folded);
     let user = UserId(tx.next_id(|totals| &mut totals.users, slot)?);
     tx.db.put(&key::UserByName { folded }, &user);

@@ -140,8 +140,7 @@ pub fn is_own(view: &impl View, id: u64) -> Result<bool, Fault> {
 /// Returns whether the upgrade to level 15 will store a value for [`WITH_BLOBS`]. Nodes use it already, so that a
 /// rolling upgrade changes nothing in between.
 pub fn awaits_upgrade(view: &impl View) -> Result<bool, Fault> {
-    Ok((level::OLDEST..level::V0_14).contains(&level::of(view)?)
-        && !setting::is_set(view, WITH_BLOBS)?)
+    Ok(level::of(view)? == level::V0_13 && !setting::is_set(view, WITH_BLOBS)?)
 }
 
 /// Returns the change that removes the value of [`WITH_BLOBS`], if the upgrade has stored it and no operator.

@@ -15,6 +15,7 @@ use crate::cluster::site;
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
 use crate::engine::key::{self, Newest};
+use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::record;
 use crate::engine::transaction::{RuleResult, Transaction};
@@ -302,8 +303,8 @@ pub(crate) fn restrict(
 
 /// Stores a changed value. The record is kept even after a reset to the default, to preserve its
 /// revision.
-fn store(tx: &mut Transaction<'_, impl View>, change: record::SettingChange) {
-    if change.name == site::PROVIDER_ONLY.name {
+pub(crate) fn store(tx: &mut Transaction<'_, impl View>, change: record::SettingChange) {
+    if change.name == site::PROVIDER_ONLY.name && tx.has_v0_11() {
         tx.totals.provider_only_since = (change.new == "true").then_some(tx.now);
     }
     tx.totals.revision += 1;
@@ -342,8 +343,10 @@ impl ChangeSettings {
 
         let before = tx.totals.revision;
         for SettingEdit { name, value, seen } in self.edits {
-            let new = check(&name, &value, tx.has_v0_13())?;
-            crate::federation::policy::check_setting(&name, &new)?;
+            let new = check(&name, &value, tx.totals.level)?;
+            if tx.has_v0_11() {
+                crate::federation::policy::check_setting(&name, &new)?;
+            }
             let stored = tx.db.read(&key::Configured { name: name.clone() })?;
             let latest = stored.as_ref().map_or(0, |setting| setting.revision);
             if latest != seen {
@@ -372,17 +375,24 @@ impl ChangeSettings {
     }
 }
 
+/// Returns the rows of [`APPLIED`] that a feature level checks. It stores any value under the other names.
+pub(crate) fn applied_at(level: u32) -> &'static [SettingSpec] {
+    match level {
+        level::V0_13.. => &APPLIED,
+        level::COMMUNITY.. => &APPLIED[..5],
+        _ => &APPLIED[..3],
+    }
+}
+
 /// Checks an edit as far as all replicas must agree on it, and returns the canonical value. The texts of
 /// rejections are stored in replies: never change them.
-fn check(name: &str, value: &str, has_v0_13: bool) -> Result<String, Rejection> {
+fn check(name: &str, value: &str, level: u32) -> Result<String, Rejection> {
     let reject = |rule: &str| Rejection::InvalidSetting(format!("{name} {rule}"));
     if value.len() > VALUE_BYTES_MAX {
         return Err(reject("is too long"));
     }
     let (setting, node) = split_node(name);
-    // Earlier releases store any value under this name.
-    let is_known = has_v0_13 || setting != viewing::STORED_MAX.name;
-    let Some(spec) = APPLIED.iter().find(|spec| spec.name == setting && is_known) else {
+    let Some(spec) = applied_at(level).iter().find(|spec| spec.name == setting) else {
         return Ok(value.to_owned());
     };
     if node.is_some() {

@@ -4,6 +4,7 @@
 //! counts as the default. Commands read some of them: changing a range or a default needs a feature level.
 use crate::cluster::setting::{SettingKind, SettingSpec};
 use crate::engine::key;
+use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::view::View;
 use crate::error::Fault;
@@ -182,7 +183,10 @@ pub fn value(view: &impl View, spec: &SettingSpec) -> Result<Option<String>, Fau
     let name = spec.name.to_owned();
     let stored = view.read(&key::Configured { name })?;
     let valid = stored.and_then(|setting| spec.kind.check(&setting.value));
-    Ok(valid.or_else(|| spec.default.map(str::to_owned)))
+    match valid {
+        Some(value) if level::of(view)? >= level::COMMUNITY => Ok(Some(value)),
+        _ => Ok(spec.default.map(str::to_owned)),
+    }
 }
 
 /// Returns whether the setting `name` is a text of several lines, which is stored as [`escape`] returns it.

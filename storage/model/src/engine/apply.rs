@@ -147,13 +147,14 @@ fn apply_on<'a, V: View>(
         return Ok((db, Reply::Rejected(Rejection::RequestExpired)));
     }
     level::check(totals.level)?;
+    let level = totals.level;
     let mut transaction = Transaction::new(db, totals, stamp, actor);
     let (mut db, mut reply) = match run(&mut transaction, issued, operation) {
         Ok(reply) => (transaction.commit(events), reply),
         Err(Error::Rejected(no)) => (transaction.roll_back(), Reply::Rejected(no)),
         Err(Error::Fault(fault)) => return Err(fault),
     };
-    let text = reply.take_text();
+    let text = reply.take_text(level);
     db.put(&memory, &reply);
     reply.put_text(text);
     Ok((db, reply.into_client_reply()))
@@ -175,11 +176,18 @@ fn run(tx: &mut Transaction<'_, impl View>, issued: Timestamp, operation: Operat
         return Err(Rejection::RequestExpired.into());
     }
     let reply = operation.dispatch(tx)?;
-    crate::moderation::follow_events(tx)?;
+    if !tx.has(level::COMMUNITY) {
+        return Ok(reply);
+    }
+    if tx.has_v0_10() {
+        crate::moderation::follow_events(tx)?;
+    }
     crate::video::remix::review::follow_events(tx)?;
     crate::privacy::journal::record(tx)?;
     quota::follow_events(tx)?;
-    crate::federation::follow_writes(tx)?;
+    if tx.has_v0_11() {
+        crate::federation::follow_writes(tx)?;
+    }
     // An import would overflow the queues.
     if !matches!(reply, Reply::Imported { .. }) {
         outbox::follow_events(tx)?;

@@ -170,7 +170,10 @@ impl<'de> Deserialize<'de> for Operation {
 
 // The tags are the log format. A new row takes the number after the highest one; missing numbers are retired.
 commands! {
+    0 RegisterUntracked in legacy::commands: Ordinary,
+    1 LoginUntracked in legacy::commands: Ordinary,
     2 Logout in account::user: Essential,
+    3 PublishUncleaned in legacy::commands: Ordinary,
     4 Like in social::favorite: Ordinary,
     5 Unlike in social::favorite: Essential,
     6 AddComment in social::comment: Ordinary,
@@ -184,10 +187,11 @@ commands! {
     14 CreateJoinToken in cluster: Essential,
     15 AdmitNode in cluster: Ordinary,
     16 RetireNode in cluster: Essential,
+    17 Configure in legacy::commands: Ordinary,
     18 RaiseLevel in engine::level: Essential,
     19 AdvanceClock in time: Essential,
     20 MarkBucket in cluster::bucket: Essential,
-    21 ClaimBucket in engine::compat: Ordinary,
+    21 ClaimBucket in legacy::commands: Ordinary,
     22 RenewNode in cluster: Essential,
     23 WithdrawJoinToken in cluster: Essential,
     24 Idempotent in engine::idempotency: EssentialIf(|it| it.operation.is_essential()),
@@ -207,7 +211,7 @@ commands! {
     39 IssueResetCode in account: Essential,
     40 ResetPassword in account: Essential,
     41 AddReply in social::comment: Ordinary,
-    42 EditTitle in engine::compat: Ordinary,
+    42 EditTitle in legacy::commands: Ordinary,
     43 MarkRead in social::conversation: Essential,
     45 RecordCleaning in video::media: Ordinary,
     46 ChooseCover in video::media: Ordinary,
@@ -248,7 +252,7 @@ commands! {
     71 IndexNames in account::registration: Ordinary,
     72 CreateInvitation in account::registration: EssentialIf(|it| it.is_operator),
     73 WithdrawInvitation in account::registration: Essential,
-    74 CountVideos in engine::compat: Ordinary,
+    74 CountVideos in legacy::commands: Ordinary,
     75 SetWebhook in moderation::outbox: Essential,
     76 AckEvents in moderation::outbox: Essential,
 

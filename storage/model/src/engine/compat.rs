@@ -1,5 +1,4 @@
-//! The encodings that commands have gained over time, and the commands and formats that only release 0.9.0 writes.
-//! The log and the records of an upgraded site contain the latter, so they stay readable.
+//! The encodings that commands have gained over time, and the earlier forms of their fields.
 mod chat;
 mod video;
 
@@ -12,12 +11,7 @@ use crate::account::methods::ExternalIdentity;
 use crate::account::registration::Register;
 use crate::account::user::Login;
 use crate::engine::idempotency::Idempotent;
-use crate::engine::level;
-use crate::engine::transaction::{RuleResult, Transaction};
-use crate::engine::view::View;
-use crate::error::Fault;
 use crate::federation::receive::Receive;
-use crate::id::VideoId;
 use crate::moderation::Decide;
 use crate::moderation::action::Measure;
 use crate::time::Timestamp;
@@ -336,21 +330,6 @@ impl Form for RecordImpressions {
     }
 }
 
-/// An [`EditVideo`] that changes only the title.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct EditTitle {
-    pub video: VideoId,
-    pub title: Option<String>,
-}
-
-/// Advances a cursor that only 0.9.0 reads by 1,000 videos.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct CountVideos {}
-
-/// Sets a flag that only 0.9.0 reads.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ClaimBucket {}
-
 /// A [`media::Rendition`] without fragments.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rendition {
@@ -415,16 +394,3 @@ impl From<media::Media> for Media {
         )
     }
 }
-
-/// Marks commands that occur only at levels that are too old. Old logs are still searched, so they stay decodable.
-macro_rules! without_rule {
-    ($($command:ident),*) => {$(
-        impl $command {
-            pub(crate) fn apply(self, _: &mut Transaction<'_, impl View>) -> RuleResult {
-                Err(Fault(level::TOO_OLD.to_owned()).into())
-            }
-        }
-    )*};
-}
-
-without_rule!(ClaimBucket, CountVideos, EditTitle);

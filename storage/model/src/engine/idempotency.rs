@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::account::profile::SetAvatar;
 use crate::engine::command::{Operation, Reply};
 use crate::engine::key;
+use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::slot;
 use crate::engine::transaction::{RuleResult, Transaction};
@@ -62,7 +63,7 @@ impl Idempotent {
 
         let reply = operation.dispatch(tx)?;
         let mut first = KeyedReply { fingerprint, reply };
-        let text = first.reply.take_text();
+        let text = first.reply.take_text(tx.totals.level);
         tx.db.put(&used, &first);
         first.reply.put_text(text);
         Ok(Reply::Keyed {
@@ -84,8 +85,9 @@ impl Reply {
 
     /// Takes the text of a comment out of a reply that is about to be stored, so that the text is gone once
     /// the comment is deleted. A repeated request contains it again: see [`Reply::with_text_of`].
-    pub(crate) fn take_text(&mut self) -> Option<String> {
-        self.text().map(std::mem::take)
+    pub(crate) fn take_text(&mut self, level: u32) -> Option<String> {
+        let text = self.text().filter(|_| level >= level::COMMUNITY);
+        text.map(std::mem::take)
     }
 
     /// Undoes [`Reply::take_text`].
@@ -132,6 +134,7 @@ pub fn fingerprint(operation: &Operation) -> u64 {
         Operation::Publish(it) if !it.is_current && it.upload.is_none() => {
             hash(&(&it.title, it.video.sha256))
         }
+        Operation::PublishUncleaned(it) => hash(&(&it.title, it.video.sha256)),
         Operation::CreateUpload(it) => hash(&(it.length, &it.metadata)),
         Operation::SetAvatar(SetAvatar { image: Some(it) }) => hash(&it.sha256),
         Operation::EditVideo(it) => {

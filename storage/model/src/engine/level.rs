@@ -4,8 +4,8 @@
 //! command, a changed rule or a new form of a record begins at a *level*. This is a number in the
 //! state. One command raises it, after every member's build supports the new level.
 //!
-//! Each release has one level. A build has the rules of every level from [`OLDEST`] on. DESIGN.md describes how to add
-//! one ("Adding a level").
+//! Each release has one level. A build has the rules of every level, but serves only from [`PREVIOUS`] on: see
+//! [`crate::legacy`]. DESIGN.md describes how to add a level ("Adding a level").
 use serde::{Deserialize, Serialize};
 
 use crate::engine::command::{Operation, Reply};
@@ -14,14 +14,31 @@ use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::Fault;
-use crate::privacy::erasure::ErasureProgress;
-use crate::privacy::hold::HoldFilter;
+use crate::legacy::migrations;
 use crate::privacy::purge::Part;
 
-/// The level of an empty state, until the first entries of its log raise it. The rules of [`OLDEST`] apply.
+/// The level of an empty state, until the second entry of its log raises it. It is also the level of the first format.
 pub const UNSET: u32 = 0;
-/// The level of release 0.11.0, the oldest whose rules this build has. No rule tests for it.
-pub const OLDEST: u32 = 12;
+/// From this level on, the place of a removed like or follow is kept.
+pub const LIST_PLACES: u32 = 4;
+/// From this level on, invisible characters do not distinguish names.
+pub const VISIBLE_NAMES: u32 = 4;
+/// The level of the second format, which is the first that has backups.
+pub const BACKUPS: u32 = 5;
+/// From this level on, a run of white space in a name counts as one space.
+pub const SINGLE_SPACES: u32 = 6;
+/// From this level on, new messages count as unread.
+pub const UNREAD_COUNTS: u32 = 7;
+/// From this level on, files can be replaced, and uploads are limited in duration.
+pub const RENDITIONS: u32 = 8;
+/// From this level on, a site has privacy, deletion, moderation and quotas.
+pub const COMMUNITY: u32 = 9;
+/// The level of release 0.9.0.
+pub const V0_9: u32 = 10;
+/// The level of release 0.10.0.
+pub const V0_10: u32 = 11;
+/// The level of release 0.11.0.
+pub const V0_11: u32 = 12;
 /// The level of release 0.12.0.
 pub const V0_12: u32 = 13;
 /// The level of release 0.13.0.
@@ -32,9 +49,6 @@ pub const V0_14: u32 = 15;
 pub const LATEST: u32 = V0_14;
 /// The level of the previous release, which is the lowest at which a node serves.
 pub const PREVIOUS: u32 = V0_13;
-
-/// Begins the error of [`check`] for a level below [`OLDEST`].
-pub const TOO_OLD: &str = "this data is too old for this release of yin";
 
 /// Raises the level to `to`. The leader proposes it when every member's build supports that level.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,7 +71,7 @@ pub fn raise(to: u32) -> Operation {
 /// Checks that this build supports data at `level`.
 ///
 /// # Errors
-/// If it does not. The message names the build to use instead.
+/// If the data is from a later release.
 pub fn check(level: u32) -> Result<(), Fault> {
     if level > LATEST {
         return Err(Fault(format!(
@@ -68,18 +82,8 @@ pub fn check(level: u32) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Returns the last release that reads data at `level`; `None` unless that level is too old for this build.
-#[must_use]
-pub fn upgraded_by(level: u32) -> Option<&'static str> {
-    match level {
-        UNSET | OLDEST.. => None,
-        1..=9 => Some("0.9.0"),
-        10 | 11 => Some("0.12.0"),
-    }
-}
-
 impl Operation {
-    /// Returns the level from which the log may contain this command; [`UNSET`] if all supported builds have it.
+    /// Returns the level from which the log may contain this command; [`UNSET`] if that was before level 13.
     #[must_use]
     pub fn level(&self) -> u32 {
         // A loop, and no recursion with `max`: rustc 1.95 miscompiles that in release builds
@@ -114,27 +118,7 @@ impl Operation {
 impl RaiseLevel {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         check(self.to)?;
-        if tx.totals.level == UNSET && self.to != UNSET {
-            let progress = ErasureProgress::starting(tx.request_time);
-            tx.db.put(&key::Erasure {}, &progress);
-        }
-        let reaches_v0_12 = !tx.has_v0_12() && self.to >= V0_12;
-        let reaches_v0_13 = !tx.has_v0_13() && self.to >= V0_13;
-        if (OLDEST..V0_14).contains(&tx.totals.level) && self.to >= V0_14 {
-            crate::cluster::backup::upgrade(tx)?;
-        }
-        if !tx.has_v0_14() && self.to >= V0_14 {
-            tx.totals.held = HoldFilter::of(&tx.db)?;
-        }
-        tx.totals.level = tx.totals.level.max(self.to);
-        if reaches_v0_13 {
-            crate::video::consent::upgrade(tx)?;
-        }
-        if reaches_v0_12 || reaches_v0_13 {
-            // Level 13 withdraws the answers to comments that never left the site, and level 14 withdraws members
-            // from search.
-            crate::federation::review::enqueue_site(tx)?;
-        }
+        migrations::run(tx, self.to)?;
         Ok(Reply::Done)
     }
 }

@@ -139,6 +139,21 @@ impl<'a, V: View> Transaction<'a, V> {
         self.stamp = time;
     }
 
+    /// Returns whether the rules of a feature level are in effect.
+    pub(crate) fn has(&self, level: u32) -> bool {
+        self.totals.level >= level
+    }
+
+    /// Returns whether the rules of release 0.10 are in effect.
+    pub(crate) fn has_v0_10(&self) -> bool {
+        self.totals.level >= level::V0_10
+    }
+
+    /// Returns whether the rules of release 0.11 are in effect.
+    pub(crate) fn has_v0_11(&self) -> bool {
+        self.totals.level >= level::V0_11
+    }
+
     /// Returns whether the rules of release 0.12 are in effect.
     pub(crate) fn has_v0_12(&self) -> bool {
         self.totals.level >= level::V0_12

@@ -103,6 +103,9 @@ pub(crate) fn cancel_reset_links(
     tx: &mut Transaction<'_, impl View>,
     is_ended: impl Fn(Option<UserId>, UserId) -> bool,
 ) -> Result<(), Fault> {
+    if !tx.has_v0_11() {
+        return Ok(());
+    }
     let mut users = Vec::new();
     for entry in tx.db.list::<key::ActionById>((), None) {
         let (key, action) = entry?;

@@ -17,6 +17,7 @@ use crate::engine::transaction::Transaction;
 use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::VideoId;
+use crate::legacy;
 use crate::privacy::visibility::{self, Audience, VideoState};
 use crate::video::job::{self, Task};
 
@@ -45,7 +46,7 @@ pub fn is_exempt(view: &impl View, video: VideoId, original: VideoId) -> Result<
 }
 
 /// Returns the videos whose bars apply to the file of `video`.
-pub(super) fn against(view: &impl View, video: VideoId) -> Result<Vec<VideoId>, Fault> {
+pub(crate) fn against(view: &impl View, video: VideoId) -> Result<Vec<VideoId>, Fault> {
     let record = named(view, &key::VideoById { video })?;
     let mut found = Vec::new();
     for original in first(on_file(view, record.video.sha256), usize::MAX)? {
@@ -72,6 +73,9 @@ pub(crate) fn check_audience(
     record: &Video,
     old: Audience,
 ) -> Result<(), Error> {
+    if !tx.has_v0_11() {
+        return legacy::bars::check_audience(tx, video, record, old);
+    }
     let author = visibility::standing(&tx.db, record.author)?;
     let is_wider = record.access.audience.widens(old, &author);
     if !is_wider || record.access.state == VideoState::TakenDown {
@@ -195,7 +199,7 @@ pub(super) fn follow(
 }
 
 /// Lifts a bar that the action `cause` may have imposed, unless a takedown of content that imposed it still stands.
-fn lift_unless_upheld(
+pub(crate) fn lift_unless_upheld(
     tx: &mut Transaction<'_, impl View>,
     video: VideoId,
     cause: u64,

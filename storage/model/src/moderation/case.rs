@@ -169,7 +169,7 @@ pub(super) fn copy(
 }
 
 /// Stores the summary of an open case. If it has become urgent, alerts the staff.
-pub(super) fn store(
+pub(crate) fn store(
     tx: &mut Transaction<'_, impl View>,
     user: UserId,
     case: u64,
@@ -199,9 +199,11 @@ pub(crate) fn close(
         .put(&key::CaseById { case }, &Case { status, ..record });
     tx.db.delete(&subject.open_case());
     tx.db.delete(&Queue::Reports.key(case));
-    tx.db.delete(&key::OpenCaseOf { user, case });
-    set(tx, &Queue::urgent_key(case), false)?;
-    release_avatars(tx, user)?;
+    if tx.has_v0_10() {
+        tx.db.delete(&key::OpenCaseOf { user, case });
+        set(tx, &Queue::urgent_key(case), false)?;
+        release_avatars(tx, user)?;
+    }
     Ok(())
 }
 

@@ -203,7 +203,9 @@ pub(super) fn hold(
     let subject = Subject::Video(video);
     let standing = visibility::standing(&tx.db, user)?;
     // A second hold would replace the first, whose appeal could then release nothing.
-    let has_hold = record.access.state == VideoState::Held && tx.db.has(&subject.in_force())?;
+    let has_hold = tx.has_v0_11()
+        && record.access.state == VideoState::Held
+        && tx.db.has(&subject.in_force())?;
     if is_shared(&record) && standing.state != UserState::Deleted && !has_hold {
         enforce::hold_copy(tx, Target { user, subject }, standing, original)?;
     }

@@ -10,11 +10,13 @@ use super::{Subject, Target, bar, deleted, named, role};
 use crate::account::rename;
 use crate::engine::command::Reply;
 use crate::engine::key::{self, Newest};
+use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::{UserId, VideoId};
+use crate::privacy::visibility::Audience;
 use crate::privacy::visibility::{self, Labels, Role, Standing, UserState, VideoState};
 use crate::time::Timestamp;
 use crate::video;
@@ -52,7 +54,8 @@ impl Decide {
         {
             return Err(Rejection::RoleRequired.into());
         }
-        if by == Some(target.user) && !matches!(self.measure, Measure::SetRole(_)) {
+        if tx.has_v0_10() && by == Some(target.user) && !matches!(self.measure, Measure::SetRole(_))
+        {
             return Err(Rejection::OwnCase.into());
         }
         self.check_version(&tx.db, target)?;
@@ -80,7 +83,7 @@ impl Decide {
         };
 
         let prior = Prior::capture(&tx.db, &action)?;
-        let is_checked = by.is_some() && measure == Measure::Restore;
+        let is_checked = tx.has_v0_10() && by.is_some() && measure == Measure::Restore;
         let was_closed = is_checked && !is_reviewable(&tx.db, target.subject)?;
         if has_effect && !deleted::enforce(tx, &action, standing)? {
             enforce_with_sources(tx, &action, standing, self.measure != measure)?;
@@ -97,7 +100,9 @@ impl Decide {
             (None, Some(case)) => close_case(tx, case, &action)?,
             (None, None) => {}
         }
-        bar::follow(tx, &action, has_effect)?;
+        if tx.has_v0_11() {
+            bar::follow(tx, &action, has_effect)?;
+        }
         let id = record(tx, &action)?;
         prior.store(tx, id);
         Ok(Reply::Recorded { id })
@@ -163,7 +168,7 @@ impl Decide {
             Subject::Comment(video, comment) => {
                 let comment = Newest(comment);
                 let record = view.read(&key::CommentOn { video, comment })?;
-                let is_open = self.video(view, video)?.is_some();
+                let is_open = level::of(view)? < level::V0_10 || self.video(view, video)?.is_some();
                 let record = record.filter(|_| is_open);
                 record.ok_or(Rejection::CommentNotFound)?.author
             }
@@ -183,6 +188,10 @@ impl Decide {
             return Ok(None);
         };
         let state = record.access.state;
+        if level::of(view)? < level::V0_10 {
+            let is_open = record.access.audience == Audience::Public || state != VideoState::Live;
+            return Ok((is_open || self.is_operator).then_some(record));
+        }
         let is_open = (state, self.measure) == (VideoState::TakenDown, Measure::Restore)
             || (matches!(self.measure, Measure::Restore | Measure::LiftBar)
                 && view.has(&key::BarOf { video: id })?)
@@ -221,6 +230,7 @@ fn verdict(
     let current = action.in_force().map(|key| view.read(&key)).transpose()?;
     let is_reversal = matches!(wanted, Restore | Approve | Unsuspend);
     if is_reversal
+        && tx.has_v0_10()
         && let (Label(set), Subject::Video(video)) = (action.measure, action.target.subject)
     {
         return Ok((
@@ -233,7 +243,7 @@ fn verdict(
     }
     let is_in_force =
         is_reversal && current.flatten() == Some(appealed) && !reversal::reinstate(tx, appealed)?;
-    let is_in_force = is_in_force && !lift_if_outdated(tx, &action)?;
+    let is_in_force = is_in_force && !(tx.has_v0_11() && lift_if_outdated(tx, &action)?);
     Ok(match (action.measure, wanted) {
         (_, Dismiss) => (Dismiss, false),
         (Label(_), Label(_)) => (wanted, true),

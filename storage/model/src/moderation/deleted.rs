@@ -8,6 +8,7 @@ use crate::engine::transaction::Transaction;
 use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::VideoId;
+use crate::legacy;
 use crate::privacy::deletion;
 use crate::privacy::visibility::{Standing, UserState, VideoState};
 use crate::social::group;
@@ -29,7 +30,7 @@ pub(super) fn enforce(
         ) => {
             return video(tx, action, id, is_user_deleted);
         }
-        _ if !(is_user_deleted && is_pending) => return Ok(false),
+        _ if !(tx.has_v0_11() && is_user_deleted && is_pending) => return Ok(false),
         (M::Suspend(_), _) => lift(tx, Subject::User(user), None)?,
         (M::Unsuspend, _) if action.appeal.is_some() => lift(tx, Subject::User(user), None)?,
         (M::RemoveComments, _) => case::close_comments(tx, user)?,
@@ -57,6 +58,9 @@ fn video(
     let state = record.access.state;
     if state != VideoState::Deleted && !is_user_deleted {
         return Ok(false);
+    }
+    if !tx.has_v0_11() {
+        return legacy::bars::take_down_deleted(tx, action, video, record);
     }
     let is_awaited = action.appeal.is_some() || state == VideoState::Held;
     let applies = match action.measure {

@@ -50,7 +50,8 @@ pub(super) fn enforce(
         }
         (M::TakeDown, Subject::Message(_, id)) => super::group::take_down(tx, user, id)?,
         (M::Suspend(Some(ms)), _)
-            if standing.state == UserState::Suspended
+            if tx.has_v0_10()
+                && standing.state == UserState::Suspended
                 && suspension_end(&tx.db, user)?
                     .is_none_or(|end| end.0 > tx.now.0.saturating_add(ms)) =>
         {
@@ -256,7 +257,7 @@ pub(super) fn close_case(
             return Ok(());
         }
         Measure::Suspend(_) if is_deleted => CaseStatus::Actioned,
-        measure if !measure.settles(action.target.subject) => return Ok(()),
+        measure if tx.has_v0_10() && !measure.settles(action.target.subject) => return Ok(()),
         measure if measure.is_adverse() => CaseStatus::Actioned,
         _ => return Ok(()),
     };

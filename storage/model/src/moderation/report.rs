@@ -7,6 +7,7 @@ use super::{Subject, Target, below, named, next_id};
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
 use crate::engine::key::{self, Newest};
+use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction, down, up};
 use crate::engine::view::View;
@@ -164,7 +165,9 @@ impl FileReport {
         if let Some((user, case)) = reporter.zip(open.map(Newest))
             && let Some(id) = tx.db.read(&key::ReportBy { user, case })?
         {
-            self.amend(tx, id, target, text)?;
+            if tx.has_v0_10() {
+                self.amend(tx, id, target, text)?;
+            }
             return Ok(Reply::Recorded { id });
         }
 
@@ -182,13 +185,15 @@ impl FileReport {
             tx.db.put(&Queue::Reports.key(case), &());
             tx.db.put(&key::CopiedText { user, case }, &text);
         }
-        let mut summary = tx
-            .db
-            .read(&key::OpenCaseOf { user, case })?
-            .unwrap_or_default();
-        summary.add(report, self.category);
-        summary.versions += case::copy(tx, target, case, text)?;
-        case::store(tx, user, case, &summary)?;
+        if tx.has_v0_10() {
+            let mut summary = tx
+                .db
+                .read(&key::OpenCaseOf { user, case })?
+                .unwrap_or_default();
+            summary.add(report, self.category);
+            summary.versions += case::copy(tx, target, case, text)?;
+            case::store(tx, user, case, &summary)?;
+        }
         let record = Report {
             case,
             reporter,
@@ -242,7 +247,7 @@ impl FileReport {
             let find =
                 |viewer| visibility::video(view, viewer, VideoRef { id, link }, Context::Direct);
             let found = match find(reporter)? {
-                None => find(None)?,
+                None if level::of(view)? >= level::V0_10 => find(None)?,
                 found => found,
             };
             found.ok_or(Error::from(Rejection::VideoNotFound))

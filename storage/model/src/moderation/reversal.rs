@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use super::action::{self, Action, AppealStatus, Measure};
 use super::{Subject, deleted, named};
 use crate::engine::key::{self};
+use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::transaction::Transaction;
 use crate::engine::view::View;
@@ -35,7 +36,10 @@ impl Prior {
             }
             (measure, Subject::Video(video)) if measure.is_takedown() => {
                 match record(video)?.access.state {
-                    VideoState::Deleted if deleted::is_taken_down(view, video)? => {
+                    VideoState::Deleted
+                        if level::of(view)? >= level::V0_11
+                            && deleted::is_taken_down(view, video)? =>
+                    {
                         prior.action = in_force;
                     }
                     VideoState::TakenDown => {
@@ -53,7 +57,7 @@ impl Prior {
     }
 
     pub(super) fn store(self, tx: &mut Transaction<'_, impl View>, action: u64) {
-        if self != Self::default() {
+        if tx.has_v0_10() && self != Self::default() {
             tx.db.put(&key::BeforeAction { action }, &self);
         }
     }

@@ -10,6 +10,7 @@ use crate::account::user;
 use crate::cluster::site;
 use crate::engine::command::Reply;
 use crate::engine::key;
+use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
@@ -45,6 +46,7 @@ pub fn effective(view: &impl View, user: UserId) -> Result<Role, Fault> {
 pub fn lacks_second_factor(view: &impl View, user: UserId) -> Result<bool, Fault> {
     Ok(
         site::value(view, &site::STAFF_SECOND_FACTOR)?.as_deref() == Some("true")
+            && level::of(view)? >= level::V0_10
             && !account::methods::of(view, user)?.has_second_factor()
             && !view.has(&key::ServiceAccount { user })?,
     )
@@ -72,7 +74,7 @@ pub(crate) fn track(
         registration::withdraw_all(tx, user)?;
     }
     let is_staff = standing.role > Role::User && standing.state != UserState::Deleted;
-    super::set(tx, &key::Staff { user }, is_staff)
+    super::set(tx, &key::Staff { user }, is_staff && tx.has_v0_10())
 }
 
 impl<V: View> Transaction<'_, V> {

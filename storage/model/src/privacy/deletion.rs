@@ -17,6 +17,7 @@ use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::{UserId, VideoId};
+use crate::legacy;
 use crate::privacy::purge::{self, Part, PurgeId};
 use crate::privacy::visibility::{Access, Standing, UserState, VideoState};
 use crate::video;
@@ -127,8 +128,7 @@ fn end_membership(
         ..Recovery::default()
     };
     account::store(tx, user, &recovery)?;
-    let folded = user::canonical_name(&record.name);
-    tx.db.delete(&key::UserByName { folded });
+    legacy::names::remove(tx, user, &record.name)?;
     tx.db.put(&barred_name(&record.name), &());
     account::rename::remove_history(tx, user)?;
     account::regain::forget_user(tx, user)?;

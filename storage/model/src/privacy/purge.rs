@@ -16,6 +16,7 @@ use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::{Fault, Rejection};
 use crate::id::{UserId, VideoId};
+use crate::legacy;
 use crate::moderation::{Subject, case};
 use crate::privacy::erasure;
 use crate::time::{self, Timestamp};
@@ -40,8 +41,8 @@ pub enum Part {
     /// Follows [`Part::Account`], and scans the kinds of keys that cannot be found by user. One scan serves
     /// many accounts.
     References,
-    /// Reserves its tag; never queued.
-    Retired,
+    /// Removes nothing: at levels 9 and 10, adds the earlier comments to the index by author.
+    CommentIndex,
     /// Takes down the videos of a spam account, removes its comments, likes and follows, and closes its cases that are
     /// neither urgent nor about a group's name. It ends early if the suspension is lifted.
     Spam,
@@ -98,7 +99,7 @@ impl Part {
         Self::Account,
         Self::Comments,
         Self::References,
-        Self::Retired,
+        Self::CommentIndex,
         Self::Spam,
         Self::Group,
         Self::Remix,
@@ -113,7 +114,7 @@ impl Part {
             Self::Account => "account",
             Self::Comments => "comments",
             Self::References => "references",
-            Self::Retired => "retired",
+            Self::CommentIndex => "comment-index",
             Self::Spam => "spam",
             Self::Group => "group",
             Self::Remix => "remix",
@@ -256,7 +257,7 @@ pub(crate) fn enqueue(tx: &mut Transaction<'_, impl View>, id: PurgeId) -> Resul
 impl Purge {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let pending = tx.db.read(&self.id.key())?.ok_or(Rejection::JobTaken)?;
-        if hold(&tx.db, self.id, &pending)?.is_some() {
+        if hold(&tx.db, self.id, &pending)?.is_some() || legacy::indexes::delays(tx, self.id)? {
             return Err(Rejection::JobTaken.into());
         }
 

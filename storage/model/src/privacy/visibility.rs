@@ -8,16 +8,18 @@ mod staff;
 
 use serde::{Deserialize, Serialize};
 
-use self::staff::is_moderator;
+pub(crate) use self::staff::is_moderator;
 pub(crate) use self::staff::is_reviewable;
 pub use self::staff::needs_role;
 use crate::engine::key;
+use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::record;
 use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::federation::remote::Exclusions;
 use crate::id::{UserId, VideoId};
+use crate::legacy;
 use crate::moderation::{Subject, role};
 use crate::privacy::block::{self, Barrier};
 use crate::video::{consent, remix};
@@ -219,7 +221,9 @@ impl ViewerStanding {
             .read(&key::UserById { user })?
             .map(|it| it.standing)
             .unwrap_or_default();
-        Ok(Self::of(standing))
+        let found = Self::of(standing);
+        let is_ordinary = found == Self::Ordinary || level::of(view)? < level::V0_10;
+        Ok(if is_ordinary { Self::Ordinary } else { found })
     }
 
     pub(crate) fn of(standing: Standing) -> Self {
@@ -439,6 +443,10 @@ pub fn video(
     let mut from = Viewpoint::of_video(view, viewer, link, &record, &author)?;
     // Most requests need no further reads.
     if let Some(user) = viewer.filter(|_| !from.sees_video(access, &author, context)) {
+        if level::of(view)? < level::V0_10 {
+            let from = legacy::visibility::widen(view, from, user, video, &record)?;
+            return Ok(from.sees_video(access, &author, context).then_some(record));
+        }
         let guest = Viewpoint {
             has_link: from.has_link,
             ..Viewpoint::default()

@@ -13,6 +13,7 @@ use crate::account::user::{self, Profile};
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
 use crate::engine::key::{self, Newest};
+use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::record;
 use crate::engine::slot;
@@ -349,7 +350,9 @@ fn post(
     };
     tx.db.put(&comment_key(video, id), &record);
     let comment = id;
-    tx.db.put(&key::CommentBy { author, comment }, &video);
+    if tx.has(level::COMMUNITY) {
+        tx.db.put(&key::CommentBy { author, comment }, &video);
+    }
     tx.emit(Event::CommentAdded { video, comment: id });
     tx.count_video(video, |counts| up(&mut counts.comment_count))?;
     notification::commented(tx, (video, id), &record, parent_authors)?;

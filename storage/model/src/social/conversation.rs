@@ -7,6 +7,7 @@ use crate::account::user::{self, Profile};
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
 use crate::engine::key::{self, Newest};
+use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::record::{self, Unread};
 use crate::engine::transaction::{RuleResult, Transaction};
@@ -302,7 +303,7 @@ pub(crate) fn count_unread(
             first,
             count: count + 1,
         },
-        None if tx.is_import() => return Ok(()),
+        None if tx.is_import() || !tx.has(level::UNREAD_COUNTS) => return Ok(()),
         None => Unread {
             first: number,
             count: 1,
@@ -397,7 +398,7 @@ pub(crate) fn move_to(
     peer: UserId,
     new: Folder,
 ) -> Result<(), Fault> {
-    if folder(&tx.db, user, peer)? != new {
+    if tx.has_v0_10() && folder(&tx.db, user, peer)? != new {
         match new {
             Folder::Accepted => tx.db.delete(&key::FolderOf { user, peer }),
             Folder::Requests | Folder::Declined => tx.db.put(&key::FolderOf { user, peer }, &new),

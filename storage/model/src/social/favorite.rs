@@ -9,6 +9,7 @@ use crate::account::user;
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
 use crate::engine::key::{self, Newest};
+use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction, down, up};
 use crate::engine::view::View;
@@ -105,7 +106,9 @@ impl Unlike {
             tx.visible_video(user, video, Context::Direct)?;
             return Ok(Reply::Done);
         };
-        tx.db.put(&key::FavoriteEnded { video, user }, &sequence);
+        if tx.has(level::LIST_PLACES) {
+            tx.db.put(&key::FavoriteEnded { video, user }, &sequence);
+        }
         Ok(Reply::Done)
     }
 }

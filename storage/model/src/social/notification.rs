@@ -16,6 +16,7 @@ use crate::account::user;
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
 use crate::engine::key::{self, Newest};
+use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::record;
 use crate::engine::transaction::{RuleResult, Transaction, up};
@@ -148,7 +149,7 @@ pub(crate) fn liked(
     video: VideoId,
     author: UserId,
 ) -> Result<(), Fault> {
-    if tx.is_import() {
+    if is_silent(tx) {
         return Ok(());
     }
     let topic = Kind::Like.about(Some(video), 0);
@@ -183,7 +184,7 @@ pub(crate) fn followed(
         Kind::Follow => Read::has(view, &key::FollowEnded { follower, followee }),
         _ => knows(view, followee, topic, follower),
     };
-    if tx.is_import() || is_repeated(&tx.db)? {
+    if is_silent(tx) || is_repeated(&tx.db)? {
         return Ok(());
     }
     add(tx, followee, topic, Some((follower, None)))
@@ -197,7 +198,7 @@ pub(crate) fn commented(
     comment: &record::Comment,
     parents: &[UserId],
 ) -> Result<(), Fault> {
-    if tx.is_import() {
+    if is_silent(tx) {
         return Ok(());
     }
     let parent = comment.reply_to.map_or(0, |it| it.0);
@@ -228,7 +229,7 @@ pub(crate) fn shown(
     record: &record::Video,
 ) -> Result<(), Fault> {
     let status = record.media.as_ref().map(|it| &it.status);
-    if tx.is_import() || record.is_import() || status.is_some_and(|it| *it != Status::Ready) {
+    if is_silent(tx) || record.is_import() || status.is_some_and(|it| *it != Status::Ready) {
         return Ok(());
     }
     let topic = Kind::Mention.about(Some(video), 0);
@@ -242,6 +243,11 @@ pub(crate) fn shown(
     Ok(())
 }
 
+/// Returns whether the running rule notifies nobody.
+fn is_silent(tx: &Transaction<'_, impl View>) -> bool {
+    tx.is_import() || !tx.has(level::V0_9)
+}
+
 /// Records an action for `user`. `actor` is a user and that user's comment.
 pub(crate) fn add(
     tx: &mut Transaction<'_, impl View>,
@@ -249,7 +255,7 @@ pub(crate) fn add(
     topic: Topic,
     actor: Option<(UserId, Option<CommentId>)>,
 ) -> Result<(), Fault> {
-    if tx.is_import()
+    if is_silent(tx)
         || user.is_remote()
         || visibility::standing(&tx.db, user)?.state == UserState::Deleted
     {

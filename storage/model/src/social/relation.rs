@@ -10,6 +10,7 @@ use crate::account::user::{self, Profile};
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
 use crate::engine::key::{self, Newest};
+use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction, down, up};
 use crate::engine::view::View;
@@ -250,7 +251,9 @@ pub(crate) fn end_follow(
     tx.db.delete(&key::Following { user, sequence });
     let user = followee;
     tx.db.delete(&key::Follower { user, sequence });
-    tx.db.put(&key::FollowEnded { follower, followee }, &number);
+    if tx.has(level::LIST_PLACES) {
+        tx.db.put(&key::FollowEnded { follower, followee }, &number);
+    }
     if let Some(back) = back {
         let sequence = Newest(number.max(back));
         for user in [follower, followee] {

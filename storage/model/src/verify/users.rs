@@ -1,13 +1,13 @@
 //! Checks users with their counters, names, sessions and lists, and follows.
 use super::Audit;
 use super::cursor::Cursor;
-use crate::account::user::canonical_name;
 use crate::engine::key::{self, Newest};
 use crate::engine::read::Read;
 use crate::engine::record::{Account, Token, User, UserCounts};
 use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::{UserId, VideoId};
+use crate::legacy;
 use crate::privacy::purge::Part;
 use crate::privacy::visibility::{UserState, VideoState};
 
@@ -25,7 +25,7 @@ pub(super) fn recount<'v, V: View>(audit: &mut Audit<'v, V>) -> Result<(), Fault
         if is_deleted {
             super::deletion::user(audit, key.user, &record)?;
         } else if is_member {
-            let folded = canonical_name(&record.name);
+            let folded = legacy::names::indexed_form(audit.view, key.user, &record.name)?;
             audit.expect(&key, &key::UserByName { folded }, key.user)?;
         }
         if let Some(tag) = record.avatar {
@@ -267,7 +267,8 @@ fn names<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         let folded = key.folded.clone();
         let record = key::UserById { user };
         audit.expect_that(&key, &record, "a user of this name", move |record| {
-            record.standing.state != UserState::Deleted && canonical_name(&record.name) == folded
+            record.standing.state != UserState::Deleted
+                && legacy::names::all_forms(&record.name).contains(&folded)
         })?;
     }
     Ok(())

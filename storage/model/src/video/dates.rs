@@ -170,7 +170,10 @@ pub(super) fn set_in_feed(
     };
     if is_in_feed {
         let time = record.published;
-        if time != tx.totals.newest && (record.is_import() || tx.db.has(&key(record))?) {
+        if tx.has_v0_11()
+            && time != tx.totals.newest
+            && (record.is_import() || tx.db.has(&key(record))?)
+        {
             place(tx, video, record, time)?;
         }
         tx.db.put(&key(record), &video);

@@ -324,6 +324,7 @@ fn finish(tx: &mut Transaction<'_, impl View>, id: JobId, result: JobResult) -> 
             .as_ref()
             .is_some_and(|it| it.status == Status::Processing);
     if let JobResult::Failed(reason) = &result
+        && tx.has_v0_10()
         && task.is_repeatable()
     {
         tx.db.put(&key::FailedJob { video, task }, reason);
@@ -365,7 +366,9 @@ fn finish(tx: &mut Transaction<'_, impl View>, id: JobId, result: JobResult) -> 
         _ => return Err(Rejection::JobTaken.into()),
     }
     tx.db.put(&key, &record);
-    moderation::track(tx, video, &record)?;
+    if tx.has_v0_10() {
+        moderation::track(tx, video, &record)?;
+    }
     tx.emit(Event::VideoEdited { video });
     if record.media.as_ref().is_some_and(|it| it.is_current) {
         ladder::queue_missing(tx, video, &record)?;

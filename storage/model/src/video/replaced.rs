@@ -19,8 +19,12 @@ use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::{NodeId, UserId, VideoId};
 use crate::privacy::hold;
+use crate::privacy::visibility::VideoState;
 use crate::time::Timestamp;
 use crate::video::BlobRef;
+
+/// The location that stands for the backups from before level 6, which the state did not record.
+pub const BEFORE_UPGRADE: &str = "before-upgrade";
 
 /// What a replaced blob was.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,11 +62,30 @@ pub fn is_held(view: &impl View, key: &str) -> Result<bool, Fault> {
     let Some(replaced) = since(view, key)? else {
         return Ok(false);
     };
-    if holds(view)?.0.values().any(|oldest| *oldest <= replaced) {
-        return Ok(true);
+    for ((location, _), oldest) in holds(view)?.0 {
+        if oldest <= replaced && (location != BEFORE_UPGRADE || may_be_original(view, key)?) {
+            return Ok(true);
+        }
     }
     // The backups from the time of a legal hold reference it too. The purge after the release moves its time past them.
     owner(view, key)?.map_or(Ok(false), |user| hold::is_purge_queued(view, user))
+}
+
+/// Returns whether a replaced blob may be an earlier file of a video that still exists. [`BEFORE_UPGRADE`] holds no
+/// others, because it never ends by itself.
+fn may_be_original(view: &impl View, key: &str) -> Result<bool, Fault> {
+    let Some(user) = owner(view, key)? else {
+        return Ok(true);
+    };
+    let key = key.to_owned();
+    let Some(video) = view
+        .read(&key::ReplacedOf { user, key })?
+        .and_then(|it| it.video)
+    else {
+        return Ok(false);
+    };
+    let record = view.read(&key::VideoById { video })?;
+    Ok(record.is_some_and(|it| it.access.state != VideoState::Deleted))
 }
 
 /// Returns the owner and the description of the blob `key`, if it is replaced and a legal hold keeps it.

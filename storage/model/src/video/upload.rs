@@ -276,7 +276,7 @@ impl CreateUpload {
             .metadata
             .split(',')
             .map(|it| it.split_ascii_whitespace().next());
-        let is_import = names.any(|it| it == Some("import"));
+        let is_import = tx.has_v0_11() && names.any(|it| it == Some("import"));
         match check(Daily::Uploads) {
             // Its date, which decides between the two quotas, is not known yet.
             Err(Error::Rejected(_)) if is_import => check(Daily::Imports)?,

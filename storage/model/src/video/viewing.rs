@@ -195,7 +195,7 @@ pub(crate) fn sweep(tx: &mut Transaction<'_, impl View>, limit: usize) -> Result
     }
     if !due.is_empty() {
         due.iter().for_each(|key| tx.db.delete(key));
-        if progress.expired > progress.counted {
+        if tx.has_v0_10() && progress.expired > progress.counted {
             statistics::take(tx, (progress.counted, progress.expired))?;
         }
         store(tx, progress);
@@ -207,7 +207,9 @@ pub(crate) fn sweep(tx: &mut Transaction<'_, impl View>, limit: usize) -> Result
 pub(crate) fn clear(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
     let mut preferences = preferences(&tx.db, user)?;
     preferences.generation = preferences.generation.wrapping_add(1);
-    preferences.cleared = tx.totals.sequence;
+    if tx.has_v0_10() {
+        preferences.cleared = tx.totals.sequence;
+    }
     tx.db.put(&key::FeedOf { user }, &preferences);
     tx.emit(Event::HistoryCleared { user });
     Ok(())
@@ -293,7 +295,9 @@ impl CountViews {
                     counts.guest_play_count += plays.guests;
                     Ok(())
                 })?;
-                statistics::add(tx, id, views, &plays)?;
+                if tx.has_v0_10() {
+                    statistics::add(tx, id, views, &plays)?;
+                }
                 if record.media.as_ref().is_some_and(|it| it.is_current) {
                     video::ladder::queue_missing(tx, id, &record)?;
                 }

@@ -3,6 +3,7 @@ use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
 use super::{Record, encode_as, read_body, unknown_version};
+use crate::engine::level;
 use crate::error::Fault;
 use crate::privacy::hold::HoldFilter;
 use crate::time::Timestamp;
@@ -42,12 +43,29 @@ pub struct Totals {
     pub held: HoldFilter,
 }
 
-/// Release 0.9.0 writes version 1 for the first entries of a log, until the level is set. It lacks the last five
-/// fields. Versions 3 and 4 are written only if their fields are set.
+impl Totals {
+    #[cold]
+    fn encode_without_level(&self) -> Vec<u8> {
+        let ids = [
+            self.users,
+            self.videos,
+            self.comments,
+            self.messages,
+            self.nodes,
+        ];
+        let times = [self.newest, self.requests_swept, self.expiries_swept];
+        encode_as(1, &(self.clock, ids, self.sequence, self.revision, times))
+    }
+}
+
+/// Version 1 is written at level 0, and lacks the last five fields. Versions 3 and 4 are written only if their fields are set.
 impl Record for Totals {
     const VERSION: u8 = 4;
 
     fn encode(&self) -> Vec<u8> {
+        if self.level == level::UNSET {
+            return self.encode_without_level();
+        }
         let mut bytes = encode_as(Self::VERSION, self);
         if self.held.is_empty() {
             let unset = 1 + u8::from(self.provider_only_since.is_none());

@@ -85,6 +85,9 @@ stages! {
         UnreadNotifications = 2,
         ReadNotifications = 3,
     }
+    CommentIndex: CommentIndexStage {
+        Comments = 0,
+    }
     Spam: SpamStage {
         Videos = 0,
         Cases = 1,
@@ -113,7 +116,11 @@ impl Stage {
     pub(super) fn level(self) -> u32 {
         match self {
             Self::Account(stage) if stage >= AccountStage::EndedIds => level::V0_13,
+            Self::Account(stage) if stage >= AccountStage::EdgeIds => level::V0_11,
+            Self::Account(stage) if stage >= AccountStage::Evidence => level::V0_10,
             Self::Video(VideoStage::Remixes) => level::V0_13,
+            Self::Video(stage) if stage >= VideoStage::Details => level::V0_10,
+            Self::References(stage) if stage >= ReferencesStage::UnreadNotifications => level::V0_9,
             _ => level::UNSET,
         }
     }

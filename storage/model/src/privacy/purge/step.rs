@@ -4,8 +4,8 @@ mod kept;
 mod remix;
 
 use super::stages::{
-    AccountStage, CommentsStage, GroupStage, KeptStage, ReferencesStage, RemixStage, SpamStage,
-    Stage, VideoStage,
+    AccountStage, CommentIndexStage, CommentsStage, GroupStage, KeptStage, ReferencesStage,
+    RemixStage, SpamStage, Stage, VideoStage,
 };
 use super::{Part, Pending, Position, PurgeId, first_held, hold, list};
 use crate::account::profile;
@@ -16,6 +16,7 @@ use crate::engine::transaction::Transaction;
 use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::{CommentId, SLOT_BITS, UserId, VideoId};
+use crate::legacy;
 use crate::moderation::report::CaseStatus;
 use crate::moderation::{case, spam};
 use crate::privacy::block::{self, Barrier};
@@ -100,6 +101,13 @@ impl<V: View> Step<'_, '_, V> {
             Stage::Video(stage) => self.video_stage(owner, video, stage),
             Stage::Account(stage) => self.account_stage(owner, stage),
             Stage::Comments(CommentsStage::Comments) => self.comments(owner),
+            Stage::CommentIndex(_) if self.tx.has_v0_10() => return Ok(None),
+            Stage::CommentIndex(CommentIndexStage::Comments) => {
+                self.each((), |step, key, record| {
+                    legacy::indexes::add_comment(step.tx, &key, &record);
+                    Ok(())
+                })
+            }
             Stage::References(stage) => self.references_stage(stage),
             Stage::Spam(_)
                 if visibility::standing(&self.tx.db, owner)?.state == UserState::Active =>
@@ -427,7 +435,7 @@ impl<V: View> Step<'_, '_, V> {
             ),
             Part::Comments
             | Part::References
-            | Part::Retired
+            | Part::CommentIndex
             | Part::Spam
             | Part::Group
             | Part::Remix

@@ -64,7 +64,7 @@ fn has_public_sources(view: &impl View, record: &record::Video) -> Result<bool, 
     Ok(true)
 }
 
-pub(super) fn is_moderator(view: &impl View, viewer: Option<UserId>) -> Result<bool, Fault> {
+pub(crate) fn is_moderator(view: &impl View, viewer: Option<UserId>) -> Result<bool, Fault> {
     let record = viewer.map(|user| view.read(&key::UserById { user }));
     Ok(record.transpose()?.flatten().is_some_and(|record| {
         record.standing.role >= Role::Moderator && record.standing.state == UserState::Active

@@ -196,7 +196,9 @@ fn is_visible(view: &impl View, user: UserId, topic: Topic, actor: Actor) -> Res
             view.has(&key::Favorite { video, user })?
         }
         // Commands use this too, to decide whether an action joins a group.
-        (Kind::Mention, Some(video), _) => still_mentions(view, user, video, actor)?,
+        (Kind::Mention, Some(video), _) if level::of(view)? >= level::V0_11 => {
+            still_mentions(view, user, video, actor)?
+        }
         (_, Some(video), Some(comment)) => view.has(&key::CommentOn { video, comment })?,
         _ => true,
     };
