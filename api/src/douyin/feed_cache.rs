@@ -99,6 +99,7 @@ mod tests {
     use model::account::token::TokenHash;
     use model::engine::apply::apply;
     use model::engine::command::{Command, Operation, Reply, RequestId};
+    use model::engine::level;
     use model::engine::memory::Memory;
     use model::id::VideoId;
     use model::social::favorite::Like;
@@ -188,6 +189,7 @@ mod tests {
     #[test]
     fn everybody_is_shown_what_would_be_written_for_them() {
         let mut fixture = Fixture::default();
+        fixture.change(None, level::raise(level::LATEST));
         let bases = ["http://a", "https://b/prefix"].map(|url| BaseUrl::parse(url).unwrap());
         let (anna, hers) = fixture.register("anna");
         let (berta, of_berta) = fixture.register("berta");

@@ -12,7 +12,6 @@ use api_common::limits::fair_share::Pool;
 use api_common::limits::keyed_semaphore::KeyedSemaphore;
 use http::request::Parts;
 use model::engine::command::Reply;
-use model::engine::level;
 use model::error::Fault;
 use model::federation::delivery::{self, AddHost, PostCopy};
 use raft::interface::Consistency;
@@ -78,9 +77,9 @@ pub(super) fn note_fetch(
     Ok(())
 }
 
-/// Returns whether the server of `url` is unknown, and the feature level permits [`add`].
+/// Returns whether the server of `url` is unknown.
 pub(super) fn is_new(view: &SharedView, url: &Url) -> Result<bool, Fault> {
-    Ok(level::of(view)? >= level::V0_12 && delivery::host(view, authority(url))?.is_none())
+    Ok(delivery::host(view, authority(url))?.is_none())
 }
 
 /// Records the server of a verified actor, within the limits of new accounts. Returns whether that took a write.

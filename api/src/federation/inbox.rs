@@ -224,12 +224,7 @@ impl Received {
             let announced = updated.key(key_id).or(updated.keys.first());
             let announced = announced.and_then(|it| Some((&it.id, it.key.as_ref()?.der())));
             let (key_id, key) = announced.unwrap_or((key_id, key.as_slice()));
-            document = Some(translate::actor(
-                &self.context,
-                updated,
-                key_id.as_str(),
-                key,
-            )?);
+            document = Some(translate::actor(updated, key_id.as_str(), key));
         }
         let Some(activity) = translate::activity(&self.context, &action)? else {
             return Ok(Outcome::Irrelevant);
@@ -293,9 +288,8 @@ impl Received {
             .ok()
             .and_then(|id| actor.key(&id)?.key.as_ref());
         let is_replaced = listed.is_none_or(|it| it.der() != stored.key);
-        let document = is_replaced
-            .then(|| translate::actor(&self.context, &actor, key_id.as_str(), key.der()));
-        Ok((key.der().to_vec(), document.transpose()?))
+        let document = is_replaced.then(|| translate::actor(&actor, key_id.as_str(), key.der()));
+        Ok((key.der().to_vec(), document))
     }
 
     /// Fetches the object of a `Create` or an `Update` that has only its id.

@@ -102,12 +102,7 @@ impl Refetcher {
             && let Ok(actor) = self.fetch_actor(&context, &url).await
         {
             let known = &account.endpoints;
-            document = Some(translate::actor(
-                &context,
-                &actor,
-                &known.key_id,
-                &known.key,
-            )?);
+            document = Some(translate::actor(&actor, &known.key_id, &known.key));
         }
         let result = Receive {
             actor: account.id,
@@ -203,12 +198,7 @@ impl Refetcher {
         if actor.is_suspended != account.is_suspended {
             let known = &account.endpoints;
             let edit = Receive {
-                document: Some(translate::actor(
-                    context,
-                    &actor,
-                    &known.key_id,
-                    &known.key,
-                )?),
+                document: Some(translate::actor(&actor, &known.key_id, &known.key)),
                 actor: account.id,
                 activity: Activity::UpdateActor,
             };

@@ -3,7 +3,6 @@ use activitypub::actor::Actor;
 use activitypub::incoming::{self, Action};
 use api_common::http::error::{ApiError, Code};
 use api_common::options::{WordAction, WordOptions};
-use model::engine::level;
 use model::error::Fault;
 use model::federation::delivery::PostCopy;
 use model::federation::note::Note;
@@ -30,8 +29,7 @@ pub(super) fn activity(context: &Context, action: &Action) -> Result<Option<Acti
         id: text(id),
         relation,
     };
-    let has_v0_13 = level::of(&context.view)? >= level::V0_13;
-    let undo = |id: Option<&Url>, relation| match id.filter(|_| has_v0_13).map(Url::to_string) {
+    let undo = |id: Option<&Url>, relation| match id.map(Url::to_string) {
         Some(id) => Activity::UndoActivity { id, relation },
         None => Activity::Undo(relation),
     };
@@ -102,13 +100,8 @@ pub(super) fn note(urls: &Urls, note: &incoming::Note) -> Option<Note> {
 }
 
 /// Returns what is stored about an actor that signs with `key`.
-pub(super) fn actor(
-    context: &Context,
-    actor: &Actor,
-    key_id: &str,
-    key: &[u8],
-) -> Result<Box<remote::Actor>, Fault> {
-    Ok(Box::new(remote::Actor {
+pub(super) fn actor(actor: &Actor, key_id: &str, key: &[u8]) -> Box<remote::Actor> {
+    Box::new(remote::Actor {
         name: actor.username.clone(),
         display_name: truncate(&actor.name, DISPLAY_NAME_CHARACTERS_MAX),
         bio: truncate(&actor.summary, BIO_CHARACTERS_MAX),
@@ -119,8 +112,8 @@ pub(super) fn actor(
             key_id: key_id.to_owned(),
             key: key.to_vec(),
         },
-        is_suspended: actor.is_suspended && level::of(&context.view)? >= level::V0_12,
-    }))
+        is_suspended: actor.is_suspended,
+    })
 }
 
 /// Returns the post of this site that `url` names, if it is published.

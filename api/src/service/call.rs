@@ -345,17 +345,12 @@ impl Call {
         public.or(self.own.as_ref()).unwrap_or(&self.base)
     }
 
-    /// Returns whether the cluster has reached the feature level `needed`.
-    pub(crate) async fn has_level(&self, needed: u32) -> Result<bool, ApiError> {
-        Ok(needed == level::UNSET
+    /// Fails with [`Code::UpgradeInProgress`] unless the cluster has reached the feature level `needed`.
+    async fn require_level(&self, needed: u32) -> Result<(), ApiError> {
+        let is_reached = needed <= level::PREVIOUS
             || level::of(&self.read_locally().await?.view)? >= needed
             // This node may not have applied the new level yet.
-            || level::of(&self.read_behind_barrier().await?.view)? >= needed)
-    }
-
-    /// Fails with [`Code::UpgradeInProgress`] unless the cluster has reached the feature level `needed`.
-    pub(crate) async fn require_level(&self, needed: u32) -> Result<(), ApiError> {
-        let is_reached = self.has_level(needed).await?;
+            || level::of(&self.read_behind_barrier().await?.view)? >= needed;
         is_reached
             .then_some(())
             .ok_or(Code::UpgradeInProgress.into())

@@ -1,7 +1,6 @@
 //! Chat messages.
 use api_common::http::error::ApiError;
 use model::engine::idempotency::fingerprint;
-use model::engine::level;
 use model::id::{MessageId, UserId};
 use model::privacy::visibility::VideoRef;
 use model::social::message::SendMessage;
@@ -54,10 +53,8 @@ pub(crate) async fn send(
             },
         )
     };
-    // A retry may differ in `keeps_unread`, if the cluster was upgraded in between.
+    // Stored fingerprints do not depend on `keeps_unread`.
     let sent = fingerprint(&operation(lines.clone(), false));
-    // Below this level, no message moves the read mark.
-    let keeps_unread = keeps_unread && call.has_level(level::V0_13).await?;
     let filtered = call.app.filtered(text.field, lines, |words| words.messages);
     let checked = filtered.map(|text| operation(text, keeps_unread));
     call.write_checked(caller, sent, checked).await

@@ -32,11 +32,9 @@ use axum::extract::Request;
 use bytes::BytesMut;
 use http::request;
 use model::engine::command::{Operation, Reply};
-use model::engine::level;
 use model::id::UserId;
 use model::privacy::visibility::Labels;
 use model::privacy::{Sharing, WithLink};
-use model::video::details::Permissions;
 use model::video::media::Need;
 use model::video::{Publish, VideoItem};
 use raft::interface::Written;
@@ -422,11 +420,6 @@ impl<F: UploadForm> Upload<F> {
         let title = checked_title(&call.app, self.form.title()?)?;
         let details = details::checked(&call.app, &self.form.details()?)?;
         let trim = self.form.trim()?;
-        let audience = sharing.audience.unwrap_or_default();
-        call.require_level(audience.level()).await?;
-        if details.permissions != Permissions::default() {
-            call.require_level(level::V0_13).await?;
-        }
         dates.check(call, caller, None, sharing).await?;
         let remix = match self.form.remix()? {
             Some(sent) => Some(remix::checked(call, caller, sent).await?),
@@ -446,10 +439,14 @@ impl<F: UploadForm> Upload<F> {
         check_bar(call, video.sha256()).await?;
         let captions = details::embedded(&call.app, &video, edit, &details).await?;
         let options = call.app.options().upload.clone();
-        let has_consent = call.has_level(level::V0_13).await?;
-        let can_consent = F::CAN_CONSENT && has_consent;
         let stored = video
-            .store(&call.app.uploads, &call.trace, &options, edit, can_consent)
+            .store(
+                &call.app.uploads,
+                &call.trace,
+                &options,
+                edit,
+                F::CAN_CONSENT,
+            )
             .await?;
         labels.is_ai_generated |= stored.declares_ai;
         sharing.link = new_link(&call.app);

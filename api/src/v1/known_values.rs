@@ -56,7 +56,7 @@ fn lists() -> Vec<(&'static str, List)> {
         ("EventKind", all::<event::EventKind>()),
         (
             "Feature",
-            site::FEATURES.iter().map(|it| (it.0, "")).collect(),
+            site::FEATURES.iter().map(|it| (*it, "")).collect(),
         ),
         ("FederationMode", words(policy::MODE.kind)),
         ("Folder", all::<Folder>()),

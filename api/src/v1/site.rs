@@ -3,7 +3,6 @@ use api_common::http::error::HandlerResult;
 use model::account::quota::{self, Daily, DailyUse};
 use model::cluster::site;
 use model::cluster::timeline::{self, Cause};
-use model::engine::level;
 use model::moderation::admin::ICON_SIDES;
 use model::time;
 use model::video::job;
@@ -16,38 +15,38 @@ use crate::service::identity::Identity;
 use crate::v1::call::{V1Call, ok};
 use crate::v1::scalar::Time;
 
-/// The features, each with the feature level that it needs.
-pub(super) const FEATURES: &[(&str, u32)] = &[
-    ("accounts", level::UNSET),
-    ("admin", level::UNSET),
-    ("bars", level::UNSET),
-    ("captions", level::UNSET),
-    ("consent", level::V0_13),
-    ("conversations", level::UNSET),
-    ("deletion", level::UNSET),
-    ("discovery", level::UNSET),
-    ("downloads", level::V0_13),
-    ("email", level::UNSET),
-    ("everyday", level::UNSET),
-    ("federation_search", level::V0_13),
-    ("friends", level::V0_12),
-    ("groups", level::V0_13),
-    ("import", level::UNSET),
-    ("keep_unread", level::V0_13),
-    ("language", level::UNSET),
-    ("login_methods", level::UNSET),
-    ("moderation", level::UNSET),
-    ("notifications", level::UNSET),
-    ("pins", level::V0_13),
-    ("privacy", level::UNSET),
-    ("push", level::UNSET),
-    ("reauthentication", level::UNSET),
-    ("renaming", level::V0_12),
-    ("replies", level::UNSET),
-    ("resumable_uploads", level::UNSET),
-    ("scheduling", level::UNSET),
-    ("search", level::UNSET),
-    ("video_editing", level::UNSET),
+/// The features of this build.
+pub(super) const FEATURES: &[&str] = &[
+    "accounts",
+    "admin",
+    "bars",
+    "captions",
+    "consent",
+    "conversations",
+    "deletion",
+    "discovery",
+    "downloads",
+    "email",
+    "everyday",
+    "federation_search",
+    "friends",
+    "groups",
+    "import",
+    "keep_unread",
+    "language",
+    "login_methods",
+    "moderation",
+    "notifications",
+    "pins",
+    "privacy",
+    "push",
+    "reauthentication",
+    "renaming",
+    "replies",
+    "resumable_uploads",
+    "scheduling",
+    "search",
+    "video_editing",
 ];
 
 model::named! {
@@ -198,17 +197,13 @@ pub(super) async fn get_usage(call: V1Call) -> HandlerResult {
 pub(super) async fn get_site(call: V1Call) -> HandlerResult {
     let can_convert = call.can_convert().await?;
     let view = call.read_locally().await?.view;
-    let level = level::of(&view)?;
     let has_transcoder = !job::transcoders(&view, time::request_time(&view)?)?
         .0
         .is_empty();
     let duration_s = call.app.options().upload.duration_s_max;
     let has_transcriber = !model::video::details::transcribers(&view)?.0.is_empty();
-    let has_remixes = can_convert && level >= level::V0_13;
     let has_mail = call.app.parts.mailer.is_some();
-    let features = FEATURES
-        .iter()
-        .filter(|(name, needed)| level >= *needed && (has_mail || *name != "email"));
+    let features = FEATURES.iter().filter(|name| has_mail || **name != "email");
     let text = |spec| site::lines(&view, spec);
     let identity = Identity::read(&view)?;
     let federation = Urls::of(&view)?;
@@ -242,12 +237,12 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
         min_password_length: PASSWORD_CHARACTERS_MIN as u64,
         timeline: is_restored.then(|| timeline.id.to_string()),
         features: features
-            .map(|(name, _)| *name)
+            .copied()
             .chain(has_transcoder.then_some(Capability::Transcoding.name()))
             .chain(has_transcriber.then_some(Capability::AutomaticCaptions.name()))
             .chain(federation.map(|_| Capability::Federation.name()))
             .chain(can_convert.then_some(Capability::Conversion.name()))
-            .chain(has_remixes.then_some(Capability::Remixes.name()))
+            .chain(can_convert.then_some(Capability::Remixes.name()))
             .chain(model::privacy::reach::of_site(&view)?.then_some(Capability::Reach.name()))
             .collect(),
     }))

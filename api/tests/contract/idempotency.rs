@@ -3,7 +3,6 @@ use api_common::options::{WordAction, WordOptions};
 use futures_util::{StreamExt as _, stream};
 use harness::wait;
 use model::engine::command::Operation;
-use model::engine::level;
 use model::id::VideoId;
 use model::privacy::deletion::ForceDelete;
 use reqwest::multipart::{Form, Part};
@@ -13,13 +12,6 @@ use super::sweep;
 use crate::support::client::{Client, TestResponse, User};
 use crate::support::clip::{H264, WEBM};
 use crate::support::node::{Cluster, TIMEOUT, options};
-
-/// Starts nodes at the latest feature level.
-async fn cluster(count: u64) -> Cluster {
-    let cluster = Cluster::with(count, options()).await;
-    cluster.propose(level::raise(level::LATEST)).await;
-    cluster
-}
 
 async fn keyed(client: &Client, key: &str, request: RequestBuilder) -> TestResponse {
     client.send(request.header("Idempotency-Key", key)).await
@@ -58,7 +50,7 @@ async fn upload(
 
 #[tokio::test]
 async fn a_repeat_gets_the_first_response_at_any_node() {
-    let cluster = cluster(3).await;
+    let cluster = Cluster::with(3, options()).await;
     let [one, other, third] = [0, 1, 2].map(|node: usize| cluster.nodes[node].client());
     let anna = one.register("anna").await;
     let berta = one.register("berta").await;
@@ -91,7 +83,7 @@ async fn a_repeat_gets_the_first_response_at_any_node() {
 
 #[tokio::test]
 async fn a_repeated_upload_is_one_video_and_leaves_no_files() {
-    let cluster = cluster(1).await;
+    let cluster = Cluster::one().await;
     let client = cluster.client();
     let anna = client.register("anna").await;
     for _ in 0..2 {
@@ -110,7 +102,7 @@ async fn a_repeated_upload_is_one_video_and_leaves_no_files() {
 
 #[tokio::test]
 async fn a_slow_repeat_of_an_upload_that_is_purged_meanwhile_leaves_no_files() {
-    let cluster = cluster(1).await;
+    let cluster = Cluster::one().await;
     let client = cluster.client();
     let anna = client.register("anna").await;
     let (resume, resumed) = tokio::sync::oneshot::channel();
@@ -143,7 +135,7 @@ async fn a_slow_repeat_of_an_upload_that_is_purged_meanwhile_leaves_no_files() {
 
 #[tokio::test]
 async fn a_key_belongs_to_one_request_that_was_done() {
-    let cluster = cluster(1).await;
+    let cluster = Cluster::one().await;
     let client = cluster.client();
     let anna = client.register("anna").await;
     let berta = client.register("berta").await;
@@ -176,7 +168,7 @@ async fn a_key_belongs_to_one_request_that_was_done() {
 
 #[tokio::test]
 async fn a_retry_is_recognised_whatever_the_settings_are_by_then() {
-    let cluster = cluster(1).await;
+    let cluster = Cluster::one().await;
     let client = cluster.client();
     let anna = client.register("anna").await;
     let berta = client.register("berta").await;

@@ -1,5 +1,4 @@
 //! Long lists, streamed and paginated.
-use model::engine::level;
 
 use crate::support::client::{Client, User};
 use crate::support::node::{Cluster, options};
@@ -81,7 +80,6 @@ async fn page(client: &Client, path: &str, user: &User, cursor: u64) -> Vec<u64>
 #[tokio::test]
 async fn a_page_continues_after_a_removed_element() {
     let cluster = Cluster::one().await;
-    cluster.propose(level::raise(level::LATEST)).await;
     let client = cluster.client();
     let anna = client.register("anna").await;
     // Both newest first, as the lists are.

@@ -3,7 +3,6 @@ use std::sync::atomic::Ordering;
 
 use model::cluster::setting::{ChangeSettings, SettingEdit};
 use model::engine::command::Operation;
-use model::engine::level;
 use serde_json::{Value, json};
 
 use crate::support::node::{Cluster, Node, options};
@@ -91,7 +90,6 @@ async fn a_node_is_ready_when_it_uses_the_settings_of_the_cluster() {
     assert_eq!(ready["ready"], true, "{ready:#}");
 
     // A change that no node can use yet does not end the readiness of all.
-    cluster.propose(level::raise(level::LATEST)).await;
     let edit = SettingEdit {
         name: "api.requests_max".to_owned(),
         value: "7".to_owned(),

@@ -225,7 +225,7 @@ async fn a_client_that_stays_with_its_token_needs_no_other_node() {
     let client = node.client();
     let user = client.register("anna").await;
     let path = format!("/douyin/user/?token={}", user.token);
-    // Until the feature level has risen, every read queries the leader.
+    // Until the node has a lease, every read queries the leader.
     let is_local = async || {
         let before = node.network.sent().requests;
         for _ in 0..20 {

@@ -16,6 +16,7 @@ use media::worker::CoverWorker;
 use model::account::token::TokenHash;
 use model::cluster::{Bootstrap, Identity, NodeInfo};
 use model::engine::command::{Operation, RequestId};
+use model::engine::level;
 use model::id::NodeId;
 use raft::clock::{Clock, SystemClock};
 use raft::interface::{Proposal, Role, Written};
@@ -81,6 +82,7 @@ pub(crate) struct Node {
     pub(crate) replica: Replica,
     pub(crate) network: Arc<MemoryNetwork>,
     pub(crate) log: MemoryLog,
+    pub(crate) state: MemoryState,
     pub(crate) address: SocketAddr,
     pub(crate) spool: tempfile::TempDir,
     pub(crate) load: api::Load,
@@ -102,25 +104,17 @@ impl Cluster {
 
     /// Starts a cluster of `count` voters.
     pub(crate) async fn with(count: u64, options: Options) -> Self {
-        Self::start(
-            count,
-            options,
-            model::engine::level::LATEST,
-            Arc::new(SystemClock),
-            None,
-        )
-        .await
+        Self::start(count, options, Arc::new(SystemClock), None).await
     }
 
     /// Like [`Cluster::one`], with the test's own clock.
     pub(crate) async fn with_clock(clock: Arc<dyn Clock>) -> Self {
-        Self::start(1, options(), model::engine::level::LATEST, clock, None).await
+        Self::start(1, options(), clock, None).await
     }
 
     pub(crate) async fn start(
         count: u64,
         options: Options,
-        level: u32,
         clock: Arc<dyn Clock>,
         oidc: Option<Arc<api::OidcProvider>>,
     ) -> Self {
@@ -133,13 +127,13 @@ impl Cluster {
             nodes: Vec::new(),
         };
         for id in 1..=count {
-            let node =
-                Node::start(id, &cluster, options.clone(), level, &clock, oidc.clone()).await;
+            let node = Node::start(id, &cluster, options.clone(), &clock, oidc.clone()).await;
             cluster.nodes.push(node);
         }
         let first = &cluster.nodes[0].replica;
         first.bootstrap(address_of(PeerId(1))).await.unwrap();
         cluster.propose(bootstrap()).await;
+        cluster.propose(level::raise(level::LATEST)).await;
         for id in 2..=count {
             first
                 .add_learner(NodeId(id), address_of(PeerId(id)))
@@ -211,13 +205,13 @@ impl Node {
         id: u64,
         cluster: &Cluster,
         options: Options,
-        level: u32,
         clock: &Arc<dyn Clock>,
         oidc: Option<Arc<api::OidcProvider>>,
     ) -> Self {
         let network = cluster.hub.join(PeerId(id));
         let log = MemoryLog::new(Syncing::AtOnce);
-        let replica = start_replica(id, level, &network, &log, clock).await;
+        let state = MemoryState::new();
+        let replica = start_replica(id, &network, &log, &state, clock).await;
         let spool = tempfile::tempdir().unwrap();
         let (draining, is_draining) = watch::channel(false);
         let has_capacity = Arc::new(AtomicBool::new(true));
@@ -271,6 +265,7 @@ impl Node {
             replica,
             network,
             log,
+            state,
             address,
             spool,
             load,
@@ -316,22 +311,21 @@ impl Node {
 
 async fn start_replica(
     id: u64,
-    level: u32,
     network: &Arc<MemoryNetwork>,
     log: &MemoryLog,
+    state: &MemoryState,
     clock: &Arc<dyn Clock>,
 ) -> Replica {
     let parts = raft::options::Parts {
         network: network.clone(),
         log: Arc::new(log.clone()),
-        state: Arc::new(MemoryState::new()),
+        state: Arc::new(state.clone()),
         clock: Arc::clone(clock),
         space: None,
         metadata: Arc::new(MemoryMetadata::default()),
         start: 1,
     };
     let options = raft::options::Options {
-        level,
         // A busy machine must not cause an election.
         timing: Timing {
             election_min_ms: 1_500,

@@ -1,6 +1,5 @@
 //! Descriptions and captions. The formats are tested in `src/captions`, and who may fetch them in `visibility`.
 use api_common::options::{WordAction, WordOptions};
-use model::engine::level;
 use model::id::VideoId;
 use model::video::details::{Captions, Cue, Cues, SetCaptions};
 use reqwest::multipart::{Form, Part};
@@ -38,7 +37,6 @@ async fn captions_are_validated_served_and_searched_on_every_node() {
         ..WordOptions::default()
     };
     let cluster = Cluster::with(2, options).await;
-    cluster.propose(level::raise(level::LATEST)).await;
     let anna = Api::new(cluster.client()).register("anna").await;
     let berta = anna.register("berta").await;
     let video = anna.publish("Dance").await;

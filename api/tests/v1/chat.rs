@@ -1,12 +1,8 @@
 //! Replies and reactions, and muting and clearing a conversation between two users.
-use std::sync::Arc;
 
-use model::engine::level;
-use raft::clock::SystemClock;
 use serde_json::{Value, json};
 
 use super::{Api, id, start};
-use crate::support::node::{Cluster, options};
 
 impl Api {
     /// Sends a message to a user or a group, and returns its id.
@@ -155,39 +151,4 @@ async fn a_muted_conversation_leaves_the_badge_and_keeps_its_messages() {
         );
         assert_eq!(bert.get("/conversations").await["items"][0]["muted"], false);
     }
-}
-
-#[tokio::test]
-async fn the_new_requests_wait_for_the_upgrade() {
-    let cluster = Cluster::start(1, options(), level::V0_12, Arc::new(SystemClock), None).await;
-    cluster.propose(level::raise(level::V0_12)).await;
-    let guest = Api::new(cluster.client());
-    let anna = guest.register("anna").await;
-    let bert = guest.register("bert").await;
-    let first = anna.say(&bert.id(), json!({"text": "one"})).await;
-    let chat = format!("/conversations/{}", bert.id());
-    for (route, body) in [
-        (format!("DELETE {chat}"), json!({})),
-        (format!("PUT {chat}/mute"), json!({})),
-        (
-            format!("POST {chat}/messages"),
-            json!({"text": "two", "reply_to": first}),
-        ),
-        (
-            format!("PUT {chat}/messages/{first}/reaction"),
-            json!({"emoji": "👍"}),
-        ),
-        (
-            "POST /groups".to_owned(),
-            json!({"name": "n", "member_ids": [bert.id()]}),
-        ),
-    ] {
-        anna.send(&route, body)
-            .await
-            .problem(503, "upgrade_in_progress", "");
-    }
-    assert_eq!(
-        anna.list("/conversations?groups=true", "/user/name").await,
-        ["bert"]
-    );
 }

@@ -1,27 +1,27 @@
 //! Files with hidden parts that no node can remove.
-use std::sync::Arc;
 use std::time::Duration;
 
 use jobs::{Job, Progress};
 use model::engine::command::Reply;
-use model::engine::level;
-use model::id::NodeId;
+use model::engine::key::{self, Key as _};
+use model::engine::record::Record as _;
+use model::id::{NodeId, VideoId};
 use model::privacy::visibility::Role;
 use model::video::job::{AnnounceTranscoder, FinishJob, JobResult, SettleJobs, Task};
 use model::video::ladder::Transcoded;
 use model::video::media::{Need, Properties, Rendition};
 use model::video::{BlobRef, Publish};
-use raft::clock::SystemClock;
 use reqwest::multipart::{Form, Part};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use storage::blob::Blobs as _;
+use storage::state::StateStore as _;
 
 use super::renditions::{claim, done, fetch, store};
 use super::site::set;
 use super::{Api, id, start};
 use crate::support::clip::WEBM;
-use crate::support::node::{Cluster, options};
+use crate::support::node::Cluster;
 
 /// Returns a clip whose edit list ends after half a second.
 fn edited() -> Vec<u8> {
@@ -35,12 +35,6 @@ fn form(field: &'static str) -> Form {
     Form::new()
         .text("title", "edited")
         .part(field, Part::bytes(edited()))
-}
-
-pub(super) async fn start_before_upgrade() -> Cluster {
-    let cluster = Cluster::start(1, options(), level::V0_12, Arc::new(SystemClock), None).await;
-    cluster.propose(level::raise(level::V0_12)).await;
-    cluster
 }
 
 async fn announce(cluster: &Cluster, is_available: bool) {
@@ -174,11 +168,8 @@ async fn no_schedule_audience_import_or_resumable_upload_replaces_consent() {
 
 #[tokio::test]
 async fn a_client_that_cannot_consent_gets_an_error() {
-    let cluster = start_before_upgrade().await;
-    let anna = Api::new(cluster.client()).register("anna").await;
-    let during_upgrade = anna.upload(form("file")).await;
-    during_upgrade.problem(400, "hidden_content", "");
-    cluster.propose(level::raise(level::LATEST)).await;
+    let (cluster, guest) = start(1).await;
+    let anna = guest.register("anna").await;
     let douyin = || form("data").text("token", anna.user.as_ref().unwrap().token.clone());
     anna.client.upload(douyin()).await.rejected(3024);
     assert_eq!(cluster.blobs.keys(), Vec::<String>::new());
@@ -271,8 +262,7 @@ async fn expose(cluster: &Cluster, author: &Api, title: &str, file: Vec<u8>, nee
 
 #[tokio::test]
 async fn an_upgrade_withholds_the_hidden_parts_that_were_published_without_consent() {
-    let cluster = start_before_upgrade().await;
-    let guest = Api::new(cluster.client());
+    let (cluster, guest) = start(1).await;
     let anna = guest.register("anna").await;
     let mut videos = Vec::new();
     // An upload to 0.12.0, an import that it has cleaned, and an upload to 0.9.0.
@@ -282,14 +272,16 @@ async fn an_upgrade_withholds_the_hidden_parts_that_were_published_without_conse
         let ordinary = expose(&cluster, &anna, &title("recorded"), WEBM.to_vec(), need).await;
         videos.push((exposed, ordinary));
     }
+    // The upgrade records that these videos are from earlier releases.
+    let end = VideoId(u64::MAX).encode();
+    let changes = [(key::ExamineBelow {}.encode(), Some(end))].into();
+    let state = &cluster.first().state;
+    state.commit(changes, state.read().unwrap().marker).unwrap();
     let mut cleaner = cleaner(&cluster);
-    for level in [level::V0_12, level::LATEST] {
-        cluster.propose(level::raise(level)).await;
-        for _ in 0..2 * videos.len() {
-            cleaner.work().await.unwrap();
-        }
-        assert_eq!(cleaner.work().await.unwrap(), Progress::Done);
+    for _ in 0..2 * videos.len() {
+        cleaner.work().await.unwrap();
     }
+    assert_eq!(cleaner.work().await.unwrap(), Progress::Done);
     for (exposed, ordinary) in videos {
         assert_hidden(&guest, &exposed).await;
         assert_eq!(status(&anna, &exposed).await, "needs_consent");
@@ -299,11 +291,9 @@ async fn an_upgrade_withholds_the_hidden_parts_that_were_published_without_conse
 
 #[tokio::test]
 async fn a_file_that_could_not_be_read_is_examined_again_after_a_minute() {
-    let cluster = start_before_upgrade().await;
-    let guest = Api::new(cluster.client());
+    let (cluster, guest) = start(1).await;
     let anna = guest.register("anna").await;
     let video = expose(&cluster, &anna, "edited", edited(), Need::Exposed).await;
-    cluster.propose(level::raise(level::LATEST)).await;
     let mut cleaner = cleaner(&cluster);
     cluster.blobs.delete("v/edited").await.unwrap();
     cleaner.work().await.unwrap();

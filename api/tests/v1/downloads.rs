@@ -6,7 +6,6 @@ use reqwest::multipart::{Form, Part};
 use reqwest::{Response, StatusCode};
 use serde_json::{Value, json};
 
-use super::consent::start_before_upgrade;
 use super::renditions::{claim, done, fetch, store};
 use super::{Api, id, start};
 use crate::support::clip::H264;
@@ -138,22 +137,5 @@ async fn a_retry_cannot_change_the_permission() {
         let request = anna.request("POST /videos").multipart(form(is_on));
         let request = request.header("idempotency-key", "k");
         anna.client.send(request).await.is(status);
-    }
-}
-
-#[tokio::test]
-async fn during_an_upgrade_only_the_author_can_save_and_nothing_can_be_pinned() {
-    let cluster = start_before_upgrade().await;
-    let anna = Api::new(cluster.client()).register("anna").await;
-    let video = anna.upload(form(false)).await.is(201);
-    assert!(video["download_url"].is_string());
-    let path = format!("/videos/{}", id(&video));
-    let change = json!({"downloads_enabled": true});
-    for response in [
-        anna.upload(form(true)).await,
-        anna.send(&format!("PATCH {path}"), change).await,
-        anna.call(&format!("PUT {path}/pin")).await,
-    ] {
-        response.problem(503, "upgrade_in_progress", "");
     }
 }

@@ -7,7 +7,6 @@ use activitypub::key::PrivateKey;
 use activitypub::{MEDIA_TYPE, signature};
 use model::cluster::setting::{self, ChangeSettings};
 use model::engine::command::Reply;
-use model::engine::level;
 use model::federation::site::{self, SetFederationKey, SigningKey};
 use model::time::Timestamp;
 use raft::clock::{Clock, SystemClock};
@@ -79,8 +78,7 @@ impl Site {
         let mut options = options();
         let clock = Arc::new(SkippingClock::default());
         options.public_url = Some(ORIGIN.to_owned());
-        let cluster = Cluster::start(nodes, options, level::LATEST, clock.clone(), None).await;
-        cluster.propose(level::raise(level::LATEST)).await;
+        let cluster = Cluster::start(nodes, options, clock.clone(), None).await;
         activate(&cluster).await;
         let guest = Api::new(cluster.client());
         let mei = guest.register("mei").await;

@@ -1,5 +1,4 @@
 //! Groups through both APIs, the event stream, reports and the export. The model's suite has their rules.
-use model::engine::level;
 use model::privacy::visibility::Role;
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout_at};
@@ -267,7 +266,6 @@ async fn a_creation_names_the_member_at_fault_and_names_are_filtered() {
     let mut options = options();
     options.words.list = Some("darn".to_owned());
     let cluster = Cluster::with(1, options).await;
-    cluster.propose(level::raise(level::LATEST)).await;
     let guest = Api::new(cluster.client());
     let Trio {
         anna,

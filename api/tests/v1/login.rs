@@ -4,7 +4,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use model::cluster::setting::{ChangeSettings, SettingEdit};
-use model::engine::level;
 use model::privacy::visibility::Role;
 use model::time::Timestamp;
 use raft::clock::{Clock, SystemClock};
@@ -46,7 +45,6 @@ impl Scene {
     async fn new() -> Self {
         let clock = Arc::new(SkippingClock::default());
         let cluster = Cluster::with_clock(clock.clone()).await;
-        cluster.propose(level::raise(level::LATEST)).await;
         let anna = Api::new(cluster.client())
             .register_as(&cluster, "anna", Role::Admin)
             .await;

@@ -1,14 +1,10 @@
 //! Message requests, answers, and the deletion of messages.
-use std::sync::Arc;
 
-use model::engine::level;
 use model::privacy::visibility::Role;
-use raft::clock::SystemClock;
 use serde_json::json;
 
 use super::site::set;
 use super::{Api, id, start};
-use crate::support::node::{Cluster, options};
 
 #[tokio::test]
 async fn a_strangers_message_waits_as_a_request_and_can_be_deleted() {
@@ -75,9 +71,7 @@ async fn a_strangers_message_waits_as_a_request_and_can_be_deleted() {
 
 #[tokio::test]
 async fn an_answer_moves_the_read_mark_unless_it_opts_out() {
-    let cluster = Cluster::start(1, options(), level::V0_12, Arc::new(SystemClock), None).await;
-    cluster.propose(level::raise(level::V0_12)).await;
-    let guest = Api::new(cluster.client());
+    let (_cluster, guest) = start(1).await;
     let anna = guest.register("anna").await;
     let bert = guest.register("bert").await;
     let to_anna = format!("POST /conversations/{}/messages", anna.id());
@@ -92,13 +86,7 @@ async fn an_answer_moves_the_read_mark_unless_it_opts_out() {
     };
     let queued = json!({"text": "queued", "keep_unread": true});
     let sent = answer("a", queued.clone()).await;
-    cluster.propose(level::raise(level::LATEST)).await;
-    assert_eq!(
-        answer("a", queued.clone()).await,
-        sent,
-        "a retry after the upgrade"
-    );
-    answer("b", queued).await;
+    assert_eq!(answer("a", queued).await, sent);
     assert_eq!(anna.get(&chat).await.get("read_up_to"), None);
 
     let mark = format!("PUT /conversations/{}/read", bert.id());

@@ -39,7 +39,6 @@ mod uploads;
 mod visibility;
 mod write_costs;
 
-use model::engine::level;
 use reqwest::multipart::{Form, Part};
 use reqwest::{Method, RequestBuilder};
 use serde_json::Value;
@@ -55,10 +54,9 @@ struct Api {
     user: Option<User>,
 }
 
-/// Starts `nodes` nodes at the latest feature level. Returns an anonymous client of the first.
+/// Starts `nodes` nodes. Returns an anonymous client of the first.
 async fn start(nodes: u64) -> (Cluster, Api) {
     let cluster = Cluster::with(nodes, options()).await;
-    cluster.propose(level::raise(level::LATEST)).await;
     let api = Api::new(cluster.client());
     (cluster, api)
 }

@@ -4,7 +4,6 @@ mod scene;
 
 use std::sync::atomic::Ordering;
 
-use model::engine::level::LATEST;
 use model::engine::sweep::Sweep;
 use model::privacy::visibility::Role;
 use serde_json::json;
@@ -15,7 +14,7 @@ use crate::support::node::TIMEOUT;
 /// The discovery document and the token response have wrong types too, and the key set is `{}`.
 #[tokio::test]
 async fn unused_fields_do_not_prevent_a_login() {
-    let scene = Scene::at(LATEST).await;
+    let scene = Scene::start().await;
     for members in [
         r#""updated_at":"2025-12-23T10:59:07.841Z""#,
         r#""email_verified":"true""#,
@@ -30,7 +29,7 @@ async fn unused_fields_do_not_prevent_a_login() {
 
 #[tokio::test]
 async fn invalid_tokens_are_rejected() {
-    let scene = Scene::at(LATEST).await;
+    let scene = Scene::start().await;
     scene.publish_key(1);
     let long = format!(r#""sub":"{}""#, "x".repeat(256));
     let wrong = r#""iss":"https://other" "iss":null "aud":"other" "aud":["yin","other"] "aud":[] "aud":null "exp":1
@@ -66,7 +65,7 @@ async fn invalid_tokens_are_rejected() {
 
 #[tokio::test]
 async fn documents_are_cached_until_a_key_changes() {
-    let scene = Scene::at(LATEST).await;
+    let scene = Scene::start().await;
     let begun = (0..20).map(|_| scene.guest.send("POST /oidc/authorizations", json!({})));
     futures_util::future::join_all(begun).await;
     for key in [1, 1, 2, 2] {
@@ -85,7 +84,7 @@ async fn documents_are_cached_until_a_key_changes() {
 
 #[tokio::test]
 async fn repeated_failures_cause_a_warning_until_a_login_succeeds() {
-    let scene = Scene::at(LATEST).await;
+    let scene = Scene::start().await;
     for error in [["invalid_grant"; 3], ["invalid_client"; 3]].concat() {
         assert_eq!(scene.provider.warnings(), [""; 0]);
         scene
@@ -100,7 +99,7 @@ async fn repeated_failures_cause_a_warning_until_a_login_succeeds() {
 
 #[tokio::test]
 async fn a_recent_login_needs_a_recent_auth_time() {
-    let scene = Scene::at(LATEST).await;
+    let scene = Scene::start().await;
     let old = r#""auth_time":1799900000"#;
     let anna = scene.log_in(old).await;
     let confirm = |other: super::Api| {
@@ -132,7 +131,7 @@ async fn a_recent_login_needs_a_recent_auth_time() {
 
 #[tokio::test]
 async fn the_required_claim_must_match_exactly() {
-    let scene = Scene::at(LATEST).await;
+    let scene = Scene::start().await;
     scene
         .set("login.required_claim", "realm.roles = staff, pupils")
         .await;
@@ -155,7 +154,7 @@ async fn the_required_claim_must_match_exactly() {
 
 #[tokio::test]
 async fn only_admins_see_and_search_identities() {
-    let scene = Scene::at(LATEST).await;
+    let scene = Scene::start().await;
     let anna = scene.log_in("").await;
     for (name, role) in [("ben", Role::Moderator), ("cleo", Role::Admin)] {
         let staff = scene.guest.register_as(&scene.cluster, name, role).await;
@@ -168,7 +167,7 @@ async fn only_admins_see_and_search_identities() {
 
 #[tokio::test]
 async fn tokens_and_streams_end_within_a_day_unless_the_provider_confirms_the_user() {
-    let scene = Scene::at(LATEST).await;
+    let scene = Scene::start().await;
     let anna = scene.log_in("").await;
     let ben = scene.guest.register("ben").await;
     let token = anna.send(

@@ -9,7 +9,6 @@ use model::video::media::{Fragments, Need, Properties, Rendition};
 use reqwest::multipart::{Form, Part};
 use serde_json::{Value, json};
 
-use super::consent::start_before_upgrade;
 use super::renditions::{claim, done, fetch, store};
 use super::site::set;
 use super::{Api, id, start};
@@ -261,7 +260,7 @@ async fn a_retry_returns_the_first_remix_even_after_a_withdrawal_and_cannot_chan
 }
 
 #[tokio::test]
-async fn without_a_transcoder_or_during_an_upgrade_nothing_is_offered() {
+async fn without_a_transcoder_nothing_is_offered() {
     let site = Site::start().await;
     let has_feature = async |api: &Api| {
         let features = api.get("/site").await["features"].take();
@@ -279,26 +278,6 @@ async fn without_a_transcoder_or_during_an_upgrade_nothing_is_offered() {
         .await;
     response.problem(403, "remix_not_allowed", "");
     assert_eq!(fetch(&duet["play_url"]).await, b"mixed");
-
-    let cluster = start_before_upgrade().await;
-    let node = NodeId(1);
-    let is_available = true;
-    done(&cluster, AnnounceTranscoder { node, is_available }).await;
-    let anna = Api::new(cluster.client()).register("anna").await;
-    assert!(!has_feature(&anna).await);
-    let own = anna
-        .upload(form(&[("remixes_enabled", "false")]))
-        .await
-        .is(201);
-    let allow = json!({"remixes_enabled": true});
-    let recipe = [("remix_of", id(&own)), ("remix_kind", "duet")];
-    for response in [
-        anna.upload(form(&recipe)).await,
-        anna.upload(form(&[("remixes_enabled", "true")])).await,
-        anna.send(&format!("PATCH {}", path(&own)), allow).await,
-    ] {
-        response.problem(503, "upgrade_in_progress", "");
-    }
 }
 
 #[tokio::test]

@@ -245,9 +245,6 @@ async fn a_video_that_is_too_long_is_rejected() {
     let mut options = options();
     options.upload.duration_s_max = 1;
     let cluster = Cluster::with(1, options).await;
-    cluster
-        .propose(model::engine::level::raise(model::engine::level::LATEST))
-        .await;
     let anna = Api::new(cluster.client()).register("anna").await;
     assert_eq!(anna.get("/site").await["max_duration_ms"], 1_000);
     let long = include_bytes!("../../../tests/fixtures/clip1.mp4");

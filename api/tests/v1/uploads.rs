@@ -6,7 +6,6 @@ use std::time::Duration;
 use api_video::upload::piece_cache;
 use api_video::upload::sweeper::SweepScope;
 use futures_util::StreamExt as _;
-use model::engine::level;
 use model::time::{AdvanceClock, Timestamp};
 use raft::clock::{Clock, SystemClock};
 use reqwest::header::{HeaderMap, HeaderName};
@@ -300,7 +299,6 @@ impl Clock for WrongClock {
 async fn an_upload_does_not_expire_by_a_wrong_clock() {
     let clock = Arc::new(WrongClock::default());
     let cluster = Cluster::with_clock(clock.clone()).await;
-    cluster.propose(level::raise(level::LATEST)).await;
     let tus = Tus::begin_in(cluster, 5, b"abc").await;
     clock.0.store(584 * 24 * 3_600_000, Ordering::Relaxed);
     tus.patch(0, 3, b"de").await.is(204);

@@ -1,12 +1,9 @@
 //! Every read route of the node, for every state and audience of a video, and every kind of viewer.
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 use api_common::options::Options;
-use model::engine::level;
 use model::privacy::visibility::Role;
-use raft::clock::SystemClock;
 use reqwest::Method;
 use reqwest::multipart::{Form, Part};
 use serde_json::{Value, json};
@@ -591,21 +588,6 @@ async fn an_unfollow_by_either_friend_ends_access_on_every_node() {
 }
 
 #[tokio::test]
-async fn friends_is_rejected_until_the_upgrade_is_complete() {
-    let cluster = Cluster::start(1, options(), level::OLDEST, Arc::new(SystemClock), None).await;
-    cluster.propose(level::raise(level::OLDEST)).await;
-    let anna = Api::new(cluster.client()).register("anna").await;
-    let default = json!({"default_audience": "friends"});
-    for got in [
-        upload(&anna, "friends").await,
-        anna.send("PATCH /me/privacy", default).await,
-    ] {
-        assert!(got.text.contains("upgrade_in_progress"), "{}", got.text);
-    }
-    assert!(cluster.blobs.keys().is_empty());
-}
-
-#[tokio::test]
 async fn slow_a_node_that_is_cut_off_stops_serving_media_after_the_limit() {
     let options = Options {
         media_stale_s_max: 5,
@@ -614,7 +596,6 @@ async fn slow_a_node_that_is_cut_off_stops_serving_media_after_the_limit() {
         ..options()
     };
     let cluster = Cluster::with(3, options).await;
-    cluster.propose(level::raise(level::LATEST)).await;
     let anna = Api::new(cluster.client()).register("anna").await;
     let path = anna.publish("t").await;
     let video = anna.get(&path).await;

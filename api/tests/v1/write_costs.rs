@@ -5,7 +5,6 @@ use api_common::limits::rate_limit::{PUBLIC_WRITE_LIMIT, UNIT_BYTES};
 use api_common::options::{Rate, RateLimits};
 use expect_test::expect_file;
 use model::engine::command::Reply;
-use model::engine::level;
 use model::moderation::action::Measure;
 use model::privacy::visibility::Role;
 use model::social::comment::AddComment;
@@ -63,7 +62,6 @@ async fn start(burst: u32) -> (Cluster, Api) {
     options.limits.login_per_address = rate;
     options.trusted_proxies = vec!["127.0.0.1".to_owned()];
     let cluster = Cluster::with(1, options).await;
-    cluster.propose(level::raise(level::LATEST)).await;
     let guest = Api::new(cluster.client());
     (cluster, guest)
 }
@@ -651,7 +649,6 @@ async fn others_at_an_address_cannot_prevent_a_withdrawal() {
         burst: 20,
     };
     let cluster = Cluster::with(1, options).await;
-    cluster.propose(level::raise(level::LATEST)).await;
     let guest = Api::new(cluster.client());
     let member = Member::new(&cluster, &guest, "anna").await;
     let anna = &member.api;

@@ -10,7 +10,6 @@ use axum::{Json, Router};
 use futures_util::StreamExt as _;
 use model::cluster::import::{Import, ImportResult, OldNoun, OldRecord};
 use model::engine::command::{Operation, Reply};
-use model::engine::level;
 use model::video::BlobRef;
 use model::video::media::{Need, Properties};
 use raft::interface::Consistency;
@@ -60,15 +59,8 @@ pub(crate) fn routes() -> Router<AdminState> {
 
 async fn records(
     ReadyNode(admin): ReadyNode,
-    Json(mut records): Json<Vec<OldRecord>>,
+    Json(records): Json<Vec<OldRecord>>,
 ) -> Result<Json<Vec<ImportResult>>, Response> {
-    if admin.replica.level().map_err(unavailable)? < level::V0_13 {
-        for record in &mut records {
-            if let OldRecord::ExaminedVideo(video, _) = record {
-                *record = OldRecord::Video(video.clone());
-            }
-        }
-    }
     match admin.write(Operation::Import(Import { records })).await? {
         Reply::Imported { results } => Ok(Json(results)),
         other => Err(unavailable(format!(

@@ -197,6 +197,7 @@ impl<I: Index> Follower<I> {
 mod tests {
     use model::account::token::TokenHash;
     use model::engine::command::Operation;
+    use model::engine::level;
     use model::engine::view::View;
     use model::id::NodeId;
     use parking_lot::Mutex;
@@ -251,6 +252,8 @@ mod tests {
         options.limits.events_waiting_max = 4;
         let (replica, _handlers) = Replica::start(options, parts).await.unwrap();
         replica.bootstrap(address_of(PeerId(1))).await.unwrap();
+        let raise = level::raise(level::LATEST);
+        replica.propose(raise, 60 * WAIT_MAX).await.unwrap();
         let held = Arc::new(Held::default());
         let index = Followed::<Count>::start(
             "test",

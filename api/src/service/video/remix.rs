@@ -1,7 +1,6 @@
 //! Checks a new remix before its upload is stored. The command checks the source again.
 use api_common::http::error::{ApiError, Code};
 use api_video::upload::edit::CANNOT_REMIX;
-use model::engine::level;
 use model::video::remix::{self, Kind, NewRemix, STITCH_MS_MAX};
 
 use crate::service::call::Call;
@@ -16,7 +15,6 @@ pub(super) async fn checked(
     caller: Caller,
     mut sent: NewRemix,
 ) -> Result<NewRemix, ApiError> {
-    call.require_level(level::V0_13).await?;
     if !call.can_convert().await? {
         return Err(ApiError::invalid(
             Code::NumberInvalid,

@@ -14,7 +14,6 @@ use api_video::upload::pieces::Pieces;
 use api_video::upload::video::{IncomingVideo, ReceivedVideo};
 use bytes::Bytes;
 use futures_util::StreamExt as _;
-use model::engine::level;
 use model::video::import::Source;
 use model::video::upload::{self, AppendUpload, EndUpload, Piece, Upload};
 use storage::blob::buffer::Buffer;
@@ -214,9 +213,8 @@ impl<'a> Resumable<'a> {
         let offset = self.state.offset();
         let new_bytes = bytes.len() as u64;
         let completes_header = (offset + 1..=offset + new_bytes).contains(&(SNIFF_BYTES as u64));
-        let is_upgraded = level::of(&self.call.read_locally().await?.view)? >= level::V0_12;
         // The header is checked as a whole, so all of its pieces are merged.
-        let added = (is_upgraded && !completes_header).then_some(new_bytes);
+        let added = (!completes_header).then_some(new_bytes);
         let tail = self.state.tail(added).to_vec();
         if !tail.is_empty() {
             bytes = self.merge(&tail, bytes).await?;

@@ -2,8 +2,8 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use model::account::login::Challenge;
+use model::engine::key;
 use model::engine::read::Read as _;
-use model::engine::{key, level};
 use raft::interface::Consistency;
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_ASN1_SIGNING as ES256, EcdsaKeyPair, KeyPair as _};
@@ -18,7 +18,7 @@ const PAGE: &str = "http://localhost";
 
 #[tokio::test]
 async fn a_ticket_cannot_be_signed_altered_or_read_from_the_state() {
-    let scene = Scene::at(level::LATEST).await;
+    let scene = Scene::start().await;
     scene.log_in("").await;
     let log_in = |ticket: String| {
         scene
@@ -46,7 +46,7 @@ async fn a_ticket_cannot_be_signed_altered_or_read_from_the_state() {
 
 #[tokio::test]
 async fn a_passkey_cannot_be_added_without_the_password_or_replayed() {
-    let scene = Scene::at(level::LATEST).await;
+    let scene = Scene::start().await;
     let random = SystemRandom::new();
     let anna = scene.guest.register("anna").await;
     let key = EcdsaKeyPair::generate_pkcs8(&ES256, &random).unwrap();
@@ -93,7 +93,7 @@ async fn a_passkey_cannot_be_added_without_the_password_or_replayed() {
 
 #[tokio::test]
 async fn a_shared_passkey_domain_needs_known_origins() {
-    let scene = Scene::at(level::LATEST).await;
+    let scene = Scene::start().await;
     scene.set("login.passkey_domain", "school.example").await;
     for page in ["https://pupils.school.example", "https://school.example"] {
         let begun = scene

@@ -31,15 +31,14 @@ pub(super) struct Scene {
 }
 
 impl Scene {
-    pub(super) async fn at(level: u32) -> Self {
+    pub(super) async fn start() -> Self {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let issuer = format!("http://{}/", listener.local_addr().unwrap());
         let settings =
             serde_json::from_value(json!({"issuer": issuer, "client_id": "yin"})).unwrap();
         let provider = api::OidcProvider::new(&settings, Some("secret".to_owned())).unwrap();
         let clock = Arc::new(SkippingClock::default());
-        let cluster = Cluster::start(1, options(), level, clock.clone(), provider.clone()).await;
-        cluster.propose(model::engine::level::raise(level)).await;
+        let cluster = Cluster::start(1, options(), clock.clone(), provider.clone()).await;
         let mut metadata =
             json!({"issuer": issuer, "op_tos_uri": "", "claims_parameter_supported": "false"});
         for name in [

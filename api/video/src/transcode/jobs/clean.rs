@@ -10,7 +10,7 @@ use jobs::{Job, Progress, Spec};
 use model::engine::level;
 use model::id::VideoId;
 use model::video;
-use model::video::media::{Need, RecordCleaning};
+use model::video::media::RecordCleaning;
 use tokio::time::Instant;
 
 use super::{MediaJobs, SCANNED_MAX};
@@ -24,8 +24,6 @@ struct CleanVideos {
     shared: MediaJobs,
     /// Videos up to this one have been examined.
     after: VideoId,
-    /// The feature level at which they were examined.
-    level: u32,
     retry: Retry,
     /// How many videos this pass has skipped. `None` once its end is logged.
     skipped: Option<u64>,
@@ -45,7 +43,6 @@ pub(super) fn job(shared: MediaJobs) -> Box<dyn Job> {
     Box::new(CleanVideos {
         shared,
         after: VideoId(0),
-        level: level::UNSET,
         retry: Retry::default(),
         skipped: Some(0),
     })
@@ -66,14 +63,8 @@ impl Retry {
 }
 
 impl CleanVideos {
-    fn begin_pass(&mut self) {
-        self.after = VideoId(0);
-        self.skipped = Some(0);
-    }
-
     fn end_pass(&mut self) {
         if let Some(skipped) = self.skipped.take()
-            && self.level >= level::V0_13
             && self.after != VideoId(0)
         {
             tracing::info!(skipped, "the examination of stored videos has ended");
@@ -84,7 +75,8 @@ impl CleanVideos {
             .take_if(|time| *time <= Instant::now())
             .is_some()
         {
-            self.begin_pass();
+            self.after = VideoId(0);
+            self.skipped = Some(0);
         }
     }
 }
@@ -101,11 +93,6 @@ impl Job for CleanVideos {
             }
             let view = self.shared.read().await?.view;
             let level = level::of(&view)?;
-            if level != self.level {
-                self.level = level;
-                self.retry = Retry::default();
-                self.begin_pass();
-            }
             let mut is_due = false;
             let mut last = None;
             for entry in video::records(&view, self.after).take(SCANNED_MAX) {
@@ -123,11 +110,7 @@ impl Job for CleanVideos {
             let mut progress = Progress::More;
             if is_due {
                 match self.shared.processor.clean(&record).await {
-                    Ok((cleaned, mut properties)) => {
-                        // Older nodes must understand the need. An exposed video is examined again after the upgrade.
-                        if properties.need == Need::Undecided && level < level::V0_13 {
-                            properties.need = Need::Exposed;
-                        }
+                    Ok((cleaned, properties)) => {
                         let cleaning = RecordCleaning {
                             video,
                             cleaned,
