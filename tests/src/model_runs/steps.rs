@@ -95,8 +95,8 @@ impl Steps {
         let me = me.unwrap_or(UserId(1));
         let mut operation = self.any_operation(rng, oracle, me);
         if oracle.level() == level::UNSET {
-            // Some histories start at the oldest level, and upgrade with existing data.
-            let levels = Vec::from_iter((level::OLDEST..=level::LATEST).chain([level::LATEST]));
+            // Some histories start at the previous level, and upgrade with existing data.
+            let levels = [level::PREVIOUS, level::LATEST];
             operation = level::raise(levels[rng.index(levels.len())]);
         } else if rng.in_thousand(2) {
             operation = level::raise(level::LATEST);
@@ -426,9 +426,7 @@ impl Steps {
         // Most of these operations need a member, so the first of them usually creates one.
         let is_first = oracle.nodes() == 0 && rng.in_thousand(700);
         match if is_first { 0 } else { rng.below(10) } {
-            6 => level::raise(
-                [level::OLDEST, level::V0_12, level::V0_13, level::LATEST][rng.index(4)],
-            ),
+            6 => level::raise([level::PREVIOUS, level::LATEST][usize::from(rng.in_thousand(250))]),
             8 => Operation::RenewNode(RenewNode {
                 node: NodeId(rng.below(oracle.nodes() + 2)),
                 renewal: Renewal {

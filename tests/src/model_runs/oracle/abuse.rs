@@ -9,10 +9,6 @@ use model::privacy::visibility::{Audience, Role, Standing, UserState, VideoState
 use super::{Oracle, Video};
 
 impl Oracle {
-    pub(in super::super) fn has_v0_13(&self) -> bool {
-        self.level >= 14
-    }
-
     pub(in super::super) fn viewer_standing(&self, viewer: Option<UserId>) -> ViewerStanding {
         match viewer {
             Some(me) if self.active(me).is_err() => ViewerStanding::Suspended,

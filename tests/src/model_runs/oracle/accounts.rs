@@ -38,7 +38,6 @@ impl Oracle {
         actor: Result<UserId, Rejection>,
         now: u64,
     ) -> Expected {
-        let has_v0_13 = self.has_v0_13();
         match operation {
             Operation::EndSession(it) => {
                 let reply = self.end(actor?, |other| it.session == other.into());
@@ -67,12 +66,12 @@ impl Oracle {
             Operation::ChangePassword(it) => {
                 let user = actor?;
                 self.verified(user, &it.verified_hash)?
-                    .set_password(&it.password_hash, has_v0_13);
+                    .set_password(&it.password_hash);
                 return Ok(self.end(user, |other| Some(other) != token));
             }
             Operation::SecureAccount(it) => {
                 let user = self.verified(actor?, &it.verified_hash)?;
-                user.set_password(&it.password_hash, has_v0_13);
+                user.set_password(&it.password_hash);
                 user.account.codes.clone_from(&it.codes);
                 user.account.verification_mails.clear();
                 user.account.methods = Methods::default();
@@ -108,7 +107,6 @@ impl Oracle {
     }
 
     fn reset(&mut self, it: &ResetPassword, now: u64) -> Expected {
-        let has_v0_13 = self.has_v0_13();
         let user = self.user(it.user).or(Err(Rejection::InvalidCode))?;
         let own = &mut user.account;
         let is_issued = own
@@ -123,18 +121,13 @@ impl Oracle {
         if is_operators {
             own.codes = Vec::new();
             own.email = None;
-            own.verification_mails = Vec::new();
             own.methods = Methods::default();
             own.from_operator = None;
         }
-        if has_v0_13 {
-            own.verification_mails.clear();
-        }
+        own.verification_mails.clear();
         own.codes.retain(|code| *code != it.code);
-        user.set_password(&it.password_hash, has_v0_13);
-        if has_v0_13 || is_operators {
-            self.end_grants(it.user);
-        }
+        user.set_password(&it.password_hash);
+        self.end_grants(it.user);
         self.regain(it.user, is_operators);
         Ok(self.end(it.user, |_| true))
     }
@@ -262,14 +255,14 @@ impl Oracle {
 }
 
 impl User {
-    fn set_password(&mut self, hash: &str, has_v0_13: bool) {
+    fn set_password(&mut self, hash: &str) {
         hash.clone_into(&mut self.password);
         self.account.methods.is_passwordless = false;
-        self.cancel_pending(has_v0_13);
+        self.cancel_pending();
     }
 
-    pub(super) fn cancel_pending(&mut self, has_v0_13: bool) {
-        if !has_v0_13 || self.standing.state != UserState::Suspended {
+    pub(super) fn cancel_pending(&mut self) {
+        if self.standing.state != UserState::Suspended {
             self.account.from_operator = None;
         }
         self.account.methods.is_totp_pending = false;

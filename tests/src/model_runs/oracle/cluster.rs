@@ -38,10 +38,7 @@ impl Oracle {
             }
             Operation::ChangeSettings(it) => self.change_settings(it),
             Operation::RaiseLevel(it) => {
-                if self.level < 14 && it.to >= 14 {
-                    self.mark_unexamined();
-                }
-                if (12..15).contains(&self.level) && it.to >= 15 {
+                if self.level == 14 && it.to >= 15 {
                     self.set("backup.with_blobs", Some("local"));
                 }
                 self.level = self.level.max(it.to);

@@ -146,12 +146,11 @@ impl Oracle {
     }
 
     fn set_methods(&mut self, user: UserId, new: Methods, is_first: bool) -> Result<(), Rejection> {
-        let has_v0_13 = self.has_v0_13();
         let user = self.user(user)?;
         user.account.methods = new;
         if is_first {
             user.account.codes.clear();
-            user.cancel_pending(has_v0_13);
+            user.cancel_pending();
         }
         Ok(())
     }

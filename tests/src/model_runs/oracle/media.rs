@@ -23,8 +23,6 @@ pub(super) struct Processing {
     chosen_covers: Vec<JobId>,
     /// The videos of which a file or a cover was replaced.
     changed: Vec<VideoId>,
-    /// The videos that were served as uploaded when level 14 began, and have not been cleaned since.
-    pub(super) unexamined: Vec<VideoId>,
     /// Until when a node transcribes.
     pub(super) transcribing: u64,
     transcoders: BTreeMap<NodeId, u64>,
@@ -205,19 +203,9 @@ impl Oracle {
         is_new.then_some(()).ok_or(Rejection::BlobRetired)
     }
 
-    pub(super) fn mark_unexamined(&mut self) {
-        let served = [Need::Nothing, Need::Smaller, Need::Playable];
-        let is_served = |it: &Media| served.contains(&it.original.need);
-        let videos = self.videos.iter();
-        let marked = videos.filter(|it| it.media.as_ref().is_some_and(is_served));
-        self.processing.unexamined = marked.map(|it| it.id).collect();
-    }
-
     fn record_cleaning(&mut self, it: &RecordCleaning, now: u64) -> Result<(), Rejection> {
-        let is_repeated = self.level >= 14 && self.video(it.video)?.has_file_with(Need::Exposed);
-        let is_old =
-            self.processing.unexamined.contains(&it.video) && !self.media(it.video)?.is_current;
-        if self.video(it.video)?.media.is_some() && !is_repeated && !is_old {
+        let is_repeated = self.video(it.video)?.has_file_with(Need::Exposed);
+        if self.video(it.video)?.media.is_some() && !is_repeated {
             return Err(Rejection::JobTaken);
         }
         if let Some(cleaned) = &it.cleaned {
@@ -226,10 +214,6 @@ impl Oracle {
             let old = std::mem::replace(&mut self.video(it.video)?.file, cleaned.key.clone());
             self.processing.replaced.insert(old, now);
             self.processing.changed.push(it.video);
-        }
-        self.processing.unexamined.retain(|id| *id != it.video);
-        if is_old && it.properties.need != Need::Undecided {
-            return Ok(());
         }
         if is_old && !self.media(it.video)?.renditions.is_empty() {
             self.media(it.video)?.original.need = Need::Withheld;

@@ -45,24 +45,14 @@ impl Names {
 }
 
 impl User {
-    fn replace_name(
-        &mut self,
-        name: String,
-        reset: Option<Timestamp>,
-        allows_return: bool,
-        has_v0_13: bool,
-    ) {
+    fn replace_name(&mut self, name: String, reset: Option<Timestamp>, allows_return: bool) {
         let old = std::mem::replace(&mut self.name, name);
         let folded = fold_name(&old);
         let is_other = folded != fold_name(&self.name);
         let names = &mut self.account.names;
-        let replaces = !has_v0_13 && is_other && !names.is_assigned;
-        if replaces {
-            names.kept.clear();
-        }
         if let Some(kept) = names.kept.iter_mut().find(|it| it.name == old) {
             kept.allows_return |= allows_return;
-        } else if has_v0_13 || replaces {
+        } else {
             names.kept.push(Kept {
                 name: old,
                 reset,
@@ -99,7 +89,6 @@ impl Oracle {
             .conflicting
             .iter()
             .any(|it| self.site.forms.contains(it));
-        let has_v0_13 = self.has_v0_13();
         let user = self.user(id)?;
         let names = &mut user.account.names;
         if user.name == it.name {
@@ -128,7 +117,7 @@ impl Oracle {
             names.next_change = now + 30 * DAY_MS;
         }
         names.is_recovered = false;
-        user.replace_name(it.name.clone(), None, !is_early, has_v0_13);
+        user.replace_name(it.name.clone(), None, !is_early);
         self.site.forms.extend(&it.forms.own);
         Ok(Reply::Done)
     }
@@ -140,11 +129,10 @@ impl Oracle {
         let name = candidates
             .find(|it| !self.was_name(it))
             .expect("one is free");
-        let has_v0_13 = self.has_v0_13();
         let Ok(user) = self.user(id) else { return };
         user.account.names.actions.push((action, stamp));
         if !user.account.names.is_assigned {
-            user.replace_name(name, Some(stamp), true, has_v0_13);
+            user.replace_name(name, Some(stamp), true);
             user.account.names.next_change = 0;
         }
     }

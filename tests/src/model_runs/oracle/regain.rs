@@ -10,9 +10,6 @@ const QUOTAS: [&str; 4] = ["uploads", "comments", "conversations", "imports"];
 
 impl Oracle {
     pub(super) fn regain(&mut self, user: UserId, is_by_staff: bool) {
-        if !self.has_v0_13() {
-            return;
-        }
         self.stop_videos(user);
         let now = self.site.now;
         self.uploads

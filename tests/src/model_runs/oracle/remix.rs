@@ -74,7 +74,7 @@ impl Oracle {
                 .as_ref()
                 .is_some_and(|it| it.status == Status::Ready && !it.is_unavailable());
             is_ready
-                && !self.awaits_examination(it)
+                && !it.has_file_with(Need::Exposed)
                 && self.shows(None, it)
                 && !self.is_separated(me, it.author)
                 && (it.author == me || it.details.allows_remixes)
@@ -221,12 +221,6 @@ impl Oracle {
         self.processing.jobs.retain(|job, _| job.video != id);
         self.processing.failed.retain(|job| job.video != id);
         Ok(())
-    }
-
-    fn awaits_examination(&self, video: &Video) -> bool {
-        let is_current = video.media.as_ref().is_some_and(|it| it.is_current);
-        video.has_file_with(Need::Exposed)
-            || (self.processing.unexamined.contains(&video.id) && !is_current)
     }
 
     fn sources_of<'a>(&'a self, video: &'a Video) -> impl Iterator<Item = &'a Video> {

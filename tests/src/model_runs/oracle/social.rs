@@ -238,7 +238,7 @@ impl Oracle {
         if only.is_some_and(|only| only == "true") && !self.are_friends(from, to) {
             return Err(Rejection::FriendsOnly);
         }
-        if self.has_v0_13() && !self.is_import && !self.accepts(from, to) {
+        if !self.is_import && !self.accepts(from, to) {
             return Err(Rejection::OwnMessagesRestricted);
         }
         Ok(())
@@ -259,7 +259,7 @@ impl Oracle {
             }
         }
         self.folders.remove(&(from, to));
-        if self.has_v0_13() && !self.is_import && !it.keeps_unread {
+        if !self.is_import && !it.keeps_unread {
             for message in &mut self.messages {
                 message.is_unread &= (message.from, message.to) != (to, from);
             }
