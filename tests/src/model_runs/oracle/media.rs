@@ -215,10 +215,6 @@ impl Oracle {
             self.processing.replaced.insert(old, now);
             self.processing.changed.push(it.video);
         }
-        if is_old && !self.media(it.video)?.renditions.is_empty() {
-            self.media(it.video)?.original.need = Need::Withheld;
-            return Ok(());
-        }
         if let Some(media) = &mut self.video(it.video)?.media
             && matches!(media.status, Status::Failed(_))
         {
