@@ -21,7 +21,7 @@ pub(crate) struct Seen<'a> {
     pub(crate) links: &'a [LinkCount],
     pub(crate) evaluated: &'a [WorkloadResult],
     pub(crate) snapshots_installed: u64,
-    /// `None` if the run had no groups, as with an older release.
+    /// `None` if the run had no groups.
     pub(crate) group_messages: Option<u64>,
 }
 

@@ -110,7 +110,8 @@ impl Workload for Chat {
     fn step<'a>(&'a self, client: &'a mut Client) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             client.roam();
-            if client.rng.below(GROUP_ONE_IN) == 0 && self.groups.step(client).await {
+            if client.rng.below(GROUP_ONE_IN) == 0 {
+                self.groups.step(client).await;
                 return;
             }
             let side = client.rng.index(2);

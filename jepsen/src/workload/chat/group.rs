@@ -1,14 +1,10 @@
 //! Groups, whose members all send and read. To the checker, a group is a conversation with more senders.
-//!
-//! An older release has no groups, and an upgraded cluster gets them during the run. So the first group is created
-//! once a node lists the feature.
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, bail};
 use checkers::history::{Action, Event, Kind};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use tokio::sync::OnceCell;
 
 use super::{BY, MESSAGES_MAX};
 use crate::target::{ApiResponse, Body};
@@ -23,7 +19,7 @@ const KEY_PREFIX: &str = "group ";
 
 pub(super) struct Groups {
     stage: WorkloadContext,
-    rotation: OnceCell<Rotation<Group>>,
+    rotation: Rotation<Group>,
     /// By client and group: the last message that it has read, as any member.
     cursors: Mutex<BTreeMap<(usize, String), Cursor>>,
 }
@@ -57,44 +53,36 @@ pub(crate) fn acknowledged(history: &[Event]) -> Option<u64> {
 }
 
 impl Groups {
-    /// Creates the first group, if the cluster has the feature.
+    /// Creates the first group.
     pub(super) async fn new(stage: &WorkloadContext) -> Result<Self> {
-        let site = persist(stage, None, "GET", "/v1/site", None).await?;
-        let groups = Self {
+        Ok(Self {
             stage: stage.clone(),
-            rotation: OnceCell::new(),
+            rotation: Rotation::new(create(stage, 0, None).await?, MESSAGES_MAX),
             cursors: Mutex::default(),
-        };
-        if has_groups(&site) {
-            groups.start().await?;
-        }
-        Ok(groups)
+        })
     }
 
-    /// Does one operation. Returns false, and does none, if there is no group yet.
-    pub(super) async fn step(&self, client: &mut Client) -> bool {
-        let Some(rotation) = self.rotation(client).await else {
-            return false;
-        };
+    /// Does one operation.
+    pub(super) async fn step(&self, client: &mut Client) {
+        let rotation = &self.rotation;
         let member = client.rng.index(MEMBERS);
         let choice = client.rng.below(10);
         if choice < 5 {
             let make = |number| create(&self.stage, number, Some(rotation.now()));
             let group = rotation.take(make).await;
             self.send(client, &group, member).await;
-            return true;
+            return;
         }
         let group = rotation.any(&mut client.rng);
         let key = (client.number, group.id.clone());
         let cursor = self.cursors.lock().get(&key).cloned();
         let cursor = cursor.filter(|_| choice < 8);
         self.read(client, &group, member, cursor).await;
-        true
     }
 
     /// Reads every group as every member. Returns whether the node responded.
     pub(super) async fn last_reads(&self, client: &mut Client) -> bool {
-        for group in self.rotation.get().map(Rotation::all).unwrap_or_default() {
+        for group in self.rotation.all() {
             for member in 0..MEMBERS {
                 if !self.read(client, &group, member, None).await {
                     return false;
@@ -102,27 +90,6 @@ impl Groups {
             }
         }
         true
-    }
-
-    async fn rotation(&self, client: &Client) -> Option<&Rotation<Group>> {
-        if let Some(rotation) = self.rotation.get() {
-            return Some(rotation);
-        }
-        let request = client.target.request(client.node, "GET", "/v1/site");
-        let site = client.target.json(client.node, request).await.ok()?;
-        if !has_groups(&site) {
-            return None;
-        }
-        // Under faults this may fail. A later step tries again.
-        self.start().await.ok()
-    }
-
-    async fn start(&self) -> Result<&Rotation<Group>> {
-        let first = || async {
-            let group = create(&self.stage, 0, None).await?;
-            Ok(Rotation::new(group, MESSAGES_MAX))
-        };
-        self.rotation.get_or_try_init(first).await
     }
 
     async fn send(&self, client: &mut Client, group: &Group, member: usize) {
@@ -213,10 +180,6 @@ impl Group {
             position: None,
         })
     }
-}
-
-fn has_groups(site: &Value) -> bool {
-    items(&site["features"]).iter().any(|it| it == "groups")
 }
 
 /// Creates the group with this number. `last` is the one before.
