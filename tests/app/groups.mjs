@@ -12,10 +12,6 @@ const QUESTION = "Who is bringing the lanterns?";
 const ROUNDS = 4;
 
 export async function groupsStory({ browser, home, second, third, out, sample, step }) {
-  await until(
-    () => sample.lin.call("GET", "site"),
-    (site) => site.features.includes("groups"),
-  );
   for (const { id } of [sample.emil, sample.noa, sample.maya]) await sample.lin.call("PUT", `users/${id}/follow`);
   // The command uses the first node, which dies.
   await operate("user", "role", sample.maya.name, "moderator");

@@ -19,11 +19,6 @@ const COMMENTS = [
 ];
 
 export async function addSample(node) {
-  // A new cluster raises its feature level shortly after its start.
-  for (let tries = 0; !(await call(node, undefined, "GET", "site")).features.includes("keep_unread"); tries++) {
-    assert.ok(tries < 900, "the feature `keep_unread` stays unavailable");
-    await sleep(100);
-  }
   const people = {};
   for (const name of ["emil", "maya", "noa", "lin"]) people[name] = await register(node, name);
   const { lin } = people;

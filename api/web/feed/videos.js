@@ -7,7 +7,6 @@ import { List } from "../lib/list.js";
 import { cutOffNodes, isCutOff, watchingNode } from "../lib/outage.js";
 import { cacheVideo, knownUser, knownVideo, revalidate } from "../lib/records.js";
 import { HEDGE_MS, home } from "../lib/server.js";
-import { hasFeature, loadSite, site } from "../lib/site.js";
 import { isPublic } from "../lib/video.js";
 
 /** Short pages let the recommendations follow what was just watched. boot.js has the same limit. */
@@ -134,12 +133,11 @@ function shownPins({ items, entries, firstPage }) {
 }
 
 /**
- * Returns the pinned videos of a user. During an upgrade there are none, and some nodes lack the route.
+ * Returns the pinned videos of a user.
  * @param {string} user
  */
 export async function readPins(user) {
-  if (!site.value) await loadSite();
-  return hasFeature("pins") ? (await read(`users/${user}/pins`)).items : [];
+  return (await read(`users/${user}/pins`)).items;
 }
 
 function remembered(name, create) {

@@ -5,7 +5,7 @@ import { account, call } from "../lib/account.js";
 import { keepAwake } from "../lib/awake.js";
 import { accountStore, announce, onChanges } from "../lib/changes.js";
 import { newKey } from "../lib/keys.js";
-import { hasFeature, loadSite, site } from "../lib/site.js";
+import { loadSite, site } from "../lib/site.js";
 import { keep, readStored } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { abandon, persistently, transfer } from "../lib/tus.js";
@@ -118,7 +118,6 @@ async function sendItem(item, context) {
     const resumed = pending?.key === video.key && pending.size === file.size ? pending.id : await forgetPending();
     const upload_id = await transfer(file.open(context.signal), resumed, { ...context, creation: headersOf(video) });
     const fields = fieldsOf(video, job.value.choices);
-    if (!hasFeature("downloads")) fields.downloads_enabled = undefined;
     const body = JSON.stringify({ ...fields, upload_id });
     const { response } = await request("POST", "v1/videos", { "Content-Type": "application/json" }, body);
     Object.assign(item, { id: response.id, audience: response.audience, status: response.status });

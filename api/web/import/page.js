@@ -10,7 +10,6 @@ import { useStore } from "../lib/store.js";
 import { explain, sizeOf, t } from "../lib/texts.js";
 import { day } from "../lib/times.js";
 import { AUDIENCES } from "../lib/video.js";
-import { useAudiences } from "../pages/access.js";
 import { Suspension } from "../pages/suspension.js";
 import { Select } from "../ui/form.js";
 import { html } from "../ui/html.js";
@@ -119,7 +118,7 @@ function Reviewing({ items, links, known, skipped, usage, choices }) {
 }
 
 function Audiences({ videos, choices }) {
-  const offered = useAudiences(choices.unknown);
+  const offered = Object.keys(AUDIENCES);
   const choice = (name, count, audiences) =>
     count > 0 &&
     html`

@@ -32,7 +32,6 @@ export async function plan(files, site, own) {
   const [last] = own.filter((it) => it.import_key).sort((one, other) => other.id - one.id);
   const result = { items: [], links: [], known: 0, skipped };
   for (const video of videos) {
-    if (video.audience === "friends" && !site.features.includes("friends")) video.audience = "private";
     const file = byPath.get(video.file);
     const existing = byKey.get(video.key);
     const tracks = Object.entries(video.captions)

@@ -5,7 +5,7 @@ import { cacheUser, cacheVideo } from "./records.js";
 
 /** Returns the notifications, the one with the latest action first. */
 export function activity() {
-  const byTime = (one, other) => Date.parse(timeOf(other)) - Date.parse(timeOf(one));
+  const byTime = (one, other) => Date.parse(other.created_at) - Date.parse(one.created_at);
   return new List(async () => ({ items: (await readAll()).sort(byTime) }), {
     keep: (item) => ({
       ...item,
@@ -23,11 +23,6 @@ export function activity() {
       "* me/follow-requests/*",
     ],
   });
-}
-
-/** At a node of release 0.11, `created_at` is the time of a group's first action. */
-export function timeOf(notification) {
-  return (notification.comment ?? notification).created_at;
 }
 
 export function routeOf({ kind, role, alert, actor, actor_count, video, comment }) {

@@ -3,7 +3,6 @@ import { account, asUser, call, read, readPage } from "./account.js";
 import { newKey } from "./keys.js";
 import { List } from "./list.js";
 import { cacheUser } from "./records.js";
-import { hasFeature } from "./site.js";
 import { keep, readStored } from "./store.js";
 
 /** Including the owner. */
@@ -26,11 +25,6 @@ export function isGroup(peer) {
   return Number(peer) >= FIRST_ID && Number(peer) < 2 * FIRST_ID;
 }
 
-/** Returns the query that adds groups to a list of conversations, if the site has them. */
-export function groupsQuery() {
-  return hasFeature("groups") ? { groups: true } : {};
-}
-
 /** Returns a list whose only item is the group. It is empty after the user has left or was removed. */
 export function groupWith(id) {
   const path = /** @type {const} */ (`groups/${id}`);
@@ -45,7 +39,7 @@ export function groupWith(id) {
 
 /** Returns `{ id, name, member_count }` for each of the user's groups, also for those that the inbox lacks. */
 export async function ownGroups() {
-  return hasFeature("groups") ? (await read("groups")).items : [];
+  return (await read("groups")).items;
 }
 
 /** Returns the list of the people whom the user follows. Friends are those with `follows_you`. */

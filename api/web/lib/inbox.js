@@ -2,11 +2,10 @@
 import { account, call, readPage } from "./account.js";
 import { onAnyChange } from "./changes.js";
 import { withReaction } from "./chat.js";
-import { groupsQuery, isGroup } from "./groups.js";
+import { isGroup } from "./groups.js";
 import { partsOf } from "./links.js";
 import { List } from "./list.js";
 import { cacheUser } from "./records.js";
-import { hasFeature, site } from "./site.js";
 
 /** These can move a conversation to another folder. */
 const MOVES = ["folder", "* me/message-requests/*", "* users/*/follow"];
@@ -102,7 +101,7 @@ export function readMarker(peer) {
 }
 
 function folderOf(name) {
-  const fetchPage = (cursor) => readPage("conversations", cursor, { limit: 50, folder: name, ...groupsQuery() });
+  const fetchPage = (cursor) => readPage("conversations", cursor, { limit: 50, folder: name, groups: true });
   const isRowOf = (row, peer) => idOf(row) === peer;
   const list = new List(fetchPage, {
     keep: (row) => ({ ...row, user: row.user && cacheUser(row.user) }),
@@ -118,7 +117,6 @@ function folderOf(name) {
       ...DELETIONS,
       "message",
       "unread",
-      "groups_available",
       "* conversations/*/*",
       "DELETE conversations/*/messages/*",
       "POST groups",
@@ -156,10 +154,3 @@ function withoutUser(id, message) {
   const quoted = message.quoted?.sender_id === id ? undefined : message.quoted;
   return { ...message, quoted, reactions: message.reactions?.filter((it) => it.user_id !== id) };
 }
-
-// The inbox can be loaded before the site, and an upgrade can end while it is open.
-let hasGroups = hasFeature("groups");
-site.subscribe(() => {
-  if (hasFeature("groups") !== hasGroups) inbox.apply({ kind: "groups_available" });
-  hasGroups = hasFeature("groups");
-});

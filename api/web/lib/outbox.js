@@ -8,7 +8,6 @@ import { onChanges } from "./changes.js";
 import { isGroup } from "./groups.js";
 import { newKey } from "./keys.js";
 import { Failure, REQUEST_EXPIRED, request } from "./server.js";
-import { hasFeature, site } from "./site.js";
 import { Store, keep, onStorage, readStored, storedNames } from "./store.js";
 import { explain, t } from "./texts.js";
 
@@ -74,10 +73,8 @@ export function explainRejection(entry) {
 }
 
 /** Returns the body of a message that leaves the read mark alone, since its sender may not have seen all messages. */
-export async function keepingUnread(body) {
-  // Nodes of release 0.12 reject the field. Their upgrade may have ended since the site was loaded.
-  const { features } = hasFeature("keep_unread") ? site.value : await request("GET", "v1/site");
-  return features.includes("keep_unread") ? { ...body, keep_unread: true } : body;
+export function keepingUnread(body) {
+  return { ...body, keep_unread: true };
 }
 
 /** Returns the highest id of these messages or comments, as the `after` of an entry. */
@@ -132,13 +129,12 @@ function firstOf(path) {
 /** Sends an entry once, and records the outcome. Returns the failure if it is temporary. */
 async function attempt(entry) {
   const { key, path, requestKey = key } = entry;
-  let { body } = entry;
+  const body = isMessage(entry) ? keepingUnread(entry.body) : entry.body;
   // The clock may have been set back.
   if (Math.abs(Date.now() - entry.attemptedAt) > KEY_LIFETIME_MS) return stop(key, { state: "unconfirmed" });
   try {
     // An attempt without a network would leave the outcome in doubt. A local node can work without one.
     if (navigator.onLine === false) await request("GET", "v1/site");
-    if (isMessage(entry)) body = await keepingUnread(body);
   } catch (failure) {
     return postpone(entry, failure);
   }

@@ -5,7 +5,6 @@ import { call } from "../lib/account.js";
 import { announce } from "../lib/changes.js";
 import { newKey } from "../lib/keys.js";
 import { nameOf } from "../lib/records.js";
-import { hasFeature } from "../lib/site.js";
 import { t, term } from "../lib/texts.js";
 import { reloadVideo } from "../lib/video.js";
 import { CATEGORIES, TEXT_MAX } from "../pages/report.js";
@@ -32,7 +31,7 @@ export function videoKinds({ status }) {
 
 /** Returns the kinds of decisions that apply to an account, except those about legal holds. */
 export function accountKinds({ name, suspended, remote_url }) {
-  const applies = (kind) => kind !== "reset_name" || (!remote_url && hasFeature("renaming"));
+  const applies = (kind) => kind !== "reset_name" || !remote_url;
   // A deleted account has no name.
   return name ? [suspended ? "unsuspend" : "suspend", ...IRREVERSIBLE.filter(applies)] : [];
 }

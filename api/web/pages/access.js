@@ -38,7 +38,6 @@ export function accessOf({
  */
 export function AccessFields({ access, savedLabels = [], canSchedule, onChange, disabled, wrap = (it) => it }) {
   const hasSchedule = canSchedule && (access.audience !== "private" || access.publish_at);
-  const hasDownloads = useFeature("downloads");
   const hasRemixes = useFeature("remixes");
   const toggle = (name, hint) => html`
     <${Switch} label=${t(`access.${name}`)} hint=${hint} isOn=${access[name]} disabled=${disabled || savedLabels.includes(name)}
@@ -52,7 +51,7 @@ export function AccessFields({ access, savedLabels = [], canSchedule, onChange, 
     ${hasSchedule && html`<${Schedule} time=${access.publish_at} disabled=${disabled} onChange=${(publish_at) => onChange({ publish_at })} />`}
     <div class="switches">
       ${toggle("comments_enabled")}
-      ${hasDownloads && toggle("downloads_enabled", t("downloadsHint"))}
+      ${toggle("downloads_enabled", t("downloadsHint"))}
       ${toggle("sensitive")}
       ${toggle("ai_generated")}
       ${(access.sensitive || access.ai_generated) && html`<small>${t("labelsStay")}</small>`}
@@ -62,15 +61,9 @@ export function AccessFields({ access, savedLabels = [], canSchedule, onChange, 
   return html`${audience}${remixes}${wrap(others)}`;
 }
 
-/** Returns the audiences that the site offers. They include `chosen`, even before the site is loaded. */
-export function useAudiences(chosen) {
-  const hasFriends = useFeature("friends") || chosen === "friends";
-  return Object.keys(AUDIENCES).filter((audience) => audience !== "friends" || hasFriends);
-}
-
 export function AudienceSelect(select) {
   const isLimited = useStore(me)?.privacy?.private && select.value === "public";
-  const options = useAudiences(select.value).map((audience) => [audience, t(`audience.${audience}`)]);
+  const options = Object.keys(AUDIENCES).map((audience) => [audience, t(`audience.${audience}`)]);
   const hint = t(isLimited ? "publicButPrivate" : `audienceHint.${select.value}`);
   return html`<${Select} options=${options} hint=${hint} ...${select} />`;
 }

@@ -19,7 +19,6 @@ import { List } from "../lib/list.js";
 import { enqueue, isListed, newestId } from "../lib/outbox.js";
 import { cacheUser, knownUser, nameOf, useRecords } from "../lib/records.js";
 import { goBack, route } from "../lib/route.js";
-import { site, useFeature } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { explain, t } from "../lib/texts.js";
 import { Composer, useDraft } from "../ui/composer.js";
@@ -41,13 +40,12 @@ export function Conversation({ peer }) {
   const { user, group, details, ...known } = usePeer(peer, Boolean(loaded));
   const reply = useReply(peer, list);
   const { foundId, showMessage } = useOriginals(list, reading);
-  const hasFeature = useFeature("groups");
   useStore(unsavedReactions);
 
   // After a reload without a network, only the outbox has the name.
   const name = known.name ?? unsent[0]?.title ?? "";
   const isOutside = isGroup(peer) && Boolean(failure?.isNotFound);
-  const canRespond = hasFeature && !isOutside && !user?.blocked && !REQUESTS.has(loaded?.folder);
+  const canRespond = !isOutside && !user?.blocked && !REQUESTS.has(loaded?.folder);
   const chat = { peer, list, canRespond, replyTo: reply.begin, showMessage, foundId };
   const send = (text) => {
     const body = { ...messageBody(text), ...reply.fields };
@@ -70,7 +68,7 @@ export function Conversation({ peer }) {
 
 /** Returns the `name` of the peer, and its `user` or `group`, as far as they are known. */
 function usePeer(peer, hasMessages) {
-  const isLoadable = useFeature("groups") && isGroup(peer);
+  const isLoadable = isGroup(peer);
   const details = useList(() => (isLoadable ? groupWith(peer) : new List(async () => ({ items: [] }))), [isLoadable]);
   const user = knownUser(peer);
   useRecords();
@@ -106,10 +104,8 @@ function useOriginals(list, reading) {
 
 /** The message that the user is answering. Its id is kept like the text of the composer. */
 function useReply(peer, list) {
-  const [stored, setId] = useDraft(`draft.reply.${peer}`);
+  const [id, setId] = useDraft(`draft.reply.${peer}`);
   const [focusCount, setFocusCount] = useState(0);
-  // Without a network the site is unknown, but the draft was written while it had the feature.
-  const id = useFeature("groups") || !site.value ? stored : "";
   const original = id ? originalOf(list, id) : null;
   const begin = (chosen) => {
     setId(chosen);

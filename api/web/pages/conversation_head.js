@@ -8,7 +8,6 @@ import { clearerOf, muteConversation } from "../lib/chat.js";
 import { isGroup, setMember } from "../lib/groups.js";
 import { REQUESTS } from "../lib/inbox.js";
 import { goBack, route } from "../lib/route.js";
-import { hasFeature } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { html } from "../ui/html.js";
@@ -78,7 +77,7 @@ function ConversationMenu({ chat, user, details, name, clear }) {
 
 /** Muting, and clearing if there is a function `clear`. Both affect only the user. */
 function ownItems({ peer, list }, clear) {
-  if (!hasFeature("groups") || !list.firstPage || REQUESTS.has(list.firstPage.folder)) return [];
+  if (!list.firstPage || REQUESTS.has(list.firstPage.folder)) return [];
   const isMuted = list.firstPage.muted;
   const mute = async () => {
     if (await muteConversation(peer, !isMuted)) showNotice(t(isMuted ? "chat.nowUnmuted" : "chat.nowMuted"));

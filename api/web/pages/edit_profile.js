@@ -5,7 +5,6 @@ import { SLOW, call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { cacheMe } from "../lib/me.js";
 import { goBack } from "../lib/route.js";
-import { useFeature } from "../lib/site.js";
 import { t } from "../lib/texts.js";
 import { moment } from "../lib/times.js";
 import { Avatar, hasPhoto } from "../ui/avatar.js";
@@ -57,7 +56,7 @@ export function EditProfile({ me }) {
 /** @param {Props} props */
 function UserName({ me }) {
   const next = me.next_name_change_at;
-  const canChange = useFeature("renaming") && (!next || me.can_restore_name);
+  const canChange = !next || me.can_restore_name;
   const open = () => {
     modal.value = html`<${NameDialog} me=${me} />`;
   };

@@ -111,7 +111,6 @@ function Sharing({ me }) {
 }
 
 function Searchable({ isOn, onChange }) {
-  if (!hasFeature("federation_search")) return null;
   return html`
     <${Switch} label=${t("fediverse.searchable")} hint=${t("fediverse.searchableHint")} isOn=${isOn} onChange=${onChange} />
   `;

@@ -11,7 +11,6 @@ import { REQUESTS, idOf, inbox } from "../lib/inbox.js";
 import { notices, refreshNotices } from "../lib/notices.js";
 import { outbox } from "../lib/outbox.js";
 import { closeNotifications } from "../lib/push.js";
-import { useFeature } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { short, t } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
@@ -72,7 +71,7 @@ function Starters() {
   `;
   return html`
     <div class="starters last">
-      ${useFeature("groups") && newGroup}
+      ${newGroup}
       <button class="button small" onClick=${() => showDialog("pages/recipients#NewMessage")}>
         <${Icon} name="pencil" />${t("newMessage")}
       </button>

@@ -2,7 +2,7 @@
 import { useEffect, useState } from "preact/hooks";
 
 import { account, call } from "../lib/account.js";
-import { activity, routeOf, timeOf } from "../lib/activity.js";
+import { activity, routeOf } from "../lib/activity.js";
 import { closeNotifications, pushEndpoint, pushObstacle, setPush } from "../lib/push.js";
 import { nameOf, useRecords } from "../lib/records.js";
 import { site } from "../lib/site.js";
@@ -85,8 +85,7 @@ function List() {
 }
 
 function Row({ item, isFresh }) {
-  const { kind, actor, video, comment } = item;
-  const time = timeOf(item);
+  const { kind, actor, video, comment, created_at: time } = item;
   return html`
     <li class=${isFresh ? "is-fresh" : ""}>
       <a href="#${routeOf(item)}">

@@ -3,7 +3,6 @@ import { profileVideos, readPins } from "../feed/videos.js";
 import { asUser, call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { List } from "../lib/list.js";
-import { useFeature } from "../lib/site.js";
 import { t } from "../lib/texts.js";
 import { isOwn } from "../lib/video.js";
 import { useList } from "../ui/lists.js";
@@ -12,7 +11,7 @@ import { showNotice } from "../ui/notice.js";
 /** Returns the item for a video's menu, if it has one. Until the pins are read, those of the loaded profile count. */
 export function usePinItem(video) {
   const author = video.author.id;
-  const isOffered = useFeature("pins") && isOwn(video);
+  const isOffered = isOwn(video);
   const fetchPage = async () => ({ items: await readPins(author) });
   const rules = { isLazy: !isOffered, staleAfter: ["* videos/*/pin"] };
   const pins = useList(() => new List(fetchPage, rules), [author, isOffered]);

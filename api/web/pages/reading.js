@@ -4,9 +4,7 @@ import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/ho
 import { account } from "../lib/account.js";
 import { isKnown } from "../lib/chat.js";
 import { REQUESTS, readMarker } from "../lib/inbox.js";
-import { newestId } from "../lib/outbox.js";
 import { closeNotifications } from "../lib/push.js";
-import { site, useFeature } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { useKept } from "../lib/visits.js";
 import { modal } from "../ui/modal.js";
@@ -65,11 +63,7 @@ export function useReading(list, peer) {
 /** Loads pages until the list has the first unread message. Returns whether it still lacks that. */
 function useFirstUnread(list, position) {
   const { firstPage, items } = list;
-  // A node of release 0.12 does not report the mark. What the user has answered then counts as read.
-  const isUnknown = !useFeature("keep_unread") && site.value && !position.isOpen;
-  const answers = items.filter(({ id, sender_id }) => sender_id === account.value?.id && list.entries.has(id));
-  const mark = Number(firstPage?.read_up_to ?? (isUnknown ? newestId(answers) : 0));
-  position.seenId = Math.max(position.seenId, mark);
+  position.seenId = Math.max(position.seenId, Number(firstPage?.read_up_to ?? 0));
   const isMissing = !list.isComplete && items.length < SEARCHED_MAX && Number(items.at(-1)?.id) > position.seenId;
   useEffect(() => {
     if (firstPage && isMissing && !list.failure) list.more();

@@ -2,12 +2,11 @@
 import { useEffect, useState } from "preact/hooks";
 
 import { account, readPage } from "../lib/account.js";
-import { groupsQuery, ownGroups } from "../lib/groups.js";
+import { ownGroups } from "../lib/groups.js";
 import { idOf } from "../lib/inbox.js";
 import { routeOfUrl } from "../lib/links.js";
 import { cacheUser } from "../lib/records.js";
 import { decoded } from "../lib/route.js";
-import { useFeature } from "../lib/site.js";
 import { explain, t } from "../lib/texts.js";
 import { Dialog } from "../ui/dialog.js";
 import { html } from "../ui/html.js";
@@ -29,7 +28,7 @@ export function NewMessage() {
     <button class="button" onClick=${() => showDialog("pages/group#NewGroup")}><${Icon} name="people" />${t("group.new")}</button>
   `;
   return html`
-    <${Dialog} title=${t("newMessage")} isSheet>${useFeature("groups") && newGroup}<${Recipients} row=${row} /><//>
+    <${Dialog} title=${t("newMessage")} isSheet>${newGroup}<${Recipients} row=${row} /><//>
   `;
 }
 
@@ -62,7 +61,7 @@ function People({ q, row }) {
 /** Returns recent conversations, then the user's other groups, then the people that the user follows. */
 async function suggest() {
   const [recent, groups, followed] = await Promise.all([
-    load("conversations", { ...PEOPLE, folder: "accepted", ...groupsQuery() }),
+    load("conversations", { ...PEOPLE, folder: "accepted", groups: true }),
     ownGroups(),
     load(`users/${account.value?.id}/following`, PEOPLE),
   ]);

@@ -45,8 +45,8 @@ function Recipient({ user, group, video }) {
   const send = async () => {
     if (step !== "send") return;
     setState({ step: "sending" });
-    const post = (body) => call("POST", `conversations/${idOf({ user, group })}/messages`, { body, key });
-    const request = keepingUnread({ video_id: video.id, key: linkKeys.get(video.id) }).then(post);
+    const body = keepingUnread({ video_id: video.id, key: linkKeys.get(video.id) });
+    const request = call("POST", `conversations/${idOf({ user, group })}/messages`, { body, key });
     setState(
       await request.then(
         () => ({ step: "sent" }),

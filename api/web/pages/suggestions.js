@@ -14,8 +14,7 @@ export const SUGGESTED = { limit: 50 };
 
 /** Shows a `list` of suggestions with a `row` for each, or else `children`. */
 export function Suggestions({ title, list, row, children }) {
-  // A node of release 0.11 requires `q`.
-  if (list.isEmpty || list.failure?.field === "q") return children;
+  if (list.isEmpty) return children;
   return html`
     <h2 class="heading">${title}</h2>
     <ul class="rows flush">${list.items.map(row)}</ul>

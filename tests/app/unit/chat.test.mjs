@@ -281,17 +281,11 @@ test("a text for a group that the user has left stays, with that reason", async 
   assert.equal(app.explainRejection(app.outbox.value[0]), "You weren’t in this group at the time.");
 });
 
-test("the inbox asks for groups only once the site has them", async () => {
-  app.site.value = { ...SITE, features: [] };
+test("the inbox asks for groups", async () => {
   const requests = serveChat();
   stops.push(app.inbox.watch());
   await elapse(0);
-  app.site.value = SITE;
-  await elapse(0);
-  assert.deepEqual(
-    requests.map(({ query }) => query.get("groups")),
-    [null, "true"],
-  );
+  assert.equal(requests[0].query.get("groups"), "true");
 });
 
 test("attempts to create a group share a key through a reload and an edit, until one has an outcome", async () => {

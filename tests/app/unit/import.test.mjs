@@ -212,12 +212,9 @@ test("a video for friends stays so, unless it is hidden otherwise or the site la
   }
   const { files } = fixture("yin-0.10");
   Object.assign(files["videos/2/video.json"], { audience: "friends", trim_start_ms: null, trim_end_ms: null });
-  const sent = async (features) => {
-    const { items } = await plan(filesOf(files), { ...SITE, features }, []);
-    return items.map(({ video }) => fieldsOf(video, { unknown: "public" }).audience);
-  };
-  assert.deepEqual(await sent(["friends"]), ["public", "friends"]);
-  assert.deepEqual(await sent([]), ["public", "private"]);
+  const { items } = await plan(filesOf(files), SITE, []);
+  const sent = items.map(({ video }) => fieldsOf(video, { unknown: "public" }).audience);
+  assert.deepEqual(sent, ["public", "friends"]);
 });
 
 test("the own part of a remix is private, whatever the user chooses", async () => {

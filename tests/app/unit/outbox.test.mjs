@@ -193,14 +193,6 @@ test("a tab that has slept through a logout and a login neither sends old texts 
   assert.deepEqual(texts, ["new"]);
 });
 
-test("a page that was opened during an upgrade learns that it must keep messages unread", async () => {
-  app.site.value = { ...SITE, features: [] };
-  const texts = cluster((apply, body) => (body.keep_unread ? apply() : refusal()));
-  write("a");
-  await elapse(0);
-  assert.deepEqual(texts, ["a"]);
-});
-
 test("the outbox works without storage, and is bounded", async (context) => {
   context.mock.method(Object.getPrototypeOf(localStorage), "setItem", () => assert.fail("the storage is full"));
   const texts = cluster();
