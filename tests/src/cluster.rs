@@ -39,8 +39,6 @@ ready_timeout_ms = 5_000
 memory_kib = 64
 passes = 1
 wait_ms = 25_000
-[api.upload]
-wait_ms = 25_000
 ";
 
 /// What the servers of a test log.

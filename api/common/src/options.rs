@@ -50,7 +50,6 @@ pub struct Options {
     pub requests_max: usize,
     /// The concurrency limit for lists with more than 100 elements; further ones get 503. One
     /// client address may use at most half.
-    #[serde(skip)]
     pub lists_max: usize,
     /// Load shedding: when requests wait longer than this for a thread, writes get 503; at twice
     /// this time, reads do too. 0 disables it.
@@ -123,7 +122,6 @@ pub struct UploadOptions {
     #[serde(skip)]
     pub unproven_bytes_max: u64,
     /// Concurrent cover decoders; 0: half of the CPUs, at least one.
-    #[serde(skip)]
     pub covers_parallel_max: usize,
     /// How long a complete upload waits for an unavailable bucket before it fails.
     pub bucket_wait_ms: u64,
@@ -193,7 +191,6 @@ pub enum WordAction {
     /// It is stored with a `*` for each character of the word.
     Mask,
     /// It is rejected, and the error names the word.
-    #[serde(alias = "refuse")]
     Reject,
 }
 

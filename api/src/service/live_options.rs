@@ -88,6 +88,7 @@ pub(crate) struct ParsedOptions {
 pub(crate) fn parse(options: &Options, routes: &[Route]) -> Result<ParsedOptions, InvalidSetting> {
     for (name, is_set) in [
         ("requests_max", options.requests_max > 0),
+        ("lists_max", options.lists_max > 0),
         ("idle_timeout_ms", options.idle_timeout_ms > 0),
         ("upload.parallel_max", options.upload.parallel_max > 0),
     ] {

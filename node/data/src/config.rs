@@ -18,7 +18,6 @@ pub struct S3Config {
     /// Only for temporary keys.
     pub session_token_file: Option<PathBuf>,
     /// The timeout for the start of a response. The request is then retried, up to four times.
-    #[serde(alias = "answer_timeout_ms")]
     pub response_timeout_ms: u64,
     /// Set for `[backup.s3]`, whose credentials are in other environment variables.
     #[serde(skip)]
@@ -39,7 +38,6 @@ pub struct StorageConfig {
     #[serde(skip)]
     pub volume_bytes: u64,
     /// Size of one preallocated log segment.
-    #[serde(skip)]
     pub log_segment_bytes: u64,
     /// Follows from `memory_bytes`.
     #[serde(skip)]

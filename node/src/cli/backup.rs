@@ -110,9 +110,6 @@ impl BucketArgs {
     /// Returns the configuration file's settings, overridden by the flags.
     pub(crate) fn read(&self) -> Result<Config> {
         let mut config = self.config.read_without_addresses()?;
-        for warning in &config.obsolete {
-            tracing::warn!("{warning}");
-        }
         let s3 = &mut config.s3;
         if self.s3_endpoint.is_some() {
             s3.endpoint.clone_from(&self.s3_endpoint);

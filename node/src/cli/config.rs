@@ -19,7 +19,6 @@ use crate::admin::settings::{
 use crate::cli::client::{self, AdminArgs};
 use crate::cli::output::{self, Output, table};
 use crate::config::cluster_settings::{self, PUBLIC_PRESET};
-use crate::config::obsolete;
 
 /// The polling interval of `yin config watch`.
 const WATCH_EVERY: Duration = Duration::from_millis(500);
@@ -241,8 +240,8 @@ async fn change(admin: &AdminArgs, note: &ChangeNote, edits: Vec<EditRequest>) -
 }
 
 async fn rollback(admin: &AdminArgs, note: &ChangeNote, to: Option<u64>) -> Result<()> {
-    let now = settings(&admin.data).await?.revision;
-    let old = as_of(&admin.data, now).await?;
+    let now = settings(&admin.data).await?;
+    let old = as_of(&admin.data, now.revision).await?;
     let status: StatusResponse = client::get(&admin.data, "/status").await?;
     let members: BTreeSet<u64> = status.voters.into_iter().chain(status.learners).collect();
     let request = HistoryRequest {
@@ -260,10 +259,10 @@ async fn rollback(admin: &AdminArgs, note: &ChangeNote, to: Option<u64>) -> Resu
             let node = setting::split_node(name).1;
             node.is_none_or(|node| members.contains(&node.0))
         });
-        // An obsolete setting cannot be set again.
+        // A setting that the node does not know cannot be set again.
         new.retain(|name, value| {
-            !obsolete::SETTINGS.contains(&setting::split_node(name).0)
-                || old.get(name) == Some(value)
+            let (setting, _) = setting::split_node(name);
+            now.settings.iter().any(|it| it.name == setting) || old.get(name) == Some(value)
         });
         // Such a rollback would leave no trace in the history, and the next one would stop here again.
         if to.is_none() && new == old {

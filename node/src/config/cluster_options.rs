@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 
 use api_common::options::Options;
 use api_common::words::WordReview;
-use model::cluster::setting::{self, SettingKind};
+use model::cluster::setting::{self, SettingKind, SettingSpec};
 use model::engine::view::View;
 use model::error::Fault;
 use model::id::NodeId;
@@ -11,7 +11,7 @@ use yin_backup::options::{BackupOptions, WithBlobs};
 
 use crate::config::breakers::BreakerOptions;
 use crate::config::cluster_settings::{Effect, SETTINGS, SettingRow, specs, unknown};
-use crate::config::{log_filter, named_option, obsolete};
+use crate::config::{log_filter, named_option};
 
 /// Limits of a single node, such as `20/2000`, by the name of their setting.
 pub(crate) type OwnLimits = BTreeMap<String, String>;
@@ -90,11 +90,10 @@ impl ClusterOptions {
         }
         for name in stored.into_keys() {
             let (setting, _) = setting::split_node(&name);
-            if obsolete::SETTINGS.contains(&setting) {
-                let reason = unknown(setting);
-                options.problems.insert(name, reason);
-            } else if specs().all(|spec| spec.name != setting) {
-                let reason = "this build does not know it".to_owned();
+            if specs().all(|spec| spec.name != setting) {
+                let reason = format!(
+                    "this build does not know it, and `yin config set {setting} --default` deletes it"
+                );
                 options.problems.insert(name, reason);
             }
         }
@@ -196,9 +195,16 @@ pub(crate) fn check(name: &str, value: &str) -> Result<String, String> {
     Ok(normal)
 }
 
-/// Like [`check`], for a value that a person has just entered. It also rejects a doubtful word file.
+/// Like [`check`], for a value that a person has just entered. It also rejects a doubtful word file, and a spelling
+/// that only stored values have.
 pub(crate) fn check_entered(name: &str, value: &str) -> Result<String, String> {
     let normal = check(name, value)?;
+    if let Some(SettingSpec { kind, .. }) = specs().find(|spec| spec.name == name)
+        && matches!(kind, SettingKind::Word(_))
+        && normal != value.trim()
+    {
+        return Err(format!("{name} must be {}", kind.range()));
+    }
     if name == WORDS_FILE {
         api_common::words::check_new_file(&normal)?;
     }
@@ -249,6 +255,7 @@ fn path(row: &SettingRow) -> &'static str {
 
 #[cfg(test)]
 pub(crate) mod tests {
+    use api_common::options::WordAction;
     use model::cluster::setting::{ChangeSettings, SettingEdit};
     use model::engine::command::{Command, Operation, Reply, RequestId};
     use model::engine::level;
@@ -328,7 +335,7 @@ pub(crate) mod tests {
     fn a_rejection_names_the_range() {
         for (name, value, expected) in [
             ("api.requests_max", "0", "16 to 1000000"),
-            ("api.list_items_max", "5", "was removed"),
+            ("api.list_items_max", "5", "not a cluster setting"),
             ("api.words.Names", "x", "api.words.Names is not"),
             ("Registration=Secret", "x", "Registration is not"),
             ("my.Secret", "x", "*** is not"),
@@ -391,6 +398,55 @@ pub(crate) mod tests {
         assert_eq!(options.problems.len(), 1);
         let options = read(&[(name, "50"), (name, ""), (name, "many")]);
         assert_eq!(options.api, Options::default());
+    }
+
+    #[test]
+    fn what_earlier_releases_stored_is_reported_with_the_command_that_deletes_it() {
+        let mut stored = vec![
+            ("api.limits.per_route", "/gone=1/2"),
+            ("log.filter", "loud"),
+        ];
+        let removed = [
+            "api.chat_messages_max",
+            "api.chat_wait_ms_max",
+            "api.chat_waiting_max",
+            "api.friends_max",
+            "api.list_items_max",
+            "api.lists_max",
+            "breaker.bucket.calls_min",
+            "breaker.bucket.recovery_ms",
+            "breaker.bucket.slow_percent",
+            "breaker.bucket.window_ms",
+            "breaker.leader.calls_min",
+            "breaker.leader.recovery_ms",
+            "breaker.leader.slow_percent",
+            "breaker.leader.window_ms",
+            "feed.half_life_long_s",
+            "feed.half_life_medium_s",
+            "feed.half_life_short_s",
+            "feed.half_life_similar_s",
+            "feed.trend_weight",
+            "feed.watched_ms_min",
+        ];
+        stored.extend(removed.map(|name| (name, "100")));
+        let options = read(&stored);
+        assert_eq!(options.api, Options::default());
+        assert_eq!(options.problems.len(), stored.len());
+        for name in removed {
+            let advice = format!("`yin config set {name} --default`");
+            assert!(options.problems[name].contains(&advice), "{name}");
+        }
+    }
+
+    #[test]
+    fn refuse_applies_if_it_is_stored_but_cannot_be_entered() {
+        let name = "api.words.comments";
+        let options = read(&[(name, "refuse")]);
+        assert_eq!(options.api.words.comments, WordAction::Reject);
+        assert!(options.problems.is_empty());
+        let reason = check_entered(name, "refuse").unwrap_err();
+        assert!(reason.contains("pass, mask or reject"), "{reason}");
+        assert_eq!(check_entered(name, " reject"), Ok("reject".to_owned()));
     }
 
     #[test]

@@ -7,8 +7,6 @@ use api_common::limits::rate_limit::PUBLIC_WRITE_LIMIT;
 use model::cluster::setting::{APPLIED, SettingKind, SettingSpec};
 use model::cluster::site;
 
-use crate::config::obsolete;
-
 /// The values that `yin config preset public` and `yin up` set.
 pub(crate) const PUBLIC_PRESET: [(&str, &str); 11] = [
     (site::REGISTRATION.name, "invite"),
@@ -382,12 +380,6 @@ pub(crate) fn read_from_state() -> impl Iterator<Item = &'static SettingSpec> {
 
 /// Returns the error message for an unknown setting.
 pub(crate) fn unknown(name: &str) -> String {
-    if obsolete::SETTINGS.contains(&name) {
-        return format!(
-            "{name} was removed, and a built-in value applies (see the changelog): `yin config set {name} --default` \
-             deletes a stored value. If none is stored, delete the setting from yin.toml"
-        );
-    }
     // Capitals suggest a secret, unless the name begins like that of a setting.
     let small = name.to_ascii_lowercase();
     let start = api_common::redact::name(&small);

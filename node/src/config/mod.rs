@@ -9,7 +9,6 @@ pub(crate) mod log_filter;
 pub(crate) mod memory_budget;
 pub(crate) mod memory_limit;
 pub(crate) mod named_option;
-pub(crate) mod obsolete;
 pub(crate) mod operators;
 pub(crate) mod own_address;
 pub(crate) mod profile;

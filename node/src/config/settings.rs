@@ -1,6 +1,5 @@
 //! A node's configuration. Flags override environment variables, which override the file.
 use std::net::SocketAddr;
-use std::num::NonZero;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -8,8 +7,6 @@ use anyhow::{Context, Result, bail};
 use api_common::options::Options;
 use raft::options::{Limits, Timing};
 use serde::Deserialize;
-use serde::de::IntoDeserializer as _;
-use toml::de::{DeTable, ValueDeserializer};
 use yin_backup::config::BackupConfig;
 use yin_data::config::{S3Config, StorageConfig};
 use yin_data::disk_space;
@@ -25,6 +22,8 @@ use crate::config::profile::Profile;
 
 /// The longest `http.drain_s`: an hour.
 const DRAIN_S_MAX: u64 = 3_600;
+/// Smaller segments would make the log create a file for almost every batch.
+const LOG_SEGMENT_BYTES_MIN: u64 = 1 << 20;
 
 /// The complete configuration of a node. Only `data` has no default.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -58,9 +57,6 @@ pub(crate) struct Config {
     /// Whether the command is `yin up`.
     #[serde(skip)]
     pub(crate) is_up: bool,
-    /// A warning for each obsolete setting in the file.
-    #[serde(skip)]
-    pub(crate) obsolete: Vec<String>,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -110,7 +106,6 @@ pub(crate) struct RaftConfig {
     /// A snapshot is made after this many applied entries, or after 256 MiB of them.
     pub(crate) snapshot_entries: u64,
     /// Entries kept after a snapshot, so that followers that were away can catch up from the log.
-    #[serde(skip)]
     pub(crate) keep_entries: u64,
 }
 
@@ -241,49 +236,6 @@ impl Config {
         }
     }
 
-    /// Parses the TOML `text`, except for the named sections.
-    pub(super) fn parse(text: &str, ignored_sections: &[&str]) -> Result<Self> {
-        Self::from_toml(text, ignored_sections).map_err(|it| super::source::locate(&it, text))
-    }
-
-    fn from_toml(text: &str, ignored_sections: &[&str]) -> Result<Self, toml::de::Error> {
-        let mut file = DeTable::parse(text)?;
-        for section in ignored_sections {
-            file.get_mut().remove(*section);
-        }
-        let obsolete = super::obsolete::remove(file.get_mut());
-        let mut config = Self::deserialize(file.into_deserializer())?;
-        for (name, value) in obsolete {
-            let effect = match config.set_for_tests(name, value.into_deserializer())? {
-                true => "is only for yin's own tests now, although its value still applies",
-                false => "was removed, and a built-in value applies (see the changelog)",
-            };
-            let warning = format!("the obsolete setting {name} {effect}: remove it from the file");
-            config.obsolete.push(warning);
-        }
-        Ok(config)
-    }
-
-    /// Applies an obsolete setting if tests and benchmarks of the binary need it. Returns whether they do.
-    fn set_for_tests(
-        &mut self,
-        name: &str,
-        value: ValueDeserializer<'_>,
-    ) -> Result<bool, toml::de::Error> {
-        match name {
-            "api.lists_max" => self.api.lists_max = NonZero::<usize>::deserialize(value)?.get(),
-            "api.upload.covers_parallel_max" => {
-                self.api.upload.covers_parallel_max = usize::deserialize(value)?;
-            }
-            "raft.keep_entries" => self.raft.keep_entries = u64::deserialize(value)?,
-            "storage.log_segment_bytes" => {
-                self.storage.log_segment_bytes = u64::deserialize(value)?;
-            }
-            _ => return Ok(false),
-        }
-        Ok(true)
-    }
-
     /// Sets `budget`, and the settings that follow it.
     fn divide_memory(&mut self, cache_bytes_max: Option<usize>) -> Result<()> {
         let advice = "cannot find the memory limit: set `memory_bytes`";
@@ -396,6 +348,9 @@ impl Config {
         if self.raft.snapshot_entries == 0 {
             bail!("raft.snapshot_entries must be at least 1");
         }
+        if self.storage.log_segment_bytes < LOG_SEGMENT_BYTES_MIN {
+            bail!("storage.log_segment_bytes must be at least {LOG_SEGMENT_BYTES_MIN}");
+        }
         Ok(())
     }
 
@@ -451,9 +406,10 @@ fn is_argument(secret: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::source;
 
     fn parse(text: &str) -> Result<Config> {
-        let config = Config::parse(text, &[])?;
+        let config = source::parse(text, &[])?;
         config.check()?;
         Ok(config)
     }
@@ -479,36 +435,43 @@ mod tests {
     }
 
     #[test]
-    fn the_warning_says_whether_an_obsolete_value_applies() {
-        let config = parse("data = 'x'\napi.friends_max = 7\nraft.keep_entries = 7").unwrap();
-        assert_eq!(config.api, Options::default());
-        assert!(config.obsolete[0].contains("api.friends_max was removed"));
-        assert_eq!(config.raft.keep_entries, 7);
-        assert!(config.obsolete[1].contains("still applies"));
+    fn one_error_names_all_wrong_settings_but_no_value() {
+        let text = "api.body_bytes_max = 7
+            breaker.bucket.calls_min = 7
+            data = 'x'
+            [api.words]
+            names = 'hunter2'
+            [api.limits]
+            login_per_name = { per_second = 1, burst = 7 }
+            requests = { per_second = 1, bursts = 7 }
+            [s3]
+            answer_timeout_ms = 7";
+        let error = format!("{:#}", parse(text).unwrap_err());
+        let first = "line 1, column 5: unknown field `body_bytes_max`, expected one of";
+        assert!(error.starts_with(first), "{error}");
+        let others = ". Also unknown or invalid: breaker (line 2), api.words.names (line 5), \
+            api.limits.login_per_name (line 7), api.limits.requests.bursts (line 8), s3.answer_timeout_ms (line 10)";
+        assert!(error.ends_with(others), "{error}");
     }
 
     #[test]
-    fn a_typo_beside_an_obsolete_setting_has_its_line_and_no_obsolete_advice() {
-        for name in crate::config::obsolete::SETTINGS {
-            let text = format!("data = 'x'\n{name} = 7");
-            assert!(parse(&text).unwrap().obsolete[0].contains(name));
-            let (section, field) = name.rsplit_once('.').unwrap();
-            let error = parse(&format!("{section}.typo = 7\n{text}")).unwrap_err();
-            let error = format!("{error:#}");
-            assert!(error.contains("line 1"), "{error}");
-            assert!(!error.contains(&format!("`{field}`")), "{error}");
+    fn sizes_that_cannot_work_are_rejected() {
+        for name in ["api.lists_max", "storage.log_segment_bytes"] {
+            let error = parse(&format!(
+                "data = 'x'
+{name} = 0"
+            ))
+            .unwrap_err();
+            assert!(error.to_string().contains(name), "{error}");
         }
     }
 
     #[test]
-    fn the_budget_replaces_old_cache_sizes_and_keeps_the_cost_of_a_hash() {
+    fn the_budget_limits_caches_and_keeps_the_cost_of_a_hash() {
         let text = "memory_bytes = 256_000_000
-            api.password.parallel_max = 8
-            storage.block_cache_bytes = 67_108_864
-            storage.value_cache_bytes = 67_108_864";
-        let mut config = Config::parse(text, &[]).unwrap();
+            api.password.parallel_max = 8";
+        let mut config = source::parse(text, &[]).unwrap();
         config.divide_memory(None).unwrap();
-        assert_eq!(config.obsolete.len(), 2);
         assert!(config.storage.memory.value_cache_bytes < 32 << 20);
         let mut expected = Options::default().password;
         expected.parallel_max = 1;

@@ -4,11 +4,17 @@ use std::path::PathBuf;
 use anyhow::{Context as _, Result, anyhow};
 use api_common::{redact, text};
 use clap::Args;
+use serde::Deserialize as _;
+use serde::de::IntoDeserializer as _;
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
 
 use crate::config::settings::Config;
 
 /// The largest TOML file. All cluster settings at their limits have a quarter of it.
 pub(crate) const FILE_BYTES_MAX: u64 = 1 << 20;
+/// The most wrong settings that one error names. Each costs another pass over the file.
+const WRONG_SETTINGS_MAX: usize = 64;
 
 #[derive(Debug, Default, Args)]
 pub(crate) struct ConfigSource {
@@ -46,12 +52,78 @@ impl ConfigSource {
                 let shown = redact::path(path);
                 let text = text::read(path, FILE_BYTES_MAX);
                 let text = text.with_context(|| format!("reading the configuration {shown}"))?;
-                Config::parse(&text, sections).with_context(|| format!("parsing {shown}"))
+                parse(&text, sections).with_context(|| format!("parsing {shown}"))
             }
-            (None, Some(text)) => Config::parse(text, sections).context("parsing YIN_CONFIG_TEXT"),
+            (None, Some(text)) => parse(text, sections).context("parsing YIN_CONFIG_TEXT"),
             (None, None) => Ok(Config::default()),
         }
     }
+}
+
+/// Parses the TOML `text`, except for the named sections. An error also names the other wrong settings.
+pub(super) fn parse(text: &str, ignored_sections: &[&str]) -> Result<Config> {
+    let mut file = DeTable::parse(text).map_err(|it| locate(&it, text))?;
+    for section in ignored_sections {
+        file.get_mut().remove(*section);
+    }
+    deserialize(&file).map_err(|error| {
+        let first = locate(&error, text);
+        let others = other_wrong_settings(file, error).into_iter();
+        let others = others.map(|(at, name)| format!("{name} (line {})", line(&text[..at])));
+        match Vec::from_iter(others).join(", ").as_str() {
+            "" => first,
+            others => anyhow!("{first}. Also unknown or invalid: {others}"),
+        }
+    })
+}
+
+fn deserialize(file: &Spanned<DeTable<'_>>) -> Result<Config, toml::de::Error> {
+    Config::deserialize(file.clone().into_deserializer())
+}
+
+/// Returns the offsets and names of the wrong settings besides that of `error`, in the order of the file.
+fn other_wrong_settings(
+    mut file: Spanned<DeTable<'_>>,
+    mut error: toml::de::Error,
+) -> Vec<(usize, String)> {
+    let mut wrong = Vec::new();
+    while wrong.len() < WRONG_SETTINGS_MAX
+        && let Some(span) = error.span()
+        && let Some(name) = remove_at(file.get_mut(), span.start)
+    {
+        // A removal from a table such as a rate leaves that incomplete.
+        if wrong.is_empty() || !error.message().starts_with("missing field") {
+            wrong.push((span.start, name));
+        }
+        let Err(next) = deserialize(&file) else { break };
+        error = next;
+    }
+    let mut others = Vec::from_iter(wrong.into_iter().skip(1));
+    others.sort();
+    others
+}
+
+/// Removes the innermost setting whose name or value includes `offset`, and returns its full name.
+fn remove_at(table: &mut DeTable<'_>, offset: usize) -> Option<String> {
+    let inner = table.iter_mut().find_map(|(key, value)| {
+        let DeValue::Table(section) = value.get_mut() else {
+            return None;
+        };
+        Some(format!("{}.{}", key.get_ref(), remove_at(section, offset)?))
+    });
+    inner.or_else(|| {
+        let (key, _) = table
+            .iter()
+            .find(|(key, value)| key.span().contains(&offset) || value.span().contains(&offset))?;
+        let name = key.get_ref().to_string();
+        table.remove(name.as_str());
+        Some(name)
+    })
+}
+
+/// Returns the number of the line in which `before` ends.
+fn line(before: &str) -> usize {
+    before.matches('\n').count() + 1
 }
 
 /// Adds the position in `text` at which `error` occurred. Neither the line nor its value is quoted, because errors are
@@ -61,7 +133,7 @@ pub(crate) fn locate(error: &toml::de::Error, text: &str) -> anyhow::Error {
     let Some(before) = error.span().and_then(|it| text.get(..it.start)) else {
         return anyhow!("{message}");
     };
-    let line = before.matches('\n').count() + 1;
+    let line = line(before);
     let column = before.chars().rev().take_while(|it| *it != '\n').count() + 1;
     anyhow!("line {line}, column {column}: {message}")
 }

@@ -279,9 +279,6 @@ impl RunningNode {
     /// Serves clients until the node has to end, then finishes running requests.
     async fn serve(&self, config: &Config, http: HttpServer) -> Result<ExitReason> {
         let http_address = http.listener.local_addr().context("the HTTP listener")?;
-        for warning in &config.obsolete {
-            tracing::warn!("{warning}");
-        }
         if config.is_up {
             site::welcome(config, &self.directory, &self.replica, http_address).await?;
         }

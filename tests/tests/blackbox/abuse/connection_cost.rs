@@ -22,13 +22,11 @@ const OUTSIDER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 10);
 const LOGIN: &str = "/douyin/user/login/";
 /// The measured user uploads more often than a person does.
 const MANY_UPLOADS: &str = "[api.limits]\nupload_per_user = { per_second = 0, burst = 0 }\n";
-/// Otherwise uploads that wait for a slot are rejected before the measurement ends.
-const LONG_WAIT: &str = "[api.upload]\nwait_ms = 25_000\n";
 const SAMPLES: usize = 41;
 const VIDEO_BYTES: u32 = 20_000_000;
 
 async fn start() -> PinnedNode {
-    let config = format!("{MANY_UPLOADS}{LONG_WAIT}[media]\njobs_max = 0\n");
+    let config = format!("{MANY_UPLOADS}[media]\njobs_max = 0\n");
     let pinned = PinnedNode::start(&config).await;
     allow_open_files();
     pinned

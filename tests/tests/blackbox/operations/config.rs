@@ -28,7 +28,7 @@ const INVALID: [(&str, &str, &str); 8] = [
     ("token.lifetime_days", "0", "1 to 3650"),
     ("api.words.comments", "hide", "pass, mask or reject"),
     ("log.filter", "loud", "error, warn, info"),
-    ("breaker.bucket.slow_percent", "60", "was removed"),
+    ("breaker.bucket.slow_percent", "60", "not a cluster setting"),
 ];
 
 /// Runs `yin config` at this node. Returns its JSON, or what it printed when it failed.
