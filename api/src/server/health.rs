@@ -32,10 +32,3 @@ pub(crate) fn ready_or_not(is_ready: bool) -> Response {
         .insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     response
 }
-
-/// `GET /metrics`: earlier builds had them here, and a Prometheus may still ask.
-pub(crate) async fn no_metrics() -> Response {
-    let words =
-        "the metrics are on this node's admin port: set admin.listen in its configuration\n";
-    (StatusCode::NOT_FOUND, [(CACHE_CONTROL, "no-store")], words).into_response()
-}

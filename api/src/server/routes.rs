@@ -57,7 +57,6 @@ fn health_routes() -> Vec<Row<App>> {
     vec![
         row(Health, Method::GET, "/healthz", health::healthz),
         row(Health, Method::GET, "/readyz", health::readyz),
-        row(Health, Method::GET, "/metrics", health::no_metrics),
     ]
 }
 

@@ -21,7 +21,6 @@ pub fn starting() -> Router {
     Router::new()
         .route("/healthz", get(health::healthz))
         .route("/readyz", get(|| async { health::ready_or_not(false) }))
-        .route("/metrics", get(health::no_metrics))
         .fallback(unavailable)
         .layer(from_fn(add_headers))
 }

@@ -48,10 +48,7 @@ async fn clients_learn_only_whether_the_node_is_ready() {
         let got = client.get("/readyz").await;
         assert_eq!((got.status.as_u16(), &*got.text), (status, body));
     }
-    let got = client.get("/metrics").await;
-    assert_eq!(got.status, 404);
-    let is_a_hint = got.text.contains("admin.listen") && got.text.lines().count() == 1;
-    assert!(is_a_hint, "{}", got.text);
+    assert_eq!(client.get("/metrics").await.status, 404);
 }
 
 #[tokio::test]

@@ -17,7 +17,6 @@ use crate::admin::context::{self, AdminState, Departure, ReadyNode, failure, una
 
 const FORCE: &str = "To stop this node anyway, use --force";
 
-/// These are query parameters, so that the body stays compatible with older builds.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct DrainQuery {

@@ -36,15 +36,12 @@ pub(crate) struct StatusResponse {
     pub(crate) disk_free_bytes: u64,
     pub(crate) is_disk_low: bool,
     /// `None` if it could not be measured.
-    #[serde(default)]
     pub(crate) memory: Option<MemoryStatus>,
     /// `None` while the node serves no clients.
-    #[serde(default)]
     pub(crate) views: Option<ViewStatus>,
     /// `None` if the cache could not be opened.
     pub(crate) media_cache: Option<CacheStats>,
     /// Where this node stores videos: the local disk, or a bucket and its endpoint.
-    #[serde(default)]
     pub(crate) video_location: String,
     /// Why this node cannot store or fetch videos, and which setting to change.
     pub(crate) bucket_problem: Option<String>,

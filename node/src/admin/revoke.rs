@@ -33,8 +33,7 @@ pub(crate) struct RevokeResponse {
     pub(crate) valid_tokens: Vec<String>,
     /// The id under which the holder of the revoked key has joined again, and is still admitted.
     pub(crate) successor: Option<u64>,
-    /// `None` from a node of release 0.11.
-    pub(crate) review: Option<AccessReview>,
+    pub(crate) review: AccessReview,
 }
 
 /// Withdraws the join tokens, retires the node and removes it from the membership immediately. From then on
@@ -81,7 +80,7 @@ pub(crate) async fn revoke(
         withdrawn_tokens,
         valid_tokens: tickets.iter().map(|it| tokens::id(&it.token)).collect(),
         successor: successor(&nodes, node).map(|node| node.0),
-        review: Some(review),
+        review,
     }))
 }
 

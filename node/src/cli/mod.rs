@@ -75,9 +75,6 @@ pub(crate) enum CliCommand {
     Serve(Box<ServeArgs>),
     /// Creates, lists and withdraws the tokens with which nodes join.
     Token(token::TokenArgs),
-    /// The former spelling of `yin token list` and `yin token withdraw`.
-    #[command(hide = true)]
-    Tokens(token::ListArgs),
     /// Manages accounts: roles, suspensions, passwords and deletion.
     #[command(subcommand)]
     User(user::UserCommand),
@@ -222,7 +219,6 @@ pub(crate) async fn run(command: CliCommand) -> Result<Next> {
         CliCommand::Token(flags) => token::run(flags).await?,
         CliCommand::User(command) => user::run(&command).await?,
         CliCommand::Video(command) => video::run(&command).await?,
-        CliCommand::Tokens(flags) => token::list(&flags).await?,
         CliCommand::Status(flags) => return status::run(&flags).await.map(Next::Exit),
         CliCommand::Invite(flags) => invite::run(&flags).await?,
         CliCommand::Webhook(command) => webhook::run(command).await?,

@@ -86,7 +86,7 @@ fn describe(node: u64, done: &RevokeResponse) -> String {
          that it lists. Finally run `yin rotate-keys`, which empties the caches again, and purge your CDN\n\
          {REMAINING_EXPOSURE}"
     ));
-    lines.extend(done.review.iter().map(|it| describe_review(node, it)));
+    lines.push(describe_review(node, &done.review));
     lines.join("\n")
 }
 

@@ -42,15 +42,6 @@ enum TokenCommand {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct ListArgs {
-    #[command(flatten)]
-    pub(crate) admin: AdminArgs,
-    /// Withdraws the token with this id. May be repeated.
-    #[arg(long, value_name = "ID")]
-    pub(crate) withdraw: Vec<String>,
-}
-
-#[derive(Debug, Args)]
 struct TokenLimits {
     /// Number of nodes that may join with the token.
     #[arg(long, default_value_t = 1)]
@@ -76,7 +67,7 @@ pub(crate) async fn run(flags: TokenArgs) -> Result<()> {
         Some(TokenCommand::List(admin)) => (admin, Vec::new()),
         Some(TokenCommand::Withdraw { admin, ids }) => (admin, ids),
     };
-    list(&ListArgs { admin, withdraw }).await
+    list(&admin, &withdraw).await
 }
 
 async fn create(admin: &AdminArgs, flags: &TokenLimits) -> Result<()> {
@@ -105,11 +96,11 @@ async fn create(admin: &AdminArgs, flags: &TokenLimits) -> Result<()> {
 ///
 /// # Errors
 /// When the cluster rejects the request, or a token does not exist.
-pub(crate) async fn list(flags: &ListArgs) -> Result<()> {
+async fn list(admin: &AdminArgs, withdraw: &[String]) -> Result<()> {
     // One mistyped id must not leave the tokens after it valid.
     let mut failures = Vec::new();
-    for id in &flags.withdraw {
-        match client::post::<()>(&flags.admin.data, "/token/withdraw", id).await {
+    for id in withdraw {
+        match client::post::<()>(&admin.data, "/token/withdraw", id).await {
             Ok(()) => eprintln!(
                 "note: a token was withdrawn. Nodes that joined with it remain members: check `yin members`"
             ),
@@ -117,8 +108,8 @@ pub(crate) async fn list(flags: &ListArgs) -> Result<()> {
         }
     }
     ensure!(failures.is_empty(), "{}", failures.join("\n"));
-    let tokens: Vec<JoinTokenInfo> = client::get(&flags.admin.data, "/token").await?;
-    output::print(&flags.admin, &tokens, |tokens| {
+    let tokens: Vec<JoinTokenInfo> = client::get(&admin.data, "/token").await?;
+    output::print(admin, &tokens, |tokens| {
         if tokens.is_empty() {
             return "there are no valid join tokens".to_owned();
         }

@@ -31,7 +31,10 @@ pub(crate) async fn run(flags: &VerifyArgs) -> Result<ExitCode> {
         )
         .await?;
         output::print(&flags.admin, &report, |it| {
-            location(it) + &blobs(it) + &repairs(it) + &unknown_files(it)
+            format!("checked {}\n", it.video_location)
+                + &blobs(it)
+                + &repairs(it)
+                + &unknown_files(it)
         })?;
         report.missing_count
     } else {
@@ -69,13 +72,6 @@ fn verify(report: &VerifyResponse) -> String {
         table(std::iter::once(["what", "stored", "recounted"]).chain(rows)),
     ));
     text
-}
-
-fn location(report: &BlobsResponse) -> String {
-    let location = report.video_location.as_ref();
-    location
-        .map(|it| format!("checked {it}\n"))
-        .unwrap_or_default()
 }
 
 /// `yin verify --blobs`.

@@ -228,7 +228,8 @@ impl Node {
     /// Runs a command such as `yin verify` for this node. Returns its JSON output, whatever its exit status.
     pub fn admin(&self, request: &str) -> Result<Value, String> {
         let mut pending = command(yin());
-        pending.args([request, "--output", "json", "--data"]);
+        pending.args(request.split(' '));
+        pending.args(["--output", "json", "--data"]);
         let output = pending.arg(&self.data).stdin(Stdio::null()).output();
         let output = output.map_err(|error| format!("starting yin: {error}"))?;
         serde_json::from_slice(&output.stdout).map_err(|_| {

@@ -9,8 +9,8 @@ use model::error::Fault;
 use model::video::BlobRef;
 use sha2::{Digest as _, Sha256};
 
-/// The period in which one signing secret is in use. In the first, the default, a file's version is its hash, as it
-/// always is in release 0.11. Of two generations that a running node sees, the later one is the greater.
+/// The period in which one signing secret is in use. In the first, the default, a file's version is its hash.
+/// Of two generations that a running node sees, the later one is the greater.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Generation {
     /// The rotation whose issuer endorses node certificates; 0 for none.

@@ -84,7 +84,7 @@ async fn slow_a_revoked_node_is_rejected_by_every_other() {
     assert!(is_done, "{output}");
     // The stolen machine has the token with which it joined.
     assert_eq!(
-        requested.admin("tokens"),
+        requested.admin("token list"),
         Ok(Value::Array(Vec::new())),
         "{output}"
     );
@@ -102,7 +102,7 @@ async fn slow_a_revoked_node_is_rejected_by_every_other() {
         "{output}"
     );
     assert_eq!(
-        requested.admin("tokens").expect("a list")[0]["id"],
+        requested.admin("token list").expect("a list")[0]["id"],
         token["id"]
     );
     for n in &others {
@@ -210,7 +210,7 @@ async fn slow_join_tokens_admit_one_node_are_listed_and_withdrawn() {
     })
     .await;
     let listed = |cluster: &Cluster| {
-        let listed = cluster.nodes[0].admin("tokens").expect("a list");
+        let listed = cluster.nodes[0].admin("token list").expect("a list");
         listed.as_array().expect("a list").clone()
     };
     let others = listed(&cluster).len();
@@ -224,14 +224,14 @@ async fn slow_join_tokens_admit_one_node_are_listed_and_withdrawn() {
     let left_s = ticket["expires_in_s"].as_u64().expect("a number");
     assert!((3_500..=3_600).contains(&left_s), "{ticket}");
     let id = made["id"].as_str().expect("an id");
-    let (is_done, output) = command(&cluster.nodes[0], &["tokens", "--withdraw", id]);
+    let (is_done, output) = command(&cluster.nodes[0], &["token", "withdraw", id]);
     assert!(is_done && !output.contains(id), "{output}");
     assert_eq!(listed(&cluster).len(), others);
-    let (is_done, output) = command(&cluster.nodes[0], &["tokens", "--withdraw", id]);
+    let (is_done, output) = command(&cluster.nodes[0], &["token", "withdraw", id]);
     assert!(!is_done && output.contains("yin token list"), "{output}");
     let second = cluster.nodes[0].admin("token").expect("a token");
     let second = second["id"].as_str().expect("an id");
-    let both = ["tokens", "--withdraw", "mistyped", "--withdraw", second];
+    let both = ["token", "withdraw", "mistyped", second];
     let (is_done, output) = command(&cluster.nodes[0], &both);
     assert!(!is_done && listed(&cluster).len() == others, "{output}");
 
