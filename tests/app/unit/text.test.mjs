@@ -99,7 +99,10 @@ test("a group with a new comment is first, from any page, and leads to that comm
   );
   const list = app.activity();
   await list.more();
-  assert.deepEqual(list.items.map(({ id }) => id), [grown.id, follow.id]);
+  assert.deepEqual(
+    list.items.map(({ id }) => id),
+    [grown.id, follow.id],
+  );
   assert.equal(app.routeOf(list.items[0]), "/video/7?comment=9");
   await app.markCommentRead("8");
   await app.markCommentRead("9");
