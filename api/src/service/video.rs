@@ -35,7 +35,6 @@ use model::engine::command::{Operation, Reply};
 use model::id::UserId;
 use model::privacy::visibility::Labels;
 use model::privacy::{Sharing, WithLink};
-use model::video::media::Need;
 use model::video::{Publish, VideoItem};
 use raft::interface::Written;
 use sha2::{Digest as _, Sha256};
@@ -450,7 +449,7 @@ impl<F: UploadForm> Upload<F> {
             .await?;
         labels.is_ai_generated |= stored.declares_ai;
         sharing.link = new_link(&call.app);
-        let mut video = Publish {
+        let video = Publish {
             title,
             video: stored.video.clone(),
             cover: stored.cover.clone(),
@@ -467,9 +466,6 @@ impl<F: UploadForm> Upload<F> {
             publish_at: dates.publish_at,
             remix,
         };
-        if !has_consent && video.properties.need == Need::Undecided {
-            video.properties.need = Need::Withheld;
-        }
         Ok((video.into(), stored))
     }
 }
