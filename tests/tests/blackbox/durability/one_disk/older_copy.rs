@@ -144,6 +144,8 @@ async fn slow_a_restore_repeats_the_restrictions_after_a_rollback() {
     story.remove().await;
     story.put_back().await;
     story.site.start().await.unwrap();
+    // The copy leaves its notice in the location with its first attempt to archive.
+    story.site.warns("owns the location").await;
     story.site.run("backup claim").await.unwrap();
     story.site.run("backup").await.unwrap();
     story.site.stop().await;
@@ -154,7 +156,7 @@ async fn slow_a_restore_repeats_the_restrictions_after_a_rollback() {
         "restore --from {} --timeline 1 --index {index}",
         path(&from)
     );
-    // It warns that this timeline was abandoned.
+    // It warns of that notice.
     let printed = story.site.run(&restore).await.unwrap_err();
     assert!(
         printed.contains("two histories") && printed.contains("Repeated: passwords: 1"),
