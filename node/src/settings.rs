@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use api_common::options::{Current, Options};
 use api_common::words::WordReview;
 use futures_util::future::{BoxFuture, join_all};
@@ -116,6 +116,18 @@ impl ClusterSettings {
         let in_force = used.wait_for(|used| used.own_limits == *limits);
         let in_force = timeout(READ_TIMEOUT, in_force).await;
         in_force.context("this node cannot read its state")??;
+        Ok(())
+    }
+
+    /// Waits until this node uses the latest settings of the cluster.
+    pub(crate) async fn catch_up(&self) -> Result<()> {
+        let reading = self.replica.read(Consistency::Linearizable, READ_TIMEOUT);
+        let revision = setting::revision(&reading.await?.view)?;
+        let used = self.reached(revision, READ_TIMEOUT).await;
+        ensure!(
+            used.revision >= Some(revision),
+            "this node has not applied the latest settings yet: repeat the command"
+        );
         Ok(())
     }
 
