@@ -46,7 +46,6 @@ export const PHRASES = [
   ["with OpenID Connect have failed", "provider"],
   ["a key rotation is unfinished", "rotation"],
   ["federation cannot start", "federation"],
-  ["are too old for this release", "oldBackups"],
   ["backup", "backup"],
   ["the log is not being archived", "backup"],
   ["S3", "bucket"],

@@ -61,13 +61,8 @@ impl BackupHealth {
             place: backup.location,
             drilled_ms: status.drilled.map(|time| time.stamp.0),
         });
-        // This also concerns the location of manual backups.
-        let used = backup::location(view)?;
-        let too_old = status
-            .failures
-            .remove(&BackupTask::Compatibility)
-            .filter(|it| Some(&it.location) == used.as_ref())
-            .map(|it| it.reason);
+        // Release 0.13 stored this for backups that it could not restore. No task clears it.
+        status.failures.remove(&BackupTask::Compatibility);
         let Ok(Some(location)) = options.location() else {
             let idle = [
                 ("node", options.node),
@@ -81,7 +76,7 @@ impl BackupHealth {
             return Ok(Self {
                 latest,
                 restorable: None,
-                warnings: warnings.chain(too_old).collect(),
+                warnings: warnings.collect(),
             });
         };
         // Results for a former location say nothing about this one.
@@ -99,8 +94,7 @@ impl BackupHealth {
         if options.drill_every_d.is_none() {
             status.failures.remove(&BackupTask::Drill);
         }
-        let mut warnings = warnings(view, &status, options, &location)?;
-        warnings.extend(too_old);
+        let warnings = warnings(view, &status, options, &location)?;
         let restorable = status.restorable.map(|point| Restorable {
             index: point.index,
             written_ms: point.written.0,

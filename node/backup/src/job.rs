@@ -3,7 +3,6 @@
 //! One node, the *archiver*, archives the log every `backup.log_every_s` and makes a backup whenever one is due:
 //! by the schedule, on a new timeline, or because the archived log has a gap. If it dies, another takes over.
 mod archiver;
-mod compatibility;
 mod deadline;
 mod recovery;
 
@@ -67,8 +66,6 @@ struct SharedBackups {
     /// What an operator requested, until it begins.
     order: Mutex<Option<BackupParams>>,
     ordered: Notify,
-    /// Notified when this node has made a backup and applied its retention.
-    made: Notify,
     /// The latest one that an operator requested.
     progress: watch::Sender<BackupProgress>,
     /// Held during a round of archiving.
@@ -172,8 +169,7 @@ impl Backups {
                 self.make_backups(&job),
                 self.archive_log(&job),
                 self.record_writes(&job),
-                self.publish_health(&job),
-                self.report_old_backups(&job)
+                self.publish_health(&job)
             )
         };
         tokio::select! {
@@ -342,7 +338,6 @@ impl Backups {
                     .await;
             }
         }
-        self.shared.made.notify_one();
         let is_complete = made.is_ok();
         progress.send_modify(|progress| {
             progress.is_running = false;

@@ -1,11 +1,9 @@
 //! Lists the backups in a location, with their timelines and origins.
 use anyhow::Result;
 use model::cluster::timeline::{Cause, Timeline};
-use model::engine::level;
 use serde::{Deserialize, Serialize};
 
 use crate::catalog::{Catalog, Moment};
-use crate::manifest::BackupManifest;
 use crate::store::BackupStore;
 
 /// One backup in the list.
@@ -28,8 +26,6 @@ pub struct ListedBackup {
     /// With the archived log of its timeline, all moments up to this entry and time can be restored.
     pub restorable_index: u64,
     pub restorable_ms: u64,
-    /// The release that restores it, if it is too old for this build.
-    pub needs_release: Option<String>,
 }
 
 /// Returns the backups of all clusters in a location, the oldest of each first.
@@ -59,20 +55,8 @@ pub(crate) async fn of_catalogs(
                     ..Timeline::default()
                 },
             );
-            // The level only rises within a timeline.
-            let mut may_be_too_old = true;
             for name in names {
                 let reach = history.reach(name);
-                let is_complete = catalog.backups.contains(name);
-                let mut release = None;
-                // A restore reports a manifest that cannot be read.
-                if is_complete
-                    && may_be_too_old
-                    && let Ok(manifest) = BackupManifest::read(&root.folder(cluster), name).await
-                {
-                    release = level::upgraded_by(manifest.level);
-                    may_be_too_old = release.is_some();
-                }
                 listed.push(ListedBackup {
                     cluster: cluster.clone(),
                     timeline: id.to_string(),
@@ -80,11 +64,10 @@ pub(crate) async fn of_catalogs(
                     is_contested: catalog.conflicts.contains(&id),
                     name: name.to_string(),
                     made_ms: name.written_s * 1_000,
-                    is_complete,
+                    is_complete: catalog.backups.contains(name),
                     index: name.index,
                     restorable_index: reach.index,
                     restorable_ms: reach.written_ms,
-                    needs_release: release.map(str::to_owned),
                 });
             }
         }

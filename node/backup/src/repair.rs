@@ -10,7 +10,6 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, bail, ensure};
 use model::cluster;
 use model::cluster::backup;
-use model::engine::level;
 use storage::log::salvage::{self, SalvagedLog};
 use yin_data::backup_location::BackupLocation;
 use yin_data::bucket::local;
@@ -181,10 +180,6 @@ impl Repair {
             Err(error) => match base {
                 Base::State => self.findings.push(format!("state: {error:#}")),
                 Base::Backup(_) => return Err(error),
-                _ if error.to_string().contains(level::TOO_OLD) => {
-                    self.notes
-                        .push(format!("The {} was not used: {error:#}", base.name()));
-                }
                 Base::Snapshot | Base::Empty => {
                     tracing::debug!(%error, "the {} is no base for the repair", base.name());
                 }

@@ -2,9 +2,8 @@
 //! decides when, and on which node, they run.
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, bail};
 use model::cluster::backup::{self, BackupEvent, BackupFailure, BackupTask, RestorePoint};
-use model::engine::level;
 use model::time::{self, Timestamp};
 use raft::rebootstrap::ReplayTarget;
 use storage::state::SharedView;
@@ -181,7 +180,6 @@ async fn check_backup(
     depth: Depth,
 ) -> Result<BackupManifest> {
     let manifest = BackupManifest::read(&owned.store, name).await?;
-    ensure!(level::upgraded_by(manifest.level).is_none(), level::TOO_OLD);
     if depth != Depth::Manifest {
         create::check_is_complete(&owned.store, &manifest).await?;
     }

@@ -270,9 +270,7 @@ fn rows(backups: &[ListedBackup]) -> String {
     ]
     .map(str::to_owned);
     let rows = backups.iter().map(|backup| {
-        let reach = if let Some(release) = &backup.needs_release {
-            format!("TOO OLD: needs yin {release}")
-        } else if backup.is_complete {
+        let reach = if backup.is_complete {
             format!(
                 "{} (entry {})",
                 calendar_time(backup.restorable_ms),
