@@ -74,7 +74,7 @@ pub(crate) struct RestoreArgs {
     pub(crate) with_blobs: bool,
     /// Restores as much as possible if parts of the backup are missing or corrupt, and exits with 0 despite
     /// warnings, if the result can start. Without this, such a restore fails, and one with warnings exits with 3.
-    #[arg(long, alias = "despite-damage")]
+    #[arg(long)]
     pub(crate) allow_incomplete: bool,
     /// The zone of the new node, for example a data centre.
     #[arg(long, default_value = "")]
