@@ -20,7 +20,6 @@ use futures_util::future::BoxFuture;
 use gossip::members::MemberList;
 use jobs::{Job, Progress, Spec};
 use model::cluster::bucket::{self, Mark};
-use model::engine::level;
 use raft::interface::{Consistency, Role};
 use raft::replica::Replica;
 use storage::blob;
@@ -78,8 +77,6 @@ struct Check {
     is_forced: bool,
     /// The latest mark that was found in the bucket.
     found: Option<Mark>,
-    /// The latest mark that the bucket may have from a copy. `None` before the first check.
-    copied: Option<Vec<Mark>>,
     /// The file that prevented the latest adoption.
     missing: Option<String>,
     audited: Option<CompleteAudit>,
@@ -133,10 +130,6 @@ impl SiteBucket {
         self.sweeper.replica.status().role == Role::Leader
     }
 
-    fn has_old_release(&self) -> Result<bool> {
-        Ok(self.sweeper.replica.level()? < level::V0_13)
-    }
-
     fn standing(&self) -> Standing {
         self.bucket.integrity.standing.borrow().clone()
     }
@@ -178,7 +171,6 @@ impl Check {
             members,
             is_forced,
             found: None,
-            copied: None,
             missing: None,
             audited: None,
             deferred_at: None,
@@ -220,12 +212,7 @@ impl Check {
             if !is_confirmed && let Some(peer) = self.defer_to(&survey) {
                 return Ok(Verdict::Open(still_checking(peer)));
             }
-            // Nodes of release 0.12 cannot say whether they have the mark, and only a leader writes a missing one.
-            let must_write = site.is_leader() && site.has_old_release()?;
-            return Ok(self.keep(&survey, latest.is_none() || has_latest || must_write));
-        }
-        if self.has_new_mark_of_old_release(latest, has_latest)? {
-            return Ok(Verdict::Same);
+            return Ok(self.keep(&survey, latest.is_none() || has_latest));
         }
         self.adopt(&survey, latest, has_latest).await
     }
@@ -250,17 +237,6 @@ impl Check {
             )),
             _ => Verdict::Same,
         }
-    }
-
-    /// Nodes of release 0.12 write no mark on request, so the next one of their leader is the proof.
-    fn has_new_mark_of_old_release(
-        &mut self,
-        latest: Option<Mark>,
-        is_found: bool,
-    ) -> Result<bool> {
-        let copied = self.copied.replace(Vec::from_iter(latest));
-        let is_new = copied.is_some_and(|it| it.first() != latest.as_ref());
-        Ok(is_found && is_new && self.site.has_old_release()?)
     }
 
     /// Makes a new bucket the site's, if no node can still be storing uploads in another one.
@@ -307,7 +283,7 @@ impl Check {
         }
         if let Some(peer) = survey.silent.first().filter(|_| latest.is_some()) {
             return Some(format!(
-                "node {peer} may use another one, and does not respond. Start or upgrade that node, or retire it. If \
+                "node {peer} may use another one, and does not respond. Start that node, or retire it. If \
                  it will not use the previous bucket again, run `yin bucket claim --force` here"
             ));
         }

@@ -1,4 +1,4 @@
-//! The requests with which nodes compare their buckets. Release 0.12 rejects them.
+//! The requests with which nodes compare their buckets.
 use std::sync::Arc;
 use std::time::Duration;
 
