@@ -13,7 +13,7 @@ use raft::rebootstrap::entry_stamp;
 use ring::digest::SHA256;
 use storage::log::LogStore as _;
 
-use crate::catalog::LOG;
+use crate::catalog::{LOG, UNNAMED};
 use crate::ownership::OwnedLocation;
 use crate::source::BackupSource;
 use crate::store::BackupStore;
@@ -27,7 +27,8 @@ const SEGMENT_BYTES: usize = 8 << 20;
 const CHECKSUM_DIGITS: usize = 16;
 const HEAD_BYTES: usize = 12;
 
-/// A file with the entries from `first` to `last`, named `FIRST-LAST-SHA256-TIMELINE-DIGEST-DIGEST-TIME`.
+/// A file with the entries from `first` to `last`, named `FIRST-LAST-SHA256-TIMELINE-DIGEST-DIGEST-TIME`. The name
+/// of an [`UNNAMED`] one ends after the checksum, and the other parts are 0.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Segment {
     pub(crate) timeline: TimelineId,
@@ -49,7 +50,7 @@ impl Segment {
         let first = parts.next()?.parse().ok()?;
         let last = parts.next()?.parse().ok()?;
         let sha256 = parts.next()?.to_owned();
-        let mut next = || parts.next().unwrap_or_default();
+        let mut next = || parts.next().unwrap_or("0");
         let hex = |text| u64::from_str_radix(text, 16).ok();
         let segment = Self {
             timeline: next().parse().ok()?,
@@ -66,6 +67,9 @@ impl Segment {
     /// Returns its path in the folder of its cluster.
     pub(crate) fn path(&self) -> String {
         let path = format!("{LOG}/{}-{}-{}", self.first, self.last, self.sha256);
+        if self.timeline == UNNAMED {
+            return path;
+        }
         let (first, last) = self.digests;
         format!(
             "{path}-{}-{first:012x}-{last:012x}-{:x}",
@@ -85,6 +89,15 @@ impl Segment {
     /// Returns the cluster's time at `end`, if the name tells it.
     pub(crate) fn written_ms(&self) -> Option<u64> {
         (self.end == self.last && self.written_ms > 0).then_some(self.written_ms)
+    }
+
+    /// Returns the [`digest`] of the entry `first`. Reads the file only if the name lacks it.
+    pub(crate) async fn first_digest(&self, store: &BackupStore) -> Result<u64> {
+        if self.timeline != UNNAMED {
+            return Ok(self.digests.0);
+        }
+        let entries = self.read(store).await?;
+        Ok(digest(&entries.first().context("a segment is empty")?.1))
     }
 
     /// Reads its entries from `first` to `end`.
@@ -245,8 +258,9 @@ mod tests {
 
     #[test]
     fn names_are_parsed_as_they_are_written() {
-        let name = "3-5-a-2.0000000b-000000000001-000000000002-9";
-        assert_eq!(Segment::parse(name).unwrap().path(), format!("log/{name}"));
+        for name in ["3-5-a-2.0000000b-000000000001-000000000002-9", "3-5-a"] {
+            assert_eq!(Segment::parse(name).unwrap().path(), format!("log/{name}"));
+        }
         assert_eq!(Segment::parse("3-5"), None);
         assert_eq!(Segment::parse("3-5-a-2"), None);
     }

@@ -12,7 +12,8 @@
 //! CLUSTER/resets/2.9f3c01ab        this timeline found its earlier backups gone
 //! ```
 //!
-//! Each file contains its checksum or is named after it.
+//! Each file contains its checksum or is named after it. Builds before 0.9.0 wrote no timeline into a name: see
+//! [`UNNAMED`].
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -33,6 +34,12 @@ pub(crate) const LOG: &str = "log";
 pub(crate) const RESETS: &str = "resets";
 pub(crate) const TIMELINES: &str = "timelines";
 
+/// Stands for the timeline of a name that has none. Such files are the beginning of the [`FIRST`] timeline. They are
+/// kept apart from its own, because a quorum recovery may have left those of an abandoned history among them.
+pub(crate) const UNNAMED: TimelineId = TimelineId { number: 0, tag: 0 };
+/// The timeline with which every cluster begins.
+pub(crate) const FIRST: TimelineId = TimelineId { number: 1, tag: 0 };
+
 /// The format of the time in a name, which is UTC.
 const TIME: &str = "%Y%m%dT%H%M%SZ";
 /// The number of files on which a key is tried, in case some are corrupt.
@@ -44,7 +51,7 @@ pub struct BackupName {
     pub(crate) timeline: TimelineId,
     /// The last log entry in it.
     pub(crate) index: u64,
-    /// The cluster's time at that entry, in seconds since the Unix epoch.
+    /// The cluster's time at that entry, in seconds since the Unix epoch. Without a timeline: when it was made.
     pub(crate) written_s: u64,
     /// The node that made it.
     pub(crate) node: u64,
@@ -96,16 +103,23 @@ impl BackupName {
             written_s: time.as_second().try_into().ok()?,
             index: parts.next()?.parse().ok()?,
             node: parts.next()?.parse().ok()?,
-            timeline: parts.next()?.parse().ok()?,
-            id: u64::from_str_radix(parts.next()?, 16).ok()?,
-            is_scheduled: parts.next()? == "scheduled",
+            timeline: parts.next().map_or(Ok(UNNAMED), str::parse).ok()?,
+            id: u64::from_str_radix(parts.next().unwrap_or("0"), 16).ok()?,
+            is_scheduled: parts.next().is_none_or(|kind| kind == "scheduled"),
         };
         (parsed.to_string() == name).then_some(parsed)
     }
 
-    /// Returns its sort key: timeline, then log index.
-    pub(crate) fn order(&self) -> (TimelineId, u64) {
-        (self.timeline, self.index)
+    /// Returns its sort key: timeline, then log index. Without a timeline, only the time shows which of two
+    /// histories is the later one.
+    pub(crate) fn order(&self) -> (TimelineId, Option<u64>, u64) {
+        let time = (self.timeline == UNNAMED).then_some(self.written_s);
+        (self.timeline, time, self.index)
+    }
+
+    /// Returns the timeline of the state in it.
+    pub(crate) fn state_timeline(&self) -> TimelineId {
+        self.timeline.max(FIRST)
     }
 }
 
@@ -113,6 +127,9 @@ impl fmt::Display for BackupName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let time = calendar_time(self.written_s.saturating_mul(1_000));
         write!(f, "{}-{}-{}", time.strftime(TIME), self.index, self.node)?;
+        if self.timeline == UNNAMED {
+            return Ok(());
+        }
         let kind = if self.is_scheduled {
             "scheduled"
         } else {
@@ -142,17 +159,6 @@ impl Catalog {
         })
     }
 
-    /// Checks that the folder of a cluster has no backups from before timelines, which [`Catalog::load`] ignores.
-    pub(crate) async fn check_supported(store: &BackupStore) -> Result<()> {
-        let is_old = |name: &str| BackupName::parse(&format!("{name}-1-{:016x}-extra", 0));
-        let old: Vec<_> = store.parse_names(BACKUPS, is_old).await?;
-        ensure!(
-            old.is_empty(),
-            "this location has backups from before 0.9.0: restore them with yin 0.9.0, and back up to another location"
-        );
-        Ok(())
-    }
-
     /// Returns the catalogs of all clusters in a location, by cluster id.
     pub(crate) async fn load_all(root: &BackupStore) -> Result<Vec<(String, Self)>> {
         let mut all = Vec::new();
@@ -168,12 +174,22 @@ impl Catalog {
         Ok(all)
     }
 
-    /// Returns the timeline and last log index of every backup and segment, and index 0 for every timeline.
+    /// Returns the timeline and last log index of every backup and segment, and index 0 for every timeline. The
+    /// [`UNNAMED`] files count as one, and only until a later backup supersedes them.
     pub(crate) fn positions(&self) -> impl Iterator<Item = (TimelineId, u64)> {
         let backups = self.backups.iter().map(|it| (it.timeline, it.index));
         let segments = self.segments.iter().map(|it| (it.timeline, it.last));
         let timelines = self.timelines.iter().map(|id| (*id, 0));
-        backups.chain(segments).chain(timelines)
+        let named = backups.chain(segments).filter(|(id, _)| *id != UNNAMED);
+        named.chain(timelines).chain(self.unnamed_end())
+    }
+
+    /// Returns how far the log continues the latest backup of the first timeline, if that is [`UNNAMED`].
+    fn unnamed_end(&self) -> Option<(TimelineId, u64)> {
+        let latest = self.backups.iter().rfind(|it| it.timeline <= FIRST);
+        let latest = latest.filter(|it| it.timeline == UNNAMED)?;
+        let history = self.history("", &Timeline::default());
+        Some((FIRST, history.reach(latest).index))
     }
 
     /// Returns the latest timeline and its last log index; `None` for an empty folder.
@@ -183,6 +199,9 @@ impl Catalog {
 
     /// Reads the origin of a timeline from its own file, or else from one of its manifests.
     pub async fn timeline(&self, store: &BackupStore, id: TimelineId) -> Result<Timeline> {
+        if id == FIRST && self.unnamed_end().is_some() {
+            return Ok(Timeline::default());
+        }
         let stored = manifest::read_json(store, &format!("{TIMELINES}/{id}")).await;
         if stored.is_err() {
             for name in self.backups.iter().filter(|name| name.timeline == id) {
@@ -229,6 +248,10 @@ impl Catalog {
         {
             limit = limit.min(ancestor.shared_index);
             limits.push((ancestor.id, limit));
+        }
+        if let Some(&(FIRST, shared)) = limits.last() {
+            let named = self.backups.iter().find(|name| name.timeline == FIRST);
+            limits.push((UNNAMED, named.map_or(shared, |it| it.index.min(shared))));
         }
         let limit_of = |id| {
             limits
@@ -298,7 +321,8 @@ impl History {
 
     /// Returns the digest of the entry `index`, if a segment or a backup ends there and has recorded it.
     pub async fn digest_at(&self, store: &BackupStore, index: u64) -> Result<Option<u64>> {
-        let ends_there = |it: &&Segment| (it.last, it.end) == (index, index);
+        let ends_there =
+            |it: &&Segment| it.timeline != UNNAMED && (it.last, it.end) == (index, index);
         if let Some(segment) = self.segments.iter().find(ends_there) {
             return Ok(Some(segment.digests.1));
         }
@@ -338,6 +362,7 @@ mod tests {
         for text in [
             "20251222T071500Z-5012-3-2.0000000a-00000000000000ff-scheduled",
             "20251222T071500Z-5012-3-2.0000000a-00000000000000ff-extra",
+            "20251222T071500Z-5012-3",
         ] {
             let name = BackupName::parse(text).unwrap();
             assert_eq!((name.written_s, name.index), (1_766_387_700, 5012));
@@ -352,6 +377,31 @@ mod tests {
         ] {
             assert_eq!(BackupName::parse(other), None, "{other}");
         }
+    }
+
+    #[test]
+    fn names_without_a_timeline_begin_the_first_one() {
+        let backup = |name: &str| BackupName::parse(name).unwrap();
+        let indexes = |catalog: &Catalog| {
+            let history = catalog.history("c", &Timeline::default());
+            let reached = |it: &BackupName| (it.index, history.reach(it).index);
+            Vec::from_iter(history.backups.iter().map(reached))
+        };
+        // A quorum recovery has abandoned the first backup.
+        let mut catalog = Catalog {
+            backups: Vec::from(["20251222T071500Z-90-1", "20251222T081500Z-10-1"].map(backup)),
+            segments: vec![Segment::parse("10-15-a").unwrap()],
+            ..Catalog::default()
+        };
+        assert!(catalog.backups.is_sorted_by_key(BackupName::order));
+        assert_eq!(catalog.end(), Some((FIRST, 15)));
+
+        let continued = Segment::parse("15-25-a-1-000000000001-000000000002-9");
+        catalog.segments.push(continued.unwrap());
+        let upgraded = backup("20251222T091500Z-20-1-1-00000000000000ff-extra");
+        catalog.backups.push(upgraded);
+        assert_eq!(catalog.end(), Some((FIRST, 25)));
+        assert_eq!(indexes(&catalog), [(10, 25), (20, 25)]);
     }
 
     #[test]

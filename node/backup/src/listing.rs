@@ -40,10 +40,12 @@ pub(crate) async fn of_catalogs(
 ) -> Vec<ListedBackup> {
     let mut listed = Vec::new();
     for (cluster, catalog) in all {
-        let mut names: Vec<_> = catalog.backups.iter().chain(&catalog.begun).collect();
+        // Before 0.9.0, a restore left such a note as node 0.
+        let begun = catalog.begun.iter().filter(|name| name.node > 0);
+        let mut names: Vec<_> = catalog.backups.iter().chain(begun).collect();
         names.sort_by_key(|name| name.order());
-        for names in names.chunk_by(|one, other| one.timeline == other.timeline) {
-            let id = names[0].timeline;
+        for names in names.chunk_by(|one, other| one.state_timeline() == other.state_timeline()) {
+            let id = names[0].state_timeline();
             let origin = match catalog.timeline(&root.folder(cluster), id).await {
                 Ok(timeline) => origin(&timeline),
                 Err(error) => format!("unknown origin ({error:#})"),

@@ -10,7 +10,7 @@ use model::error::Fault;
 use raft::rebootstrap::{LeftOut, ReplayTarget, entry_stamp};
 
 use crate::archive::{Segment, digest};
-use crate::catalog::{BackupName, Catalog, History, Moment};
+use crate::catalog::{BackupName, Catalog, FIRST, History, Moment, UNNAMED};
 use crate::log_end::LogEnd;
 use crate::manifest::{BackupManifest, VideoStorage};
 use crate::store::BackupStore;
@@ -86,11 +86,6 @@ pub(crate) async fn plan(
     throttle: &Throttle,
 ) -> Result<Plan> {
     let all = Catalog::load_all(root).await?;
-    if all.iter().all(|(_, catalog)| catalog.backups.is_empty()) {
-        for (cluster, _) in &all {
-            Catalog::check_supported(&root.folder(cluster)).await?;
-        }
-    }
     let (cluster, catalog) = choose_cluster(root, &all, selection).await?;
     let store = root.folder(cluster);
     catalog.check_key(&store).await?;
@@ -120,7 +115,10 @@ pub(crate) async fn plan(
     warnings.extend(chain.ends_before(target));
     let log_end = log_end::check(&store, cluster, id, &history).await?;
     warnings.extend(log_end.warning());
-    let newest = history.backups.last().filter(|it| it.timeline == id);
+    let newest = history
+        .backups
+        .last()
+        .filter(|it| it.state_timeline() == id);
     if let (Some(_), Some(newest)) = (chain.left_out, newest) {
         notes.push(format!(
             "--latest would restore up to {}",
@@ -149,7 +147,12 @@ async fn video_storage(
     history: &History,
     chosen: &BackupManifest,
 ) -> Option<VideoStorage> {
-    let latest = BackupManifest::read(store, history.backups.last()?).await;
+    let name = history.backups.last()?;
+    // The local disk came after timelines.
+    if name.timeline == UNNAMED {
+        return Some(VideoStorage::Bucket);
+    }
+    let latest = BackupManifest::read(store, name).await;
     latest.map_or(chosen.video_storage, |it| it.video_storage)
 }
 
@@ -306,7 +309,7 @@ fn choose_timeline(catalog: &Catalog, selection: &Selection) -> Result<TimelineI
     let (latest, _) = catalog.end().context("the location is empty")?;
     let named = selection.backup.as_deref().and_then(BackupName::parse);
     if let (Some(named), None) = (named, selection.target) {
-        return Ok(named.timeline);
+        return Ok(named.state_timeline());
     }
     let mut timelines = catalog.positions().map(|(id, _)| id);
     match timelines.find(|id| id.number == latest.number && *id != latest) {
@@ -323,6 +326,7 @@ fn abandoned(catalog: &Catalog, history: &History) -> Vec<String> {
     let shared = history.segments.iter().map(|it| (it.timeline, it.end));
     let shared: BTreeSet<_> = shared
         .chain(history.backups.iter().map(|it| (it.timeline, it.index)))
+        .map(|(id, index)| (id.max(FIRST), index))
         .collect();
     let positions = catalog.positions().filter(|it| it.1 > 0);
     for (id, index) in positions.filter(|it| !shared.contains(it)) {
@@ -347,7 +351,9 @@ fn candidates<'a>(
     history.backups.iter().rev().filter(|name| {
         let is_before = match selection.target {
             Some(ReplayTarget::Index(index)) => name.index <= index,
-            Some(ReplayTarget::Time(time)) => name.written_s * 1_000 <= time.0,
+            Some(ReplayTarget::Time(time)) => {
+                name.timeline == UNNAMED || name.written_s * 1_000 <= time.0
+            }
             Some(ReplayTarget::End) | None => true,
         };
         is_before

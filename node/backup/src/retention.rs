@@ -39,8 +39,6 @@ pub enum Retention {
 /// # Errors
 /// When a retained manifest is corrupt, or the store fails. Then nothing more is deleted.
 pub(crate) async fn prune(owned: &OwnedLocation, retention: Retention) -> Result<()> {
-    // Their files would look unused.
-    Catalog::check_supported(&owned.store).await?;
     let OwnedLocation { store, catalog, .. } = owned;
     let (old, kept) = catalog.backups.split_at(first_retained(owned, retention));
     for name in old {
@@ -274,5 +272,23 @@ mod tests {
         assert_eq!(without(1).await, (vec![25, 30], 3, 2));
         assert_eq!(without(2).await, (vec![30], 2, 1), "the latest stays");
         assert_eq!(pruned(&store, Retention::Latest(0)).await, (vec![30], 2, 1));
+    }
+
+    #[tokio::test]
+    async fn backups_without_a_timeline_are_kept_and_deleted_like_others() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = BackupStore::in_directory(dir.path());
+        let named = write_backup(&store, 10, true, ["a", "b"]).await;
+        let backups = dir.path().join(BACKUPS);
+        let unnamed = backups.join("20251222T071500Z-10-1");
+        std::fs::rename(backups.join(named.to_string()), unnamed).unwrap();
+        write_backup(&store, 20, true, ["b", "c"]).await;
+        for name in ["log/10-15-a", "begun/20251222T081500Z-0-0"] {
+            store.write_whole(name, Bytes::new()).await.unwrap();
+        }
+        let both = pruned(&store, Retention::Scheduled(2)).await;
+        assert_eq!(both, (vec![10, 20], 3, 1));
+        let expired = pruned(&store, Retention::Without(1)).await;
+        assert_eq!(expired, (vec![20], 2, 0));
     }
 }

@@ -256,7 +256,7 @@ impl OwnHistory<'_> {
         let mut agreement = Agreement::default();
         for segment in history.segments.iter().rev().filter(|it| it.first <= limit) {
             let first = self.entry(segment.first)?.map(|it| digest(&it));
-            if first.is_some_and(|it| it != segment.digests.0) {
+            if first.is_some() && first != Some(segment.first_digest(store).await?) {
                 agreement.has_difference = true;
                 continue;
             }
