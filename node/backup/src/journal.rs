@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::Result;
 use model::cluster::timeline::TimelineId;
 use model::privacy::journal::{self, JournalEntry};
-use storage::state::SharedView;
 
 use crate::manifest;
+use crate::new_cluster::Replayed;
 use crate::ownership::OwnedLocation;
 use crate::source::BackupSource;
 use crate::store::BackupStore;
@@ -95,13 +95,13 @@ pub(crate) async fn extend(
     Ok(())
 }
 
-/// Returns whether the journal of `timeline` has more entries than the state `view`.
+/// Returns whether the journal of `timeline` has more entries than `state`.
 pub(crate) async fn is_ahead(
     store: &BackupStore,
     timeline: TimelineId,
-    view: &SharedView,
+    state: &Replayed,
 ) -> Result<bool> {
-    let length = journal::length(view)?;
+    let length = state.journal_length;
     let mut files = list(store).await?.into_iter();
     Ok(files.any(|file| file.timeline == timeline && file.last > length))
 }
@@ -129,14 +129,15 @@ pub(crate) async fn prune(store: &BackupStore, start: (TimelineId, u64)) -> Resu
     Ok(())
 }
 
-/// Returns the entries that the restored state `view` lacks, in order, and why some are missing. They come from
+/// Returns the entries that the restored `state` lacks, in order, and why some are missing. They come from
 /// its own timeline and all later ones.
 pub(crate) async fn later_than(
     store: &BackupStore,
-    view: &SharedView,
+    state: &Replayed,
 ) -> Result<(Vec<JournalEntry>, Option<String>)> {
+    let view = &state.view()?;
     let own = model::cluster::timeline::current(view)?.id;
-    let length = journal::length(view)?;
+    let length = state.journal_length;
     let mut later = Vec::new();
     let mut unreadable = BTreeMap::new();
     // The last number that was read in each timeline, or that the state has.

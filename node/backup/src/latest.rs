@@ -2,16 +2,16 @@
 use anyhow::{Context as _, Result};
 use api_common::calendar::calendar_time;
 use model::cluster::{setting, timeline};
-use model::engine::level;
 use model::moderation::admin;
 use model::privacy::journal::{self, JournalEntry};
-use model::restore::{COPIED_RECORDS_LEVEL, Comparison};
+use model::restore::Comparison;
 use model::time;
 use storage::state::SharedView;
 
 use crate::catalog::Catalog;
 use crate::new_cluster::Replayed;
 use crate::plan::{Plan, Selection};
+use crate::upgrade;
 
 /// The advice of commands that may lose the last writes, and have no later state to compare with.
 pub const LOST_REVOCATIONS: &str = "Lost writes may include password changes, revocations and privacy settings: ask users to repeat their recent ones, and repeat any recent `yin revoke`, `yin rotate-keys`, `yin token withdraw`, `yin user service-token` or `yin webhook set`, because the replaced secrets may work again";
@@ -89,9 +89,13 @@ pub(super) fn repeat(
         ]);
     }
     if let Some(latest) = latest {
-        entries = complete(entries, &restored.view()?, latest)?;
+        entries = complete(entries, restored, latest)?;
+        if restored.former_level.is_some() && restored.journal_length == 0 {
+            let mut unrecorded = upgrade::deleted_comments(&restored.view()?, latest)?;
+            unrecorded.retain(|it| entries.iter().all(|known| known.change != it.change));
+            entries.extend(unrecorded);
+        }
     }
-    let is_too_old = level_conflict(restored, latest, keeps_level)?.is_some();
     let count = entries.len();
     let mut lines = Vec::new();
     entries.retain(|it| scope == Repeat::All || !it.change.is_deletion());
@@ -103,7 +107,7 @@ pub(super) fn repeat(
         ));
     }
     let mut known_ms = restored.moment.written_ms;
-    if let Some(latest) = latest.filter(|_| !is_too_old) {
+    if let Some(latest) = latest {
         lines.extend(
             compare(restored, latest, keeps_level)
                 .context("repeating later revocations, which --exact omits")?,
@@ -125,33 +129,14 @@ pub(super) fn repeat(
     Ok(lines)
 }
 
-/// Returns why [`repeat`] applies only the journal, if the records of `latest` need a higher level than the one to keep.
-pub(super) fn level_conflict(
-    restored: &Replayed,
-    latest: Option<&SharedView>,
-    keeps_level: bool,
-) -> Result<Option<String>> {
-    let Some(latest) = latest.filter(|_| keeps_level) else {
-        return Ok(None);
-    };
-    let own = level::of(&restored.view()?)?;
-    let needed = level::of(latest)?.min(COPIED_RECORDS_LEVEL);
-    Ok((own < needed).then(|| {
-        format!(
-            "at feature level {own}, only deletions and moderation decisions can be repeated: later password changes, \
-             revocations and restrictions need level {needed}"
-        )
-    }))
-}
-
 /// Adds the entries that `latest` has beyond `restored` to those `of_files`. The files are written after the log, so
 /// they may lack the last entries, and retention deletes the first.
 fn complete(
     of_files: Vec<JournalEntry>,
-    restored: &SharedView,
+    restored: &Replayed,
     latest: &SharedView,
 ) -> Result<Vec<JournalEntry>> {
-    let numbers = journal::length(restored)? + 1..=journal::length(latest)?;
+    let numbers = restored.journal_length + 1..=journal::length(latest)?;
     let mut of_state = journal::entries(latest, numbers)?.into_iter().peekable();
     let mut entries = Vec::new();
     for entry in of_files {

@@ -10,6 +10,7 @@
 //! - Reading: `plan` chooses a backup and log segments, `new_cluster` builds a new cluster from them, and `restore`
 //!   combines the two. `latest` repeats later revocations, and `log_end` notices a truncated log. `drill` is a test
 //!   restore. `repair` rebuilds a single node in place, and `rollback` repeats later revocations in an older copy of one.
+//!   `upgrade` raises the feature level of an old state for all of them.
 //! - Videos: `video_archive` copies new ones between backups, and `scrub` checks both copies. `site_bucket` checks
 //!   that the node's bucket is the site's.
 pub mod archive;
@@ -47,5 +48,6 @@ mod stored_file;
 pub mod tasks;
 mod throttle;
 pub mod unrecorded;
+mod upgrade;
 pub(crate) mod video_archive;
 pub(crate) mod videos;

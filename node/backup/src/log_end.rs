@@ -143,7 +143,7 @@ pub(crate) async fn check_journal(
     timeline: TimelineId,
     end: &Replayed,
 ) -> Result<Option<String>> {
-    if !journal::is_ahead(store, timeline, &end.view()?).await? {
+    if !journal::is_ahead(store, timeline, end).await? {
         return Ok(None);
     }
     // A running site may have archived more while `end` was built.

@@ -32,7 +32,7 @@ use yin_data::random::new_cluster_id;
 use crate::archive::Segment;
 use crate::catalog::Moment;
 use crate::store::BackupStore;
-use crate::{manifest, ownership, secrets};
+use crate::{manifest, ownership, secrets, upgrade};
 
 /// The working copy of a stopped node that is restored, or of the latest state in a backup location.
 pub(crate) const SOURCE: &str = "source";
@@ -88,9 +88,38 @@ pub(crate) struct Replayed {
     /// The last entry that was applied.
     pub(crate) moment: Moment,
     pub(crate) left_out: Option<LeftOut>,
+    /// The length of the journal at `moment`. An upgrade may add entries that the location's history lacks.
+    pub(crate) journal_length: u64,
+    /// The feature level at `moment`, if the state had to be upgraded.
+    pub(crate) former_level: Option<u32>,
 }
 
 impl Replayed {
+    /// Takes a `state` whose replay has ended, and upgrades it if it is old. Blocks.
+    pub(crate) fn new(
+        state: Arc<dyn StateStore>,
+        owner: DirectoryOwner,
+        left_out: Option<LeftOut>,
+    ) -> Result<Self> {
+        let read = state.read()?;
+        Ok(Self {
+            moment: Moment {
+                index: raft::rebootstrap::last_index(&read.marker)?,
+                written_ms: time::last_stamp(&read.view)?.0,
+            },
+            journal_length: journal::length(&read.view)?,
+            former_level: upgrade::raise(&*state)?,
+            state,
+            owner,
+            left_out,
+        })
+    }
+
+    /// Returns the note that the state was upgraded, if it was.
+    pub(crate) fn upgrade_note(&self) -> Option<String> {
+        self.former_level.map(upgrade::describe)
+    }
+
     /// Returns a view of the state.
     pub(crate) fn view(&self) -> Result<SharedView> {
         Ok(self.state.read()?.view)
@@ -206,29 +235,19 @@ impl NewDirectory {
         let state = block_in_place(|| RocksState::open(&self.0.state(), &owner, state_options()))?;
         let state: Arc<dyn StateStore> = Arc::new(state);
         let left_out = replay(state.clone(), later, target).await?;
-        let copied = state.read()?;
-        let index = raft::rebootstrap::last_index(&copied.marker)?;
-        let written = time::last_stamp(&copied.view)?;
-        drop(copied);
+        let replayed = block_in_place(|| Replayed::new(state, owner, left_out))?;
+        let Moment { index, written_ms } = replayed.moment;
         let is_too_new = match target {
             ReplayTarget::Index(last) => index > last,
-            ReplayTarget::Time(last) => written > last,
+            ReplayTarget::Time(last) => written_ms > last.0,
             ReplayTarget::End => false,
         };
         ensure!(
             !is_too_new,
             "this data begins with entry {index}, written {}: for an earlier point, use an older backup",
-            calendar_time(written.0)
+            calendar_time(written_ms)
         );
-        Ok(Replayed {
-            state,
-            owner,
-            moment: Moment {
-                index,
-                written_ms: written.0,
-            },
-            left_out,
-        })
+        Ok(replayed)
     }
 
     /// Makes the identity of a new cluster, whose first node owns this directory. Its timeline follows
@@ -273,6 +292,7 @@ impl NewDirectory {
             owner,
             moment,
             left_out,
+            ..
         } = replayed;
 
         let new_owner = new.stored.owner()?;

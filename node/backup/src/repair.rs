@@ -238,7 +238,7 @@ impl Repair {
         );
         self.try_base(Base::Backup(&plan)).await?;
         if let Some(best) = self.best.as_ref().filter(|_| !self.is_complete()) {
-            let (deletions, gap) = journal::later_than(&plan.store, &best.replayed.view()?).await?;
+            let (deletions, gap) = journal::later_than(&plan.store, &best.replayed).await?;
             self.notes.extend(gap);
             best.replayed.repeat(&deletions)?;
         }
@@ -274,6 +274,8 @@ impl Repair {
             report.users, report.videos, report.comments, report.messages
         ));
         lines.push(format!("Loss:   {loss}"));
+        let upgraded = best.replayed.upgrade_note();
+        lines.extend(upgraded.map(|it| format!("Note:   {it}")));
         if !self.is_complete() {
             lines.push(format!("Note:   {}", super::latest::LOST_REVOCATIONS));
             let mut notes = secrets::describe(&best.replayed.view()?)?;

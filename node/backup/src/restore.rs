@@ -167,6 +167,7 @@ async fn from_backup(
     let videos = video_files::restore(&plan, &replayed, order, &directory.0).await?;
     warnings.extend(videos.warnings);
     summary.extend(videos.summary);
+    summary.extend(replayed.upgrade_note());
     summary.extend(secrets::describe(&replayed.view()?)?);
     summary.extend(replayed.federation_note()?);
     let restored = directory
@@ -222,7 +223,7 @@ async fn repeat(
         }
         return latest::repeat(replayed, Vec::new(), None, order.repeat, order.keeps_level);
     }
-    let (entries, gap) = journal::later_than(&plan.store, &replayed.view()?).await?;
+    let (entries, gap) = journal::later_than(&plan.store, replayed).await?;
     warnings.extend(gap.map(|reason| order.tolerate(reason)).transpose()?);
     let mut unknown = Vec::new();
     let mut built = None;
@@ -255,8 +256,6 @@ async fn repeat(
         ))?);
     }
     let view = built.as_ref().map(|it| it.1.view()).transpose()?;
-    let conflict = latest::level_conflict(replayed, view.as_ref(), order.keeps_level)?;
-    warnings.extend(conflict.map(|it| order.tolerate(it)).transpose()?);
     let end = built.as_ref().map_or(replayed, |it| &it.1);
     warnings.extend(journal_after_log(&plan.store, &log_end, end, order).await?);
     let lines = block_in_place(|| {

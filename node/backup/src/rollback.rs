@@ -152,6 +152,7 @@ impl Rollback<'_> {
         let Some(number) = self.repeat_found(&own, &work.0, &mut summary).await? else {
             return Ok(None);
         };
+        summary.extend(own.upgrade_note());
         summary.extend(secrets::describe(&own.view()?)?);
         summary.extend(own.federation_note()?);
         let restored = new

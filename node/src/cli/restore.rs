@@ -58,7 +58,8 @@ pub(crate) struct RestoreArgs {
     /// later deletions, moderation decisions, revocations and restrictions are applied too.
     #[arg(long)]
     pub(crate) exact: bool,
-    /// Does not raise the feature level while repeating later changes, so that the previous release can run on the result.
+    /// Stays at the feature level of the previous release, so that it can run on the result. Older data is
+    /// upgraded to that level.
     #[arg(long)]
     pub(crate) keep_level: bool,
     /// Restores into a temporary directory, reports the result, and deletes the directory.

@@ -3,11 +3,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
+use model::cluster;
 use model::cluster::timeline;
 use model::engine::level;
 use model::id::NodeId;
 use model::verify::{self, Report};
-use model::{cluster, time};
 use raft::rebootstrap::{self, Replay, ReplayTarget};
 use storage::directory_owner::DirectoryOwner;
 use storage::log::salvage::SalvagedLog;
@@ -15,7 +15,6 @@ use storage::state::rocks::RocksState;
 use storage::state::{SharedView, StateStore, salvage};
 use yin_data::directory::{DataDirectory, array};
 
-use crate::catalog::Moment;
 use crate::new_cluster::{LaterEntries, NewDirectory, Replayed, state_options};
 use crate::plan::Plan;
 use crate::throttle::Throttle;
@@ -159,9 +158,10 @@ impl Candidate {
         {
             replay.apply(entries.to_vec())?;
         }
-        let rebuilt = state.read()?;
         let index = replay.index();
-        let cluster = cluster::identity(&rebuilt.view)?.context("it is empty")?;
+        let cluster = cluster::identity(&state.read()?.view)?.context("it is empty")?;
+        let replayed = Replayed::new(state, owner, None)?;
+        let rebuilt = replayed.state.read()?;
         // This reads every key, and so verifies every checksum.
         let report = verify::recount(&rebuilt.view)?;
         ensure!(
@@ -180,15 +180,7 @@ impl Candidate {
                     .next_back()
                     .is_none_or(|last| *last <= index),
             member_count: rebootstrap::member_count(&rebuilt.marker)?,
-            replayed: Replayed {
-                state,
-                owner,
-                moment: Moment {
-                    index,
-                    written_ms: time::last_stamp(&rebuilt.view)?.0,
-                },
-                left_out: None,
-            },
+            replayed,
             directory,
             report,
             corruption,

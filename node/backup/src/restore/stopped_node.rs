@@ -21,7 +21,7 @@ use super::RestoreParams;
 use super::video_files::{self, Findings};
 use crate::latest::Repeat;
 use crate::new_cluster::{LaterEntries, NewDirectory, Replayed, Restored, SOURCE};
-use crate::{create, latest, new_cluster, secrets, store, videos};
+use crate::{create, latest, new_cluster, secrets, store, upgrade, videos};
 
 pub(super) async fn from_node(data: &Path, node: &Path, order: &RestoreParams) -> Result<Restored> {
     let _lock = lock_for_reading(node)?;
@@ -46,10 +46,9 @@ pub(super) async fn from_node(data: &Path, node: &Path, order: &RestoreParams) -
     if order.repeat != Repeat::Nothing && replayed.left_out.is_some() {
         // Only the log may have the later entries, so the working copy applies all of it.
         new_cluster::replay(stores.state.clone(), &later, ReplayTarget::End).await?;
+        block_in_place(|| upgrade::raise(&*stores.state))?;
         view = Some(stores.state.read()?.view);
     }
-    let conflict = latest::level_conflict(&replayed, view.as_ref(), order.keeps_level)?;
-    let conflict = conflict.map(|it| order.tolerate(it)).transpose()?;
     let mut summary = block_in_place(|| {
         latest::repeat(
             &replayed,
@@ -65,7 +64,6 @@ pub(super) async fn from_node(data: &Path, node: &Path, order: &RestoreParams) -
 
     let videos = restore_videos(node, &directory.0, &replayed, order).await?;
     let mut warnings = videos.warnings;
-    warnings.extend(conflict);
     if matches!(target, ReplayTarget::Time(time) if replayed.left_out.is_none() && time.0 > replayed.moment.written_ms)
     {
         warnings.push(format!(
@@ -73,6 +71,7 @@ pub(super) async fn from_node(data: &Path, node: &Path, order: &RestoreParams) -
             replayed.moment
         ));
     }
+    summary.extend(replayed.upgrade_note());
     summary.extend(secrets::describe(&replayed.view()?)?);
     summary.extend(replayed.federation_note()?);
     let restored = directory.bootstrap(replayed, &order.zone, 0).await?;

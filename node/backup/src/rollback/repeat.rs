@@ -109,7 +109,7 @@ impl Rollback<'_> {
                     summary,
                 )?;
                 let store = later.root.folder(&self.identity.cluster_id);
-                entries = crate::journal::later_than(&store, &view).await?.0;
+                entries = crate::journal::later_than(&store, own).await?.0;
             }
         }
         entries.retain(|it| ids.cover(it.change));
@@ -128,7 +128,7 @@ impl Rollback<'_> {
         summary: &mut Vec<String>,
     ) -> Result<()> {
         let store = later.root.folder(&self.identity.cluster_id);
-        let (entries, mut gap) = crate::journal::later_than(&store, &state.view()?).await?;
+        let (entries, mut gap) = crate::journal::later_than(&store, state).await?;
         let built = build(&later.root, &self.whole_cluster(), &work.join("latest")).await;
         let shortfall = match &built {
             Ok((plan, _, end)) => {
@@ -148,12 +148,11 @@ impl Rollback<'_> {
             .ok()
             .filter(|(plan, ..)| plan.chain.end.index > state.moment.index);
         let view = built.as_ref().map(|it| it.2.view()).transpose()?;
-        if let Some(latest) = &view {
+        if let Some((.., latest)) = &built {
             // That state has the entries whose files retention has deleted.
             gap = crate::journal::later_than(&store, latest).await?.1;
         }
-        let conflict = latest::level_conflict(state, view.as_ref(), self.keeps_level)?;
-        for reason in [shortfall, gap, conflict].into_iter().flatten() {
+        for reason in [shortfall, gap].into_iter().flatten() {
             self.tolerate(&reason, summary)?;
         }
         summary.extend(block_in_place(|| {
