@@ -12,7 +12,7 @@ use toml::{Table, Value};
 use crate::process::{run, run_program};
 
 /// The sizes fit the largest upload and the smallest disk of any test.
-const SIZES: &str = "
+pub const SIZES: &str = "
 [api.upload]
 bytes_max = 3221225472
 [storage]
@@ -22,7 +22,7 @@ log_segment_bytes = 8388608
 ";
 
 /// Concurrent tests can delay an idle node by more than the default threshold of load shedding.
-const LATE_SHEDDING: &str = "[api]\noverload_wait_ms = 10_000\n";
+pub const LATE_SHEDDING: &str = "[api]\noverload_wait_ms = 10_000\n";
 
 /// Timeouts that a busy machine does not reach, and cheap password hashes.
 const RELAXED: &str = "

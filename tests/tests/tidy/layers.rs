@@ -181,8 +181,11 @@ pub(crate) const TEST_DEPENDENCIES: [(&str, &[&str]); 10] = [
     ("router", &["harness"]),
     // Random histories.
     ("checkers", &["harness"]),
-    // The parsers that are fuzzed without a node.
-    ("tests", &["api-common", "api-video", "index", "media"]),
+    // The parsers that are fuzzed without a node, and the replay of old logs.
+    (
+        "tests",
+        &["api-common", "api-video", "index", "media", "raft"],
+    ),
     // The only place with both the bucket's client and a server.
     ("dev-s3", &["storage"]),
 ];

@@ -20,7 +20,7 @@ use tests::process::run;
 
 use crate::load::Load;
 
-fn owner(data: &Path) -> DirectoryOwner {
+pub(crate) fn owner(data: &Path) -> DirectoryOwner {
     let text = std::fs::read_to_string(data.join("identity.json")).expect("an identity");
     let identity: Value = serde_json::from_str(&text).expect("JSON");
     let incarnation = identity["incarnation"].as_str().expect("base64");
