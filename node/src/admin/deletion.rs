@@ -60,7 +60,7 @@ pub(crate) async fn delete_video(
 pub(crate) fn purges(view: &SharedView) -> Result<Vec<Purges>, Fault> {
     let now = time::log_time(view)?;
     let mut all = Vec::new();
-    for part in Part::ALL.into_iter().filter(|it| *it != Part::Retired) {
+    for part in Part::ALL.into_iter().filter(|it| *it != Part::CommentIndex) {
         let mut counts = Purges {
             part: part.name().to_owned(),
             ..Purges::default()

@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail, ensure};
 use api_common::calendar::calendar_time;
 use clap::{Args, ValueEnum};
+use model::video::replaced::BEFORE_UPGRADE;
 use yin_backup::encryption::BackupKey;
 use yin_backup::listing;
 use yin_backup::listing::ListedBackup;
@@ -132,7 +133,10 @@ async fn forget(flags: &BackupArgs) -> Result<()> {
         .to
         .as_deref()
         .context("specify the backup location with --to")?;
-    let location = BackupLocation::from_argument(to)?.to_string();
+    let location = match to {
+        BEFORE_UPGRADE => to.to_owned(),
+        _ => BackupLocation::from_argument(to)?.to_string(),
+    };
     client::post::<()>(data, "/backup/forget", &location).await?;
     if flags.output == Output::Table {
         println!("replaced files are no longer kept for the backups in {location}");

@@ -94,7 +94,7 @@ impl History {
         let mut world = World::at(1_000);
         let upgrades = seed.is_multiple_of(4);
         let first_level = if upgrades {
-            level::OLDEST
+            level::V0_11
         } else {
             level::LATEST
         };

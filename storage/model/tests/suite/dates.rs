@@ -126,7 +126,7 @@ fn a_restore_keeps_later_changes_of_a_schedule() {
 
 fn site() -> (World, UserId, UserId) {
     let mut world = World::at(NOW);
-    world.run("", level::raise(level::OLDEST));
+    world.run("", level::raise(level::V0_11));
     let alice = world.register("alice");
     let bob = world.register("bob");
     (world, alice, bob)

@@ -66,7 +66,7 @@ fn only_the_tags_of_0_11_are_encoded_at_its_level() {
         let (tag, _) =
             postcard::take_from_bytes::<u32>(&postcard::to_stdvec(&operation).unwrap()).unwrap();
         assert_eq!(
-            operation.level() <= level::OLDEST,
+            operation.level() <= level::V0_11,
             tag <= 161,
             "{operation:?}"
         );

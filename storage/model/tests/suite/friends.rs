@@ -41,7 +41,7 @@ fn publish_for_friends(at: Option<u64>) -> Operation {
 
 #[test]
 fn every_command_that_names_friends_needs_level_13() {
-    let mut world = world_at(level::OLDEST);
+    let mut world = world_at(level::V0_11);
     world.register("alice");
     let video = world.publish("alice", "one");
     let needed = level::V0_12;
@@ -107,7 +107,7 @@ fn a_restore_ranks_friends_between_followers_and_private() {
         (Friends, Unlisted, Unlisted, Friends),
     ] {
         // Where possible, the backup is from before the upgrade.
-        let mut world = world_at(level::OLDEST.max(old.level()));
+        let mut world = world_at(level::V0_11.max(old.level()));
         let alice = world.register("alice");
         let video = world.publish("alice", "one");
         let choose = |world: &mut World, audience| {

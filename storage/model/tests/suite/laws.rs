@@ -106,7 +106,7 @@ proptest! {
     #[test]
     fn no_request_runs_twice(
         repeats in prop::collection::vec((0..10_usize, 0..900_000_u64, 0..5_000_000_u64), 1..60),
-        level in level::OLDEST..=level::LATEST,
+        level in level::V0_11..=level::LATEST,
     ) {
         let mut world = World::at(10_000_000);
             world.run("nobody", level::raise(level));

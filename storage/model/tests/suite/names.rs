@@ -58,7 +58,7 @@ pub(crate) fn records(out: &mut String) {
 #[test]
 fn a_restore_keeps_the_latest_name_and_bars_all_earlier_ones() {
     let mut world = World::at(1000);
-    world.run("", level::raise(level::OLDEST));
+    world.run("", level::raise(level::V0_11));
     let anna = world.register("annabel");
     world.back_up();
     world.run("", level::raise(level::LATEST));

@@ -157,7 +157,7 @@ fn a_viral_video_leaves_a_bounded_number_of_records() {
 #[test]
 fn a_group_has_the_time_of_its_latest_action() {
     // Below level 13, only a comment has a time of its own.
-    for (level, expected) in [(level::OLDEST, [45, 1, 1]), (level::V0_12, [45, 45, 45])] {
+    for (level, expected) in [(level::V0_11, [45, 1, 1]), (level::V0_12, [45, 45, 45])] {
         let mut world = World::at(1000);
         world.run("", level::raise(level));
         let ann = world.register("ann");

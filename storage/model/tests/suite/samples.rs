@@ -22,13 +22,13 @@ use model::cluster::{
     WithdrawJoinToken,
 };
 use model::engine::command::{Command, Operation, Reply, RequestId};
-use model::engine::compat::ClaimBucket;
 use model::engine::compat::Rendition;
 use model::engine::idempotency::{IdempotencyKey, Idempotent};
 use model::engine::level::RaiseLevel;
 use model::engine::sweep::{RetireBlob, Sweep};
 use model::error::Rejection;
 use model::id::{CommentId, MessageId, NodeId, UserId, VideoId};
+use model::legacy::commands::ClaimBucket;
 use model::social::comment::{AddComment, AddReply, DeleteComment, PostedComment};
 use model::social::conversation::MarkRead;
 use model::social::favorite::{Like, Unlike};
@@ -333,7 +333,7 @@ fn social_operations() -> Vec<Operation> {
             text: text("r"),
         }
         .into(),
-        model::engine::compat::EditTitle {
+        model::legacy::commands::EditTitle {
             video,
             title: Some(text("t")),
         }

@@ -8,12 +8,12 @@ use model::account::registration::{
 };
 use model::cluster::setting::{ChangeSettings, SettingEdit};
 use model::engine::command::{Operation, Reply};
-use model::engine::compat::CountVideos;
 use model::engine::key::{self, Key as _};
 use model::engine::level;
 use model::engine::record::Record as _;
 use model::error::Rejection;
 use model::id::UserId;
+use model::legacy::commands::CountVideos;
 use model::moderation::outbox::{
     self, ACKED_MAX, AckEvents, Hook, QUEUED_MAX, QueuedEvent, SetWebhook, Subject, Target, Webhook,
 };

@@ -116,7 +116,7 @@ impl Oracle {
                     .insert(PurgeId::of_user(Part::References, owner));
             }
             Part::Comments => self.remove_comments(id, self.ever.len()),
-            Part::Spam | Part::Retired => self.purge_spam(owner),
+            Part::Spam | Part::CommentIndex => self.purge_spam(owner),
             Part::Group => self.purge_group(id),
             Part::Kept => self.purge_kept(owner, now),
             Part::Remix => self.purge_remix(video, now)?,
