@@ -20,7 +20,7 @@ fn slow_fixed_seeds_violate_no_invariant() {
     stats += run_seeds(1_000_000, 8, 4_000).unwrap_or_else(|violation| panic!("{violation}"));
     // Only golden scripts cover these. Add every new command to `steps.rs` and to the oracle.
     // Remote activities have their own histories, in the model's `suite/remote/histories.rs`.
-    let operational = "RegisterUntracked LoginUntracked PublishUncleaned Configure MarkBucket ClaimBucket ReportTraffic StartTimeline ReportBackup EditTitle CountVideos Receive CheckNotes ReceiveSuspended";
+    let operational = "RegisterUntracked LoginUntracked PublishUncleaned ConfigureUnchecked MarkBucket ClaimBucket ReportTraffic StartTimeline ReportBackup EditTitle CountVideos Receive CheckNotes ReceiveSuspended";
     // Continues until everything is covered, so that a change of the generator cannot lose a rare case by chance.
     for from in (301..5_000).step_by(20) {
         if stats.gaps().is_empty() && stats.untested().join(" ") == operational {

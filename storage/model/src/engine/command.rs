@@ -187,7 +187,7 @@ commands! {
     14 CreateJoinToken in cluster: Essential,
     15 AdmitNode in cluster: Ordinary,
     16 RetireNode in cluster: Essential,
-    17 Configure in legacy::commands: Ordinary,
+    17 ConfigureUnchecked in legacy::commands: Ordinary,
     18 RaiseLevel in engine::level: Essential,
     19 AdvanceClock in time: Essential,
     20 MarkBucket in cluster::bucket: Essential,

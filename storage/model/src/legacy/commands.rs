@@ -46,7 +46,7 @@ pub struct PublishUncleaned {
 
 /// Sets one of the settings that commands read, whatever its revision.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Configure {
+pub struct ConfigureUnchecked {
     pub name: String,
     pub value: String,
 }
@@ -111,7 +111,7 @@ impl PublishUncleaned {
     }
 }
 
-impl Configure {
+impl ConfigureUnchecked {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let Self { name, value } = self;
         let reject = |rule: &str| Rejection::InvalidSetting(format!("{name} {rule}"));

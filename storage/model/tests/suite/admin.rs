@@ -87,7 +87,7 @@ pub(crate) fn operation(
 
 #[test]
 fn the_parts_of_the_sitemap_have_each_video_once() {
-    let mut world = World::at(1000);
+    let mut world = World::at_level(1000, model::engine::level::LATEST);
     world.register("alice");
     let videos =
         Vec::from_iter((0..1_002).map(|number| world.publish("alice", &format!("{number}"))));

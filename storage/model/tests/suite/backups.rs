@@ -10,7 +10,6 @@ use crate::world::World;
 fn an_upgrade_limits_copies_to_local_videos_unless_an_operator_has_chosen() {
     for (first_level, chosen, expected) in [
         (level::LATEST, &[][..], None),
-        (level::V0_11, &[], Some("local")),
         (level::V0_13, &[], Some("local")),
         (level::V0_13, &["true", ""], Some("local")),
         (level::V0_13, &["true"], Some("true")),

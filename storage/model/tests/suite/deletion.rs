@@ -78,7 +78,7 @@ struct Fixture {
 
 impl Fixture {
     fn new() -> Self {
-        let mut world = World::at(1000);
+        let mut world = World::at_level(1000, level::V0_11);
         let [gone, bob, carol, dora] =
             ["gone", "bob", "carol", "dora"].map(|it| world.register(it));
         let video = world.publish("gone", "gone-1");

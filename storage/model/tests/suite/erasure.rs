@@ -48,7 +48,7 @@ pub(crate) fn records() -> (ErasureProgress, JournalEntry) {
 
 #[test]
 fn a_restored_state_repeats_later_changes_in_order() {
-    let mut world = World::at(1000);
+    let mut world = World::at_level(1000, level::V0_11);
     let [anna, ben, carl] = ["anna", "ben", "carl"].map(|name| world.register(name));
     let [video, deleted, hidden] = ["a", "b", "c"].map(|title| world.publish("ben", title));
     let text = "hm".to_owned();

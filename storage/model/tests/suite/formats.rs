@@ -75,7 +75,7 @@ fn only_the_tags_of_0_11_are_encoded_at_its_level() {
 
 #[test]
 fn retired_tags_are_not_decoded() {
-    for tag in [0, 1, 3, 17, 30, 44] {
+    for tag in [30, 44] {
         postcard::from_bytes::<Operation>(&[vec![tag], vec![0; 256]].concat()).unwrap_err();
     }
 }
@@ -331,6 +331,9 @@ fn user_records(out: &mut String) {
         held: Default::default(),
     };
     line(out, "Totals", &totals);
+    // Releases 0.10 to 0.13 wrote version 2 at level 0.
+    let version_2 = [2, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 0, 1, 1];
+    assert_eq!(record::Totals::decode(&version_2).as_ref(), Ok(&totals));
     let at_level_1 = record::Totals {
         level: 1,
         stamped: Timestamp(12),

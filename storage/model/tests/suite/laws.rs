@@ -28,7 +28,7 @@ proptest! {
         page in 1..7_usize,
         between in 0..3_usize,
     ) {
-        let mut world = World::default();
+        let mut world = World::at_level(0, level::LATEST);
         world.register("alice");
         let mut stamps = stamps.into_iter().enumerate();
         let mut published = Vec::new();
@@ -67,7 +67,7 @@ proptest! {
         timed in prop::collection::vec((0..50_u64, any::<bool>()), 0..60),
         limit in 1..9_usize,
     ) {
-        let mut world = World::default();
+        let mut world = World::at_level(0, level::LATEST);
         let alice = world.register("alice");
         let bob = world.register("bob");
         let mut sent = Vec::new();
@@ -148,7 +148,7 @@ fn late_publish(world: &mut World, number: usize) -> Command {
 /// One entry may contain a request, other commands, and a repeat of that request.
 #[test]
 fn a_repeat_in_the_same_batch_does_nothing() {
-    let mut world = World::default();
+    let mut world = World::at_level(0, level::LATEST);
     world.register("alice");
     let publish = late_publish(&mut world, 1);
     let batch = apply_all(&world.memory, [publish.clone(), publish]).unwrap();

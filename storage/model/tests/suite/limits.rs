@@ -123,7 +123,7 @@ fn a_read_mark_in_a_long_backlog_advances_in_bounded_steps() {
 
 #[test]
 fn one_session_too_many_ends_the_first() {
-    let mut world = World::default();
+    let mut world = World::at_level(0, level::LATEST);
     let alice = world.register("alice");
     let bob = world.register("bob");
     let is_valid = |world: &World, label: &str| {
@@ -210,7 +210,7 @@ fn a_long_reason_counts_for_each_edit() {
 
 #[test]
 fn a_counter_below_its_set_stops_the_replica() {
-    let mut world = World::default();
+    let mut world = World::at_level(0, level::LATEST);
     world.register("alice");
     let video = world.publish("alice", "one");
     world.run("alice", Operation::Like(Like { video }));
@@ -254,7 +254,7 @@ fn used_up_ids_stop_the_replica() {
 
 #[test]
 fn a_corrupt_record_stops_the_replica_and_names_its_kind() {
-    let mut world = World::default();
+    let mut world = World::at_level(0, level::V0_11);
     let alice = world.register("alice");
     let key = key::UserById { user: alice }.encode();
     world

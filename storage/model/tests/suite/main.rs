@@ -27,6 +27,7 @@ mod friends;
 mod keys;
 mod ladder;
 mod laws;
+mod legacy;
 mod limits;
 mod login;
 mod marks;

@@ -98,7 +98,7 @@ fn check<T: Copy>(known: &[(T, bool)], send: impl Fn(&[T]) -> Vec<bool>) {
 
 #[test]
 fn a_list_and_single_keys_agree() {
-    let mut world = World::at(1_000);
+    let mut world = World::at_level(1_000, model::engine::level::LATEST);
     let viewer = world.register("viewer");
     let mut videos: Vec<(VideoId, bool)> = Vec::new();
     let mut users: Vec<(UserId, bool)> = Vec::new();

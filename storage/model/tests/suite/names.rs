@@ -107,7 +107,7 @@ fn the_owner_of_a_prefix_does_not_inherit_mentions() {
 
 #[test]
 fn invisible_characters_and_runs_of_spaces_do_not_distinguish_names() {
-    let mut world = World::at(1000);
+    let mut world = World::at_level(1000, level::LATEST);
     let [anna, berta, ben] = ["anna", "ber\u{2060}ta", "ben   ali"].map(|it| world.register(it));
     for (name, owner) in [
         ("an\u{200d}na", anna),

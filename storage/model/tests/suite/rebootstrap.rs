@@ -11,7 +11,7 @@ use crate::world::{World, token};
 
 #[test]
 fn users_stay_and_nodes_go() {
-    let mut world = World::at(1000);
+    let mut world = World::at_level(1000, model::engine::level::LATEST);
     let identity = identity();
     let info = node(1);
     let found = Bootstrap {

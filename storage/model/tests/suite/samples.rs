@@ -233,6 +233,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.extend(crate::details::permission_operations(VideoId(2)));
     operations.extend(crate::chat::operations());
     operations.extend(crate::remix::operations());
+    operations.extend(crate::legacy::operations());
     operations
 }
 

@@ -11,7 +11,8 @@
 //! request. `show replies` omits events and keys. A group is called by its first name.
 //! `> actor: idempotent key word …` is a write with a client's own key.
 //!
-//! A script runs at the current feature level. One that contains `raise_level` starts without a level.
+//! A script runs at the current feature level. One that contains `raise_level` starts without a level, and one
+//! that contains `levels` [compares several](levels).
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
@@ -24,6 +25,7 @@ use model::privacy::visibility::{Access, Standing};
 use crate::samples;
 
 mod deletion;
+mod levels;
 pub(crate) mod line;
 pub(crate) mod media;
 mod moderation;
@@ -69,15 +71,16 @@ fn scripts_play_as_written() {
 #[test]
 fn every_script_reaches_the_current_level() {
     for (path, text) in scripts() {
-        let is_current = !text.contains("> raise_level") || text.contains("> raise_level latest");
+        let is_current = !text.contains("> raise_level")
+            || text.contains("> raise_level latest")
+            || text.contains("\nlevels ");
         assert!(is_current, "{path:?}");
     }
 }
 
 #[test]
 fn every_operation_has_a_script() {
-    let without_rule = ["claim_bucket", "count_videos", "edit_title"];
-    let mut played = BTreeSet::from(without_rule.map(str::to_owned));
+    let mut played = BTreeSet::new();
     for (_, text) in scripts() {
         for line in text.lines() {
             if let Some(Line::Command { word, .. }) = Line::parse(line) {
@@ -132,6 +135,9 @@ fn scripts() -> Vec<(PathBuf, String)> {
 
 /// Returns the script with its actual output.
 fn play(text: &str) -> String {
+    if text.contains("\nlevels ") {
+        return levels::play(text);
+    }
     let mut player = if text.contains("> raise_level") {
         Player::default()
     } else {

@@ -124,12 +124,14 @@ pub(crate) fn operation(word: &str, args: &Args, user: UserId) -> Option<Operati
         .into(),
         "create_invitation" => {
             let is_operator = args.option("by") == Some("operator");
-            invite(
-                args.word(0),
-                args.number("uses")?,
-                args.number("ms")?,
-                is_operator,
-            )
+            let uses = args.number("uses")?;
+            let mut invitation = invite(args.word(0), uses, args.number("ms")?, is_operator);
+            if let Operation::CreateInvitation(it) = &mut invitation
+                && args.has("first_admin")
+            {
+                it.note = FIRST_ADMIN.to_owned();
+            }
+            invitation
         }
         "withdraw_invitation" => WithdrawInvitation {
             id: args.number("id")?,

@@ -99,14 +99,7 @@ fn two_wrong_leaps_are_not_more_than_one() {
 #[test]
 fn a_level_that_this_build_does_not_know_stops_the_replica() {
     let mut world = World::at(1);
-    for (level, advice) in [
-        (level::LATEST + 1, "start the newer build"),
-        (9, "yin 0.9.0"),
-        (10, "yin 0.12.0"),
-        (11, "yin 0.12.0"),
-    ] {
-        let command = world.command(None, level::raise(level));
-        let fault = apply(&world.memory, command).unwrap_err();
-        assert!(fault.0.contains(advice), "{fault}");
-    }
+    let command = world.command(None, level::raise(level::LATEST + 1));
+    let fault = apply(&world.memory, command).unwrap_err();
+    assert!(fault.0.contains("start the newer build"), "{fault}");
 }

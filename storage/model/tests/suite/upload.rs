@@ -58,7 +58,10 @@ pub(crate) fn operation(word: &str, args: &Args) -> Option<Operation> {
     if word == "extend_upload" {
         return Some(extend(upload, offset, args.number("piece")?, args.number("added")?).into());
     }
-    let all = commands(upload, offset, args.number("length"), args.number("piece"));
+    let mut all = commands(upload, offset, args.number("length"), args.number("piece"));
+    if let (Operation::CreateUpload(it), Some(metadata)) = (&mut all[0], args.option("metadata")) {
+        it.metadata = metadata.to_owned();
+    }
     all.into_iter().find(|it| samples::word(it) == word)
 }
 

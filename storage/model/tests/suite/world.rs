@@ -51,6 +51,15 @@ impl World {
         }
     }
 
+    /// Returns a world whose first entry, at the time `now`, has raised the level to `to`.
+    pub(crate) fn at_level(now: u64, to: u32) -> Self {
+        let mut world = Self::at(now);
+        let mut command = Self::at(now).command(None, level::raise(to));
+        command.request.0 = [0xff; 16];
+        world.apply(command);
+        world
+    }
+
     /// Creates a command with the next request id, without applying it.
     pub(crate) fn command(&mut self, actor: Option<&str>, operation: Operation) -> Command {
         self.requests += 1;

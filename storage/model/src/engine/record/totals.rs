@@ -63,7 +63,8 @@ impl Record for Totals {
     const VERSION: u8 = 4;
 
     fn encode(&self) -> Vec<u8> {
-        if self.level == level::UNSET {
+        if self.level == level::UNSET && self.provider_only_since.is_none() && self.held.is_empty()
+        {
             return self.encode_without_level();
         }
         let mut bytes = encode_as(Self::VERSION, self);

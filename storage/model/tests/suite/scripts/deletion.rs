@@ -29,6 +29,7 @@ pub(super) fn operation(
             let id = match part {
                 Part::Video => PurgeId::of_video(author, video),
                 Part::Remix => PurgeId::of_remix(author, video),
+                Part::CommentIndex => PurgeId::of_user(part, UserId(0)),
                 _ => PurgeId::of_user(part, user),
             };
             let limit = args.number("limit").unwrap_or(100).try_into().unwrap();

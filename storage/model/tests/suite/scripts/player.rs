@@ -57,14 +57,14 @@ pub(crate) struct Player {
 impl Player {
     /// Returns a player whose cluster is at the current feature level, with clock and request ids still at zero.
     pub(crate) fn at_latest_level() -> Self {
-        let mut player = Self::default();
-        let raise = Operation::RaiseLevel(RaiseLevel {
-            to: model::engine::level::LATEST,
-        });
-        let mut command = World::default().command(None, raise);
-        command.request.0 = [0xff; 16];
-        player.world.apply(command);
-        player
+        Self::at_level(model::engine::level::LATEST)
+    }
+
+    pub(super) fn at_level(to: u32) -> Self {
+        Self {
+            world: World::at_level(0, to),
+            ..Self::default()
+        }
     }
 
     pub(crate) fn play(&mut self, line: Line) -> String {
@@ -107,7 +107,7 @@ impl Player {
         let own = args
             .words
             .first()
-            .filter(|_| ["register", "login"].contains(&word));
+            .filter(|_| ["register", "login", "register_untracked"].contains(&word));
         let labels = actor.into_iter().chain(args.option("token"));
         for label in labels.chain(own.map(String::as_str)) {
             self.name(format!("{:?}", token_of(label)), format!("token({label})"));
@@ -399,6 +399,7 @@ impl Player {
                     .or_else(|| crate::upload::operation(word, args))
                     .or_else(|| crate::remote::operation(word, args, post, user))
                     .or_else(|| crate::saved::operation(word, args, video))
+                    .or_else(|| crate::legacy::operation(word, args, self.user(name), video))
                     .or_else(|| crate::pins::operation(word, args, video))
                     .or_else(|| crate::comments::operation(word, args, video, comment))
                     .or_else(|| crate::messages::operation(word, args, self.user(name), message))
