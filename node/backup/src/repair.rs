@@ -10,7 +10,6 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, bail, ensure};
 use model::cluster;
 use model::cluster::backup;
-use model::engine::level;
 use storage::log::salvage::{self, SalvagedLog};
 use yin_data::backup_location::BackupLocation;
 use yin_data::bucket::local;
@@ -181,10 +180,6 @@ impl Repair {
             Err(error) => match base {
                 Base::State => self.findings.push(format!("state: {error:#}")),
                 Base::Backup(_) => return Err(error),
-                _ if error.to_string().contains(level::TOO_OLD) => {
-                    self.notes
-                        .push(format!("The {} was not used: {error:#}", base.name()));
-                }
                 Base::Snapshot | Base::Empty => {
                     tracing::debug!(%error, "the {} is no base for the repair", base.name());
                 }
@@ -243,7 +238,7 @@ impl Repair {
         );
         self.try_base(Base::Backup(&plan)).await?;
         if let Some(best) = self.best.as_ref().filter(|_| !self.is_complete()) {
-            let (deletions, gap) = journal::later_than(&plan.store, &best.replayed.view()?).await?;
+            let (deletions, gap) = journal::later_than(&plan.store, &best.replayed).await?;
             self.notes.extend(gap);
             best.replayed.repeat(&deletions)?;
         }
@@ -279,6 +274,8 @@ impl Repair {
             report.users, report.videos, report.comments, report.messages
         ));
         lines.push(format!("Loss:   {loss}"));
+        let upgraded = best.replayed.upgrade_note();
+        lines.extend(upgraded.map(|it| format!("Note:   {it}")));
         if !self.is_complete() {
             lines.push(format!("Note:   {}", super::latest::LOST_REVOCATIONS));
             let mut notes = secrets::describe(&best.replayed.view()?)?;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail, ensure};
 use api_common::calendar::calendar_time;
 use clap::{Args, ValueEnum};
+use model::video::replaced::BEFORE_UPGRADE;
 use yin_backup::encryption::BackupKey;
 use yin_backup::listing;
 use yin_backup::listing::ListedBackup;
@@ -110,9 +111,6 @@ impl BucketArgs {
     /// Returns the configuration file's settings, overridden by the flags.
     pub(crate) fn read(&self) -> Result<Config> {
         let mut config = self.config.read_without_addresses()?;
-        for warning in &config.obsolete {
-            tracing::warn!("{warning}");
-        }
         let s3 = &mut config.s3;
         if self.s3_endpoint.is_some() {
             s3.endpoint.clone_from(&self.s3_endpoint);
@@ -135,7 +133,10 @@ async fn forget(flags: &BackupArgs) -> Result<()> {
         .to
         .as_deref()
         .context("specify the backup location with --to")?;
-    let location = BackupLocation::from_argument(to)?.to_string();
+    let location = match to {
+        BEFORE_UPGRADE => to.to_owned(),
+        _ => BackupLocation::from_argument(to)?.to_string(),
+    };
     client::post::<()>(data, "/backup/forget", &location).await?;
     if flags.output == Output::Table {
         println!("replaced files are no longer kept for the backups in {location}");
@@ -270,9 +271,7 @@ fn rows(backups: &[ListedBackup]) -> String {
     ]
     .map(str::to_owned);
     let rows = backups.iter().map(|backup| {
-        let reach = if let Some(release) = &backup.needs_release {
-            format!("TOO OLD: needs yin {release}")
-        } else if backup.is_complete {
+        let reach = if backup.is_complete {
             format!(
                 "{} (entry {})",
                 calendar_time(backup.restorable_ms),

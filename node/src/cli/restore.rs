@@ -58,7 +58,8 @@ pub(crate) struct RestoreArgs {
     /// later deletions, moderation decisions, revocations and restrictions are applied too.
     #[arg(long)]
     pub(crate) exact: bool,
-    /// Does not raise the feature level while repeating later changes, so that the previous release can run on the result.
+    /// Stays at the feature level of the previous release, so that it can run on the result. Older data is
+    /// upgraded to that level.
     #[arg(long)]
     pub(crate) keep_level: bool,
     /// Restores into a temporary directory, reports the result, and deletes the directory.
@@ -74,7 +75,7 @@ pub(crate) struct RestoreArgs {
     pub(crate) with_blobs: bool,
     /// Restores as much as possible if parts of the backup are missing or corrupt, and exits with 0 despite
     /// warnings, if the result can start. Without this, such a restore fails, and one with warnings exits with 3.
-    #[arg(long, alias = "despite-damage")]
+    #[arg(long)]
     pub(crate) allow_incomplete: bool,
     /// The zone of the new node, for example a data centre.
     #[arg(long, default_value = "")]

@@ -22,13 +22,13 @@ use model::cluster::{
     WithdrawJoinToken,
 };
 use model::engine::command::{Command, Operation, Reply, RequestId};
-use model::engine::compat::ClaimBucket;
 use model::engine::compat::Rendition;
 use model::engine::idempotency::{IdempotencyKey, Idempotent};
 use model::engine::level::RaiseLevel;
 use model::engine::sweep::{RetireBlob, Sweep};
 use model::error::Rejection;
 use model::id::{CommentId, MessageId, NodeId, UserId, VideoId};
+use model::legacy::commands::ClaimBucket;
 use model::social::comment::{AddComment, AddReply, DeleteComment, PostedComment};
 use model::social::conversation::MarkRead;
 use model::social::favorite::{Like, Unlike};
@@ -233,6 +233,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.extend(crate::details::permission_operations(VideoId(2)));
     operations.extend(crate::chat::operations());
     operations.extend(crate::remix::operations());
+    operations.extend(crate::legacy::operations());
     operations
 }
 
@@ -333,7 +334,7 @@ fn social_operations() -> Vec<Operation> {
             text: text("r"),
         }
         .into(),
-        model::engine::compat::EditTitle {
+        model::legacy::commands::EditTitle {
             video,
             title: Some(text("t")),
         }
