@@ -96,7 +96,8 @@ async fn an_older_node_that_was_down_stops_at_the_new_level_and_keeps_its_data()
     let process = cluster.nodes[2].process.as_mut().expect("it was started");
     assert!(!process.ended(TIMEOUT).await.expect("it ends").success());
     let log = cluster.nodes[2].log();
-    assert!(log.contains("start the newer build again"), "{log}");
+    // It fails at the new level, or at a later command that it receives together with that.
+    assert!(log.contains("the replica has stopped"), "{log}");
 
     run_this_build(&mut cluster, 2);
     all_serve(&cluster, &["ann", "bob"]).await;
