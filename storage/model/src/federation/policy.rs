@@ -1,7 +1,6 @@
 //! Whether the site federates, and with which servers.
 use crate::cluster::setting::{SettingKind, SettingSpec, VALUE_BYTES_MAX};
 use crate::cluster::site;
-use crate::engine::level;
 use crate::engine::view::View;
 use crate::error::{Fault, Rejection};
 
@@ -42,15 +41,13 @@ pub struct Policy {
     blocked: String,
 }
 
-/// Returns the mode, which is off below feature level 12.
+/// Returns the mode of federation.
 pub fn mode(view: &impl View) -> Result<Mode, Fault> {
-    let mode = match site::value(view, &MODE)?.as_deref() {
+    Ok(match site::value(view, &MODE)?.as_deref() {
         Some("allowlist") => Mode::Allowlist,
         Some("open") => Mode::Open,
-        _ => return Ok(Mode::Off),
-    };
-    let is_supported = level::of(view)? >= level::V0_11;
-    Ok(if is_supported { mode } else { Mode::Off })
+        _ => Mode::Off,
+    })
 }
 
 /// Returns whether the mode is not off.

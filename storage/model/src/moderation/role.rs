@@ -10,7 +10,6 @@ use crate::account::user;
 use crate::cluster::site;
 use crate::engine::command::Reply;
 use crate::engine::key;
-use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
@@ -46,7 +45,6 @@ pub fn effective(view: &impl View, user: UserId) -> Result<Role, Fault> {
 pub fn lacks_second_factor(view: &impl View, user: UserId) -> Result<bool, Fault> {
     Ok(
         site::value(view, &site::STAFF_SECOND_FACTOR)?.as_deref() == Some("true")
-            && level::of(view)? >= level::V0_10
             && !account::methods::of(view, user)?.has_second_factor()
             && !view.has(&key::ServiceAccount { user })?,
     )

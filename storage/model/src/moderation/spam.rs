@@ -194,9 +194,7 @@ pub(crate) fn take_down(tx: &mut Transaction<'_, impl View>, video: VideoId) -> 
     );
     let prior = Prior::capture(&tx.db, &action)?;
     video::set_access(tx, video, &mut record, access)?;
-    if tx.has_v0_11() {
-        bar::change(tx, video, false)?;
-    }
+    bar::change(tx, video, false)?;
     let id = enforce::record(tx, &action)?;
     prior.store(tx, id);
     Ok(())

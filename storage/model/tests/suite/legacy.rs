@@ -5,6 +5,7 @@ use model::engine::key::{self, Key as _};
 use model::engine::level;
 use model::engine::read::Read as _;
 use model::engine::sweep::RetireBlob;
+use model::engine::view::View as _;
 use model::error::Rejection;
 use model::id::{UserId, VideoId};
 use model::legacy::commands::{
@@ -19,7 +20,8 @@ use model::video::replaced;
 
 use crate::names::change;
 use crate::samples::blob;
-use crate::scripts::line::Args;
+use crate::scripts::line::{Args, Line};
+use crate::scripts::player::Player;
 use crate::world::{World, token};
 
 /// Every route from the first format to the current level: directly, and through each release.
@@ -263,4 +265,27 @@ fn the_totals_of_level_0_have_the_first_version() {
     let key = key::Watermarks {}.encode();
     let stored = world.memory.pairs().find(|it| it.0 == key).unwrap().1;
     assert_eq!(stored, [1, 0xe9, 7, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0]);
+}
+
+/// A restore of release 0.10.0 repeats the state of a video, but not the decision that has changed it.
+#[test]
+fn an_appeal_against_an_outdated_hold_is_rejected_below_level_12() {
+    for (level, expected) in [(level::V0_10, "rejected"), (level::V0_11, "Recorded")] {
+        let mut player = Player::at_level(level);
+        for line in ["> register ann", "> ann: publish one", "at 100"] {
+            player.play(Line::parse(line).unwrap());
+        }
+        let video = player.video("v1");
+        let key = key::VideoById { video }.encode();
+        let live = player.world.memory.get(&key).unwrap();
+        for line in [
+            "> decide operator hold video=v1",
+            "> ann: file_appeal action=101",
+        ] {
+            player.play(Line::parse(line).unwrap());
+        }
+        player.world.memory.commit([(key, live)].into());
+        let reply = player.play(Line::parse("> decide operator approve appeal=101").unwrap());
+        assert!(reply.starts_with(expected), "{level}: {reply}");
+    }
 }

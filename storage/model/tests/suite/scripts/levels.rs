@@ -1,7 +1,8 @@
 //! Scripts that compare the rules of feature levels.
 //!
 //! `levels 10 11` begins a case with an empty cluster at each of these levels, and the following lines run on all of
-//! them. The output is the reply if all agree, followed by the events and keys that only some have.
+//! them. The output is the reply if all agree, followed by the events and keys that only some have,
+//! or by all of them if there is one level.
 //! `show values` also compares their values. At the end of a case, each cluster must reach
 //! the current level with a consistent state.
 use std::collections::BTreeSet;
@@ -65,7 +66,7 @@ fn compare(outputs: &[(u32, String)], shows_values: bool) -> String {
     }
     let mut out = String::new();
     for (is_reply, line, levels) in lines {
-        if levels.len() < outputs.len() {
+        if levels.len() < outputs.len() || (outputs.len() == 1 && !is_reply) {
             let levels = Vec::from_iter(levels.iter().map(u32::to_string));
             writeln!(out, "  {}: {line}", levels.join(" ")).unwrap();
         } else if is_reply {

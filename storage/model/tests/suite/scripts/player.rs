@@ -60,7 +60,7 @@ impl Player {
         Self::at_level(model::engine::level::LATEST)
     }
 
-    pub(super) fn at_level(to: u32) -> Self {
+    pub(crate) fn at_level(to: u32) -> Self {
         Self {
             world: World::at_level(0, to),
             ..Self::default()
