@@ -7,7 +7,7 @@ use reqwest::{Response, StatusCode};
 use serde_json::{Value, json};
 
 use super::renditions::{claim, done, fetch, store};
-use super::{Api, id, start};
+use super::{id, start};
 use crate::support::clip::H264;
 
 fn form(downloads_enabled: bool) -> Form {

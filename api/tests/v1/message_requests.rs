@@ -4,7 +4,7 @@ use model::privacy::visibility::Role;
 use serde_json::json;
 
 use super::site::set;
-use super::{Api, id, start};
+use super::{id, start};
 
 #[tokio::test]
 async fn a_strangers_message_waits_as_a_request_and_can_be_deleted() {
