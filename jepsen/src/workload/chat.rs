@@ -111,8 +111,7 @@ impl Workload for Chat {
         Box::pin(async move {
             client.roam();
             if client.rng.below(GROUP_ONE_IN) == 0 {
-                self.groups.step(client).await;
-                return;
+                return self.groups.step(client).await;
             }
             let side = client.rng.index(2);
             match client.rng.below(10) {

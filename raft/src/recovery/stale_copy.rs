@@ -30,10 +30,11 @@ use serde::{Deserialize, Serialize};
 use storage::metadata::MetadataStore;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use transport::network::{Error, HandlerError, PeerId};
+use transport::network::{HandlerError, PeerId};
 
 use crate::codec;
 use crate::core::Core;
+use crate::members::old_builds;
 use crate::message::{Start, StartAnnouncement, StartResponse, service};
 use crate::status;
 use crate::store::reconcile;
@@ -236,8 +237,11 @@ fn voters(core: &Core) -> Result<BTreeSet<u64>, Fault> {
 /// Returns once this node may follow `leader`.
 ///
 /// # Errors
-/// When `leader` does not respond, or knows that this node is an older copy.
+/// When `leader` does not respond, runs an [old build](old_builds), or knows that this node is an older copy.
 pub(crate) async fn before_following(core: &Core, leader: PeerId) -> Result<(), HandlerError> {
+    if !old_builds::is_upgraded(core) {
+        Box::pin(old_builds::check(core, leader)).await?;
+    }
     if core.starts.takes_part() {
         return Ok(());
     }
@@ -265,12 +269,8 @@ pub(crate) async fn announce(core: &Core, peer: PeerId) -> Result<(), String> {
     let body = codec::encode(&core.starts.announcement());
     let timeout = core.request_timeout(peer.0);
     let response = core.network.request(peer, service::START, body, timeout);
-    let heard = match response.await {
-        Ok(response) => codec::decode(service::START.name, &response),
-        // The peer runs a build that does not know this request.
-        Err(Error::Rejected { .. }) => return Ok(()),
-        Err(error) => return Err(error.to_string()),
-    };
+    let response = response.await.map_err(|error| error.to_string())?;
+    let heard = codec::decode(service::START.name, &response);
     let reason = match heard.map_err(|error| error.to_string())? {
         StartResponse::Later { number } => {
             let latest = core.starts.announcement().number;

@@ -70,8 +70,7 @@ impl Groups {
         if choice < 5 {
             let make = |number| create(&self.stage, number, Some(rotation.now()));
             let group = rotation.take(make).await;
-            self.send(client, &group, member).await;
-            return;
+            return self.send(client, &group, member).await;
         }
         let group = rotation.any(&mut client.rng);
         let key = (client.number, group.id.clone());

@@ -8,12 +8,12 @@ use model::account::registration::{
 };
 use model::cluster::setting::{ChangeSettings, SettingEdit};
 use model::engine::command::{Operation, Reply};
-use model::engine::compat::CountVideos;
 use model::engine::key::{self, Key as _};
 use model::engine::level;
 use model::engine::record::Record as _;
 use model::error::Rejection;
 use model::id::UserId;
+use model::legacy::commands::CountVideos;
 use model::moderation::outbox::{
     self, ACKED_MAX, AckEvents, Hook, QUEUED_MAX, QueuedEvent, SetWebhook, Subject, Target, Webhook,
 };
@@ -124,12 +124,14 @@ pub(crate) fn operation(word: &str, args: &Args, user: UserId) -> Option<Operati
         .into(),
         "create_invitation" => {
             let is_operator = args.option("by") == Some("operator");
-            invite(
-                args.word(0),
-                args.number("uses")?,
-                args.number("ms")?,
-                is_operator,
-            )
+            let uses = args.number("uses")?;
+            let mut invitation = invite(args.word(0), uses, args.number("ms")?, is_operator);
+            if let Operation::CreateInvitation(it) = &mut invitation
+                && args.has("first_admin")
+            {
+                it.note = FIRST_ADMIN.to_owned();
+            }
+            invitation
         }
         "withdraw_invitation" => WithdrawInvitation {
             id: args.number("id")?,
