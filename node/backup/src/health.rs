@@ -196,3 +196,37 @@ fn warnings(
     }
     Ok(warnings)
 }
+
+#[cfg(test)]
+mod tests {
+    use model::cluster::backup::BackupFailure;
+    use model::engine::key::{self, Key as _};
+    use model::engine::memory::Memory;
+    use model::engine::overlay::Changes;
+    use model::engine::record::Record as _;
+    use model::id::NodeId;
+
+    use super::*;
+
+    #[test]
+    fn a_stored_report_of_old_backups_is_no_warning() {
+        let options = BackupOptions {
+            to: Some("/backups".to_owned()),
+            ..BackupOptions::default()
+        };
+        let failure = BackupFailure {
+            location: "/backups".to_owned(),
+            node: NodeId(1),
+            reason: "too old".to_owned(),
+        };
+        let status = BackupStatus {
+            failures: [(BackupTask::Compatibility, failure)].into(),
+            ..BackupStatus::default()
+        };
+        let mut state = Memory::default();
+        let before = BackupHealth::of(&state, &options).unwrap();
+        let change = (key::Backups {}.encode(), Some(status.encode()));
+        state.commit(Changes::from([change]));
+        assert_eq!(BackupHealth::of(&state, &options).unwrap(), before);
+    }
+}

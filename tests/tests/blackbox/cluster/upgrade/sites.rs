@@ -1,6 +1,7 @@
 //! The data of every release opens: directories, backups and archived logs that its own binary wrote.
 mod early;
 mod killed;
+mod location;
 mod records;
 mod replay;
 mod routes;
