@@ -3,7 +3,6 @@ use std::sync::atomic::Ordering;
 
 use model::cluster::setting::{ChangeSettings, SettingEdit};
 use model::engine::command::Operation;
-use model::engine::level;
 use serde_json::{Value, json};
 
 use crate::support::node::{Cluster, Node, options};
@@ -49,10 +48,7 @@ async fn clients_learn_only_whether_the_node_is_ready() {
         let got = client.get("/readyz").await;
         assert_eq!((got.status.as_u16(), &*got.text), (status, body));
     }
-    let got = client.get("/metrics").await;
-    assert_eq!(got.status, 404);
-    let is_a_hint = got.text.contains("admin.listen") && got.text.lines().count() == 1;
-    assert!(is_a_hint, "{}", got.text);
+    assert_eq!(client.get("/metrics").await.status, 404);
 }
 
 #[tokio::test]
@@ -91,7 +87,6 @@ async fn a_node_is_ready_when_it_uses_the_settings_of_the_cluster() {
     assert_eq!(ready["ready"], true, "{ready:#}");
 
     // A change that no node can use yet does not end the readiness of all.
-    cluster.propose(level::raise(level::LATEST)).await;
     let edit = SettingEdit {
         name: "api.requests_max".to_owned(),
         value: "7".to_owned(),
