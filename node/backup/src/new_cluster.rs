@@ -13,9 +13,10 @@ use model::engine::level;
 use model::error::Fault;
 use model::federation::policy::{self, Mode};
 use model::id::NodeId;
+use model::legacy::migrations::recount_upgraded;
 use model::privacy::journal::{self, JournalEntry};
 use model::time;
-use model::verify::{self, Report};
+use model::verify::Report;
 use raft::rebootstrap::{LeftOut, Replay, ReplayTarget, bootstrap};
 use storage::directory_owner::DirectoryOwner;
 use storage::log::LogStore as _;
@@ -304,7 +305,7 @@ impl NewDirectory {
         bootstrap(NodeId(new.stored.node), changes, &state, &log).await?;
         log.close()?;
         let view = state.read()?.view;
-        let counting = tokio::task::spawn_blocking(move || verify::recount(&view));
+        let counting = tokio::task::spawn_blocking(move || recount_upgraded(&view));
         let report = counting.await??;
         block_in_place(|| {
             // This closes the state.

@@ -9,6 +9,6 @@
 pub(crate) mod bars;
 pub mod commands;
 pub(crate) mod indexes;
-pub(crate) mod migrations;
+pub mod migrations;
 pub(crate) mod names;
 pub(crate) mod visibility;

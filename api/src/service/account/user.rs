@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD_NO_PAD;
 use model::account::login::{Challenge, Proof};
 use model::account::methods::{self, ExternalIdentity};
 use model::account::registration::Register;
-use model::account::user::{self, Profile};
+use model::account::user::{self, LoginAccount, Profile};
 use model::account::{provider, registration, rename};
 use model::engine::command::Reply;
 use model::engine::view::View;
@@ -191,7 +191,7 @@ async fn try_login(
 ) -> Result<NewSession, ApiError> {
     // The user may just have registered on another node.
     let reader = call.read_behind_barrier().await?;
-    let account = user::account(&reader.view, name)?;
+    let account = choose(call, user::accounts(&reader.view, name)?, password).await?;
     // Before the password is checked, so that it cannot be guessed here.
     let needs_provider = match &account {
         Some(account) => provider::is_required_of(&reader.view, account.id)?,
@@ -233,6 +233,26 @@ async fn try_login(
         rehashed: check.rehashed,
     };
     login::begin_session(call, &reader.view, verified, code).await
+}
+
+/// Returns the first of `accounts`, unless `password` is that of a namesake.
+async fn choose(
+    call: &Call,
+    mut accounts: Vec<LoginAccount>,
+    password: &str,
+) -> Result<Option<LoginAccount>, ApiError> {
+    let app = &call.app;
+    while accounts.len() > 1 {
+        let namesake = accounts.pop();
+        let stored = namesake.as_ref().map(|it| it.password_hash.as_str());
+        let checked = app
+            .hasher
+            .verify(call.origin.address, password, stored, &*app.parts.random);
+        if call.trace.time("password", checked).await?.is_right {
+            return Ok(namesake);
+        }
+    }
+    Ok(accounts.pop())
 }
 
 /// Validates a password that is set through `/v1`.

@@ -7,7 +7,8 @@ use model::cluster;
 use model::cluster::timeline;
 use model::engine::level;
 use model::id::NodeId;
-use model::verify::{self, Report};
+use model::legacy::migrations::recount_upgraded;
+use model::verify::Report;
 use raft::rebootstrap::{self, Replay, ReplayTarget};
 use storage::directory_owner::DirectoryOwner;
 use storage::log::salvage::SalvagedLog;
@@ -163,7 +164,7 @@ impl Candidate {
         let replayed = Replayed::new(state, owner, None)?;
         let rebuilt = replayed.state.read()?;
         // This reads every key, and so verifies every checksum.
-        let report = verify::recount(&rebuilt.view)?;
+        let report = recount_upgraded(&rebuilt.view)?;
         ensure!(
             report.difference_count == 0,
             "{} of its counters are wrong",

@@ -323,14 +323,6 @@ pub(super) fn allow_return(
     store(tx, user, &history)
 }
 
-/// Returns the user who may log in with this name.
-pub(super) fn login_owner(view: &impl View, name: &str) -> Result<Option<UserId>, Fault> {
-    match user::named(view, name)? {
-        Some(user) => Ok(Some(user)),
-        None => former_login(view, name),
-    }
-}
-
 /// Replaces the name of a member, and bars the old one. No other account may have had `name`.
 pub(crate) fn set_name(
     tx: &mut Transaction<'_, impl View>,
@@ -361,7 +353,15 @@ pub(crate) fn store(
     history: &NameHistory,
 ) -> Result<(), Fault> {
     remove_history(tx, user)?;
-    tx.db.put(&key::NameHistoryOf { user }, history);
+    let mut history = history.clone();
+    if tx.has_v0_14() {
+        // A namesake from before level 6 may have given up the same name, which then identifies that user.
+        for former in std::mem::take(&mut history.former) {
+            let is_free = !tx.db.has(&key::UserByPreviousName { hash: former.hash })?;
+            history.former.extend(is_free.then_some(former));
+        }
+    }
+    tx.db.put(&key::NameHistoryOf { user }, &history);
     for &FormerName { hash, .. } in &history.former {
         tx.db.put(&key::UserByPreviousName { hash }, &user);
     }

@@ -290,18 +290,28 @@ pub(crate) fn set_standing(
 
 /// Returns the account that logs in with this name, in any spelling that looks alike.
 pub fn account(view: &impl View, name: &str) -> Result<Option<LoginAccount>, Fault> {
-    let Some(id) = rename::login_owner(view, name)? else {
-        return Ok(None);
+    Ok(accounts(view, name)?.into_iter().next())
+}
+
+/// Returns the [`account`] of this name, and then its namesakes from before level 6.
+pub fn accounts(view: &impl View, name: &str) -> Result<Vec<LoginAccount>, Fault> {
+    let mut users = Vec::new();
+    for folded in legacy::names::forms(view, name)? {
+        users.extend(view.read(&key::UserByName { folded })?);
+    }
+    if users.is_empty() {
+        users.extend(rename::former_login(view, name)?);
+    }
+    let read = |id| {
+        let account = view.read(&key::AccountOf { user: id })?.ok_or_else(|| {
+            Fault(format!(
+                "user {id} is in the name index but has no account record"
+            ))
+        })?;
+        let password_hash = account.password_hash;
+        Ok(LoginAccount { id, password_hash })
     };
-    let account = view.read(&key::AccountOf { user: id })?.ok_or_else(|| {
-        Fault(format!(
-            "user {id} is in the name index but has no account record"
-        ))
-    })?;
-    Ok(Some(LoginAccount {
-        id,
-        password_hash: account.password_hash,
-    }))
+    users.into_iter().map(read).collect()
 }
 
 /// Returns the user with this name, in any spelling that looks alike.

@@ -61,7 +61,7 @@ pub enum BackupTask {
     Prune,
     /// Exclusive use of the location by this cluster.
     Ownership,
-    /// The check that no backup is too old for this release.
+    /// Only release 0.13.0 reports this.
     Compatibility,
 }
 

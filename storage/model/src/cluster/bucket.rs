@@ -36,7 +36,7 @@ pub struct MarkBucket {
 pub struct Bucket {
     /// Oldest first, at most [`MARKS_MAX`].
     pub marks: Vec<Mark>,
-    /// Only release 0.9.0 reads this.
+    /// Set by a `ClaimBucket` of release 0.9.0, and never read.
     pub is_claimed: bool,
 }
 

@@ -273,7 +273,7 @@ keys! {
     0x93 SizeOf { user: UserId, video: VideoId } => u64 [Custom, Derived, Indirect];
     /// The total size of a user's uploaded files; absent: zero.
     0x94 StoredBy { user: UserId } => u64 [Custom, File("account.json"), Indirect];
-    /// A cursor that only release 0.9.0 reads.
+    /// The last video that a `CountVideos` of release 0.9.0 has counted.
     0x95 VideosCounted {} => VideoId [Global, Impersonal, Bookkeeping];
     /// What a user did on the last day with an action that has a quota.
     0x96 UsedToday { user: UserId } => DailyUse [Custom, File("account.json"), Bookkeeping];

@@ -18,7 +18,7 @@ pub(super) const COMMENT_INDEX: PurgeId = PurgeId::of_user(Part::CommentIndex, U
 /// The number of records that [`complete`] has in memory at once.
 const BATCH: usize = 1_000;
 
-/// Returns whether the purge `id` has to wait for the index of comments.
+/// Returns whether the purge `id` has to wait for the index of comments. Only replayed steps do.
 pub(crate) fn delays(tx: &Transaction<'_, impl View>, id: PurgeId) -> Result<bool, Fault> {
     Ok(!tx.has_v0_10() && id.part == Part::Comments && tx.db.has(&COMMENT_INDEX.key())?)
 }

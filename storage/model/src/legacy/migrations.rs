@@ -9,8 +9,9 @@ use crate::cluster::{backup, setting, site};
 use crate::engine::event::Event;
 use crate::engine::key;
 use crate::engine::level::{
-    BACKUPS, COMMUNITY, RENDITIONS, UNSET, V0_10, V0_11, V0_12, V0_13, V0_14,
+    BACKUPS, COMMUNITY, LATEST, RENDITIONS, UNSET, V0_10, V0_11, V0_12, V0_13, V0_14,
 };
+use crate::engine::overlay::Overlay;
 use crate::engine::read::Read;
 use crate::engine::record::SettingChange;
 use crate::engine::transaction::Transaction;
@@ -24,6 +25,7 @@ use crate::privacy::erasure::ErasureProgress;
 use crate::privacy::hold::HoldFilter;
 use crate::privacy::{purge, visibility};
 use crate::time::Timestamp;
+use crate::verify::{self, Report};
 use crate::video::replaced::{BEFORE_UPGRADE, Holds};
 use crate::video::{self, consent};
 
@@ -31,6 +33,21 @@ use crate::video::{self, consent};
 const DURATION_LIMIT: &str = "api.upload.duration_s_max";
 /// The reason for its change in the migration to level 8. It also marks the sites that began below that level.
 const WAS_UNLIMITED: &str = "the duration was unlimited before feature level 8";
+
+/// Checks the state that `view` will be once it has reached the current level, with its repairs.
+pub fn recount_upgraded(view: &impl View) -> Result<Report, Fault> {
+    let totals = view.read(&key::Watermarks {})?.unwrap_or_default();
+    if totals.level >= LATEST {
+        return verify::recount(view);
+    }
+    let stamp = totals.stamped;
+    let mut tx = Transaction::new(Overlay::new(view), totals, stamp, None);
+    match run(&mut tx, LATEST) {
+        Ok(()) => verify::recount(&tx.commit(&mut Vec::new())),
+        Err(Error::Fault(fault)) => Err(fault),
+        Err(Error::Rejected(reason)) => Err(Fault(format!("the upgrade is rejected: {reason}"))),
+    }
+}
 
 /// Raises the level to `to`, unless it is that high already.
 pub(crate) fn run(tx: &mut Transaction<'_, impl View>, to: u32) -> Result<(), Error> {
@@ -77,22 +94,30 @@ pub(crate) fn run(tx: &mut Transaction<'_, impl View>, to: u32) -> Result<(), Er
             backup::upgrade(tx)?;
         }
     }
-    // No earlier release has logged either raise. Other sites are spared the scans, which a rolling upgrade would notice.
+    // No earlier release logs a raise from below 12 to 14, so that one may repair too. Its cluster is stopped anyway.
     let skips_releases = has_users && from < V0_11 && to >= V0_13;
-    if skips_releases || (passes(V0_14) && began_below_level_8(&tx.db)?) {
-        indexes::complete(tx)?;
-        names::migrate(tx)?;
+    if skips_releases || passes(V0_14) {
+        repair(tx, skips_releases)?;
     }
     Ok(())
 }
 
-fn began_below_level_8(view: &impl View) -> Result<bool, Fault> {
-    for entry in view.list::<key::ConfiguredAt>((), None) {
-        if entry?.1.reason == WAS_UNLIMITED {
-            return Ok(true);
-        }
+/// Repairs what levels 11 to 14 overlook on a site that began below level 8. Unless `is_forced`, other sites are spared
+/// the scans, which a rolling upgrade would notice.
+fn repair(tx: &mut Transaction<'_, impl View>, is_forced: bool) -> Result<(), Fault> {
+    let mut reasons = Vec::new();
+    for entry in tx.db.list::<key::ConfiguredAt>((), None) {
+        let (_, change) = entry?;
+        reasons.extend((change.name == DURATION_LIMIT).then_some(change.reason));
     }
-    Ok(false)
+    if is_forced || reasons.iter().any(|it| it == WAS_UNLIMITED) {
+        indexes::complete(tx)?;
+    }
+    // This scan is short, so it also runs where an operator has set the limit before the migration could.
+    if is_forced || !reasons.is_empty() {
+        names::migrate(tx)?;
+    }
+    Ok(())
 }
 
 fn keep_duration_unlimited(tx: &mut Transaction<'_, impl View>) -> Result<(), Fault> {

@@ -2,7 +2,8 @@
 //!
 //! Below level 6, white space distinguished names, and below level 4, invisible characters did. Such a name is indexed
 //! under an *early form*, which levels 11 to 14 overlook. The migration moves it to its [`canonical_name`], unless that
-//! is also another account's. Then both keep their entries, and each is found by its own spelling.
+//! is also another account's. Then both keep their entries, and each is found by its own spelling. If they
+//! have the same one, a login tries both.
 use std::collections::BTreeMap;
 
 use smallvec::{SmallVec, smallvec};
@@ -88,21 +89,30 @@ pub(super) fn migrate(tx: &mut Transaction<'_, impl View>) -> Result<(), Fault> 
         early.extend((canonical_name(&key.folded) != key.folded).then_some((key, user)));
     }
     let namesakes = users_by_name(&tx.db, early.iter().map(|it| canonical_name(&it.0.folded)))?;
-    let mut kept = Vec::new();
+    let mut kept = BTreeMap::new();
     for (key, user) in early {
         let users = &namesakes[&canonical_name(&key.folded)];
         let name = users.get(&user).filter(|_| users.len() > 1);
         match name.is_some_and(|it| all_forms(it).contains(&key.folded)) {
-            true => kept.push(user),
+            true => drop(kept.insert(user, key)),
             false => tx.db.delete(&key),
         }
     }
     for (folded, users) in namesakes {
         let key = key::UserByName { folded };
-        if let Some(user) = users.keys().find(|it| !kept.contains(it))
-            && !tx.db.has(&key)?
-        {
+        let is_free = tx.db.read(&key)?.is_none_or(|it| kept.contains_key(&it));
+        if let Some(user) = users.keys().find(|it| is_free && !kept.contains_key(it)) {
             tx.db.put(&key, user);
+        }
+        // A user who could not log in may have registered the same spelling again. The later account keeps it.
+        if let Some(later) = tx.db.read(&key)?.filter(|_| tx.has_v0_14())
+            && let Some(forms) = users.get(&later).map(|name| all_forms(name))
+            && let Some((earlier, early)) = kept
+                .iter()
+                .find(|(user, early)| **user < later && forms.contains(&early.folded))
+        {
+            tx.db.put(early, &later);
+            tx.db.put(&key, earlier);
         }
     }
     Ok(())

@@ -63,7 +63,7 @@ pub struct Schedule {
 }
 
 impl Schedule {
-    /// Returns the schedule; `None` while the feature level is [`crate::engine::level::UNSET`].
+    /// Returns the schedule; `None` below level 9.
     pub fn of(view: &impl View) -> Result<Option<Self>, Fault> {
         let Some(progress) = view.read(&key::Erasure {})? else {
             return Ok(None);

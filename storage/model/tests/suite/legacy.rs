@@ -1,5 +1,5 @@
 //! The commands of old logs, and what the upgrade of an old site repairs. `scripts/legacy_*.txt` have the old rules.
-use model::account::user;
+use model::account::{rename, user};
 use model::engine::command::{Operation, Reply};
 use model::engine::key::{self, Key as _};
 use model::engine::level;
@@ -12,6 +12,7 @@ use model::legacy::commands::{
     ClaimBucket, ConfigureUnchecked, CountVideos, EditTitle, LoginUntracked, PublishUncleaned,
     RegisterUntracked,
 };
+use model::legacy::migrations::recount_upgraded;
 use model::privacy::deletion::{DeleteVideo, ForceDelete};
 use model::privacy::purge::{self, Part, Purge};
 use model::social::comment::AddComment;
@@ -181,6 +182,62 @@ fn deleting_or_renaming_an_account_leaves_its_namesake_alone() {
 }
 
 #[test]
+fn a_user_who_registered_the_same_spelling_again_keeps_both_accounts() {
+    for route in [&[15][..], &[14, 15]] {
+        let mut world = World::at(1_000);
+        let earlier = add_user(&mut world, "sam  ito");
+        raise(&mut world, &[level::V0_9, level::V0_10]);
+        world.run("sam  ito", user::Logout { everywhere: true }.into());
+        let later = world.register("sam  ito");
+        raise(&mut world, route);
+
+        let accounts = user::accounts(&world.memory, "sam  ito").unwrap();
+        assert_eq!(
+            Vec::from_iter(accounts.iter().map(|it| it.id)),
+            [later, earlier]
+        );
+        assert_eq!(user::named(&world.memory, "sam  ito"), Ok(Some(later)));
+        assert_eq!(world.recount().differences, []);
+    }
+}
+
+#[test]
+fn namesakes_can_both_change_their_names() {
+    let mut world = World::at(1_000);
+    let first = add_user(&mut world, "ann  lee");
+    add_user(&mut world, "ann lee");
+    raise(&mut world, &[level::LATEST]);
+    for (actor, name) in [("ann  lee", "bea"), ("ann lee", "cleo")] {
+        assert_eq!(world.run(actor, change(name, None).into()), Reply::Done);
+        assert_eq!(world.recount().differences, []);
+    }
+    assert_eq!(rename::owner(&world.memory, "ann  lee"), Ok(Some(first)));
+}
+
+#[test]
+fn a_namesake_whose_entry_was_taken_gets_it_back() {
+    let mut world = World::at(1_000);
+    let stays = add_user(&mut world, "ann lee");
+    let returns = add_user(&mut world, "ann  lee");
+    raise(&mut world, &[level::V0_9, level::V0_12, level::V0_13]);
+    for name in ["bea", "ann  lee"] {
+        assert_eq!(
+            world.run("ann  lee", change(name, None).into()),
+            Reply::Done
+        );
+        world.now += rename::INTERVAL_MS;
+    }
+    assert_ne!(world.recount().differences, []);
+    assert_eq!(recount_upgraded(&world.memory).unwrap().differences, []);
+
+    raise(&mut world, &[level::LATEST]);
+    assert_eq!(
+        ["ann lee", "ann  lee"].map(|it| owner(&world, it)),
+        [stays, returns].map(Some)
+    );
+}
+
+#[test]
 fn a_former_name_is_not_taken_from_a_namesake() {
     let mut world = World::at(1_000);
     let stays = add_user(&mut world, "ann lee");
@@ -196,7 +253,7 @@ fn a_former_name_is_not_taken_from_a_namesake() {
         world.run("bo  li", change("bo li", None).into()),
         Reply::Done
     );
-    world.now += model::account::rename::INTERVAL_MS;
+    world.now += rename::INTERVAL_MS;
 
     let reply = world.run("ann  lee", change("ann lee", None).into());
     assert_eq!(reply, Reply::Rejected(Rejection::NameTaken));
