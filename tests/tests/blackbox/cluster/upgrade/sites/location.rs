@@ -32,7 +32,6 @@ async fn slow_a_backup_without_a_timeline_leads_across_the_upgrade_until_it_expi
         "restore --from {BUCKET} --backup {old} --latest --data restored"
     ));
     let _original = site.start("data").await;
-    site.run("config set backup.log_every_s 1 --data data");
     site.run("config set erasure.deadline_s 10 --data data");
     let has_expired = || async { (!site.backups(BUCKET).contains(&old)).then_some(()) };
     wait::until("the expiry of the old backup", 2 * TIMEOUT, has_expired).await;
