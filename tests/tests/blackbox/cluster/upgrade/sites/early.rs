@@ -39,7 +39,7 @@ async fn check_names(fixture: &str, invisible: &[&str]) {
         let credentials = json!({ "name": name, "password": user(other)["password"] });
         node.call("", "POST /sessions", credentials, 401).await;
     }
-    for name in ["ben ali", "kim park", "zoe"] {
+    for name in ["ben ali", "ann   lee", "zoe"] {
         let credentials = json!({ "name": name, "password": "correct horse" });
         node.call("", "POST /users", credentials, 409).await;
     }

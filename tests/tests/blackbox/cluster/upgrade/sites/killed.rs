@@ -5,11 +5,12 @@ use std::sync::Arc;
 use harness::client::Client;
 use harness::cluster::Node;
 use harness::wait::{self, TIMEOUT};
+use model::engine::level::PREVIOUS;
 use serde_json::Value;
 
 use super::records::{list, log_in, read, text};
 use super::replay::{advance, applied, differences, pairs};
-use super::site::{Site, stop, upgraded};
+use super::site::{Site, serves_at, stop, upgraded};
 use crate::durability::verify::open_state;
 
 /// Returns the address that the cluster has stored for a node. No other test uses this network.
@@ -29,13 +30,16 @@ async fn slow_they_keep_every_acknowledged_write_and_end_with_the_same_bytes() {
         node
     });
     // The former leader is late, so its last entries, which no other node has, are replaced.
-    for started in [&[2, 1][..], &[0]] {
-        for &number in started {
-            site.spawn(&mut nodes[number], &[]);
-        }
-        for &number in started {
-            upgraded(&mut nodes[number]).await;
-        }
+    let [leader, followers @ ..] = &mut nodes;
+    for node in &mut *followers {
+        site.spawn(node, &[]);
+    }
+    for node in followers {
+        serves_at(node, PREVIOUS).await;
+    }
+    site.spawn(leader, &[]);
+    for node in &mut nodes {
+        upgraded(node).await;
     }
     let acknowledged = site.json("acknowledged.json");
     for node in &nodes {

@@ -9,6 +9,8 @@ use super::replay::{differences, pairs};
 use super::site::{Site, stop};
 use crate::durability::verify::open_state;
 
+/// The sites of this level and later ones federate.
+const FEDERATION_LEVEL: u64 = 12;
 /// The kinds of keys in which two restores of the same moment differ. Each generates its own signing secret.
 const VOLATILE: [&str; 11] = [
     "Backups",
@@ -26,9 +28,10 @@ const VOLATILE: [&str; 11] = [
 
 pub(super) async fn slow_opens(fixture: &str) {
     let site = Site::of(fixture).await;
+    let level = site.json("data/identity.json")["level"].as_u64();
     let mut node = site.start("data").await;
     let user = check(&site, &node).await;
-    if !site.has("known.json") {
+    if level >= Some(FEDERATION_LEVEL) {
         an_old_opt_in_is_no_consent_to_search(&node).await;
     }
     let video = comment(&node, &user, "After the upgrade").await;
@@ -72,8 +75,9 @@ pub(super) async fn slow_is_restored(fixture: &str) {
         site.run(&format!("{restore} --data restored"));
         let [restored, replayed] = ["restored", "replayed"].map(|data| {
             let mut pairs = pairs(&open_state(&site.path(data)));
-            let volatile = key::TABLE.iter().filter(|it| VOLATILE.contains(&it.name));
-            volatile.for_each(|row| pairs.retain(|(key, _)| !key.starts_with(row.tag)));
+            for row in key::TABLE.iter().filter(|it| VOLATILE.contains(&it.name)) {
+                pairs.retain(|(key, _)| !key.starts_with(row.tag));
+            }
             pairs
         });
         assert!(restored.len() > 200, "{} pairs", restored.len());

@@ -1,6 +1,6 @@
 //! Unpacks a fixture, and runs this build on it: offline, and on the day when the fixture was made.
 use std::os::unix::fs::MetadataExt as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::UNIX_EPOCH;
 
@@ -15,6 +15,8 @@ use tempfile::TempDir;
 use tests::cluster::{LATE_SHEDDING, SIZES};
 
 pub(super) const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures");
+/// It would take most of the time of these tests.
+const NO_TRANSCODING: &str = "[media]\njobs_max = 0\n";
 
 pub(super) fn unpack(fixture: &str) -> TempDir {
     let dir = tempfile::tempdir().expect("a directory");
@@ -29,7 +31,6 @@ pub(super) fn unpack(fixture: &str) -> TempDir {
 pub(super) struct Site {
     /// Serves the bucket, if the site has one.
     s3: Option<S3>,
-    /// The Unix time of the newest file at the top of the fixture.
     made_s: i64,
     clock: Clock,
     /// The value of `LD_PRELOAD`.
@@ -41,9 +42,7 @@ impl Site {
     /// Its clock shows ten minutes after the fixture was made, so that nothing in it has expired.
     pub(super) async fn of(fixture: &str) -> Self {
         let dir = unpack(fixture);
-        let files = dir.path().read_dir().expect("listed");
-        let times = files.map(|it| it.and_then(|it| it.metadata()).expect("a file").mtime());
-        let made_s = times.max().expect("a file");
+        let made_s = made_s(dir.path());
         let clock = harness::clock::build(dir.path()).expect("a library");
         let offline = preload::build(dir.path(), "offline.so", include_str!("offline.c"));
         let mut site = Self {
@@ -95,7 +94,10 @@ impl Site {
         command.envs(self.clock.environment());
         command.env("LD_PRELOAD", &self.libraries);
         command.env("NO_PROXY", "*");
-        command.env("YIN_CONFIG_TEXT", [SIZES, LATE_SHEDDING].concat());
+        command.env(
+            "YIN_CONFIG_TEXT",
+            [SIZES, LATE_SHEDDING, NO_TRANSCODING].concat(),
+        );
         if let Some(s3) = &self.s3 {
             command.env("YIN_S3_ENDPOINT", format!("http://{}", s3.address));
             command.env("YIN_S3_PATH_STYLE", "true");
@@ -145,9 +147,17 @@ impl Site {
 
 /// Waits until the node is ready, and has the latest level.
 pub(super) async fn upgraded(node: &mut Node) {
+    serves_at(node, LATEST).await;
+}
+
+/// Waits until the node is ready, and has at least this level. Fails at once if it ends.
+pub(super) async fn serves_at(node: &mut Node, level: u32) {
     let mut process = node.process.take().expect("it was started");
     let begun = std::time::Instant::now();
-    let has_level = || node.query("status").is_ok_and(|it| it["level"] == LATEST);
+    let has_level = || {
+        node.query("status")
+            .is_ok_and(|it| it["level"].as_u64() >= Some(level.into()))
+    };
     while !(has_level() && node.is_ready().await) {
         process.check("upgraded", begun).expect("it starts");
         tokio::time::sleep(wait::PAUSE).await;
@@ -159,4 +169,14 @@ pub(super) async fn stop(node: &mut Node) {
     let process = node.process.take().expect("it runs");
     let ended = process.terminate(TIMEOUT).await.expect("it stops");
     assert!(ended.success(), "{ended}: {}", node.log());
+}
+
+/// Returns the Unix time of a fixture: that of its configuration, or else of its only directory.
+fn made_s(dir: &Path) -> i64 {
+    let files = dir
+        .read_dir()
+        .expect("listed")
+        .map(|it| it.expect("a file"));
+    let dated = files.max_by_key(|it| it.file_name() == "yin.toml");
+    dated.expect("a file").metadata().expect("readable").mtime()
 }
