@@ -293,11 +293,17 @@ pub fn account(view: &impl View, name: &str) -> Result<Option<LoginAccount>, Fau
     Ok(accounts(view, name)?.into_iter().next())
 }
 
-/// Returns the [`account`] of this name, and then its namesakes from before level 6.
+/// Returns the [`account`] of this name, and then one from before level 6 that has the same spelling.
 pub fn accounts(view: &impl View, name: &str) -> Result<Vec<LoginAccount>, Fault> {
     let mut users = Vec::new();
     for folded in legacy::names::forms(view, name)? {
-        users.extend(view.read(&key::UserByName { folded })?);
+        let Some(user) = view.read(&key::UserByName { folded })? else {
+            continue;
+        };
+        let is_spelled = |it: record::User| fold_name(&it.name) == fold_name(name);
+        if users.is_empty() || view.read(&key::UserById { user })?.is_some_and(is_spelled) {
+            users.push(user);
+        }
     }
     if users.is_empty() {
         users.extend(rename::former_login(view, name)?);

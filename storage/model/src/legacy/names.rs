@@ -15,6 +15,7 @@ use crate::engine::view::View;
 use crate::engine::{key, level};
 use crate::error::Fault;
 use crate::id::UserId;
+use crate::privacy::deletion::barred_name;
 use crate::privacy::visibility::UserState;
 use crate::text;
 
@@ -103,6 +104,10 @@ pub(super) fn migrate(tx: &mut Transaction<'_, impl View>) -> Result<(), Fault> 
         let is_free = tx.db.read(&key)?.is_none_or(|it| kept.contains_key(&it));
         if let Some(user) = users.keys().find(|it| is_free && !kept.contains_key(it)) {
             tx.db.put(&key, user);
+        }
+        if !users.is_empty() && !tx.db.has(&key)? {
+            // Each of them has an early form. Nobody else may take their name.
+            tx.db.put(&barred_name(&key.folded), &());
         }
         // A user who could not log in may have registered the same spelling again. The later account keeps it.
         if let Some(later) = tx.db.read(&key)?.filter(|_| tx.has_v0_14())

@@ -154,6 +154,10 @@ fn every_old_name_finds_its_own_account() {
         );
         assert_eq!(owner(&world, "Sam Ito"), Some(users[0]));
         assert_eq!(owner(&world, "kim"), Some(users[1]));
+        for name in ["sam ito", "bo li", "ann   lee"] {
+            let reply = world.run("", register(name, "new"));
+            assert_eq!(reply, Reply::Rejected(Rejection::NameTaken), "{name}");
+        }
         assert_eq!(world.recount().differences, [], "{route:?}");
     }
 }
@@ -250,10 +254,14 @@ fn a_former_name_is_not_taken_from_a_namesake() {
         Reply::Done
     );
     assert_eq!(
-        world.run("bo  li", change("bo li", None).into()),
+        world.run("bo  li", change("Bo  Li", None).into()),
         Reply::Done
     );
     world.now += rename::INTERVAL_MS;
+    assert_eq!(
+        world.run("bo  li", change("bo li", None).into()),
+        Reply::Done
+    );
 
     let reply = world.run("ann  lee", change("ann lee", None).into());
     assert_eq!(reply, Reply::Rejected(Rejection::NameTaken));

@@ -35,11 +35,15 @@ async fn check_names(fixture: &str, invisible: &[&str]) {
         let me = node.call(text(&session["token"]), "GET /me", Value::Null, 200);
         assert_eq!(me.await["id"], user(name)["id"].to_string(), "{name:?}");
     }
-    for (name, other) in [("ann lee", "ann  lee"), ("kim   park", "kim  park")] {
+    for (name, other) in [
+        ("ann lee", "ann  lee"),
+        ("ann  lee", "ann lee"),
+        ("kim   park", "kim  park"),
+    ] {
         let credentials = json!({ "name": name, "password": user(other)["password"] });
         node.call("", "POST /sessions", credentials, 401).await;
     }
-    for name in ["ben ali", "ann   lee", "zoe"] {
+    for name in ["ben ali", "ann   lee", "kim park", "zoe"] {
         let credentials = json!({ "name": name, "password": "correct horse" });
         node.call("", "POST /users", credentials, 409).await;
     }
