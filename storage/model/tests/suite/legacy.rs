@@ -1,16 +1,18 @@
 //! The commands of old logs, and what the upgrade of an old site repairs. `scripts/legacy_*.txt` have the old rules.
-use model::account::user;
+use model::account::{rename, user};
 use model::engine::command::{Operation, Reply};
 use model::engine::key::{self, Key as _};
 use model::engine::level;
 use model::engine::read::Read as _;
 use model::engine::sweep::RetireBlob;
+use model::engine::view::View as _;
 use model::error::Rejection;
 use model::id::{UserId, VideoId};
 use model::legacy::commands::{
     ClaimBucket, ConfigureUnchecked, CountVideos, EditTitle, LoginUntracked, PublishUncleaned,
     RegisterUntracked,
 };
+use model::legacy::migrations::recount_upgraded;
 use model::privacy::deletion::{DeleteVideo, ForceDelete};
 use model::privacy::purge::{self, Part, Purge};
 use model::social::comment::AddComment;
@@ -19,7 +21,8 @@ use model::video::replaced;
 
 use crate::names::change;
 use crate::samples::blob;
-use crate::scripts::line::Args;
+use crate::scripts::line::{Args, Line};
+use crate::scripts::player::Player;
 use crate::world::{World, token};
 
 /// Every route from the first format to the current level: directly, and through each release.
@@ -151,6 +154,10 @@ fn every_old_name_finds_its_own_account() {
         );
         assert_eq!(owner(&world, "Sam Ito"), Some(users[0]));
         assert_eq!(owner(&world, "kim"), Some(users[1]));
+        for name in ["sam ito", "bo li", "ann   lee"] {
+            let reply = world.run("", register(name, "new"));
+            assert_eq!(reply, Reply::Rejected(Rejection::NameTaken), "{name}");
+        }
         assert_eq!(world.recount().differences, [], "{route:?}");
     }
 }
@@ -179,6 +186,62 @@ fn deleting_or_renaming_an_account_leaves_its_namesake_alone() {
 }
 
 #[test]
+fn a_user_who_registered_the_same_spelling_again_keeps_both_accounts() {
+    for route in [&[15][..], &[14, 15]] {
+        let mut world = World::at(1_000);
+        let earlier = add_user(&mut world, "sam  ito");
+        raise(&mut world, &[level::V0_9, level::V0_10]);
+        world.run("sam  ito", user::Logout { everywhere: true }.into());
+        let later = world.register("sam  ito");
+        raise(&mut world, route);
+
+        let accounts = user::accounts(&world.memory, "sam  ito").unwrap();
+        assert_eq!(
+            Vec::from_iter(accounts.iter().map(|it| it.id)),
+            [later, earlier]
+        );
+        assert_eq!(user::named(&world.memory, "sam  ito"), Ok(Some(later)));
+        assert_eq!(world.recount().differences, []);
+    }
+}
+
+#[test]
+fn namesakes_can_both_change_their_names() {
+    let mut world = World::at(1_000);
+    let first = add_user(&mut world, "ann  lee");
+    add_user(&mut world, "ann lee");
+    raise(&mut world, &[level::LATEST]);
+    for (actor, name) in [("ann  lee", "bea"), ("ann lee", "cleo")] {
+        assert_eq!(world.run(actor, change(name, None).into()), Reply::Done);
+        assert_eq!(world.recount().differences, []);
+    }
+    assert_eq!(rename::owner(&world.memory, "ann  lee"), Ok(Some(first)));
+}
+
+#[test]
+fn a_namesake_whose_entry_was_taken_gets_it_back() {
+    let mut world = World::at(1_000);
+    let stays = add_user(&mut world, "ann lee");
+    let returns = add_user(&mut world, "ann  lee");
+    raise(&mut world, &[level::V0_9, level::V0_12, level::V0_13]);
+    for name in ["bea", "ann  lee"] {
+        assert_eq!(
+            world.run("ann  lee", change(name, None).into()),
+            Reply::Done
+        );
+        world.now += rename::INTERVAL_MS;
+    }
+    assert_ne!(world.recount().differences, []);
+    assert_eq!(recount_upgraded(&world.memory).unwrap().differences, []);
+
+    raise(&mut world, &[level::LATEST]);
+    assert_eq!(
+        ["ann lee", "ann  lee"].map(|it| owner(&world, it)),
+        [stays, returns].map(Some)
+    );
+}
+
+#[test]
 fn a_former_name_is_not_taken_from_a_namesake() {
     let mut world = World::at(1_000);
     let stays = add_user(&mut world, "ann lee");
@@ -191,10 +254,14 @@ fn a_former_name_is_not_taken_from_a_namesake() {
         Reply::Done
     );
     assert_eq!(
+        world.run("bo  li", change("Bo  Li", None).into()),
+        Reply::Done
+    );
+    world.now += rename::INTERVAL_MS;
+    assert_eq!(
         world.run("bo  li", change("bo li", None).into()),
         Reply::Done
     );
-    world.now += model::account::rename::INTERVAL_MS;
 
     let reply = world.run("ann  lee", change("ann lee", None).into());
     assert_eq!(reply, Reply::Rejected(Rejection::NameTaken));
@@ -263,4 +330,27 @@ fn the_totals_of_level_0_have_the_first_version() {
     let key = key::Watermarks {}.encode();
     let stored = world.memory.pairs().find(|it| it.0 == key).unwrap().1;
     assert_eq!(stored, [1, 0xe9, 7, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0]);
+}
+
+/// A restore of release 0.10.0 repeats the state of a video, but not the decision that has changed it.
+#[test]
+fn an_appeal_against_an_outdated_hold_is_rejected_below_level_12() {
+    for (level, expected) in [(level::V0_10, "rejected"), (level::V0_11, "Recorded")] {
+        let mut player = Player::at_level(level);
+        for line in ["> register ann", "> ann: publish one", "at 100"] {
+            player.play(Line::parse(line).unwrap());
+        }
+        let video = player.video("v1");
+        let key = key::VideoById { video }.encode();
+        let live = player.world.memory.get(&key).unwrap();
+        for line in [
+            "> decide operator hold video=v1",
+            "> ann: file_appeal action=101",
+        ] {
+            player.play(Line::parse(line).unwrap());
+        }
+        player.world.memory.commit([(key, live)].into());
+        let reply = player.play(Line::parse("> decide operator approve appeal=101").unwrap());
+        assert!(reply.starts_with(expected), "{level}: {reply}");
+    }
 }
