@@ -1,5 +1,6 @@
 //! What only the builds before 0.9.0 wrote: names in other forms, blobs without a cluster id, backups without a timeline.
 use std::fs::File;
+use std::path::PathBuf;
 use std::time::UNIX_EPOCH;
 
 use harness::wait::{self, TIMEOUT};
@@ -63,7 +64,11 @@ async fn slow_a_deleted_video_without_a_cluster_id_is_erased_and_a_foreign_one_s
         .unwrap()
         .set_modified(UNIX_EPOCH)
         .unwrap();
-    let before = ["v", "c"].map(|folder| blobs(folder).len());
+    // The other video is in WebM. Media jobs may replace its files, which are then erased too.
+    let is_mp4 = |file: &PathBuf| file.extension().is_some_and(|it| it == "mp4");
+    let mut files = blobs("v").into_iter().filter(is_mp4);
+    let file = files.find(|it| *it != foreign).unwrap();
+    let covers = blobs("c").len();
 
     let node = site.start("data").await;
     let client = node.client();
@@ -81,7 +86,7 @@ async fn slow_a_deleted_video_without_a_cluster_id_is_erased_and_a_foreign_one_s
     node.call(&mei.token, &delete, Value::Null, 204).await;
     site.run("config set erasure.deadline_s 10 --data data");
 
-    let is_erased = || ["v", "c"].map(|folder| blobs(folder).len() + 1) == before;
+    let is_erased = || !file.try_exists().unwrap() && blobs("c").len() < covers;
     wait::until("the erasure", TIMEOUT, || async {
         is_erased().then_some(())
     })
