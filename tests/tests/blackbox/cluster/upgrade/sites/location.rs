@@ -7,7 +7,7 @@ use harness::process::path;
 use harness::wait::{self, TIMEOUT};
 use model::engine::command::Operation;
 use model::engine::level::{self, PREVIOUS};
-use serde_json::Value;
+use serde_json::{Value, json};
 use storage::state::StateStore as _;
 
 use super::records::{self, list, read};
@@ -31,9 +31,14 @@ async fn slow_a_backup_without_a_timeline_leads_across_the_upgrade_until_it_expi
     site.run(&format!(
         "restore --from {BUCKET} --backup {old} --latest --data restored"
     ));
-    let _original = site.start("data").await;
-    site.run("config set erasure.deadline_s 10 --data data");
-    let has_expired = || async { (!site.backups(BUCKET).contains(&old)).then_some(()) };
+    let original = site.start("data").await;
+    site.run("config set erasure.deadline_s 40 --data data");
+    let has_expired = || async {
+        // A write advances the cluster's time.
+        let edit = json!({ "bio": "Waiting" });
+        original.v1(&user.token, "PATCH /me", edit).await;
+        (!site.backups(BUCKET).contains(&old)).then_some(())
+    };
     wait::until("the expiry of the old backup", 2 * TIMEOUT, has_expired).await;
 
     let restored = site.start("restored").await;
