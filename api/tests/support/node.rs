@@ -200,6 +200,16 @@ impl Cluster {
     }
 }
 
+fn upload_space(has_capacity: bool) -> UploadSpace {
+    match has_capacity {
+        true => UploadSpace::UNLIMITED,
+        false => UploadSpace {
+            spare_bytes: 0,
+            is_short: true,
+        },
+    }
+}
+
 impl Node {
     async fn start(
         id: u64,
@@ -237,13 +247,7 @@ impl Node {
             logins: Arc::new(Tally::default()),
             cover_worker: CoverWorker::new(env!("CARGO_BIN_EXE_api-cover-child"), None::<&str>),
             spool: spool.path().to_owned(),
-            space: Arc::new(move || match capacity.load(Ordering::Relaxed) {
-                true => UploadSpace::UNLIMITED,
-                false => UploadSpace {
-                    spare_bytes: 0,
-                    is_short: true,
-                },
-            }),
+            space: Arc::new(move || upload_space(capacity.load(Ordering::Relaxed))),
             faults: Arc::new(api_video::delivery::faults::Unchecked),
             is_bucket_usable: Arc::new(move || is_usable.load(Ordering::Relaxed)),
             edge: edge.clone(),
