@@ -114,22 +114,22 @@ async fn a_command_of_a_later_level_does_not_get_into_the_log() {
 async fn a_node_stays_apart_from_older_releases_until_all_are_replaced() {
     let mut cluster = Cluster::with(3, older).await;
     cluster.make = Options::new;
+    cluster.settled().await;
+    let before = cluster.node(1).replica.status();
     cluster.restart(3).await;
-    let before = cluster.node(3).replica.status().last_log_index;
     cluster.send_message(1, "without node 3").await.unwrap();
     tokio::time::sleep(Duration::from_secs(10)).await;
     let replica = &cluster.node(3).replica;
     assert_eq!(replica.survey().old_builds(), [1, 2].map(NodeId).into());
-    assert_eq!(replica.status().last_log_index, before);
+    assert_eq!(replica.status().last_log_index, before.last_log_index);
 
     // A majority runs the new build, and could elect a leader.
     cluster.restart(2).await;
-    let term = cluster.node(2).replica.status().term;
     tokio::time::sleep(Duration::from_secs(10)).await;
     for id in [2, 3] {
         let replica = &cluster.node(id).replica;
         assert_eq!(replica.level().unwrap(), PREVIOUS - 1);
-        assert_eq!(replica.status().term, term);
+        assert_eq!(replica.status().term, before.term);
     }
 
     cluster.restart(1).await;
