@@ -39,7 +39,7 @@ use super::internet::Internet;
 
 /// The id of every cluster in these tests.
 pub(crate) const CLUSTER: &str = "0123456789abcdef0123456789abcdef";
-pub(crate) const EPOCH: u32 = 3;
+pub(crate) const EPOCH: u32 = 1;
 pub(crate) const POSITION_KEY: [u8; 32] = [7; 32];
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) const CONNECTIONS_MAX: usize = 256;

@@ -23,9 +23,9 @@ use model::cluster::timeline::{Timeline, TimelineId};
 use yin_data::backup_location::is_cluster_id;
 
 use crate::archive::Segment;
-use crate::manifest;
 use crate::manifest::BackupManifest;
 use crate::store::BackupStore;
+use crate::{abandoned, manifest};
 
 pub(crate) const BACKUPS: &str = "backups";
 pub(crate) const BEGUN: &str = "begun";
@@ -149,10 +149,20 @@ impl Catalog {
         begun.retain(|name| !backups.contains(name));
         begun.sort_by_key(BackupName::order);
         backups.sort_by_key(BackupName::order);
+        let mut segments: Vec<_> = store.parse_names(LOG, Segment::parse).await?;
+        if let Some(latest) = backups.last().filter(|it| it.timeline == UNNAMED) {
+            match abandoned::segments(store, latest, &segments).await {
+                Ok(abandoned) => segments.retain(|it| !abandoned.contains(it)),
+                // A restore reports the file again, if it needs it.
+                Err(error) => {
+                    tracing::warn!(error = format!("{error:#}"), "an old backup is unreadable")
+                }
+            }
+        }
         Ok(Self {
             backups,
             begun,
-            segments: store.parse_names(LOG, Segment::parse).await?,
+            segments,
             timelines: store.parse_names(TIMELINES, timeline).await?,
             conflicts: store.parse_names(CONFLICTS, timeline).await?,
             resets: store.parse_names(RESETS, timeline).await?,
@@ -332,9 +342,10 @@ impl History {
         }
     }
 
-    /// Returns the last log index in any backup or segment.
+    /// Returns the last log index in the latest backup or any segment.
     pub fn last_index(&self) -> u64 {
-        let backups = self.backups.iter().map(|it| it.index);
+        // An earlier backup can only be longer if it is `UNNAMED`, and of an abandoned history.
+        let backups = self.backups.last().map(|it| it.index).into_iter();
         backups
             .chain(self.segments.iter().map(|it| it.end))
             .max()
@@ -395,6 +406,7 @@ mod tests {
         };
         assert!(catalog.backups.is_sorted_by_key(BackupName::order));
         assert_eq!(catalog.end(), Some((FIRST, 15)));
+        assert_eq!(catalog.history("c", &Timeline::default()).last_index(), 15);
 
         let continued = Segment::parse("15-25-a-1-000000000001-000000000002-9");
         catalog.segments.push(continued.unwrap());

@@ -13,6 +13,7 @@
 //!   `upgrade` raises the feature level of an old state for all of them.
 //! - Videos: `video_archive` copies new ones between backups, and `scrub` checks both copies. `site_bucket` checks
 //!   that the node's bucket is the site's.
+mod abandoned;
 pub mod archive;
 pub mod catalog;
 pub mod config;

@@ -15,6 +15,7 @@ use yin_backup::{listing, peer, rollback};
 use yin_data::backup_location::BackupLocation;
 
 use crate::admin::context::{AdminContext, ReadyNode, failure, unavailable};
+use crate::membership::feature_level;
 
 /// A request for a backup.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -32,6 +33,9 @@ pub(crate) async fn make(
     ReadyNode(admin): ReadyNode,
     Json(request): Json<BackupRequest>,
 ) -> Result<Json<u64>, Response> {
+    if let Some(obstacle) = feature_level::obstacle(&admin.replica) {
+        return Err(unavailable(obstacle));
+    }
     let reject = |reason: String| failure(StatusCode::CONFLICT, reason);
     let mut options = admin.settings.used().backup.clone();
     options.to = request.to.or(options.to);

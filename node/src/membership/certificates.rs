@@ -169,7 +169,7 @@ fn issuer(view: &impl View) -> Result<Option<IssuerKey>, Fault> {
     Ok(state.issuer.map(|public| IssuerKey { rotation, public }))
 }
 
-/// Records the key of a certificate (DER) in the log, unless it is there, or the feature level is too low.
+/// Records the key of a certificate (DER) in the log, unless it is there.
 ///
 /// # Errors
 /// When its node was retired, or the write fails.

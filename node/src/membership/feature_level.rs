@@ -9,6 +9,9 @@ use raft::replica::Replica;
 use yin_data::directory::DataDirectory;
 
 const STORE_EVERY: Duration = Duration::from_millis(500);
+/// The obstacle of a node that has joined, and has no data yet.
+pub(crate) const COPYING: &str =
+    "this node is copying the cluster's data from a leader of this or the previous release";
 const REMEDY: &str = "stop all nodes, replace the binary on each, and start them";
 
 /// Returns why this node may not serve yet, and what to do; `None` if it may.
@@ -17,6 +20,9 @@ pub(crate) fn obstacle(replica: &Replica) -> Option<String> {
     let found = replica.level().ok().filter(|it| *it < level::PREVIOUS)?;
     let old_builds = replica.survey().old_builds();
     let Some(node) = old_builds.first() else {
+        if replica.status().applied_index == 0 {
+            return Some(COPYING.to_owned());
+        }
         return Some(format!(
             "this node's data is at feature level {found}, and it serves from level {} on. It continues by itself once \
              a majority of the voters runs and it has their log. If other nodes run an earlier release, {REMEDY}",

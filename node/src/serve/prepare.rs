@@ -61,8 +61,8 @@ pub(crate) async fn node(
         identity = directory.change_identity(|it| it.is_established = true)?;
     }
     bucket.load_findings(directory, &identity);
-    if bucket.is_local() && identity.level < level::PREVIOUS {
-        // Release 0.9.0 cached local videos too.
+    if identity.level < level::PREVIOUS {
+        // The upgrade needs free space, and nothing shrinks the cache before it. Release 0.9.0 also cached local videos.
         media_cache::delete(directory.path());
     }
     loop {

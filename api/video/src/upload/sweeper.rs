@@ -273,7 +273,11 @@ impl Sweeper {
     /// original may still use the blob.
     fn shared_folders(&self, view: &SharedView) -> Result<Vec<String>, Error> {
         let ancestors = timeline::current(view)?.ancestors;
-        if ancestors.iter().any(|it| it.cluster_id != self.cluster) {
+        // Before there were timelines, a restore changed only the epoch.
+        let is_first_epoch = model::cluster::identity(view)?.is_none_or(|it| it.epoch == 1);
+        if ancestors.iter().any(|it| it.cluster_id != self.cluster)
+            || (ancestors.is_empty() && !is_first_epoch)
+        {
             return Ok(Vec::new());
         }
         let mut folders = Vec::new();

@@ -45,7 +45,10 @@ impl RunningNode {
                 reported = obstacle;
             }
             if Instant::now() >= log_at {
-                tracing::warn!("startup is blocked: {reported}");
+                match reported == feature_level::COPYING {
+                    true => tracing::info!("{reported}"),
+                    false => tracing::warn!("startup is blocked: {reported}"),
+                }
                 log_at = Instant::now() + LOG_EVERY;
             }
             sleep(CHECK_EVERY).await;

@@ -68,6 +68,32 @@ async fn slow_a_comment_that_was_deleted_before_there_was_a_journal_is_not_resto
     assert_eq!(comments(format!("--index {index} --undelete")), exact);
 }
 
+#[tokio::test]
+async fn slow_a_longer_history_that_a_recovery_has_abandoned_is_ignored() {
+    let site = Site::of("site-3dda11e").await;
+    let dry_run = format!("restore --from {BUCKET} --data new --dry-run");
+    let expected = site.run(&dry_run);
+
+    // Entries from before the backup, at indexes from before it until after the end of the site's log.
+    let log = storage::log::salvage::read(&site.path("data/log")).unwrap();
+    let early = log.entries.iter().take(20).map(|(_, entry)| entry);
+    let mut segment = Vec::new();
+    for (index, entry) in (90..=900_u64).zip(early.cycle()) {
+        segment.extend(index.to_le_bytes());
+        segment.extend(u32::try_from(entry.len()).unwrap().to_le_bytes());
+        segment.extend_from_slice(entry);
+    }
+    let digest = ring::digest::digest(&ring::digest::SHA256, &segment);
+    let checksum = String::from_iter(digest.as_ref().iter().map(|it| format!("{it:02x}")));
+    let mut clusters = site.path("s3/yin/backups").read_dir().unwrap();
+    let folder = clusters.next().unwrap().unwrap().path().join("log");
+    std::fs::write(folder.join(format!("90-900-{checksum}")), segment).unwrap();
+
+    assert_eq!(site.run(&dry_run).lines().next(), expected.lines().next());
+    let node = start_archiving(&site, BUCKET).await;
+    records::check(&site, &node).await;
+}
+
 /// Returns the index in `range` that the first deletion of a comment follows.
 fn index_before_a_deletion(site: &Site, range: Range<u64>) -> u64 {
     let log = storage::log::salvage::read(&site.path("data/log")).expect("readable");
