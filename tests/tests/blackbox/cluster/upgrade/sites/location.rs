@@ -72,7 +72,12 @@ async fn slow_a_comment_that_was_deleted_before_there_was_a_journal_is_not_resto
 async fn slow_a_longer_history_that_a_recovery_has_abandoned_is_ignored() {
     let site = Site::of("site-3dda11e").await;
     let dry_run = format!("restore --from {BUCKET} --data new --dry-run");
-    let expected = site.run(&dry_run);
+    let end = || {
+        let report = site.run(&dry_run);
+        let (_, end) = report.split_once("restored up to").expect("a moment");
+        end.lines().next().map(str::to_owned)
+    };
+    let expected = end();
 
     // Entries from before the backup, at indexes from before it until after the end of the site's log.
     let log = storage::log::salvage::read(&site.path("data/log")).unwrap();
@@ -89,7 +94,7 @@ async fn slow_a_longer_history_that_a_recovery_has_abandoned_is_ignored() {
     let folder = clusters.next().unwrap().unwrap().path().join("log");
     std::fs::write(folder.join(format!("90-900-{checksum}")), segment).unwrap();
 
-    assert_eq!(site.run(&dry_run).lines().next(), expected.lines().next());
+    assert_eq!(end(), expected);
     let node = start_archiving(&site, BUCKET).await;
     records::check(&site, &node).await;
 }
