@@ -2,7 +2,6 @@
 use std::slice;
 
 use anyhow::Result;
-use raft::rebootstrap::entry_stamp;
 
 use crate::archive::Segment;
 use crate::catalog::{BackupName, UNNAMED};
@@ -39,10 +38,7 @@ async fn older(
 ) -> Result<Vec<Segment>> {
     let mut found = Vec::new();
     for &segment in segments {
-        let mut latest = None;
-        for (_, entry) in segment.read(store).await? {
-            latest = latest.max(entry_stamp(&entry)?);
-        }
+        let latest = segment.latest_stamp(store).await?;
         found.extend(
             latest
                 .filter(|it| it.0 < written_ms)

@@ -9,6 +9,7 @@ use std::ops::Range;
 use anyhow::{Context as _, Result, ensure};
 use bytes::{Buf as _, Bytes};
 use model::cluster::timeline::{Timeline, TimelineId};
+use model::time::Timestamp;
 use raft::rebootstrap::entry_stamp;
 use ring::digest::SHA256;
 use storage::log::LogStore as _;
@@ -98,6 +99,15 @@ impl Segment {
         }
         let entries = self.read(store).await?;
         Ok(digest(&entries.first().context("a segment is empty")?.1))
+    }
+
+    /// Reads the latest stamp of its commands; `None` if it has none.
+    pub(crate) async fn latest_stamp(&self, store: &BackupStore) -> Result<Option<Timestamp>> {
+        let mut latest = None;
+        for (_, entry) in self.read(store).await? {
+            latest = latest.max(entry_stamp(&entry)?);
+        }
+        Ok(latest)
     }
 
     /// Reads its entries from `first` to `end`.

@@ -329,6 +329,21 @@ impl History {
         reach
     }
 
+    /// Like [`Self::reach`], but reads the time from a segment whose name lacks it. An unreadable one keeps the earlier time.
+    pub(crate) async fn timed_reach(&self, store: &BackupStore, backup: &BackupName) -> Moment {
+        let mut reach = self.reach(backup);
+        let is_last = |it: &&Segment| it.timeline == UNNAMED && it.end == reach.index;
+        if let Some(segment) = self.segments.iter().find(is_last) {
+            match segment.latest_stamp(store).await {
+                Ok(stamp) => reach.written_ms = stamp.map_or(reach.written_ms, |it| it.0),
+                Err(error) => {
+                    tracing::warn!(error = format!("{error:#}"), "a segment is unreadable")
+                }
+            }
+        }
+        reach
+    }
+
     /// Returns the digest of the entry `index`, if a segment or a backup ends there and has recorded it.
     pub async fn digest_at(&self, store: &BackupStore, index: u64) -> Result<Option<u64>> {
         let ends_there =

@@ -58,7 +58,7 @@ pub(crate) async fn of_catalogs(
                 },
             );
             for name in names {
-                let reach = history.reach(name);
+                let reach = history.timed_reach(&root.folder(cluster), name).await;
                 listed.push(ListedBackup {
                     cluster: cluster.clone(),
                     timeline: id.to_string(),

@@ -122,7 +122,7 @@ pub(crate) async fn plan(
     if let (Some(_), Some(newest)) = (chain.left_out, newest) {
         notes.push(format!(
             "--latest would restore up to {}",
-            history.reach(newest)
+            history.timed_reach(&store, newest).await
         ));
     }
     let ends = all.iter().filter_map(|(_, catalog)| catalog.end());

@@ -19,6 +19,7 @@ use crate::admin::{
     backups, blobs, clocks, community, drain, health, imports, limits, logs, page, retire, revoke,
     rotation, settings, show, status, tokens, traces, traffic, transfer, users,
 };
+use crate::membership::feature_level;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The grace period for requests in flight at shutdown.
@@ -159,6 +160,9 @@ fn readable() -> Router<AdminState> {
 }
 
 async fn verify(ReadyNode(admin): ReadyNode) -> Result<Json<VerifyResponse>, Response> {
+    if let Some(obstacle) = feature_level::obstacle(&admin.replica) {
+        return Err(unavailable(obstacle));
+    }
     let reading = admin
         .replica
         .read(Consistency::Local, TIMEOUT)

@@ -68,7 +68,11 @@ pub(crate) async fn show(
     let options = admin.settings.used().backup.clone();
     let backups = if_readable(admin.backups.health(&admin.replica, &options)).await;
     let staleness = api::staleness(&admin.replica).await;
-    let suggestions = suggestions(&admin).await;
+    // A node that waits for the upgrade has not read the cluster's settings.
+    let suggestions = match feature_level::obstacle(&admin.replica) {
+        Some(_) => Vec::new(),
+        None => suggestions(&admin).await,
+    };
     let federation = if_readable(FederationStatus::read(&admin.replica)).await;
     let views = views::status(&state).await;
     let reasons = role_reason::explain(&standing).into_iter();

@@ -93,7 +93,9 @@ pub(crate) async fn recount<T: DeserializeOwned>(data: &Path, path: &str) -> Res
 
 fn parse<T: DeserializeOwned>((status, body): (StatusCode, Bytes)) -> Result<T> {
     if status.is_success() {
-        return serde_json::from_slice(&body).context("parsing the node's response");
+        return serde_json::from_slice(&body).context(
+            "parsing the node's response: if it runs an earlier release, use that release's binary",
+        );
     }
     match serde_json::from_slice::<ErrorResponse>(&body) {
         Ok(failure) => bail!("{}", failure.error),

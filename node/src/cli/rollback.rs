@@ -76,6 +76,9 @@ pub(crate) async fn run(flags: &RollbackArgs) -> Result<()> {
     let summary = prepared.apply(&directory)?;
     drop(directory);
     DataDirectory::lock(&flags.data)?;
-    println!("{}\nStart the node as before.", summary.join("\n"));
+    println!(
+        "{}\nStart the node as before, with this release or the previous one.",
+        summary.join("\n")
+    );
     Ok(())
 }

@@ -96,14 +96,14 @@ fn status(status: &StatusResponse) -> String {
             status
                 .backup
                 .as_ref()
-                .map_or("none".to_owned(), BackupRecord::describe),
+                .map_or_else(|| absent(status, "none"), BackupRecord::describe),
         ),
         (
             "restorable up to",
-            status
-                .restorable
-                .as_ref()
-                .map_or("no log is archived".to_owned(), Restorable::describe),
+            status.restorable.as_ref().map_or_else(
+                || absent(status, "no log is archived"),
+                Restorable::describe,
+            ),
         ),
         ("backup encryption", encryption(status).to_owned()),
         ("operator page", page(status)),
@@ -114,6 +114,14 @@ fn status(status: &StatusResponse) -> String {
     let mut text = table(rows.into_iter().chain(roles));
     add_notes(status, &mut text);
     text
+}
+
+/// Returns `text`, which says that something is missing, unless the node cannot know that yet.
+fn absent(status: &StatusResponse, text: &str) -> String {
+    match status.level < model::engine::level::PREVIOUS {
+        true => "unknown until this node serves".to_owned(),
+        false => text.to_owned(),
+    }
 }
 
 fn encryption(status: &StatusResponse) -> &'static str {

@@ -220,7 +220,7 @@ impl Register {
         let invitation = check_admission(&tx.db, self.invitation, identity, tx.now)?;
         // A name that is taken gets the more specific rejection.
         let handle = user::canonical_name(&self.name);
-        if user::named(&tx.db, &self.name)?.is_none()
+        if user::holder(&tx.db, &self.name)?.is_none()
             && !tx.db.has(&key::UserByHandle { handle })?
         {
             check_name(&tx.db, &self.forms)?;

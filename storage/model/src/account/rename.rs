@@ -202,7 +202,7 @@ impl ChangeName {
         }
         self.check(&tx.db, user, &history)?;
         // Two accounts from before level 6 can have had this name.
-        if tx.has_v0_14() && user::named(&tx.db, &self.name)?.is_some_and(|it| it != user) {
+        if tx.has_v0_14() && user::holder(&tx.db, &self.name)?.is_some_and(|it| it != user) {
             return Err(Rejection::NameTaken.into());
         }
 
@@ -235,7 +235,7 @@ impl ChangeName {
         let handle = user::canonical_name(&self.name);
         let is_own_handle = view.read(&key::UserByHandle { handle })? == Some(user);
         let is_own = history.spellings(&self.name).any(|it| it.reset.is_none())
-            || user::named(view, &self.name)? == Some(user)
+            || user::holder(view, &self.name)? == Some(user)
             || (is_own_handle && !user::is_barred(view, &self.name)?);
         if !is_own {
             user::check_free(view, &self.name)?;
@@ -336,7 +336,7 @@ pub(crate) fn set_name(
     if old != new {
         tx.db.put(&barred_name(&record.name), &());
     }
-    if old != new || (tx.has_v0_14() && user::named(&tx.db, &name)? != Some(user)) {
+    if old != new || (tx.has_v0_14() && user::holder(&tx.db, &name)? != Some(user)) {
         legacy::names::remove(tx, user, &record.name)?;
         tx.db.put(&key::UserByName { folded: new }, &user);
     }
@@ -386,7 +386,7 @@ pub(crate) fn remove_history(
     Ok(())
 }
 
-fn former_owner(view: &impl View, name: &str) -> Result<Option<UserId>, Fault> {
+pub(crate) fn former_owner(view: &impl View, name: &str) -> Result<Option<UserId>, Fault> {
     let hash = barred_name(name).hash;
     view.read(&key::UserByPreviousName { hash })
 }

@@ -295,16 +295,7 @@ pub fn account(view: &impl View, name: &str) -> Result<Option<LoginAccount>, Fau
 
 /// Returns the [`account`] of this name, and then one from before level 6 that has the same spelling.
 pub fn accounts(view: &impl View, name: &str) -> Result<Vec<LoginAccount>, Fault> {
-    let mut users = Vec::new();
-    for folded in legacy::names::forms(view, name)? {
-        let Some(user) = view.read(&key::UserByName { folded })? else {
-            continue;
-        };
-        let is_spelled = |it: record::User| fold_name(&it.name) == fold_name(name);
-        if users.is_empty() || view.read(&key::UserById { user })?.is_some_and(is_spelled) {
-            users.push(user);
-        }
-    }
+    let mut users = legacy::names::users(view, name)?;
     if users.is_empty() {
         users.extend(rename::former_login(view, name)?);
     }
@@ -322,6 +313,11 @@ pub fn accounts(view: &impl View, name: &str) -> Result<Vec<LoginAccount>, Fault
 
 /// Returns the user with this name, in any spelling that looks alike.
 pub fn named(view: &impl View, name: &str) -> Result<Option<UserId>, Fault> {
+    Ok(legacy::names::users(view, name)?.first().copied())
+}
+
+/// Like [`named`], for commands, which at some levels overlook the early forms of names.
+pub(crate) fn holder(view: &impl View, name: &str) -> Result<Option<UserId>, Fault> {
     for folded in legacy::names::forms(view, name)? {
         if let Some(user) = view.read(&key::UserByName { folded })? {
             return Ok(Some(user));
@@ -349,7 +345,7 @@ pub fn mentioned_name<'a>(view: &impl View, mention: &'a str) -> Result<&'a str,
     if prefixes.peek().is_some() && level::of(view)? >= level::V0_10 {
         for name in std::iter::once(mention).chain(prefixes) {
             // The owner of a prefix must not inherit the mentions of a former name.
-            if named(view, name)?.is_some()
+            if holder(view, name)?.is_some()
                 || (is_barred(view, name)? && level::of(view)? >= level::V0_12)
             {
                 return Ok(name);
@@ -367,7 +363,7 @@ pub fn is_barred(view: &impl View, name: &str) -> Result<bool, Fault> {
 /// Returns whether an account has or had `name` as its name or its federation handle.
 pub fn is_taken(view: &impl View, name: &str) -> Result<bool, Fault> {
     let handle = canonical_name(name);
-    Ok(named(view, name)?.is_some()
+    Ok(holder(view, name)?.is_some()
         || is_barred(view, name)?
         || view.has(&key::UserByHandle { handle })?)
 }

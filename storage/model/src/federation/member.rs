@@ -362,7 +362,7 @@ fn opt_in(
         Some(member) if member.handle == handle => member,
         Some(_) => return Err(Rejection::HandlePermanent.into()),
         None => {
-            if user::named(&tx.db, &handle)? != Some(user) {
+            if user::holder(&tx.db, &handle)? != Some(user) {
                 user::check_free(&tx.db, &handle)?;
                 registration::check_name(&tx.db, forms)?;
             }

@@ -1,7 +1,7 @@
 //! The forms under which user names are indexed.
 //!
 //! Below level 6, white space distinguished names, and below level 4, invisible characters did. Such a name is indexed
-//! under an *early form*, which levels 11 to 14 overlook. The migration moves it to its [`canonical_name`], unless that
+//! under an *early form*, which the commands of levels 11 to 14 overlook. The migration moves it to its [`canonical_name`], unless that
 //! is also another account's. Then both keep their entries, and each is found by its own spelling. If they
 //! have the same one, a login tries both.
 use std::collections::BTreeMap;
@@ -10,6 +10,7 @@ use smallvec::{SmallVec, smallvec};
 
 use crate::account::user::{canonical_name, fold_name};
 use crate::engine::read::Read;
+use crate::engine::record::User;
 use crate::engine::transaction::Transaction;
 use crate::engine::view::View;
 use crate::engine::{key, level};
@@ -42,7 +43,33 @@ pub(crate) fn all_forms(name: &str) -> Forms {
     forms_until(level::LATEST, name)
 }
 
-/// Returns the forms under which the level of `view` looks for a name.
+/// Returns the user whose name this is, and then one with the same spelling. This is for queries, so it finds early forms
+/// at every level.
+pub(crate) fn users(view: &impl View, name: &str) -> Result<Vec<UserId>, Fault> {
+    let forms = all_forms(name);
+    let mut users = Vec::new();
+    for folded in &forms {
+        let key = key::UserByName {
+            folded: folded.clone(),
+        };
+        let Some(user) = view.read(&key)? else {
+            continue;
+        };
+        // Until the migration, an early form can remain of a deleted or renamed account.
+        let fits = |it: User| {
+            it.standing.state != UserState::Deleted
+                && all_forms(&it.name).contains(folded)
+                && (users.is_empty() || fold_name(&it.name) == fold_name(name))
+        };
+        if forms.len() == 1 || view.read(&key::UserById { user })?.is_some_and(fits) {
+            users.push(user);
+        }
+    }
+    users.dedup();
+    Ok(users)
+}
+
+/// Returns the forms under which a command looks for a name, at the level of `view`.
 pub(crate) fn forms(view: &impl View, name: &str) -> Result<Forms, Fault> {
     let all = all_forms(name);
     if all.len() == 1 {

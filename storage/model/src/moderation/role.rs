@@ -89,7 +89,7 @@ impl<V: View> Transaction<'_, V> {
 impl IssueServiceToken {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         token::check_unused(tx, self.token)?;
-        let user = match user::named(&tx.db, &self.name)? {
+        let user = match user::holder(&tx.db, &self.name)? {
             Some(user) if tx.db.has(&key::ServiceAccount { user })? => user,
             _ => user::create(tx, self.name, self.password_hash, tx.stamp)?,
         };

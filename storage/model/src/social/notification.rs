@@ -377,7 +377,7 @@ fn text_of(view: &impl View, video: VideoId, record: &record::Video) -> Result<S
 fn mentioned(view: &impl View, video: VideoId, text: &str) -> Result<Vec<UserId>, Fault> {
     let mut users = Vec::new();
     for name in user::mentions(view, text)? {
-        users.extend(user::named(view, user::mentioned_name(view, name)?)?);
+        users.extend(user::holder(view, user::mentioned_name(view, name)?)?);
     }
     viewers(view, video, &users)
 }

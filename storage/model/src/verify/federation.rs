@@ -45,7 +45,7 @@ fn members<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         let (key, user) = entry?;
         let handle = key.handle.clone();
         let owner = key::MemberOf { user };
-        let named = user::named(view, &handle)?.unwrap_or(user);
+        let named = user::holder(view, &handle)?.unwrap_or(user);
         audit.compare(|| format!("owner of the name {handle}"), &named, &user);
         audit.expect_that(&key, &owner, "this handle", move |it| it.handle == handle)?;
     }

@@ -163,6 +163,20 @@ fn every_old_name_finds_its_own_account() {
 }
 
 #[test]
+fn queries_find_the_right_namesake_before_the_last_level() {
+    let mut world = World::at(1_000);
+    let names = ["ann lee", "ann  lee", "ida", "ida\u{2060}", "bo  li"];
+    let users = names.map(|it| add_user(&mut world, it));
+    raise(&mut world, &[level::V0_9, level::V0_12, level::PREVIOUS]);
+    assert_eq!(names.map(|it| owner(&world, it)), users.map(Some));
+    let named = names.map(|it| user::named(&world.memory, it).unwrap());
+    assert_eq!(named, users.map(Some));
+
+    world.run("", ForceDelete::Account(users[4]).into());
+    assert_eq!(owner(&world, "bo  li"), None);
+}
+
+#[test]
 fn deleting_or_renaming_an_account_leaves_its_namesake_alone() {
     for level in [level::V0_12, level::V0_13, level::LATEST] {
         for is_renamed in [false, true] {

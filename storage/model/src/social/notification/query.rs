@@ -230,7 +230,12 @@ fn still_mentions(
         },
     };
     for name in user::mentions(view, &current)? {
-        if rename::owner(view, user::mentioned_name(view, name)?)? == Some(user) {
+        let name = user::mentioned_name(view, name)?;
+        let owner = match user::holder(view, name)? {
+            None => rename::former_owner(view, name)?,
+            holder => holder,
+        };
+        if owner == Some(user) {
             return Ok(true);
         }
     }

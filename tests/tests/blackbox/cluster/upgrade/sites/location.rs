@@ -62,6 +62,8 @@ async fn slow_a_comment_that_was_deleted_before_there_was_a_journal_is_not_resto
     let listed = site.run(&format!("backup list --output=json --from {BUCKET}"));
     let listed: Value = serde_json::from_str(&listed).unwrap();
     let [first, last] = ["index", "restorable_index"].map(|it| listed[0][it].as_u64().unwrap());
+    let [made, restorable] = ["made_ms", "restorable_ms"].map(|it| listed[0][it].as_u64().unwrap());
+    assert!(restorable > made + 1_000, "{listed}");
     let index = index_before_a_deletion(&site, first..last);
     let exact = comments(format!("--index {index} --exact"));
     assert_eq!(comments(format!("--index {index}")), exact - 1);
