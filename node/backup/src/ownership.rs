@@ -73,7 +73,9 @@ impl OwnedLocation {
             ));
         }
         let (last, index) = self.catalog.end()?;
-        (last != own && (last.number, index) > self.timeline.supersedes).then(|| {
+        // This cluster may have written to the emptied location before it claimed that.
+        let is_own = self.timeline.cause == Cause::Claim && self.catalog.resets.contains(&last);
+        (last != own && !is_own && (last.number, index) > self.timeline.supersedes).then(|| {
             format!("timeline {last} has continued to log entry {index} since this cluster branched from it")
         })
     }

@@ -168,24 +168,28 @@ async fn slow_a_restore_repeats_the_restrictions_after_a_rollback() {
 
 #[tokio::test]
 async fn slow_a_claim_of_an_empty_mount_point_does_not_abandon_later_removals() {
-    let mut story = Story::begin(yin()).await;
-    story.remove().await;
-    let backups = story.site.backups();
-    let away = backups.with_extension("away");
-    fs::rename(&backups, &away).unwrap();
-    story.put_back().await;
-    story.site.start().await.unwrap();
-    story.site.run("backup claim").await.unwrap();
-    story.site.stop().await;
-    story.site.start().await.unwrap();
-    story.site.stop().await;
+    for commands in [&["backup claim"][..], &["backup", "backup claim"]] {
+        let mut story = Story::begin(yin()).await;
+        story.remove().await;
+        let backups = story.site.backups();
+        let away = backups.with_extension("away");
+        fs::rename(&backups, &away).unwrap();
+        story.put_back().await;
+        story.site.start().await.unwrap();
+        for command in commands {
+            story.site.run(command).await.unwrap();
+        }
+        story.site.stop().await;
+        story.site.start().await.unwrap();
+        story.site.stop().await;
 
-    fs::remove_dir_all(&backups).unwrap();
-    fs::rename(&away, &backups).unwrap();
-    story.site.start().await.unwrap();
-    assert_eq!(story.public().await, [true, false, false, false]);
-    story.site.run("backup claim").await.unwrap();
-    story.site.healthy().await;
+        fs::remove_dir_all(&backups).unwrap();
+        fs::rename(&away, &backups).unwrap();
+        story.site.start().await.unwrap();
+        assert_eq!(story.public().await, [true, false, false, false]);
+        story.site.run("backup claim").await.unwrap();
+        story.site.healthy().await;
+    }
 }
 
 #[tokio::test]
