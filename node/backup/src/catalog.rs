@@ -155,7 +155,7 @@ impl Catalog {
                 Ok(abandoned) => segments.retain(|it| !abandoned.contains(it)),
                 // A restore reports the file again, if it needs it.
                 Err(error) => {
-                    tracing::warn!(error = format!("{error:#}"), "an old backup is unreadable")
+                    tracing::warn!(error = format!("{error:#}"), "an old backup is unreadable");
                 }
             }
         }
@@ -337,7 +337,7 @@ impl History {
             match segment.latest_stamp(store).await {
                 Ok(stamp) => reach.written_ms = stamp.map_or(reach.written_ms, |it| it.0),
                 Err(error) => {
-                    tracing::warn!(error = format!("{error:#}"), "a segment is unreadable")
+                    tracing::warn!(error = format!("{error:#}"), "a segment is unreadable");
                 }
             }
         }
