@@ -68,11 +68,7 @@ pub(crate) async fn show(
     let options = admin.settings.used().backup.clone();
     let backups = if_readable(admin.backups.health(&admin.replica, &options)).await;
     let staleness = api::staleness(&admin.replica).await;
-    // A node that waits for the upgrade has not read the cluster's settings.
-    let suggestions = match feature_level::obstacle(&admin.replica) {
-        Some(_) => Vec::new(),
-        None => suggestions(&admin).await,
-    };
+    let suggestions = suggestions(&admin).await;
     let federation = if_readable(FederationStatus::read(&admin.replica)).await;
     let views = views::status(&state).await;
     let reasons = role_reason::explain(&standing).into_iter();
@@ -167,6 +163,10 @@ async fn warnings_of_jobs(admin: &AdminContext, members: &MemberList) -> Vec<Str
 }
 
 async fn suggestions(admin: &AdminContext) -> Vec<String> {
+    // A node that waits for the upgrade has not read the cluster's settings.
+    if feature_level::obstacle(&admin.replica).is_some() {
+        return Vec::new();
+    }
     let mut suggestions = if_readable(community::suggestions(&admin.replica)).await;
     suggestions.extend(blobs::suggestions(admin));
     suggestions.extend(admin.budget.media_problem.clone());
