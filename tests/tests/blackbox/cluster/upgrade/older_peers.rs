@@ -31,7 +31,9 @@ async fn replace_and_see_it_wait(cluster: &mut Cluster, n: usize) {
     status_when(node, "the advice", advises).await;
     node.wait_for_log(ADVICE).await;
     assert!(!node.is_ready().await);
-    assert_eq!(node.v1("", "GET /site", Value::Null).await.0, 503);
+    // Sent once, because the test client repeats a request after a 503.
+    let site = node.client().raw(reqwest::Method::GET, "/v1/site").send();
+    assert_eq!(site.await.expect("a response").status(), 503);
 }
 
 async fn all_serve(cluster: &Cluster, users: &[&str]) {
