@@ -4,8 +4,8 @@
 #
 #   deploy/smoke-test.sh YIN
 #
-# The other tests use a build with little optimisation. A release of the same code once rejected every write because of a
-# compiler bug (findings/rustc-recursive-max.sh).
+# The other tests use a build with little optimisation. They miss a compiler bug that affects only optimised code, such
+# as the one that `Operation::level` avoids.
 set -euo pipefail
 
 yin=$(realpath "$1")

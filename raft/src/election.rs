@@ -5,6 +5,7 @@
 //! 9.6). openraft runs the vote itself, so nothing here affects safety.
 //!
 //! [`timer`] detects a missing leader, and [`leader_check`] a slow one.
+//! See `docs/decisions/0094-followers-decide-when-to-replace-a-leader.md`.
 pub(crate) mod leader_check;
 pub(crate) mod timer;
 

@@ -30,7 +30,7 @@ for name in ["JPShinjitaiCharacters", "HKVariantsRev", "TWVariantsRev", "TSChara
     for old, candidates in dictionary(name).items():
         # Simplified characters stay: 芸 is Japanese for 藝, but a character of its own in Chinese.
         if not is_in("gb2312", old) or old in "於夥藉後乾徵摺菸麴":
-            # The first candidate may be a dead end: see findings/opencc-japanese-dead-ends.sh.
+            # The first candidate may be an old form without a simplified one: 挙 gives 擧, but only 舉 leads to 举.
             steps[old] = max(candidates, key=lambda it: it in simplified or is_in("gb2312", it))
 steps |= dict(["著着", "妳你", "麽么", "鉱矿", "髙高", "﨑崎", "邉边"])
 

@@ -2,7 +2,7 @@
 # Builds the finders with all mutants in them: $CARGO_TARGET_DIR/mutants/bin
 #
 # The build happens in a copy of the repository, so no mutant gets into the product's own code. Why the
-# copy has a version of its own: docs/decisions/0076-mutants-are-patches-applied-to-copy-of-repository.md.
+# copy has a version of its own: see "Decisions" in DESIGN.md.
 set -euo pipefail
 
 source "$(dirname "${BASH_SOURCE[0]}")/../../deploy/env.sh"

@@ -11,6 +11,6 @@ if ! git -C "$root" cat-file -e "$1^{commit}" 2>/dev/null; then
 fi
 mkdir -p "$2"
 git -C "$root" archive "$1" | tar -x -C "$2"
-# Releases with this line reject every write (findings/rustc-recursive-max.sh). The change keeps its meaning.
+# Releases with this line reject every write, because rustc 1.95 miscompiles it. The change keeps its meaning.
 levels=$2/storage/model/src/level.rs
 [ ! -e "$levels" ] || sed -i 's/it.operation.level().max(IDEMPOTENCY_KEYS)/std::hint::black_box(&)/' "$levels"

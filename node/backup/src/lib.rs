@@ -1,4 +1,5 @@
 //! Backups, log archiving and point-in-time recovery.
+//! See `docs/decisions/0069-backups-are-rocksdb-checkpoints.md`.
 //!
 //! - Storage: `store` reads and writes the files in a backup location, `encryption` encrypts them, and `catalog`
 //!   describes the layout.

@@ -312,6 +312,7 @@ async fn finish(order: &mut Order, csr: &[u8]) -> Result<Option<String>> {
             return Err(error);
         }
     }
+    // instant-acme's own polling gives up early: with a limit of 30 s, its last poll is after 8 s.
     for poll in 1..=POLLS_MAX {
         match order.state().status {
             OrderStatus::Pending | OrderStatus::Processing => {

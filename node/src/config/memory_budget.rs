@@ -1,4 +1,4 @@
-//! Divides `memory_bytes` among the parts of a node. `docs/guides/capacity.md` describes the shares.
+//! Divides `memory_bytes` among the parts of a node. `node/DESIGN.md` describes the shares.
 //!
 //! Each part enforces its own share. The sizes of the indexes and of child processes are estimates.
 use anyhow::{Result, ensure};

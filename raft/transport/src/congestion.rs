@@ -5,6 +5,7 @@
 //! delivered in one round trip. Random loss hardly lowers that amount, whereas a full bottleneck limits it.
 //!
 //! The estimate follows BBR (Cardwell et al., ACM Queue 14(5), 2016). `tests/transport/links` tests it.
+//! See `docs/decisions/0034-the-window-follows-the-delivery-rate.md`.
 use std::any::Any;
 use std::mem::{replace, take};
 use std::sync::Arc;

@@ -2,7 +2,8 @@
 //!
 //! Each key rotation generates an Ed25519 key, which the previous one signs. A certificate carries the latest keys of
 //! this chain in an extension, with the signature of the last one. A node that knows any key of the chain can therefore
-//! verify it, whereas the holder of an earlier key cannot sign for a later one. See decision 0088.
+//! verify it, whereas the holder of an earlier key cannot sign for a later one. See
+//! `docs/decisions/0088-a-rotating-issuer-key-endorses-node-certificates.md`.
 use rcgen::CustomExtension;
 use ring::signature::{ED25519, Ed25519KeyPair, KeyPair as _, UnparsedPublicKey};
 use serde::{Deserialize, Serialize};

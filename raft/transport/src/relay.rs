@@ -7,6 +7,7 @@
 //! The relay uses only its direct links, so there is at most one hop. A request is sent once, on the current path,
 //! and never waits for a better one. `route` chooses the path in the background, `serve` is the part of the relay
 //! and the destination, and `envelope` is the wire format. Gossip messages are not relayed.
+//! See `docs/decisions/0093-voters-relay-requests-around-broken-links.md`.
 mod envelope;
 mod route;
 mod serve;

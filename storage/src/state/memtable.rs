@@ -3,7 +3,7 @@
 //! A key is split after 9 bytes: a prefix (a tag and one id) and a suffix. A hash table finds the
 //! prefix. Under it are the few keys that share it, in order. RocksDB's own memtable keeps all keys in
 //! one order. Each lookup in it caused a dozen CPU cache misses, which was a fifth of the cost of
-//! a like.
+//! a like. See `docs/decisions/0013-state-has-its-own-memtable.md`.
 //!
 //! Each commit has a version, and a read view sees one version. A new value hides the old one. The old
 //! one is kept while some view still needs it:

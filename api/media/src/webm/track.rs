@@ -128,9 +128,8 @@ fn is_encrypted_by(encodings: &[u8]) -> Result<bool, InvalidVideo> {
     Ok(false)
 }
 
-/// Returns the parts before the first corruption. webm-muxer 5.1 writes unknown colour values without a size
-/// (findings/webm-muxer-colours-without-size.sh), and Chromium still shows such pictures if there is no
-/// sound.
+/// Returns the parts before the first corruption. webm-muxer 5.1 writes unknown colour values without a size,
+/// and Chromium still shows such pictures if there is no sound.
 fn whole_parts(body: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
     parts(body).map_while(Result::ok)
 }

@@ -4,7 +4,8 @@
 //! first to the second, and the log accepts its challenge once.
 //!
 //! The signing key is in the state, so a signature proves nothing about a user. What does is a *ticket*: a ceremony
-//! whose hash is stored instead. See decision 0087.
+//! whose hash is stored instead. See
+//! `docs/decisions/0087-login-ceremonies-are-signed-and-used-up-in-the-log.md`.
 pub mod attempts;
 pub(crate) mod oidc;
 pub(crate) mod passkey;

@@ -1,7 +1,8 @@
 //! HLS playlists (RFC 8216) over the stored renditions, and the names of their files.
 //!
 //! All names begin with `{id}-hls.`, beside the video's other files, so one prefix purges them all from a CDN. A
-//! segment's name contains its byte range, so serving it needs no index. Decision 0096 gives the reasons for the rest.
+//! segment's name contains its byte range, so serving it needs no index. For the other rules, see
+//! `docs/decisions/0096-hls-playlists-are-derived-from-the-stored-files.md`.
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;

@@ -259,6 +259,8 @@ where
 }
 
 /// Returns all pinyin syllables of a folded character, as they are typed. Names often use a rare one.
+///
+/// The crate's first reading would not do: for some traditional forms, such as 鯽, it is an obsolete one.
 pub(super) fn readings(character: char) -> impl Iterator<Item = &'static str> {
     let known = character.to_pinyin_multi().into_iter().flatten();
     let typed = known.flat_map(|reading| match reading.plain() {

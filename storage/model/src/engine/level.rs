@@ -86,8 +86,8 @@ impl Operation {
     /// Returns the level from which the log may contain this command; [`UNSET`] if that was before level 13.
     #[must_use]
     pub fn level(&self) -> u32 {
-        // A loop, and no recursion with `max`: rustc 1.95 miscompiles that in release builds
-        // (findings/rustc-recursive-max.sh).
+        // A loop, and no recursion with `max`: rustc 1.95 miscompiles that in release builds. It assumes that
+        // the result is never below the constant, even in the cases without recursion.
         let mut level = self.own_level();
         let mut operation = self;
         while let Some(inner) = operation.inner() {

@@ -57,6 +57,7 @@ impl Pebble {
         command.arg("-config");
         command.arg(file("pebble.json", config.to_string()));
         command.env("PEBBLE_VA_NOSLEEP", "1");
+        // Even with 0, Pebble reuses an authorization for 1% of the orders, which then need no challenge.
         command.envs([("PEBBLE_WFE_NONCEREJECT", "0"), ("PEBBLE_AUTHZREUSE", "0")]);
         let mut process = Process::start(command, &dir.path().join("log")).expect("started");
         for address in [address, management] {

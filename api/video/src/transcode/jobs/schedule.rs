@@ -2,7 +2,7 @@
 //!
 //! An author's *load* is the estimated CPU time of that author's urgent jobs, without imports. While the regular
 //! workers are busy, further workers claim jobs of authors with a much lower load, and only the jobs with the lowest
-//! loads run. See decision 0099.
+//! loads run. See `docs/decisions/0099-media-jobs-yield-by-pausing.md`.
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
