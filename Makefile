@@ -4,8 +4,8 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 .PHONY: help demo stop node-kill node-start bench release-tools compare install release build check-web check test \
 	test-long test-debian explore foreign-s3 stores clients sim model-runs chaos chaos-profiles chaos-selftest \
-	mutants lint fmt docs book reference check-deps check-deploy rocksdb release-rocksdb deps packages \
-	check-packages demo-deps test-deps long-deps clean-data animation
+	mutants lint fmt docs book reference check-deps check-sources check-deploy rocksdb release-rocksdb deps \
+	packages check-packages demo-deps test-deps long-deps clean-data animation
 
 ifneq ($(shell uname -s),Linux)
 $(error yin builds only on Linux. Use a development container: see "Setup" in CONTRIBUTING.md)
@@ -196,7 +196,7 @@ lint: packages
 
 fmt:
 	@cargo fmt --all
-	@"$$(tests/scripts/app-tools.sh)/node_modules/.bin/biome" format --write api/web tests/app deploy/*.mjs
+	@tests/scripts/sources.sh web | xargs "$$(tests/scripts/app-tools.sh)/node_modules/.bin/biome" format --write
 
 # Links to private items are allowed, since these pages are only for developers of yin.
 docs: packages
@@ -215,6 +215,9 @@ reference: deps rocksdb
 
 check-deps:
 	@tests/scripts/check-deps.sh
+
+check-sources:
+	@tests/scripts/check-sources.sh
 
 check-deploy:
 	@tests/scripts/check-deploy.sh

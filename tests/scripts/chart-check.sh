@@ -1,9 +1,8 @@
 #!/usr/bin/env bash
 # Renders the chart with real Helm and checks the result. The first time, it installs Kubernetes' schemas into
-# $YIN_CACHE/tools, and lets Go compile Helm there unless it is installed.
+# $YIN_CACHE/tools, with Helm: the installed one, else conda-forge's, else one that Go compiles.
 #
-#   tests/scripts/chart-check.sh                          schemas and rules (chart/check.py)
-#   tests/scripts/chart-check.sh --if-installed           the same; does nothing without these tools
+#   tests/scripts/chart-check.sh                          Helm's lint, schemas and rules (chart/check.py)
 #   tests/scripts/chart-check.sh --pods YIN [OLDER_YIN]   runs real nodes as the chart's pods (chart/accidents.py); needs root
 set -euo pipefail
 
@@ -14,15 +13,15 @@ helm=4.2.0
 kubernetes_validate=1.37.0
 tools=$YIN_CACHE/tools/chart-$helm-$kubernetes_validate
 if [ ! -e "$tools/done" ]; then
-    if [ "${1:-}" = --if-installed ]; then
-        echo "SKIPPED chart: Helm and the schemas are not installed; tests/scripts/chart-check.sh installs them"
-        exit
-    fi
     rm -rf "$tools"
     python3 -m venv "$tools"
     "$tools/bin/pip" install --quiet "kubernetes-validate==$kubernetes_validate"
     if command -v helm >/dev/null; then
         cp "$(command -v helm)" "$tools/bin/helm"
+    elif command -v micromamba >/dev/null; then
+        micromamba create --yes --quiet --prefix "$tools/conda" --override-channels --channel conda-forge \
+            "kubernetes-helm=$helm"
+        ln -s ../conda/bin/helm "$tools/bin/helm"
     else
         CGO_ENABLED=0 GOBIN=$tools/bin go install "helm.sh/helm/v4/cmd/helm@v$helm"
     fi

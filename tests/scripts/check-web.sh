@@ -9,7 +9,7 @@ modules=$YIN_APP_TOOLS/node_modules
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-"$modules/.bin/biome" check --error-on-warnings api/web tests/app deploy/*.mjs
+tests/scripts/sources.sh web | grep -E '^(api/web|tests/app)/' | xargs "$modules/.bin/biome" check --error-on-warnings
 node tests/app/modules.mjs
 node --test tests/app/unit/*.test.mjs
 "$modules/.bin/openapi-typescript" docs/reference/openapi.json --default-non-nullable=false >"$work/openapi.d.ts"
