@@ -3,7 +3,7 @@ SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 .PHONY: help demo stop node-kill node-start bench release-tools compare install release build check-web check test \
-	test-long test-debian explore foreign-s3 stores clients sim model-runs chaos chaos-profiles chaos-selftest \
+	test-long test-debian explore stores clients sim model-runs chaos chaos-profiles chaos-selftest \
 	mutants lint fmt docs book reference check-deps check-sources check-deploy rocksdb release-rocksdb deps \
 	packages check-packages demo-deps test-deps long-deps clean-data animation
 
@@ -125,12 +125,8 @@ test-long: long-deps docs release
 		YIN_WHISPER="$$(tests/scripts/whisper.sh)" \
 		TEST_TIMEOUT=$${TEST_TIMEOUT:-14400} tests/scripts/test.sh
 	@tests/scripts/ffmpeg-versions.sh
-	@tests/scripts/foreign-s3.sh
-	@tests/stores/run.sh
-	@$(ENV); if command -v micromamba >/dev/null; then tests/clients/buckets.py --yin "$$CARGO_TARGET_DIR/debug/yin"; \
-		else echo "SKIPPED buckets.py: it needs micromamba"; fi
+	@if command -v micromamba >/dev/null; then $(MAKE) stores; else echo "SKIPPED make stores: it needs micromamba"; fi
 	@if $(HAS_NODE_20); then $(MAKE) clients; else echo "SKIPPED make clients: it needs Node.js 20"; fi
-	@tests/scripts/chart-check.sh
 	@$(ENV); if [ "$$(id -u)" -eq 0 ] && command -v micromamba >/dev/null; then tests/scripts/chart-api-server.sh && \
 		tests/scripts/compose-test.sh "$$CARGO_TARGET_DIR/release/yin"; \
 		else echo "SKIPPED chart-api-server.sh and compose-test.sh: they need root and micromamba"; fi
@@ -151,11 +147,9 @@ test-debian:
 explore: test-deps rocksdb
 	@tests/scripts/explore.sh $(or $(MINUTES),10)
 
-foreign-s3: test-deps build
-	@tests/scripts/foreign-s3.sh
-
 stores: test-deps build
-	@tests/stores/run.sh $(ONLY)
+	@$(ENV); tests/clients/stores.py --yin "$$CARGO_TARGET_DIR/debug/yin" $(ONLY)
+	@$(ENV); $(if $(ONLY),,tests/clients/buckets.py --yin "$$CARGO_TARGET_DIR/debug/yin")
 
 clients: test-deps build
 	@$(HAS_NODE_20) || { echo "the JavaScript clients need Node.js 20 or later: see https://nodejs.org"; exit 1; }

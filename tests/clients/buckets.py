@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Moves a site of three nodes from MinIO to Garage with the commands in docs/guides/change-bucket.md, makes the usual
+"""Moves a site of three nodes from MinIO to Garage with the commands in docs/guides/buckets.md, makes the usual
 mistakes on the way, and then fills the bucket to its quota.
 
     tests/clients/buckets.py --yin PATH
@@ -7,44 +7,20 @@ mistakes on the way, and then fills the bucket to its quota.
 The servers and rclone are installed once, with micromamba."""
 import argparse
 import json
-import pathlib
 import re
 import signal
-import struct
-import sys
-import tempfile
 import time
 import urllib.error
 import urllib.request
 
-from cluster import OPENER, ROOT, TIMEOUT_S, Cluster, publish, register, until, v1
+from cluster import CLIP, OPENER, ROOT, TIMEOUT_S, Cluster, large_clip, publish, register, until, v1, work_folder
 from s3_servers import Garage, Minio, run
 
 NODES = range(3)
 # A mistake must be reported this soon after the node's start.
 REPORTED_WITHIN_S = 30
-CLIP = (ROOT / "tests/fixtures/clip1.mp4").read_bytes()
-MANUAL = (ROOT / "docs/guides/change-bucket.md").read_text()
+MANUAL = (ROOT / "docs/guides/buckets.md").read_text()
 OUTDATED = "wrong bucket or an outdated copy"
-
-
-def large_clip():
-    """The clip with 9 MiB of filler in its last sample, so that nodes send it in parts."""
-    filler = 9 << 20
-    clip = bytearray(CLIP)
-
-    def word(at):
-        return struct.unpack_from(">I", clip, at)[0]
-
-    def last_entry(counter):
-        return counter + 4 * word(counter)
-
-    mdat = clip.index(b"mdat")
-    tracks = [clip.index(b"trak"), clip.rindex(b"trak", 0, mdat)]
-    last_track = max(tracks, key=lambda at: word(last_entry(clip.index(b"stco", at) + 8)))
-    for size in [mdat - 4, last_entry(clip.index(b"stsz", last_track) + 12)]:
-        struct.pack_into(">I", clip, size, word(size) + filler)
-    return bytes(clip) + bytes(filler)
 
 
 class Site(Cluster):
@@ -271,17 +247,10 @@ def main():
     arguments = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     arguments.add_argument("--yin", default="yin", help="the binary")
     yin = arguments.parse_args().yin
-    tools = pathlib.Path(run(ROOT / "tests/stores/install.sh", "garage_minio").strip()) / "conda/bin"
-    with tempfile.TemporaryDirectory() as work:
-        try:
-            with Minio(tools, work) as old, Garage(tools, work) as new:
-                old.admin("version enable minio/yin")
-                with Site(yin, work, old, new) as site:
-                    check(site)
-        except BaseException:
-            for log in sorted(pathlib.Path(work).glob("*.log")):
-                print(log.name, *log.read_text().splitlines()[-8:], sep="\n", file=sys.stderr)
-            raise
+    with work_folder() as work, Minio(work) as old, Garage(work) as new:
+        old.admin("version enable minio/yin")
+        with Site(yin, work, old, new) as site:
+            check(site)
     print("buckets: passed")
 
 

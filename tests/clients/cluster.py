@@ -8,13 +8,17 @@ import random
 import re
 import signal
 import socket
+import struct
 import subprocess
+import sys
+import tempfile
 import time
 import urllib.parse
 import urllib.request
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 TIMEOUT_S = 60
+CLIP = (ROOT / "tests/fixtures/clip1.mp4").read_bytes()
 KEYS = {"YIN_S3_ACCESS_KEY": "test", "YIN_S3_SECRET_KEY": "test-secret-key"}
 # A proxy for downloads cannot reach the nodes.
 OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -75,6 +79,37 @@ def publish(url, login, title, content):
     request = urllib.request.Request(f"{url}/v1/videos", body + b"--BOUNDARY--\r\n", headers)
     with OPENER.open(request, timeout=TIMEOUT_S) as response:
         return json.load(response)
+
+
+def large_clip():
+    """The clip with 9 MiB of filler in its last sample, so that nodes send it in parts."""
+    filler = 9 << 20
+    clip = bytearray(CLIP)
+
+    def word(at):
+        return struct.unpack_from(">I", clip, at)[0]
+
+    def last_entry(counter):
+        return counter + 4 * word(counter)
+
+    mdat = clip.index(b"mdat")
+    tracks = [clip.index(b"trak"), clip.rindex(b"trak", 0, mdat)]
+    last_track = max(tracks, key=lambda at: word(last_entry(clip.index(b"stco", at) + 8)))
+    for size in [mdat - 4, last_entry(clip.index(b"stsz", last_track) + 12)]:
+        struct.pack_into(">I", clip, size, word(size) + filler)
+    return bytes(clip) + bytes(filler)
+
+
+@contextlib.contextmanager
+def work_folder():
+    """A temporary folder. After a failure, the ends of its logs are printed."""
+    with tempfile.TemporaryDirectory() as work:
+        try:
+            yield pathlib.Path(work)
+        except BaseException:
+            for log in sorted(pathlib.Path(work).glob("*.log")):
+                print(log.name, *log.read_text().splitlines()[-8:], sep="\n", file=sys.stderr)
+            raise
 
 
 class Loopback:

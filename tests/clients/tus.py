@@ -15,14 +15,14 @@ import os
 import pathlib
 import re
 import socket
-import subprocess
 import sys
 import tempfile
 import threading
 import urllib.request
 
-from cluster import KEYS, ROOT, Cluster, free_port, register, until
+from cluster import Cluster, free_port, register, until
 from proxies import Proxy, use_tools
+from s3_servers import Versity
 from uploads import CLIP, run
 
 HERE = pathlib.Path(__file__).resolve().parent / "tus"
@@ -132,11 +132,12 @@ def clients(yin, work):
 
 class OnVersity(Cluster):
     def start_s3(self):
-        (self.work / "s3/yin").mkdir(parents=True)
-        tools = run([ROOT / "tests/stores/install.sh", "versitygw"], ".").strip()
-        self.processes["s3"] = subprocess.Popen([
-            f"{tools}/versitygw", "--quiet", "--port", self.s3, "--access", KEYS["YIN_S3_ACCESS_KEY"],
-            "--secret", KEYS["YIN_S3_SECRET_KEY"], "posix", self.work / "s3"], stdout=subprocess.DEVNULL)
+        server = Versity(self.work)
+        self.s3 = server.address
+        self.environment |= server.settings()
+        # The server then ends with the nodes.
+        server.processes = self.processes
+        server.start_all()
 
 
 def memory(yin, work):

@@ -1,6 +1,6 @@
 //! S3 servers that behave differently from AWS, corrupt blobs, and credentials provided by AWS.
 //!
-//! `tests/stores` does more of this with real servers of other projects.
+//! `tests/clients/stores.py` does more of this with real servers of other projects.
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
