@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 
-import { Cluster } from "./audience/cluster.mjs";
+import { Cluster } from "./cluster.mjs";
 import * as tabs from "./audience/tabs.mjs";
 import * as viewers from "./audience/viewers.mjs";
 import * as views from "./audience/views.mjs";

@@ -3,7 +3,7 @@ import { spawn } from "node:child_process";
 import { EventEmitter, once } from "node:events";
 import { readFileSync, rmSync } from "node:fs";
 
-import { printHeader, printRow } from "./site.mjs";
+import { printHeader, printRow } from "./table.mjs";
 import { PHONE } from "../../app/people.mjs";
 
 const FLAGS = "--headless --no-sandbox --no-first-run --no-proxy-server --mute-audio --ignore-certificate-errors --remote-debugging-pipe";

@@ -11,7 +11,8 @@ import { parseArgs } from "node:util";
 import { PURPOSES, bytesByPurpose, recordDownloads } from "./bytes.mjs";
 import { shape } from "./link.mjs";
 import { measureMemory } from "./memory.mjs";
-import { poll, printHeader, printRow, quantile, startSite } from "./site.mjs";
+import { poll, startSite } from "./cluster.mjs";
+import { printHeader, printRow, quantile } from "./table.mjs";
 import { measureTransfers } from "./transfer.mjs";
 import { DESKTOP, PHONE, openBrowser } from "../../app/people.mjs";
 

@@ -8,7 +8,8 @@ import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { basename, resolve } from "node:path";
 import { parseArgs } from "node:util";
 
-import { poll, printHeader, printRow, startSite } from "./site.mjs";
+import { poll, startSite } from "./cluster.mjs";
+import { printHeader, printRow } from "./table.mjs";
 
 const options = Object.fromEntries(["yin", "before", "vmaf", "dir", "only"].map((name) => [name, { type: "string" }]));
 const { values: args, positionals } = parseArgs({ options, allowPositionals: true });
@@ -26,6 +27,7 @@ const now = await startSite(resolve(args.yin), `${dir}/now`);
 now.admin("config set media.av1_views_min 1");
 if (args.only !== "bytes") await table(["Playable, s before", "now", "÷", "PeerTube ÷", "Ladder ÷", "PeerTube ÷", "Stored MB before", "now"], costs);
 if (args.only !== "cpu") await table(["VMAF of plain x264", "H.264", "AV1", "H.264 bytes ÷", "AV1 bytes ÷", "PeerTube ÷"], quality);
+process.exit();
 
 async function table(names, measure) {
   printHeader("Clip", ...names);

@@ -5,7 +5,7 @@ import { connect, constants } from "node:http2";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { shape } from "./link.mjs";
-import { printHeader, printRow, quantile } from "./site.mjs";
+import { printHeader, printRow, quantile } from "./table.mjs";
 
 const CONNECTIONS = 21;
 const DOWNLOAD_MS = 3_000;

@@ -1,9 +1,9 @@
 //! Checks Markdown files: relative links lead to existing files and headings, and the manual's two indexes are
-//! complete.
+//! complete. The pages that code names exist too.
 use std::path::{Component, Path, PathBuf};
 
 use crate::assert_none;
-use crate::source;
+use crate::source::{self, File};
 
 /// Returns the lines outside fenced code blocks.
 fn prose(text: &str) -> impl Iterator<Item = &str> {
@@ -68,6 +68,22 @@ fn broken_links(path: &str, text: &str, read: impl Fn(&str) -> Option<String>) -
         .collect()
 }
 
+/// Finds paths such as `docs/guides/backup.md#restore` in code that are not the end of any of the `pages`.
+fn missing_pages(path: &str, text: &str, pages: &[&File]) -> Vec<String> {
+    let exists = |mention: &str| {
+        let (file, anchor) = mention.split_once('#').unwrap_or((mention, ""));
+        let file = file.trim_start_matches(['.', '/']);
+        let mut named = pages.iter().filter(|it| it.path.ends_with(file));
+        named.any(|page| anchor.is_empty() || anchors(&page.text).any(|it| it == anchor))
+    };
+    text.split(|it: char| !it.is_ascii_alphanumeric() && !"_-./#".contains(it))
+        .map(|word| word.trim_end_matches('.'))
+        .filter(|word| word.contains('/') && format!("{word}#").contains(".md#"))
+        .filter(|mention| !exists(mention))
+        .map(|mention| format!("{path}: there is no {mention}"))
+        .collect()
+}
+
 /// Finds `pages` that the file at `index`, whose content is `text`, does not link to.
 fn unlisted(index: &str, text: &str, pages: &[&str]) -> Vec<String> {
     let listed: Vec<String> = links(text).filter_map(|it| resolve(index, it)).collect();
@@ -95,6 +111,17 @@ mod rules_can_fail {
     }
 
     #[test]
+    fn a_missing_page_in_code() {
+        let page = File {
+            path: "docs/a/b.md".to_owned(),
+            text: "# Restore\n".to_owned(),
+        };
+        let text = "// See docs/a/b.md. (../a/b.md#restore), `a/b.md#gone` and docs/c.md.";
+        let expected = ["a/b.md#gone", "docs/c.md"].map(|it| format!("x.rs: there is no {it}"));
+        assert_eq!(missing_pages("x.rs", text, &[&page]), expected);
+    }
+
+    #[test]
     fn an_unlisted_page() {
         let pages = ["docs/SUMMARY.md", "docs/a/b.md", "docs/c.md"];
         let violations = unlisted("docs/SUMMARY.md", "- [B](a/b.md)", &pages);
@@ -116,6 +143,19 @@ fn links_lead_somewhere() {
         .flat_map(|file| broken_links(&file.path, &file.text, read))
         .collect();
     assert_none("links", &violations);
+}
+
+#[test]
+fn pages_that_code_names_exist() {
+    let files = source::files();
+    let (pages, code): (Vec<&File>, Vec<&File>) =
+        files.iter().partition(|file| file.has_extension("md"));
+    let violations: Vec<String> = code
+        .iter()
+        .filter(|file| !file.path.starts_with("tests/tests/tidy/"))
+        .flat_map(|file| missing_pages(&file.path, &file.text, &pages))
+        .collect();
+    assert_none("pages in code", &violations);
 }
 
 #[test]

@@ -2,9 +2,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { until } from "../../../app/sample.mjs";
-import { printHeader, printRow } from "../site.mjs";
+import { printHeader, printRow } from "../table.mjs";
 import { mapParallel, registerMany, statusOf } from "./client.mjs";
-import { MIB } from "./cluster.mjs";
+import { MIB } from "../cluster.mjs";
 import { anonymousBytes, openFiles, watchMemory } from "./meter.mjs";
 import { Tab } from "./tab.mjs";
 

@@ -8,7 +8,7 @@ import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { until } from "../../../app/sample.mjs";
-import { printHeader, printRow, quantile } from "../site.mjs";
+import { printHeader, printRow, quantile } from "../table.mjs";
 import { Client, mapParallel, registerMany, statusOf } from "./client.mjs";
 import { anonymousBytes, cpuMs, logBytes, sum } from "./meter.mjs";
 import { Tab } from "./tab.mjs";

@@ -4,9 +4,9 @@ import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { until } from "../../../app/sample.mjs";
-import { poll, printHeader, printRow } from "../site.mjs";
+import { MIB, poll } from "../cluster.mjs";
+import { printHeader, printRow } from "../table.mjs";
 import { Client, mapParallel, registerMany } from "./client.mjs";
-import { MIB } from "./cluster.mjs";
 import { anonymousBytes, sum, watchMemory } from "./meter.mjs";
 
 const VOTER_BUDGET_BYTES = 8_192 * MIB;

@@ -1,15 +1,16 @@
-// An S3 server and nodes on loopback. The nodes serve HTTPS, and trust no proxy.
+// An S3 server and nodes, for the benchmarks in this folder. The nodes serve HTTPS, and plain HTTP on the same port.
 import { strict as assert } from "node:assert";
 import { execFileSync, spawn, spawnSync } from "node:child_process";
+import { X509Certificate, createHash } from "node:crypto";
 import { once } from "node:events";
-import { closeSync, openSync, writeFileSync } from "node:fs";
+import { closeSync, existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { until } from "../../../app/sample.mjs";
-import { ENV, freePort } from "../site.mjs";
-import { statusOf } from "./client.mjs";
+import { call, logIn, register, until } from "../../app/sample.mjs";
+import { statusOf } from "./audience/client.mjs";
 
 export const MIB = 2 ** 20;
+const ENV = { PATH: process.env.PATH, YIN_S3_ACCESS_KEY: "bench", YIN_S3_SECRET_KEY: "bench-secret-key" };
 const COMMAND_TIMEOUT_MS = 60_000;
 const START_TIMEOUT_MS = 300_000;
 const POLL_MS = 200;
@@ -19,7 +20,8 @@ const LEVEL_MIN = 13;
 const WARNED = 3;
 /** These limits would only slow down the preparation, whose requests all come from one address. */
 const RAISED_LIMITS = ["register_per_address", "upload_per_address", "write_per_address", "write_per_user"];
-const SETTINGS = [
+/** For an audience: many cheap accounts, and no transcoding. */
+const AUDIENCE = [
   "[api.password]",
   "memory_kib = 8",
   "passes = 1",
@@ -27,18 +29,51 @@ const SETTINGS = [
   ...RAISED_LIMITS.map((name) => `${name} = { per_second = 1_000_000, burst = 1_000_000 }`),
   "[media]",
   "jobs_max = 0",
-  "[https]",
-  "certificate_file = 'certificate'",
-  "key_file = 'key'",
 ];
+const HTTPS = ["[https]", "certificate_file = 'certificate'", "key_file = 'key'"];
+
+const freePort = () => Number(execFileSync(new URL("../../scripts/free-port.py", import.meta.url).pathname));
+for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
+
+/** Starts one node that transcodes, with an author and a viewer. It continues with the data in `dir`, if there is any. */
+export async function startSite(yin, dir, address = "127.0.0.1") {
+  const isNew = !existsSync(`${dir}/node1`);
+  mkdirSync(dir, { recursive: true });
+  const cluster = await Cluster.create(yin, dir, { address, settings: ["[api]", "trusted_proxies = ['127.0.0.1']"] });
+  const node = await cluster.add();
+  const url = `http://127.0.0.1:${node.port}`;
+  await until(
+    () => call(url, null, "GET", "site"),
+    (site) => site.features.includes("transcoding"),
+  );
+  const admin = (line) => node.admin(...line.split(" "));
+  const isIdle = () =>
+    JSON.parse(admin("jobs --backlog --output json")).queues.every((it) => it.waiting + it.running === 0);
+  const [author, viewer] = await Promise.all(["author", "viewer"].map((name) => (isNew ? register : logIn)(url, name)));
+  const { publicKey } = new X509Certificate(readFileSync(`${dir}/certificate`));
+  const pin = createHash("sha256")
+    .update(publicKey.export({ type: "spki", format: "der" }))
+    .digest("base64");
+  return { port: node.port, pid: node.pid, pin, isNew, admin, idle: () => poll(isIdle, 1_000), author, viewer };
+}
+
+/** Returns the first true result of `get`, within an hour. */
+export async function poll(get, intervalMs) {
+  for (let waited = 0; waited < 3_600_000; waited += intervalMs) {
+    const value = await get();
+    if (value) return value;
+    await sleep(intervalMs);
+  }
+  throw new Error(`timed out waiting for ${get}`);
+}
 
 export class Cluster {
   nodes = [];
   #children = new Set();
 
-  /** Starts the S3 server in the empty directory `dir`. */
-  static async create(yin, dir) {
-    const cluster = new Cluster(yin, dir);
+  /** Starts the S3 server in `dir`. The nodes will listen on `address`, and have the lines of TOML in `settings`. */
+  static async create(yin, dir, { address = "127.0.0.1", settings = AUDIENCE } = {}) {
+    const cluster = new Cluster(yin, dir, address, settings);
     const key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", "key"];
     const certificate = ["-x509", "-subj", "/CN=localhost", "-addext", "subjectAltName=IP:127.0.0.1"];
     execFileSync("openssl", ["req", ...key, ...certificate, "-out", "certificate"], { cwd: dir, stdio: "pipe" });
@@ -47,9 +82,11 @@ export class Cluster {
     return cluster;
   }
 
-  constructor(yin, dir) {
+  constructor(yin, dir, address, settings) {
     this.yin = yin;
     this.dir = dir;
+    this.address = address;
+    this.settings = settings;
     this.s3Port = freePort();
     process.on("exit", () => this.#children.forEach((child) => child.kill("SIGKILL")));
   }
@@ -63,7 +100,7 @@ export class Cluster {
       const [token] = first.admin("token").match(/YINJOIN-\S+/);
       await node.start({ flags: ["--join", first.clusterAddress, "--token", token] });
     } else {
-      node.admin("init");
+      if (!existsSync(node.data)) node.admin("init");
       await node.start();
       // A new cluster raises its feature level shortly after its start.
       await until(
@@ -107,9 +144,14 @@ class Node {
 
   /** Waits until the node is ready. The `flags`, and the lines of TOML in `settings`, apply only to this start. */
   async start({ flags = [], settings = [] } = {}) {
-    writeFileSync(`${this.data}.toml`, [...SETTINGS, ...settings].join("\n"));
+    writeFileSync(`${this.data}.toml`, [...this.cluster.settings, ...HTTPS, ...settings].join("\n"));
     const files = ["--config", `${this.name}.toml`, "--data", this.name];
-    const addresses = ["--http-listen", `127.0.0.1:${this.port}`, "--cluster-listen", this.clusterAddress];
+    const addresses = [
+      "--http-listen",
+      `${this.cluster.address}:${this.port}`,
+      "--cluster-listen",
+      this.clusterAddress,
+    ];
     const bucket = ["--s3-endpoint", `http://127.0.0.1:${this.cluster.s3Port}`, "--s3-path-style"];
     this.#child = this.cluster.spawn(this.name, ["serve", ...files, ...addresses, ...bucket, ...this.flags, ...flags]);
     await untilStarted(this.#child, async () => assert.equal(await statusOf(this, "/readyz"), 200));
