@@ -23,7 +23,7 @@ if ! grep -qsw bbr /proc/sys/net/ipv4/tcp_available_congestion_control; then
     if modprobe tcp_bbr && echo tcp_bbr >/etc/modules-load.d/yin.conf; then
         echo "compose: loaded the kernel module tcp_bbr, and added it to /etc/modules-load.d/yin.conf" >&2
     else
-        echo "compose: continuing without TCP BBR. See docs/guides/packet-loss.md" >&2
+        echo "compose: continuing without TCP BBR. See docs/guides/https.md" >&2
     fi
 fi
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the reconnection loops of docs/guides/event-clients.md in Chromium, okhttp-sse and httpx-sse, through nginx
+"""Runs the reconnection loops of docs/guides/notifications.md in Chromium, okhttp-sse and httpx-sse, through nginx
 with its default settings. Their node is stopped, and later killed, while messages are sent at another node. Each
 client must receive every message once and in order, and must stop when its session ends.
 
@@ -20,7 +20,7 @@ import tempfile
 from cluster import ROOT, Cluster, free_port, register, until, v1
 from proxies import use_tools
 
-LOOPS = dict(re.findall(r"```(\w+)\n(.*?)```", (ROOT / "docs/guides/event-clients.md").read_text(), re.S))
+LOOPS = dict(re.findall(r"```(\w+)\n(.*?)```", (ROOT / "docs/guides/notifications.md").read_text(), re.S))
 # Each client prints its events and its final status as JSON lines.
 MAINS = {
     "js": """const print = (it) => console.log(JSON.stringify(it));

@@ -86,7 +86,7 @@ must_reject() {
     fi
     echo "server-test: rejected as expected: $reason"
 }
-# As in docs/guides/systemd.md, the binary is named without a folder.
+# As in docs/guides/upgrade.md, the binary is named without a folder.
 must_reject "no node on this machine yet" inside env -C /opt/test deploy/server.sh yin
 must_reject "edit /etc/yin/yin.toml" server /opt/test/yin --found
 must_reject "write the bucket's access-key" server /opt/test/yin --found

@@ -93,7 +93,7 @@ impl ChildOutput {
                 tracing::warn!(
                     missing = missing.join(", "),
                     "uploads are decoded with less protection than Linux offers: allow it in the kernel, the \
-                     container's profile or the systemd unit; see docs/concepts/security.md for the risks"
+                     container's profile or the systemd unit; see SECURITY.md for the risks"
                 );
             });
         }

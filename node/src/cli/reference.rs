@@ -13,7 +13,7 @@ const CLI_HEAD: &str = "\
 
 <!-- Generated from the command definitions by `make reference`. Do not edit. -->
 
-Every command also accepts `--help` and `--version`. [Administration](../guides/administration.md) explains how commands reach a running node.
+Every command also accepts `--help` and `--version`. [Administer nodes](../guides/nodes.md#connect-to-a-node) explains how commands reach a running node.
 ";
 
 const SETTINGS_HEAD: &str = "\
@@ -23,7 +23,7 @@ const SETTINGS_HEAD: &str = "\
 
 These settings are replicated and [changed with `yin config`](../guides/cluster-settings.md). A cluster value overrides the same setting in the [node configuration](configuration.md). The default applies if neither sets it.
 
-| Setting | Default | Unit | Allowed values | Description | In the [admin area](../guides/admin-area.md) |
+| Setting | Default | Unit | Allowed values | Description | In the [admin area](../guides/public-site.md#the-admin-area) |
 |---|---|---|---|---|---|
 ";
 

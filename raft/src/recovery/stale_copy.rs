@@ -17,7 +17,7 @@
 //! start.
 //!
 //! A detected copy is treated as corrupt, and the node rejoins as a new learner. A copy that no live voter can
-//! detect is accepted; `docs/concepts/corruption.md` lists these cases.
+//! detect is accepted; `docs/concepts/failures.md` lists these cases.
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

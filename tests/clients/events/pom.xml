@@ -1,4 +1,4 @@
-<!-- The library of the Java loop in docs/guides/event-clients.md. -->
+<!-- The library of the Java loop in docs/guides/notifications.md. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>yin</groupId>

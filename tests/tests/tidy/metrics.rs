@@ -299,8 +299,6 @@ fn operators_read_only_of_metrics_that_exist() {
     let violations: Vec<String> = files
         .iter()
         .filter(|file| file.has_extension("md") || file.path.starts_with("deploy/"))
-        // It lists the former names.
-        .filter(|file| file.path != "CHANGELOG.md")
         .flat_map(|file| unknown_metrics(&file.path, &file.text, &found))
         .collect();
     assert_none("documents", &violations);

@@ -1,5 +1,5 @@
 //! Formats each tracing event as one JSON line. All lines start with the same fields, so one collector rule
-//! can parse them; see `docs/reference/logs.md`.
+//! can parse them; see `docs/guides/monitoring.md`.
 use std::fmt;
 use std::fmt::Write as _;
 use std::io::Write as _;

@@ -1,4 +1,4 @@
-//! The laws of `docs/concepts/moderation-laws.md`, checked after every step of random histories.
+//! The laws of `docs/guides/moderation.md#moderation-laws`, checked after every step of random histories.
 //!
 //! The checks know no rule of the model. They compare what its queries show before and after a command.
 mod decisions;

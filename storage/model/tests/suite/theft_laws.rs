@@ -1,4 +1,4 @@
-//! The laws of `docs/concepts/stolen-accounts.md`, checked in random histories of a thief and a moderator.
+//! The laws of `docs/guides/accounts.md#stolen-accounts`, checked in random histories of a thief and a moderator.
 //!
 //! The checks know no rule of the model. The owner does what a person would try, and the laws say what must come of it.
 //! They also run on the rules of release 0.12, where they must fail.

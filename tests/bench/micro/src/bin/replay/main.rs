@@ -1,5 +1,5 @@
 //! Measures the for-you ranking on the log of impressions in the standard input, or with simulated viewers if the
-//! first argument is `--simulate`. `docs/guides/feeds.md` defines the format and the measures.
+//! first argument is `--simulate`. `docs/guides/benchmarks.md` defines the format and the measures.
 mod log;
 mod simulation;
 
