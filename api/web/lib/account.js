@@ -58,6 +58,8 @@ const CLOCK_ERROR_MS = 5 * 60_000;
 
 /** Counts the accounts that have left. Components below a key with this value lose their state. */
 export const departures = new Store(0);
+/** The promise of the latest write. */
+export const lastWrite = new Store(null);
 /** The last task of each queue of `inOrder`. */
 const queues = new Map();
 let presence = new AbortController();
@@ -253,7 +255,9 @@ async function write(method, path, options) {
   const tell = (change) => options.signal.aborted || announce({ kind: `${method} ${path}`, isOwn: true, ...change });
   const send = () => exchange(method, path, options);
   try {
-    const result = await (options.isSlow ? send() : watchingNode(send));
+    const sending = options.isSlow ? send() : watchingNode(send);
+    lastWrite.value = sending;
+    const result = await sending;
     tell({ result });
     return result;
   } catch (failure) {

@@ -6,8 +6,6 @@ import { Icon } from "./icon.js";
 import { closeModal } from "./modal.js";
 import { t } from "../lib/texts.js";
 
-const DOUBLE_TAP_MS = 600;
-
 /**
  * `isSticky`: a click outside does not close it, as after typing in one of its text areas. `isSheet`: on a phone, it
  * rises from the bottom edge. `heading` is the markup of `title`, if it needs any.
@@ -16,7 +14,6 @@ export function Dialog({ title, heading, icon, onClose = closeModal, isSticky, i
   const dialog = useRef(null);
   const pressed = useRef(null);
   const hasText = useRef(false);
-  const opened = useRef(performance.now());
   useLayoutEffect(() => {
     const element = dialog.current;
     element.showModal();
@@ -30,17 +27,11 @@ export function Dialog({ title, heading, icon, onClose = closeModal, isSticky, i
   const closeOutside = ({ target }) => {
     if (!isSticky && !hasText.current && target === dialog.current && target === pressed.current) onClose();
   };
-  // If a double tap opened the dialog, its second tap would choose whatever has appeared under the finger.
-  const ignoreSecondTap = (event) => {
-    if (event.detail < 2 || event.timeStamp - opened.current > DOUBLE_TAP_MS) return;
-    event.preventDefault();
-    event.stopImmediatePropagation();
-  };
   return html`
     <dialog class=${isSheet ? "is-sheet" : ""} aria-label=${title} ref=${dialog} onCancel=${onClose} onInput=${onInput}
       onPointerDown=${(event) => {
         pressed.current = event.target;
-      }} onClickCapture=${ignoreSecondTap} onClick=${closeOutside}>
+      }} onClick=${closeOutside}>
       <div class="stack">
         <button class="plain close" aria-label=${t("close")} onClick=${onClose}><${Icon} name="close" /></button>
         ${icon && html`<span class="sign"><${Icon} name=${icon} /></span>`}

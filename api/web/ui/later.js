@@ -18,10 +18,10 @@ const STYLES = ["pages", "community", "discovery", "chat", "remix"];
 const modules = new Map();
 let styles = null;
 
-/** Loads a module, such as "pages/comments", and the style sheets of all pages. */
+/** Loads a module, such as "pages/comments", and what all pages need. */
 export async function loadPage(name) {
   styles ??= loadStyles();
-  const [module] = await Promise.all([importModule(`${name}.js`), styles]);
+  const [module] = await Promise.all([importModule(`${name}.js`), importModule("ui/taps.js"), styles]);
   modules.set(name, module);
 }
 

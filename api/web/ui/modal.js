@@ -1,9 +1,12 @@
 // The dialog that is open over the page, such as a menu or a confirmation. Opening another one replaces it.
 import { accountStore } from "../lib/changes.js";
 import { panel, route } from "../lib/route.js";
+import { Store } from "../lib/store.js";
 
 /** The rendered dialog, or `null`. */
 export const modal = accountStore(null);
+/** For ui/taps.js, which loads later. */
+export const lastClick = new Store(null);
 
 export function closeModal() {
   modal.value = null;
@@ -21,3 +24,6 @@ export function markPlace() {
 
 route.subscribe(closeModal);
 panel.subscribe(closeModal);
+addEventListener("click", (event) => {
+  lastClick.value = event;
+});

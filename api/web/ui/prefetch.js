@@ -1,6 +1,7 @@
 // Loads code in advance, a little at a time, while the video can spare the link. A user who is logged in gets their
 // pages, and a guest only the comments. The other files are then added to the copy of lib/copy.js.
 import { loadPage } from "./later.js";
+import "./taps.js";
 import { account } from "../lib/account.js";
 import { fetchModule, missingFor, sources } from "../lib/code.js";
 import { keepFile, keepFirstScreen, missingFromCopy } from "../lib/copy.js";

@@ -19,9 +19,5 @@ export function Subpage({ title, parent, children }) {
 
 /** `variant` has the button's CSS classes. */
 export function BackButton({ parent, variant = "plain" }) {
-  function onClick(event) {
-    // The previous page may have its own Back button at this place, which gets the second half of a double click.
-    if (event.detail !== 2) goBack(parent);
-  }
-  return html`<button class=${variant} aria-label=${t("back")} onClick=${onClick}><${Icon} name="back" /></button>`;
+  return html`<button class=${variant} aria-label=${t("back")} onClick=${() => goBack(parent)}><${Icon} name="back" /></button>`;
 }
