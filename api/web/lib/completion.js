@@ -1,6 +1,7 @@
 // Finds the mention or hashtag that is being typed, and the names that complete it.
 import { read } from "./account.js";
 import { tokensOf } from "./links.js";
+import { isOneWord } from "./names.js";
 
 const SUGGESTIONS_MAX = 6;
 /** The server rejects a longer query. */
@@ -26,9 +27,7 @@ export async function suggestionsFor({ sign, query }) {
   /** @type {{ items: { name: string }[] }} */
   const { items } = await read(sign === "@" ? "search/users" : "search/tags", { q: query, limit: SUGGESTIONS_MAX });
   const isExact = ({ name }) => Number(name.toLowerCase() === query.toLowerCase());
-  // A name with a space or an emoji would mention someone else.
-  const isOneWord = ({ name }) => tokensOf(sign + name)[0]?.text === sign + name && !/[.-]$/.test(name);
-  return items.filter(isOneWord).sort((one, other) => isExact(other) - isExact(one));
+  return items.filter(({ name }) => isOneWord(sign + name)).sort((one, other) => isExact(other) - isExact(one));
 }
 
 /** Returns `text` with `name` in place of the word, and the `caret` after it. */

@@ -44,6 +44,7 @@ export async function newRecoveryCodes(password) {
 }
 
 export async function changePassword(old_password, new_password) {
+  checkDiffers({ old_password, new_password });
   const send = (old_password) => call("PUT", "me/password", { body: { old_password, new_password }, ...SLOW });
   try {
     await send(old_password);
@@ -57,6 +58,7 @@ export async function changePassword(old_password, new_password) {
 /** Replaces the password and the recovery codes, ends all sessions, and logs in again. Passes the codes to `show`. */
 export async function secureAccount(body, show) {
   const { name } = account.value;
+  checkDiffers(body);
   try {
     show(await resetSecurity(body));
   } catch (failure) {
@@ -117,6 +119,11 @@ export async function deleteAccount(password) {
   });
   account.value = null;
   needsReauthentication.value = true;
+}
+
+function checkDiffers({ old_password, new_password }) {
+  if (old_password !== new_password) return;
+  throw Object.assign(new Failure({}), { text: "samePassword", field: "new_password" });
 }
 
 /** Returns the new recovery codes. `call` would drop them if the event stream reported the end of the session first. */

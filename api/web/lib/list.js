@@ -7,6 +7,9 @@ const NOTHING = 0;
 const HEAD = 1;
 const ALL = 2;
 const RETRY_MS = 3_000;
+/** After so many failures in a row, the pauses are longer; after the second number, the user must ask. */
+const QUICK_RETRIES = 10;
+const RETRIES_MAX = 40;
 
 /** @template [T=any] */
 export class List {
@@ -41,6 +44,7 @@ export class List {
   #isHeadDue = false;
   #watchers = new Set();
   #timer;
+  #failures = 0;
 
   /**
    * @param {(cursor?: string) => Promise<{ items: any[], next_cursor?: string }>} fetchPage
@@ -92,6 +96,12 @@ export class List {
     this.#isHeadDue = true;
     return this.#load();
   };
+
+  /** Reloads all pages, unless events keep them current. */
+  reload() {
+    if (!this.#rules.isLive) this.#stale = ALL;
+    return this.refresh();
+  }
 
   /** Like `refresh`, and moves to the first item if that is new. */
   async showNewest() {
@@ -307,13 +317,15 @@ export class List {
   }
 
   #fail(failure, stale) {
+    this.#failures = this.failure ? this.#failures + 1 : 1;
     this.failure = failure;
     this.#stale = Math.max(this.#stale, stale);
     this.#wanted.more = false;
     if (stale && [403, 404].includes(failure.status) && failure.isRejection) this.#withdraw();
-    if (failure.isRejection && failure.status !== 429) return;
+    if ((failure.isRejection && failure.status !== 429) || this.#failures > RETRIES_MAX) return;
     clearTimeout(this.#timer);
-    const pause = Math.max(RETRY_MS, failure.backoffMs || 0) * (document.hidden ? 10 : 1);
+    const pause =
+      Math.max(RETRY_MS, failure.backoffMs || 0) * (document.hidden || this.#failures > QUICK_RETRIES ? 10 : 1);
     this.#timer = setTimeout(() => this.failure && this.#watchers.size > 0 && this.more(), pause);
   }
 

@@ -7,6 +7,7 @@ import { account, call, endedName, isLoggedIn, linkKeyOf } from "./account.js";
 import { onChanges } from "./changes.js";
 import { isGroup } from "./groups.js";
 import { newKey } from "./keys.js";
+import { partsOf } from "./links.js";
 import { Failure, REQUEST_EXPIRED, request } from "./server.js";
 import { Store, keep, onStorage, readStored, storedNames } from "./store.js";
 import { explain, t } from "./texts.js";
@@ -20,7 +21,7 @@ const PAUSE_MIN_MS = 1_000;
 const PAUSE_MAX_MS = 15_000;
 /** If another tab makes no progress for this time, this one sends too. That tab may be closed or frozen. */
 const TAKEOVER_MS = 5_000;
-export const USER_NOT_FOUND = 3001;
+const USER_NOT_FOUND = 3001;
 const VIDEO_NOT_FOUND = 3002;
 export const MESSAGE_NOT_FOUND = 3040;
 const RATE_LIMITED = 4004;
@@ -39,15 +40,17 @@ let interrupted = [];
 let takeover;
 
 /**
- * Adds an entry for the account that is logged in, and begins to send it.
+ * Adds an entry for the account that is logged in, and begins to send it. Returns its key.
  * Throws a [Failure] if the outbox already has `ENTRIES_MAX` entries.
  * @param {Pick<OutboxEntry, "path" | "title" | "text" | "body" | "after" | "thread">} written
  */
 export function enqueue(written) {
   if (reload().length >= ENTRIES_MAX) throw Object.assign(new Failure({}), { text: "outbox.full" });
   const linkKey = linkKeyOf(written.path);
-  store({ ...written, linkKey, key: newKey(), writer: account.value.id, writtenAt: nextTime(), state: "pending" });
+  const key = newKey();
+  store({ ...written, linkKey, key, writer: account.value.id, writtenAt: nextTime(), state: "pending" });
   sendAll();
+  return key;
 }
 
 /** Sends a rejected or unconfirmed entry again. A rejected one moves to the end, since others have passed it. */
@@ -70,11 +73,6 @@ export function explainRejection(entry) {
   // A user who blocks the writer looks like a missing one, although the conversation has their name.
   if (entry.rejection.code === USER_NOT_FOUND) return t("outbox.unreachable");
   return explain(entry.rejection, isMessage(entry) ? "conversations" : "comments");
-}
-
-/** Returns the body of a message that leaves the read mark alone, since its sender may not have seen all messages. */
-export function keepingUnread(body) {
-  return { ...body, keep_unread: true };
 }
 
 /** Returns the highest id of these messages or comments, as the `after` of an entry. */
@@ -112,10 +110,14 @@ async function sendInOrder(path) {
       pauseMs = PAUSE_MIN_MS;
       continue;
     }
-    await new Promise((resolve) => {
+    const pause = new Promise((resolve) => {
       senders.set(path, resolve);
-      setTimeout(resolve, Math.max(pauseMs, failure.backoffMs || 0));
+      setTimeout(resolve, pauseMs);
     });
+    // Nothing shortens the wait that the server has asked for. A rate limit holds at every node.
+    const waitMs = failure.code === RATE_LIMITED ? failure.retryAt - Date.now() : failure.backoffMs;
+    if (waitMs > 0) await new Promise((resolve) => setTimeout(resolve, waitMs));
+    await pause;
     pauseMs = Math.min(2 * pauseMs, PAUSE_MAX_MS);
   }
   senders.delete(path);
@@ -129,7 +131,8 @@ function firstOf(path) {
 /** Sends an entry once, and records the outcome. Returns the failure if it is temporary. */
 async function attempt(entry) {
   const { key, path, requestKey = key } = entry;
-  const body = isMessage(entry) ? keepingUnread(entry.body) : entry.body;
+  // The writer may not have seen all messages, so the read mark stays.
+  const body = isMessage(entry) ? { ...entry.body, keep_unread: true } : entry.body;
   // The clock may have been set back.
   if (Math.abs(Date.now() - entry.attemptedAt) > KEY_LIFETIME_MS) return stop(key, { state: "unconfirmed" });
   try {
@@ -161,7 +164,8 @@ function handleFailure(entry, failure) {
   const isTemporary = failure.status === 408 || [RATE_LIMITED, REQUEST_EXPIRED].includes(failure.code);
   if (hasSessionEnded || isTemporary || !failure.isRejection) return postpone(entry, failure);
   // A link to a video that cannot be shared is ordinary text.
-  if (body.video_id && failure.code === VIDEO_NOT_FOUND) update(key, { body: { text, reply_to } });
+  const hasLink = partsOf(text).some((part) => part.href?.startsWith(`#/video/${body.video_id}`));
+  if (hasLink && failure.code === VIDEO_NOT_FOUND) update(key, { body: { text, reply_to } });
   // The original is hidden by now. The new key is derived, because another tab may be sending this entry too.
   else if (reply_to && failure.code === MESSAGE_NOT_FOUND)
     update(key, { body: unquoted, requestKey: `${key}-unquoted` });

@@ -45,9 +45,10 @@ const PLAIN_VIDEO = {
 
 /** For each record, the logical time of each field. A response to an earlier request does not replace the field. */
 const times = new WeakMap();
-/** The paths of the records that a write has changed, and that could not be read again yet. */
-const unconfirmed = new Set();
+/** The numbers of failed reads, by the path of a record that a write has changed. */
+const unconfirmed = new Map();
 const RETRY_MS = 10_000;
+const RETRIES_MAX = 60;
 let timer;
 
 /** Changes fields of a record, wherever it is shown. If `isPending`, no response replaces them until their next change. */
@@ -58,17 +59,17 @@ export function change(record, fields, { isPending = false } = {}) {
 }
 
 /** Reads the user or video at `path` again, if it is loaded. After a failure, tries again later. */
-export async function revalidate(path) {
+export async function revalidate(path, failures = 0) {
   const [kind, id] = path.split("/");
   unconfirmed.delete(path);
   if (!{ users, videos }[kind].has(id)) return;
   try {
     (kind === "users" ? cacheUser : cacheVideo)(await read(path));
   } catch (failure) {
-    if (failure.isRejection && failure.status !== 429) return;
-    unconfirmed.add(path);
+    if ((failure.isRejection && failure.status !== 429) || failures === RETRIES_MAX) return;
+    unconfirmed.set(path, failures + 1);
     clearTimeout(timer);
-    timer = setTimeout(() => [...unconfirmed].forEach(revalidate), RETRY_MS);
+    timer = setTimeout(() => [...unconfirmed].map((entry) => revalidate(...entry)), RETRY_MS);
   }
 }
 

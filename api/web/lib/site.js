@@ -57,9 +57,9 @@ function blended(color, goal, isLegible) {
 }
 
 /** Retries until the site is loaded. */
-async function load() {
+async function load(tries = 100) {
   await loadSite();
-  if (!site.value) setTimeout(load, RELOAD_MS);
+  if (!site.value && tries > 1) setTimeout(load, RELOAD_MS, tries - 1);
 }
 
 present(JSON.parse(document.querySelector("meta[name=yin-site]").getAttribute("content")));

@@ -3,7 +3,8 @@ import { useLayoutEffect, useState } from "preact/hooks";
 
 import { blockItem } from "./relations.js";
 import { showReport } from "./report.js";
-import { account, asUser, call } from "../lib/account.js";
+import { account, asUser, call, read } from "../lib/account.js";
+import { checkUnchanged } from "../lib/edits.js";
 import { newKey } from "../lib/keys.js";
 import { change } from "../lib/records.js";
 import { keep, readStored } from "../lib/store.js";
@@ -68,24 +69,36 @@ function EditComment({ comment, video }) {
   // The edit survives a reload, until the dialog is closed.
   const draft = `draft.edit.${comment.id}`;
   const [initial] = useState(() => readStored(draft) ?? comment.text);
+  const [seen] = useState(() => ({ text: readStored(`${draft}.seen`) ?? comment.text }));
+  const onInput = ({ target }) => {
+    keep(draft, target.value);
+    keep(`${draft}.seen`, seen.text);
+  };
   useLayoutEffect(() => {
     document.querySelector("dialog").querySelector("textarea")?.setSelectionRange(initial.length, initial.length);
   }, []);
   const close = () => {
     keep(draft, null);
+    keep(`${draft}.seen`, null);
     closeModal();
   };
   const save = async ({ text }) => {
-    const send = () =>
-      call("PATCH", `videos/${video.id}/comments/${comment.id}`, { body: { text: text.trim() }, key: newKey() });
-    const edited = text.trim() !== comment.text && (await asUser(send));
-    if (edited) change(comment, { text: edited.text, mentions: edited.mentions, edited_at: edited.edited_at });
+    const path = /** @type {const} */ (`videos/${video.id}/comments/${comment.id}`);
+    const body = { text: text.trim() };
+    const send = async () => {
+      checkUnchanged(body, seen, await read(path));
+      return call("PATCH", path, { body, key: newKey() });
+    };
+    const edited = body.text !== comment.text && (await asUser(send));
+    if (!edited) return;
+    seen.text = edited.text;
+    change(comment, { text: edited.text, mentions: edited.mentions, edited_at: edited.edited_at });
   };
   return html`
     <${Dialog} title=${t("editComment")} onClose=${close} isSticky>
       <${Form} action=${t("save")} onSubmit=${save} onDone=${close} isEditor>
         <${Field} label=${t("target.comment")} name="text" as=${CompletingArea} rows="4" maxlength=${CHARACTERS_MAX} required autofocus
-          defaultValue=${initial} onInput=${(event) => keep(draft, event.target.value)}
+          defaultValue=${initial} onInput=${onInput}
           hint=${comment.pinned && !isOwn(video) ? t("editUnpins") : undefined} />
       <//>
     <//>

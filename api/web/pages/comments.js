@@ -5,6 +5,7 @@ import { account } from "../lib/account.js";
 import { markCommentRead } from "../lib/activity.js";
 import { onChanges } from "../lib/changes.js";
 import { commentsOf, ownRepliesTo, repliesTo, threadOf } from "../lib/comments.js";
+import { isOneWord } from "../lib/names.js";
 import { enqueue, isListed, newestId } from "../lib/outbox.js";
 import { likeComment } from "../lib/reactions.js";
 import { hostOf, knownUser, nameOf, useRecords } from "../lib/records.js";
@@ -16,12 +17,13 @@ import { reloadVideo } from "../lib/video.js";
 import { Avatar, hasPhoto } from "../ui/avatar.js";
 import { CompletingArea } from "../ui/completion.js";
 import { Composer } from "../ui/composer.js";
+import { FoldedText } from "../ui/folded.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { showDialog } from "../ui/later.js";
 import { Empty, ListEnd, joined, useKeptList, useResource } from "../ui/lists.js";
 import { RemoteTag } from "../ui/person.js";
-import { NO_NAMES, UserLine, UserText } from "../ui/text.js";
+import { NO_NAMES, UserLine } from "../ui/text.js";
 import { SendStatus, useOutbox } from "../ui/unsent.js";
 
 /** A longer thread shows only the reply that a link names, until the others are requested. It is one page. */
@@ -94,7 +96,7 @@ export function Comments({ video, linked }) {
         </ul>
         <${ListEnd} ...${comments} />
       </div>
-      <${Writing} video=${video} target=${target} send=${send} onCancel=${() => setTarget(null)} />
+      <${Writing} video=${video} target=${target} send=${send} isGone=${comments.failure?.isNotFound} onCancel=${() => setTarget(null)} />
     </aside>
   `;
 }
@@ -118,11 +120,11 @@ function useLinkedThread(video, comment) {
 }
 
 /** @param {Props} props */
-function Writing({ video, target, send, onCancel }) {
+function Writing({ video, target, send, isGone, onCancel }) {
   if (!video.comments_enabled) return html`<p class="footnote">${t("commentsOff")}</p>`;
   return html`
     <${Composer} name="comment.${video.id}" label=${t(target ? "writeReply" : "writeComment")} send=${send}
-      as=${CompletingArea} isFocused=${target}>
+      as=${CompletingArea} isFocused=${target} isClosed=${isGone} prefix=${addressOf(target)}>
       ${target?.remote_url && account.value && html`<${ReplyHint} comment=${target} video=${video} />`}
       ${
         target &&
@@ -135,6 +137,13 @@ function Writing({ video, target, send, onCancel }) {
       }
     <//>
   `;
+}
+
+/** A thread is flat, so a reply to a reply begins with the name of the person whom it answers. */
+function addressOf(target) {
+  if (!target?.reply_to || target.author.id === account.value?.id) return "";
+  const mention = `@${target.author.name}`;
+  return isOneWord(mention) ? `${mention} ` : `${nameOf(target.author)}: `;
 }
 
 /**
@@ -214,7 +223,7 @@ function UnsentComment({ entry }) {
       <${Avatar} user=${author} isDefault=${!author.avatar_url || !hasPhoto(author)} />
       <div>
         <div class="byline"><${UserLine} class="author" text=${nameOf(author)} /></div>
-        <${UserText} text=${entry.text} />
+        <${FoldedText} text=${entry.text} />
         <${SendStatus} entry=${entry} canCancel />
       </div>
     </div>
@@ -243,7 +252,7 @@ function Comment({ comment, video, isLinked, onReply }) {
           ${author.id === video.author.id && html`<span class="tag">${t("creator")}</span>`}
           ${comment.pinned && html`<span class="tag pinned"><${Icon} name="pin" />${t("pinned")}</span>`}
         </div>
-        <${UserText} text=${comment.text} mentions=${comment.mentions} ...${comment.remote_url && NO_NAMES} />
+        <${FoldedText} text=${comment.text} mentions=${comment.mentions} ...${comment.remote_url && NO_NAMES} />
         <small>
           <time datetime=${created_at} title=${moment(created_at)}>${ago(created_at)}</time>
           ${edited_at && html`<span class="edited" title=${moment(edited_at)}>${t("edited")}</span>`}

@@ -24,7 +24,7 @@ import { explain, t } from "../lib/texts.js";
 import { Composer, useDraft } from "../ui/composer.js";
 import { html } from "../ui/html.js";
 import { Icon, Spinner } from "../ui/icon.js";
-import { ListEnd, useKeptList, useList } from "../ui/lists.js";
+import { Empty, ListEnd, useKeptList, useList } from "../ui/lists.js";
 import { attempt } from "../ui/menu.js";
 import { markPlace } from "../ui/modal.js";
 import { showNotice } from "../ui/notice.js";
@@ -41,6 +41,7 @@ export function Conversation({ peer }) {
   const reply = useReply(peer, list);
   const { foundId, showMessage } = useOriginals(list, reading);
   useStore(unsavedReactions);
+  useFormerMembers(group, reading.messages);
 
   // After a reload without a network, only the outbox has the name.
   const name = known.name ?? unsent[0]?.title ?? "";
@@ -53,15 +54,17 @@ export function Conversation({ peer }) {
     reply.cancel();
     reading.showEnd();
   };
+  const isMissing = !isGroup(peer) && Boolean(failure?.isNotFound);
   // A pending message already says that the connection is missing.
-  const showsFailure = failure && (failure.isRejection || !unsent.some((entry) => entry.state === "pending"));
+  const showsFailure =
+    failure && !isMissing && (failure.isRejection || !unsent.some((entry) => entry.state === "pending"));
   return html`
     <section class="conversation chat" aria-label=${t("conversation", { name })}>
       <${Head} chat=${chat} user=${user} group=${isOutside ? undefined : group} details=${details} name=${name}
         shown=${reading.messages} />
-      <${Log} chat=${chat} reading=${reading} unsent=${unsent} name=${name} isOutside=${isOutside} />
+      <${Log} chat=${chat} reading=${reading} unsent=${unsent} name=${name} isOutside=${isOutside} isMissing=${isMissing} />
       ${showsFailure && !isOutside && html`<p class="problem" role="alert">${explain(failure)}</p>`}
-      <${Foot} key="foot" chat=${chat} user=${user} reply=${reply} send=${send} isOutside=${isOutside} />
+      <${Foot} key="foot" chat=${chat} user=${user} reply=${reply} send=${send} isOutside=${isOutside} isMissing=${isMissing} />
     </section>
   `;
 }
@@ -82,6 +85,19 @@ function usePeer(peer, hasMessages) {
   const groupName = useRef(undefined);
   groupName.current = group?.name ?? groupName.current ?? inbox.items.find((row) => row.group?.id === peer)?.group.name;
   return { user, group, details, name: user ? nameOf(user) : groupName.current };
+}
+
+/** Loads the users who have reacted, but are no longer in the group. Each is requested once, and stays unnamed if that fails. */
+function useFormerMembers(group, messages) {
+  const requested = useRef(new Set());
+  useEffect(() => {
+    if (!group) return;
+    for (const { user_id } of messages.flatMap((message) => message.reactions ?? [])) {
+      if (knownUser(user_id) || requested.current.has(user_id)) continue;
+      requested.current.add(user_id);
+      read(`users/${user_id}`).then(cacheUser, console.warn);
+    }
+  });
 }
 
 /** `showMessage(id)` goes to the original of a quote, after loading it if necessary. The latest call wins. */
@@ -116,7 +132,7 @@ function useReply(peer, list) {
 }
 
 /** @param {Props} props */
-function Log({ chat, reading, unsent, name, isOutside }) {
+function Log({ chat, reading, unsent, name, isOutside, isMissing }) {
   const { peer, list } = chat;
   const { ref, isOpening, messages, dividerId, unseenCount, showUnseen } = reading;
   const { firstPage: loaded, failure } = list;
@@ -125,8 +141,9 @@ function Log({ chat, reading, unsent, name, isOutside }) {
     <div class="scroll" role="log" tabindex="0" aria-label=${t("messages")} ref=${ref}>
       <div class="lines">
         ${isOutside && html`<${Outside} chat=${chat} />`}
+        ${isMissing && html`<${Missing} />`}
         ${isOpening && !failure && html`<${Spinner} />`}
-        ${list.isEmpty && unsent.length === 0 && html`<p class="hello">${t("sayHello", { name })}</p>`}
+        ${list.isEmpty && unsent.length === 0 && html`<p class="hello">${t(knownUser(peer)?.blocked ? "chat.noMessages" : "sayHello", { name })}</p>`}
         ${!isOpening && !list.isComplete && !failure && html`<${ListEnd} ...${list} />`}
         ${messages.map(
           (message, at) => html`
@@ -148,6 +165,11 @@ function Log({ chat, reading, unsent, name, isOutside }) {
   `;
 }
 
+function Missing() {
+  const link = html`<a class="button" href="#/messages">${t("chat.toInbox")}</a>`;
+  return html`<div class="outside" role="alert"><${Empty} icon="eyeOff" title=${t("chat.missing")} hint=${t("goneHint")}>${link}<//></div>`;
+}
+
 /** Returns the names of the receipts, by message. A reply implies that the messages before it were read. */
 function receiptsOf(messages, peer, readUpTo = "0") {
   if (messages.at(-1)?.sender_id === peer) return new Map();
@@ -162,7 +184,7 @@ function receiptsOf(messages, peer, readUpTo = "0") {
  * The composer, or what the user must decide first.
  * @param {Props} props
  */
-function Foot({ chat, user, reply, send, isOutside }) {
+function Foot({ chat, user, reply, send, isOutside, isMissing }) {
   const { peer, list } = chat;
   const folder = list.firstPage?.folder;
   if (user?.blocked) {
@@ -178,7 +200,7 @@ function Foot({ chat, user, reply, send, isOutside }) {
   }
   return html`
     <${Composer} name="message.${peer}" label=${t("writeMessage")} send=${send} isFocused=${reply.focusCount}
-      isClosed=${isOutside} onEscape=${reply.cancel}>
+      isClosed=${isOutside || isMissing} onEscape=${reply.cancel}>
       ${isOutside && html`<small class="unsendable">${t("group.draftKept")}</small>`}
       ${!isOutside && reply.id && html`<${ReplyBar} original=${reply.original} onCancel=${reply.cancel} />`}
     <//>

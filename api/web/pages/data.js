@@ -80,7 +80,7 @@ export function Export() {
 
 /** @param {Props} props */
 export function DeleteAccount({ me }) {
-  const points = ["hidden", "removed", ...(me.federation_handle ? ["fediverse"] : []), "name"];
+  const points = ["hidden", "removed", "remixes", ...(me.federation_handle ? ["fediverse"] : []), "name"];
   const confirm = ({ password }) =>
     confirmFirst({
       title: t("confirmDeleteAccount", me),

@@ -1,9 +1,11 @@
 // The deletion of one's own video.
+import { HiddenRemixes } from "./hidden_remixes.js";
 import { asUser, call } from "../lib/account.js";
 import { announce } from "../lib/changes.js";
 import { newKey } from "../lib/keys.js";
 import { go, goBack, route } from "../lib/route.js";
 import { t } from "../lib/texts.js";
+import { html } from "../ui/html.js";
 import { confirmFirst } from "../ui/menu.js";
 import { showNotice } from "../ui/notice.js";
 
@@ -25,5 +27,6 @@ export function confirmDelete(video, onDeleted = () => {}) {
     onDeleted();
     showNotice(t("videoDeleted"));
   };
-  confirmFirst({ title: t("confirmDeleteVideo"), text: t("deleteVideoHint"), action: t("delete"), run });
+  const children = html`<${HiddenRemixes} videos=${[video]} isDeletion />`;
+  confirmFirst({ title: t("confirmDeleteVideo"), text: t("deleteVideoHint"), action: t("delete"), run, children });
 }

@@ -1,14 +1,16 @@
 // The dialog that changes the texts, audience, labels or cover of one's own video, and shows its processing.
-import { useState } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 
 import { AccessFields, accessOf } from "./access.js";
 import { DescriptionField, LanguageFields, TITLE_MAX } from "./details.js";
-import { CoverChooser, Processing, useProcessing } from "./processing.js";
-import { asUser, call } from "../lib/account.js";
+import { HiddenRemixes } from "./hidden_remixes.js";
+import { CoverChooser, Processing, saveCover, useProcessing } from "./processing.js";
+import { asUser, call, read } from "../lib/account.js";
 import { announce } from "../lib/changes.js";
+import { checkUnchanged, withVideoChange } from "../lib/edits.js";
 import { newKey } from "../lib/keys.js";
 import { cacheVideo, change } from "../lib/records.js";
-import { t } from "../lib/texts.js";
+import { explain, t } from "../lib/texts.js";
 import { CompletingArea } from "../ui/completion.js";
 import { Dialog } from "../ui/dialog.js";
 import { Field, Form } from "../ui/form.js";
@@ -16,48 +18,70 @@ import { html } from "../ui/html.js";
 import { closeModal } from "../ui/modal.js";
 import { showNotice } from "../ui/notice.js";
 
+const EDITED = ["title", "description", "audience", "comments_enabled", "remixes_enabled", "labels", "share_url"];
+
 /** @param {Props} props */
 export function EditVideo({ video }) {
   const [changes, setChanges] = useState(/** @type {Props} */ ({}));
+  const [coverMs, setCoverMs] = useState(null);
+  const seen = useRef({});
   useProcessing(video);
-  const access = { ...accessOf(video), ...changes };
-  // Ending a schedule must not publish the video by accident.
-  const changeAccess = (field) => {
-    const isEnded = video.publish_at && "publish_at" in field && !field.publish_at;
-    setChanges({ ...changes, ...field, ...(isEnded && { audience: "private" }) });
+  const values = { ...valuesOf(video), ...changes };
+  // If the video is published while the form is open, the field for the time goes.
+  useEffect(() => {
+    if (video.audience !== "private") setChanges(({ publish_at, ...others }) => others);
+  }, [video.audience]);
+  const edit = (field) => {
+    const next = withVideoChange(video, changes, field);
+    for (const name in next) if (!(name in seen.current)) seen.current[name] = valuesOf(video)[name];
+    setChanges(next);
   };
-  const save = async (fields) => {
-    const title = fields.title.replace(/\n/g, " ").trim();
-    // Without the time, a new audience would apply at once.
-    const schedule = changes.audience && access.publish_at && { publish_at: access.publish_at };
-    const body = { ...(title !== video.title && { title }), ...changes, ...schedule };
-    if (Object.keys(body).length === 0) return;
-    const saved = await asUser(() => call("PATCH", `videos/${video.id}`, { body, key: newKey() }));
-    if (!saved) return;
-    const edited = [
-      "title",
-      "description",
-      "audience",
-      "comments_enabled",
-      "remixes_enabled",
-      "labels",
-      "share_url",
-    ].filter((name) => name in saved);
-    change(cacheVideo(saved), Object.fromEntries(edited.map((name) => [name, saved[name]])));
-    if (video.audience !== "public") announce({ kind: `video_withdrawn ${video.id}`, isOwn: true });
-    showNotice(t("saved"));
+  const save = async () => {
+    const hasChanges = Object.keys(changes).length > 0;
+    if (hasChanges && !(await asUser(() => saveChanges(video, changes, seen.current)))) return;
+    if (coverMs === null) return hasChanges && showNotice(t("saved"));
+    // Last, because no rule rejects a cover.
+    const isSaved = await saveCover(video, coverMs).catch((failure) => {
+      if (hasChanges) failure.explanation = t("coverNotSaved", { reason: explain(failure) });
+      throw failure;
+    });
+    if (isSaved) showNotice(t("coverChosen"));
   };
+  const isWithdrawn = video.audience === "public" && values.audience !== "public";
   return html`
     <${Dialog} title=${t("editVideo")} isSheet>
       <${Form} action=${t("save")} onSubmit=${save} onDone=${closeModal} isEditor>
         <${Field} label=${t("title")} name="title" as=${CompletingArea} rows="2" maxlength=${TITLE_MAX} required
-          defaultValue=${video.title} />
-        <${DescriptionField} value=${changes.description ?? video.description} onChange=${(field) => setChanges({ ...changes, ...field })} />
-        <${LanguageFields} values=${{ ...video, ...changes }} onChange=${(field) => setChanges({ ...changes, ...field })} />
-        <${AccessFields} access=${access} savedLabels=${video.labels} canSchedule=${video.audience === "private"}
-          onChange=${changeAccess} />
+          value=${values.title} onInput=${({ target }) => edit({ title: target.value })} />
+        <${DescriptionField} value=${values.description} onChange=${edit} />
+        <${CoverChooser} video=${video} onChange=${setCoverMs} />
+        <${LanguageFields} values=${values} onChange=${edit} />
+        <${AccessFields} access=${values} savedLabels=${video.labels} canSchedule=${video.audience === "private"}
+          onChange=${edit} />
+        ${isWithdrawn && html`<${HiddenRemixes} videos=${[video]} />`}
       <//>
-      <div class="stack processing"><${Processing} video=${video} /><${CoverChooser} video=${video} /></div>
+      <div class="stack processing"><${Processing} video=${video} /></div>
     <//>
   `;
+}
+
+/** Returns what the form can change, with the field names of the request. */
+function valuesOf(video) {
+  const { title, description, language, automatic_captions = true } = video;
+  return { ...accessOf(video), title, description, language, automatic_captions };
+}
+
+/** Saves `changes` in one request, unless that would replace what another device has saved. Returns the video. */
+async function saveChanges(video, changes, seen) {
+  const body = { ...changes, ...("title" in changes && { title: changes.title.replace(/\n/g, " ").trim() }) };
+  const stored = valuesOf(cacheVideo(await read(`videos/${video.id}`)));
+  checkUnchanged(body, seen, stored);
+  // Without the time, a new audience would apply at once.
+  if (body.audience && !("publish_at" in body)) body.publish_at = stored.publish_at ?? undefined;
+  const saved = await call("PATCH", `videos/${video.id}`, { body, key: newKey() });
+  const edited = EDITED.filter((name) => name in saved);
+  change(cacheVideo(saved), Object.fromEntries(edited.map((name) => [name, saved[name]])));
+  for (const name in seen) seen[name] = valuesOf(video)[name];
+  if (video.audience !== "public") announce({ kind: `video_withdrawn ${video.id}`, isOwn: true });
+  return saved;
 }

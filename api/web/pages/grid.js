@@ -3,9 +3,13 @@ import { useEffect, useState } from "preact/hooks";
 
 import { Feed } from "../feed/feed.js";
 import { playerAt } from "../feed/players.js";
+import { startingWith } from "../feed/videos.js";
+import { account } from "../lib/account.js";
 import { onChanges } from "../lib/changes.js";
 import { nameOf, useRecords } from "../lib/records.js";
 import { rename } from "../lib/route.js";
+import { useSchedules } from "../lib/schedules.js";
+import { useStore } from "../lib/store.js";
 import { short, t } from "../lib/texts.js";
 import { clock } from "../lib/times.js";
 import { AUDIENCES, isVeiled, statusOf, viewsOf } from "../lib/video.js";
@@ -22,6 +26,7 @@ import { UserLine } from "../ui/text.js";
 export function Grid({ list, to, hasTitles, children }) {
   useSharedList(list);
   useRecords();
+  useSchedules(list.items);
   if (list.isEmpty) return children;
   const pinned = list.firstPage?.pinned ?? [];
   return html`
@@ -67,19 +72,34 @@ export function Playlist({ list, start, to, parent }) {
   const [logins, setLogins] = useState(0);
   useEffect(() => onChanges(["viewer"], () => place < 0 && setLogins(logins + 1)), [place, logins]);
   useEffect(() => {
-    list.find(start).then((place) => {
-      list.place = Math.max(0, place);
-      setPlace(place);
-    });
+    // Otherwise the video could vanish right after it was found.
+    const current = list.isStale ? list.refresh() : Promise.resolve();
+    current
+      .then(() => list.find(start))
+      .then((place) => {
+        list.place = Math.max(0, place);
+        setPlace(place);
+      });
   }, [list, start, logins]);
+  useStore(list.changes);
   const onWatch = (video) => {
     rename(to(video.id));
     if (video.spoken && video.duration_ms) playerAt(list.place).seek(video.spoken.start_ms / 1_000);
   };
   if (place === null) return null;
-  const gone = place < 0 && !list.failure && html`<div class="page"><${Empty} title=${t("videoGone")} /></div>`;
+  const isMissing = place < 0 ? !list.failure : list.isEmpty;
   return html`
     <${BackButton} parent=${parent} variant="leave round" />
-    ${gone || html`<${Feed} list=${list} onWatch=${onWatch} />`}
+    ${isMissing ? html`<${NotInList} id=${start} canPlay=${place < 0} />` : html`<${Feed} list=${list} onWatch=${onWatch} />`}
   `;
+}
+
+/**
+ * A video that is not in the list may still exist, as after its like was removed. A guest sees it only on request,
+ * because the address may be left from an account's private list.
+ */
+function NotInList({ id, canPlay }) {
+  if (canPlay && account.value) return html`<${Feed} list=${startingWith(id, null)} />`;
+  const link = html`<a class="button" href="#/video/${id}">${t("openVideo")}</a>`;
+  return html`<div class="page"><${Empty} icon="film" title=${t("notInList")}>${link}<//></div>`;
 }

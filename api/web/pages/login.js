@@ -6,15 +6,18 @@ import { confirmationRequest, endedName, isLoggedIn, loginReason, loginRequest }
 import { SECOND_FACTOR_REQUIRED, begin, confirmSession, createSession, register } from "../lib/credentials.js";
 import { canUsePasskeys, logInWithPasskey, visitProvider } from "../lib/logins.js";
 import { useMe } from "../lib/me.js";
+import { keepDisplayName } from "../lib/names.js";
 import { go, query, route } from "../lib/route.js";
 import { loadSite, site, siteName } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { postponeCodes } from "../ui/codes.js";
 import { Dialog } from "../ui/dialog.js";
-import { CodeField, Field, Form, NameField, PasswordField } from "../ui/form.js";
+import { CodeField, Field, Form, PasswordField } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
+import { NewNameField } from "../ui/new_name.js";
+import { NO_NAMES, UserText } from "../ui/text.js";
 
 /** Whether this is the link that `yin up` prints. The parameter changes only the texts; the invitation gives the role. */
 const isForAdmin = () => route.value[0] === "signup" && new URLSearchParams(query.value).has("admin");
@@ -33,9 +36,16 @@ export function SignUp() {
     <div class="page empty">
       <span class="sign"><${Icon} name="logo" /></span>
       <h1>${signUpTitle(name)}</h1>
+      <${Description} />
       <button class="button main" onClick=${start}>${t("createAccount")}</button>
     </div>
   `;
+}
+
+/** Tells an invited person what the site is about. */
+function Description() {
+  const description = useStore(site)?.description;
+  return description && !isForAdmin() && html`<${UserText} class="hint" text=${description} ...${NO_NAMES} />`;
 }
 
 export function Login() {
@@ -56,15 +66,16 @@ export function Login() {
   const { logIn, secondStep } = usePasswordLogin(adopt);
   if (secondStep)
     return html`<${Dialog} title=${t("secondStep")} icon="shield" onClose=${close} isSticky key="code">${secondStep}<//>`;
-  const submit = async ({ name, password, invite }) => {
+  const submit = async ({ name, password, invite, display_name }) => {
     if (!isNew) return logIn(name.trim(), password);
     postponeCodes(await register(name.trim(), password, invite && codeOf(invite)));
     close();
+    await keepDisplayName(display_name);
   };
   const form = html`
     <${Form} action=${t(isNew ? "register" : "logIn")} onSubmit=${submit}>
       ${ended && !isNew && html`<p class="hint">${t("sessionEnded")}</p>`}
-      <${NameField} hint=${isNew ? t("nameHint") : undefined} defaultValue=${ended} autofocus />
+      <${NewNameField} isNew=${isNew} keepsTyped hint=${isNew ? t("nameHint") : undefined} defaultValue=${ended} autofocus />
       <${PasswordField} isNew=${isNew} />
       ${
         isNew &&
@@ -100,6 +111,7 @@ export function Login() {
   }
   return html`
     <${Dialog} title=${title} icon="logo" onClose=${close}>
+      ${isNew && route.value[0] === "signup" && html`<${Description} />`}
       ${isNew && registration === "closed" ? closed : form}
       ${!isNew && html`<${PasskeyButton} onSession=${adopt} />`}
       <${ProviderButton} purpose="login" />

@@ -2,7 +2,7 @@
 import { useMemo } from "preact/hooks";
 
 import { copyItem, deleteItem, itemsOf, showMessageMenu, showReactions } from "./message_menu.js";
-import { Quote, nameById } from "./quote.js";
+import { Quote, nameById, senderName } from "./quote.js";
 import { account } from "../lib/account.js";
 import { byEmoji, isGone, reactionsOf } from "../lib/chat.js";
 import { isolated } from "../lib/direction.js";
@@ -14,12 +14,14 @@ import { isVeiled } from "../lib/video.js";
 import { AiLabel } from "../ui/ai_label.js";
 import { Avatar } from "../ui/avatar.js";
 import { Cover } from "../ui/cover.js";
+import { FoldedText } from "../ui/folded.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { useLongPress } from "../ui/long_press.js";
 import { showMenu } from "../ui/menu.js";
 import { memberName, sentenceOf } from "../ui/peer.js";
-import { UserLine, UserText } from "../ui/text.js";
+import { Restriction } from "../ui/restriction.js";
+import { UserLine } from "../ui/text.js";
 import { SendStatus, deleteUnsent } from "../ui/unsent.js";
 
 /** After a longer gap, the time is shown. */
@@ -45,8 +47,9 @@ export function Message({ chat, message, previous, receipt, hasDivider }) {
   return html`
     ${hasDivider && html`<p class="unread-divider">${t("unreadMessages")}</p>`}
     ${isAfterGap && html`<time datetime=${created_at}>${time}</time>`}
-    <${Line} id=${id} variant=${variants.filter(Boolean).join(" ")} time=${time} openMenu=${openMenu}>
-      ${hasSender && html`<${Sender} sender=${message.sender} continues=${continues} />`}
+    <${Line} id=${id} variant=${variants.filter(Boolean).join(" ")} time=${time} openMenu=${openMenu}
+      sender=${senderName(message)} isSenderHidden=${!kind && (!hasSender || continues)}>
+      ${hasSender && !continues && html`<${Sender} sender=${message.sender} />`}
       ${kind && html`<p class="change">${sentenceOf(message)}</p>`}
       ${!kind && html`<${Content} chat=${chat} message=${message} isOwn=${isOwn} />`}
     <//>
@@ -61,31 +64,33 @@ export function Message({ chat, message, previous, receipt, hasDivider }) {
 export function UnsentMessage({ chat, entry, next }) {
   const openMenu = () => showMenu(entry.text, [copyItem(entry.text), deleteItem(() => deleteUnsent(entry))]);
   return html`
-    <${Line} id=${entry.key} variant="is-own" openMenu=${openMenu}>
+    <${Line} id=${entry.key} variant="is-own" openMenu=${openMenu} sender=${t("chat.you")} isSenderHidden>
       ${entry.body.reply_to && html`<${Quote} chat=${chat} id=${entry.body.reply_to} />`}
-      <${UserText} class="bubble is-own is-unsent" text=${entry.text} />
+      <${FoldedText} class="bubble is-own is-unsent" text=${entry.text} />
     <//>
     ${(entry.state !== "pending" || next?.state !== "pending") && html`<${SendStatus} entry=${entry} />`}
   `;
 }
 
-/** A long press, or the button that appears on hover or focus, calls `openMenu` if there is one. */
-function Line({ id, variant, time, openMenu, children }) {
+/**
+ * A long press, or the button that appears on hover or focus, calls `openMenu` if there is one. `isSenderHidden`: only a
+ * screen reader gets the name `sender`.
+ */
+function Line({ id, variant, time, sender, isSenderHidden, openMenu, children }) {
   return html`
     <div class="line ${variant}" tabindex="-1" data-id=${id}>
+      ${isSenderHidden && html`<span class="off-screen">${t("chat.from", { name: sender })}</span>`}
       <div class="parts" title=${time} ...${useLongPress(() => openMenu?.())}>${children}</div>
       ${
         openMenu &&
-        html`<button class="plain" aria-label=${t("messageActions")} onClick=${openMenu}><${Icon} name="dots" /></button>`
+        html`<button class="plain" aria-label="${t("messageActions")} (${isolated(sender)})" onClick=${openMenu}><${Icon} name="dots" /></button>`
       }
     </div>
   `;
 }
 
-/** If a message `continues` those of the same sender, only a screen reader gets the name again. */
-function Sender({ sender, continues }) {
+function Sender({ sender }) {
   const name = html`<${UserLine} text=${memberName(sender)} />`;
-  if (continues) return html`<span class="off-screen">${name}</span>`;
   if (!sender?.name) return html`<span class="sender"><i class="avatar"></i>${name}</span>`;
   return html`<a class="sender" href="#/user/${sender.id}"><${Avatar} user=${sender} />${name}</a>`;
 }
@@ -96,8 +101,8 @@ function Content({ chat, message, isOwn }) {
   if (isGone(message)) return html`<p class="bubble is-gone">${t("messageRemoved")}</p>`;
   return html`
     ${reply_to && html`<${Quote} chat=${chat} id=${reply_to} quoted=${quoted} />`}
-    ${video_id && html`<${SharedVideo} loaded=${video} />`}
-    ${text && html`<${UserText} class="bubble ${isOwn ? "is-own" : ""}" text=${text} />`}
+    ${video_id && html`<${SharedVideo} loaded=${video} isOwn=${isOwn} />`}
+    ${text && html`<${FoldedText} class="bubble ${isOwn ? "is-own" : ""}" text=${text} />`}
     <${Chips} chat=${chat} message=${message} />
   `;
 }
@@ -126,7 +131,7 @@ function Chips({ chat, message }) {
 }
 
 /** `loaded` is missing if the viewer may not see the video. */
-function SharedVideo({ loaded }) {
+function SharedVideo({ loaded, isOwn }) {
   const video = useMemo(() => loaded && cacheVideo(loaded), [loaded]);
   if (!video) return html`<p class="shared is-gone"><${Icon} name="eyeOff" />${t("videoGone")}</p>`;
   return html`
@@ -136,5 +141,6 @@ function SharedVideo({ loaded }) {
       <${Icon} name="play" />
       <span><${UserLine} as="b" text=${video.title} /><${UserLine} text=${nameOf(video.author)} /></span>
     </a>
+    ${isOwn && html`<${Restriction} video=${video} />`}
   `;
 }

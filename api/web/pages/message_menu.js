@@ -8,7 +8,7 @@ import { account, asUser, call, read } from "../lib/account.js";
 import { EMOJIS, byEmoji, isGone, react, reactionsOf } from "../lib/chat.js";
 import { isGroup } from "../lib/groups.js";
 import { newKey } from "../lib/keys.js";
-import { cacheUser, knownUser } from "../lib/records.js";
+import { cacheUser, knownUser, useRecords } from "../lib/records.js";
 import { reachable } from "../lib/server.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
@@ -90,6 +90,7 @@ function MessageMenu({ chat, message }) {
 
 /** @param {Props} props */
 function Reactions({ chat, message }) {
+  useRecords();
   const own = account.value?.id;
   const row = (emoji, id) => html`
     <li key=${id}>

@@ -11,6 +11,7 @@ import { REQUESTS, idOf, inbox } from "../lib/inbox.js";
 import { notices, refreshNotices } from "../lib/notices.js";
 import { outbox } from "../lib/outbox.js";
 import { closeNotifications } from "../lib/push.js";
+import { cacheUser } from "../lib/records.js";
 import { useStore } from "../lib/store.js";
 import { short, t } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
@@ -18,10 +19,11 @@ import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Invitation } from "../ui/invitation.js";
 import { showDialog } from "../ui/later.js";
-import { Empty, ListEnd, useSharedList } from "../ui/lists.js";
+import { Empty, ListEnd, usePages, useSharedList } from "../ui/lists.js";
 import { LinkRow } from "../ui/menu.js";
 import { isModerator, unread } from "../ui/navigation.js";
 import { PeerAvatar, PeerName, memberName, sentenceOf } from "../ui/peer.js";
+import { PersonRow } from "../ui/person.js";
 import { BackButton } from "../ui/subpage.js";
 import { UserLine } from "../ui/text.js";
 
@@ -31,6 +33,7 @@ const COUNTED_MAX = 99;
 export function Messages({ id }) {
   const own = useStore(account);
   if (REQUESTS.has(id)) return html`<${Frame} current=${id} pane=${html`<${Requests} name=${id} />`} />`;
+  if (id === "blocked") return html`<${Frame} current=${id} pane=${html`<${BlockedSenders} />`} />`;
   if (id === "unsent") return html`<${Frame} current=${id} pane=${html`<${Unsent} />`} />`;
   const conversation = id && own && html`<${Conversation} peer=${id} key="${own.id} ${id}" />`;
   return html`<${Frame} current=${id} pane=${conversation} />`;
@@ -129,6 +132,27 @@ function Requests({ name }) {
       <div class="scroll">
         <p class="hint">${t(`folderHint.${name}`)}</p>
         <${Conversations} folder=${REQUESTS.get(name)}><${Empty} icon="mail" title=${t(`folderEmpty.${name}`)} /><//>
+        <p class="hint"><a class="link" href="#/messages/blocked">${t("chat.fromBlocked")}</a></p>
+      </div>
+    </section>
+  `;
+}
+
+/** No folder lists the conversations with blocked accounts, but their messages can still be read and reported. */
+function BlockedSenders() {
+  const people = usePages("me/blocks", { keep: cacheUser, staleAfter: ["* users/*/block"] });
+  const row = (user) => html`<${PersonRow} key=${user.id} user=${user} to="messages/${user.id}" />`;
+  return html`
+    <section class="conversation folder" aria-label=${t("blockedAccounts")}>
+      <header class="bar">
+        <${BackButton} parent="/messages/requests" />
+        <h2>${t("blockedAccounts")}</h2>
+      </header>
+      <div class="scroll">
+        <p class="hint">${t("chat.fromBlockedHint")}</p>
+        ${people.isEmpty && html`<${Empty} icon="ban" title=${t("noBlocks")} />`}
+        <ul class="rows">${people.items.map(row)}</ul>
+        <${ListEnd} ...${people} />
       </div>
     </section>
   `;
@@ -154,12 +178,17 @@ function Conversations({ folder, current, children }) {
 /** @param {Props} props */
 function Row({ user, group, muted, last_message: message, unread_count: count, isCurrent }) {
   const variants = [count > 0 && "is-unread", muted && "is-muted"].filter(Boolean).join(" ");
+  const path = `conversations/${idOf({ user, group })}/messages`;
+  const hasFailed = useStore(outbox).some((entry) => entry.path === path && entry.state !== "pending");
+  const preview = hasFailed
+    ? html`<small class="is-unsent"><${Icon} name="warning" />${t("outbox.title")}</small>`
+    : message && isKnown(message) && previewOf(message, Boolean(group));
   const isCapped = group ? count >= COUNTED_MAX : count > COUNTED_MAX;
   return html`
     <li>
       <a href="#/messages/${idOf({ user, group })}" class=${variants} aria-current=${isCurrent ? "page" : undefined}>
         <${PeerAvatar} user=${user} group=${group} />
-        <${PeerName} user=${user} group=${group}>${message && isKnown(message) && previewOf(message, Boolean(group))}<//>
+        <${PeerName} user=${user} group=${group}>${preview}<//>
         <div class="when">
           ${message && html`<time datetime=${message.created_at}>${ago(message.created_at)}</time>`}
           <div>

@@ -7,14 +7,16 @@ import { SLOW, account, call, needsReauthentication } from "../lib/account.js";
 import { SECOND_FACTOR_REQUIRED, begin, confirmSession } from "../lib/credentials.js";
 import { takeVisit } from "../lib/logins.js";
 import { useMe } from "../lib/me.js";
+import { keepDisplayName } from "../lib/names.js";
 import { go, query, rename } from "../lib/route.js";
 import { Failure, request } from "../lib/server.js";
 import { site, siteName } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { explain, t } from "../lib/texts.js";
 import { postponeCodes } from "../ui/codes.js";
-import { Form, NameField, OwnPassword } from "../ui/form.js";
+import { Form, OwnPassword } from "../ui/form.js";
 import { html } from "../ui/html.js";
+import { NewNameField } from "../ui/new_name.js";
 import { Icon, Spinner } from "../ui/icon.js";
 import { showNotice } from "../ui/notice.js";
 
@@ -81,18 +83,19 @@ function NewAccount({ ticket, name, invite, onDone }) {
   const hint = html`<small class="other">${t(provider_only ? "askToLink" : "linkInstead")}</small>`;
   if (registration === "closed")
     return html`<p class="note"><${Icon} name="lock" />${t("registrationClosed")}</p>${hint}`;
-  const create = async ({ name, invite }) => {
+  const create = async ({ name, invite, display_name }) => {
     const body = { ticket, name: name.trim(), invite: invite && codeOf(invite) };
     const session = await request("POST", "v1/oidc/users", { body, ...SLOW });
     begin(session);
     needsReauthentication.value = null;
     postponeCodes(session.recovery_codes);
     onDone();
+    await keepDisplayName(display_name);
   };
   return html`
     <${Form} action=${t("register")} onSubmit=${create}>
       <p class="hint">${t("chooseName", { site: siteName.value })}</p>
-      <${NameField} hint=${t("nameHint")} defaultValue=${name} />
+      <${NewNameField} keepsTyped hint=${t("nameHint")} defaultValue=${name} />
       ${registration === "invite" && html`<${InviteField} defaultValue=${invite} />`}
       <${SiteTexts} />
       ${rules && html`<small class="other">${t("agreeToRules")}</small>`}

@@ -2,11 +2,13 @@
 import { useEffect, useMemo, useState } from "preact/hooks";
 
 import { AudienceSelect } from "./access.js";
+import { HiddenRemixes } from "./hidden_remixes.js";
 import { account, call } from "../lib/account.js";
 import { announce } from "../lib/changes.js";
 import { newKey } from "../lib/keys.js";
 import { me, useMe } from "../lib/me.js";
 import { cacheVideo, useRecords } from "../lib/records.js";
+import { useSchedules } from "../lib/schedules.js";
 import { useStore } from "../lib/store.js";
 import { explain, t } from "../lib/texts.js";
 import { day, moment } from "../lib/times.js";
@@ -30,7 +32,7 @@ const REQUESTS_AT_ONCE = 3;
 const RULES = {
   keep: cacheVideo,
   removes: { "DELETE videos/*": (video, id) => video.id === id },
-  staleAfter: ["POST videos"],
+  staleAfter: ["POST videos", "video"],
 };
 const FILTERS = {
   all: () => true,
@@ -56,6 +58,7 @@ function Videos({ id, firstFilter }) {
   const filters = Object.keys(FILTERS).filter((name) => name !== "stopped" || hasStopped);
   const [ids, setIds] = useState(new Set());
   useRecords();
+  useSchedules(list.items);
   const shown = list.items.filter(FILTERS[filter]);
   const selected = shown.filter((video) => ids.has(video.id));
   const select = (videos) => setIds(new Set(videos.map((video) => video.id)));
@@ -154,6 +157,7 @@ function Change({ videos, isDeletion, onEnd }) {
             : html`<${AudienceSelect} label=${t("whoCanWatch")} hint="" value=${audience} disabled=${finished !== null} onChange=${setAudience} />`
         }
         ${!isDeletion && left.some((it) => it.publish_at) && html`<p class="warning">${t("own.endsSchedule")}</p>`}
+        ${(isDeletion || audience !== "public") && html`<${HiddenRemixes} videos=${left} isDeletion=${isDeletion} />`}
         ${finished !== null && html`<progress value=${finished} max=${count} aria-label=${t("loading")}></progress>`}
         ${failure && html`<p class="problem" role="alert">${t("own.failed", { count })} ${explain(failure)}</p>`}
       <//>

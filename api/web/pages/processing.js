@@ -4,11 +4,12 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { Consent } from "./consent.js";
 import { OwnPartButton } from "./own_part.js";
 import { asUser, call } from "../lib/account.js";
+import { announce } from "../lib/changes.js";
 import { newKey } from "../lib/keys.js";
 import { useRecords } from "../lib/records.js";
+import { useSchedules } from "../lib/schedules.js";
 import { reachable } from "../lib/server.js";
-import { site } from "../lib/site.js";
-import { useStore } from "../lib/store.js";
+import { useFeature } from "../lib/site.js";
 import { t } from "../lib/texts.js";
 import { seconds } from "../lib/times.js";
 import { reloadVideo, whyUnavailable } from "../lib/video.js";
@@ -17,14 +18,24 @@ import { html } from "../ui/html.js";
 import { showNotice } from "../ui/notice.js";
 
 const RELOAD_MS = 1_500;
+/** After so many failed reloads in a row, only an event brings the outcome. */
+const FAILURES_MAX = 40;
 
-/** Reloads a video while its progress is on the screen. The event stream reports only the outcome. */
+/** Reloads a video while its progress or its schedule is on the screen. The event stream reports only the outcome. */
 export function useProcessing(video) {
   useRecords();
+  useSchedules([video]);
   useEffect(() => {
     if (video.status !== "processing") return;
-    // After a failed request, the next one follows anyway.
-    const timer = setInterval(() => document.hidden || reloadVideo(video), RELOAD_MS);
+    let failures = 0;
+    const reload = async () => {
+      const result = await reloadVideo(video);
+      failures = result === video ? 0 : failures + 1;
+      if (result.isNotFound || failures >= FAILURES_MAX) clearInterval(timer);
+      // On another device.
+      if (result.isNotFound) announce({ kind: `DELETE videos/${video.id}` });
+    };
+    const timer = setInterval(() => document.hidden || reload(), RELOAD_MS);
     return () => clearInterval(timer);
   }, [video, video.status]);
 }
@@ -57,29 +68,44 @@ export function Processing({ video, onDeleted }) {
 }
 
 /**
- * Lets the author choose a frame as the cover.
+ * Lets the author choose a frame as the cover, and save it. Within a form that calls `saveCover` itself, pass
+ * `onChange`, which gets the frame's time in milliseconds.
  * @param {Props} props
  */
-export function CoverChooser({ video }) {
+export function CoverChooser({ video, onChange }) {
   const [isOpen, setOpen] = useState(false);
   const preview = useRef(null);
-  const isPossible = useStore(site)?.features.includes("transcoding");
-  if (!isPossible || video.status !== "ready" || !video.duration_ms) return null;
-  if (!isOpen) return html`<button class="button" onClick=${() => setOpen(true)}>${t("chooseCover")}</button>`;
+  if (!useFeature("transcoding") || video.status !== "ready" || !video.duration_ms) return null;
+  const open = () => {
+    setOpen(true);
+    // The preview shows the first frame.
+    onChange?.(0);
+  };
+  if (!isOpen) return html`<button type="button" class="button" onClick=${open}>${t("chooseCover")}</button>`;
+  const onInput = ({ target }) => {
+    preview.current.currentTime = target.value / 1000;
+    target.setAttribute("aria-valuetext", seconds(target.value));
+    onChange?.(Number(target.value));
+  };
+  const slider = html`
+    <div class="preview"><video ref=${preview} src=${reachable(video.play_url)} muted playsinline></video></div>
+    <input type="range" name="time_ms" max=${video.duration_ms} step="50" defaultValue="0"
+      aria-label=${t("coverFrame")} aria-valuetext=${seconds(0)} onInput=${onInput} />
+  `;
+  if (onChange) return slider;
   const save = async ({ time_ms }) => {
-    const body = { time_ms: Number(time_ms) };
-    if (!(await asUser(() => call("PUT", `videos/${video.id}/cover`, { body, key: newKey() })))) return;
+    if (!(await saveCover(video, Number(time_ms)))) return;
     showNotice(t("coverChosen"));
     setOpen(false);
   };
-  return html`
-    <${Form} action=${t("useAsCover")} onSubmit=${save} isSecondary>
-      <div class="preview"><video ref=${preview} src=${reachable(video.play_url)} muted playsinline></video></div>
-      <input type="range" name="time_ms" max=${video.duration_ms} step="50" defaultValue="0"
-        aria-label=${t("coverFrame")} aria-valuetext=${seconds(0)} onInput=${(event) => {
-          preview.current.currentTime = event.target.value / 1000;
-          event.target.setAttribute("aria-valuetext", seconds(event.target.value));
-        }} />
-    <//>
-  `;
+  return html`<${Form} action=${t("useAsCover")} onSubmit=${save} isSecondary isEditor>${slider}<//>`;
+}
+
+/**
+ * Returns `undefined` if the user declines to log in again.
+ * @param {Props["video"]} video
+ * @param {number} time_ms
+ */
+export function saveCover(video, time_ms) {
+  return asUser(() => call("PUT", `videos/${video.id}/cover`, { body: { time_ms }, key: newKey() }));
 }

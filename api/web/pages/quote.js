@@ -53,7 +53,8 @@ export function nameById(id) {
   return (user && nameOf(user)) || t("someone");
 }
 
-function senderName({ sender, sender_id }) {
+/** @param {Props} message */
+export function senderName({ sender, sender_id }) {
   return sender && sender_id !== account.value?.id ? memberName(sender) : nameById(sender_id);
 }
 

@@ -1,17 +1,19 @@
 // Chooses the recipient of a message.
-import { useEffect, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 
 import { account, readPage } from "../lib/account.js";
 import { ownGroups } from "../lib/groups.js";
 import { idOf } from "../lib/inbox.js";
 import { routeOfUrl } from "../lib/links.js";
+import { List } from "../lib/list.js";
 import { cacheUser } from "../lib/records.js";
 import { decoded } from "../lib/route.js";
-import { explain, t } from "../lib/texts.js";
+import { t } from "../lib/texts.js";
 import { Dialog } from "../ui/dialog.js";
 import { html } from "../ui/html.js";
-import { Icon, Spinner } from "../ui/icon.js";
+import { Icon } from "../ui/icon.js";
 import { showDialog } from "../ui/later.js";
+import { ListEnd, useList } from "../ui/lists.js";
 import { closeModal } from "../ui/modal.js";
 import { PeerAvatar, PeerName } from "../ui/peer.js";
 import { SearchField } from "../ui/search_field.js";
@@ -45,17 +47,10 @@ export function Recipients({ row }) {
 
 /** @param {Props} props */
 function People({ q, row }) {
-  const [{ people, failure }, setResult] = useState(/** @type {Props} */ ({}));
-  useEffect(() => {
-    (q ? search(q) : suggest()).then(
-      (people) => setResult({ people }),
-      (failure) => setResult({ failure }),
-    );
-  }, []);
-  if (failure) return html`<p class="hint" role="alert">${explain(failure)}</p>`;
-  if (!people) return html`<${Spinner} />`;
-  if (people.length === 0) return html`<p class="hint">${q ? t("noResults", { q }) : t("noRecipients")}</p>`;
-  return html`<ul class="rows">${people.map(row)}</ul>`;
+  const people = useList(() => new List(async () => ({ items: await (q ? search(q) : suggest()) }), { key: idOf }));
+  if (!people.isComplete) return html`<${ListEnd} ...${people} />`;
+  if (people.isEmpty) return html`<p class="hint">${q ? t("noResults", { q }) : t("noRecipients")}</p>`;
+  return html`<ul class="rows">${people.items.map(row)}</ul>`;
 }
 
 /** Returns recent conversations, then the user's other groups, then the people that the user follows. */

@@ -3,15 +3,17 @@ import { Grid, Playlist } from "./grid.js";
 import { feedItem } from "./reach.js";
 import { FoundPerson, SUGGESTED, SuggestedPeople, Suggestions } from "./suggestions.js";
 import { videosAt } from "../feed/videos.js";
+import { readPage } from "../lib/account.js";
 import { routeOfUrl } from "../lib/links.js";
+import { List } from "../lib/list.js";
 import { cacheUser, useRecords } from "../lib/records.js";
 import { decoded, go, query } from "../lib/route.js";
 import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { short, t } from "../lib/texts.js";
 import { html } from "../ui/html.js";
-import { Icon } from "../ui/icon.js";
-import { Empty, ListEnd, usePages } from "../ui/lists.js";
+import { Icon, Spinner } from "../ui/icon.js";
+import { Empty, ListEnd, useList, usePages } from "../ui/lists.js";
 import { attempt } from "../ui/menu.js";
 import { SearchField } from "../ui/search_field.js";
 import { BackButton } from "../ui/subpage.js";
@@ -65,7 +67,7 @@ function Videos({ q }) {
   return html`
     ${!q && html`<h2 class="heading"><${Icon} name="trend" />${t("trendingNow")}</h2>`}
     <${Grid} ...${videosFor(q)} hasTitles>
-      ${q ? html`<${NoResults} q=${q} />` : html`<${Empty} icon="film" title=${t("noTrending")} />`}
+      ${q ? html`<${NoResults} q=${q} kind="videos" />` : html`<${Empty} icon="film" title=${t("noTrending")} />`}
     <//>
   `;
 }
@@ -78,7 +80,7 @@ function Users({ q }) {
 function FoundUsers({ q }) {
   const people = usePages("search/users", { keep: cacheUser, staleAfter: ["* users/*/block"] }, { q });
   useRecords();
-  return html`<${Results} q=${q} list=${people} row=${(user) => html`<${FoundPerson} key=${user.id} user=${user} />`} />`;
+  return html`<${Results} q=${q} kind="users" list=${people} row=${(user) => html`<${FoundPerson} key=${user.id} user=${user} />`} />`;
 }
 
 function Tags({ q }) {
@@ -91,7 +93,7 @@ function Tags({ q }) {
       </a>
     </li>
   `;
-  if (q) return html`<${Results} q=${q} list=${tags} row=${row} />`;
+  if (q) return html`<${Results} q=${q} kind="tags" list=${tags} row=${row} />`;
   return html`
     <${Suggestions} title=${t("suggested.tags")} list=${tags} row=${row}>
       <${Empty} icon="hash" title=${t("find.tags")} hint=${t("findHint.tags")} />
@@ -99,13 +101,39 @@ function Tags({ q }) {
   `;
 }
 
-function Results({ q, list, row }) {
-  if (list.isEmpty) return html`<${NoResults} q=${q} />`;
+function Results({ q, kind, list, row }) {
+  if (list.isEmpty) return html`<${NoResults} q=${q} kind=${kind} />`;
   return html`<ul class="rows flush">${list.items.map(row)}</ul><${ListEnd} ...${list} />`;
 }
 
-function NoResults({ q }) {
-  return html`<${Empty} icon="search" title=${t("noResults", { q })} hint=${t("noResultsHint")} />`;
+/** Leads to the other tabs if they have results, and shows the first people at once. */
+function NoResults({ q, kind }) {
+  const others = Object.keys(KINDS).filter((name) => name !== kind);
+  const found = useList(() => firstResults(others, q), [kind, q]);
+  useRecords();
+  if (!found.isComplete && !found.failure) return html`<div class="list-end"><${Spinner} /></div>`;
+  if (found.isEmpty) return html`<${Empty} icon="search" title=${t("noResults", { q })} hint=${t("noResultsHint")} />`;
+  const tabs = found.failure ? others : found.items.map(({ id }) => id);
+  const people = found.items.find(({ id }) => id === "users")?.results ?? [];
+  const button = (name) => html`
+    <button class="button" onClick=${() => go(routeOf(name, q), { isReplacing: true })}>${t(`search.show.${name}`)}</button>
+  `;
+  return html`
+    <ul class="rows flush">${people.map((user) => html`<${FoundPerson} key=${user.id} user=${user} />`)}</ul>
+    <${Empty} title=${t(`search.none.${kind}`, { q })}><div class="buttons">${tabs.map(button)}</div><//>
+  `;
+}
+
+/** Returns a list with `{ id, results }` for each of these kinds that has any. */
+function firstResults(kinds, q) {
+  const search = async (id) => {
+    const { items } = await readPage(/** @type {any} */ (`search/${id}`), undefined, { q, limit: 3 });
+    return { id, results: id === "users" ? items.map(cacheUser) : items };
+  };
+  const fetchPage = async () => ({
+    items: (await Promise.all(kinds.map(search))).filter((it) => it.results.length > 0),
+  });
+  return new List(fetchPage, { staleAfter: ["* users/*/block"] });
 }
 
 /** `id` is the URL-encoded hashtag, and `tab` the video to play. */

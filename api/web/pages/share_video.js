@@ -1,27 +1,30 @@
 // Shares a video: in a message, or as a link.
-import { useMemo, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 
 import { Recipients } from "./recipients.js";
-import { call, linkKeys } from "../lib/account.js";
+import { linkKeys } from "../lib/account.js";
 import { idOf } from "../lib/inbox.js";
-import { newKey } from "../lib/keys.js";
-import { USER_NOT_FOUND, keepingUnread } from "../lib/outbox.js";
+import { enqueue, explainRejection, outbox, retry } from "../lib/outbox.js";
 import { repost } from "../lib/reactions.js";
-import { explain, t } from "../lib/texts.js";
+import { nameOf } from "../lib/records.js";
+import { useStore } from "../lib/store.js";
+import { t } from "../lib/texts.js";
 import { isOwn, isPublic } from "../lib/video.js";
 import { Dialog } from "../ui/dialog.js";
 import { html } from "../ui/html.js";
-import { Options } from "../ui/menu.js";
+import { Options, attempt } from "../ui/menu.js";
 import { showNotice } from "../ui/notice.js";
 import { PeerAvatar, PeerName } from "../ui/peer.js";
+import { Restriction } from "../ui/restriction.js";
 import { hasShareSheet, share } from "../ui/share.js";
+import { delayOf } from "../ui/unsent.js";
 
 /** @param {Props} props */
 export function ShareVideo({ video }) {
   const link = { icon: "link", text: t(hasShareSheet() ? "shareLink" : "copyLink") };
   return html`
     <${Dialog} title=${t("sendTo")} isSheet>
-      ${!isPublic(video) && video.audience !== "unlisted" && html`<p class="hint">${t("sharedRestricted")}</p>`}
+      <${Restriction} video=${video} />
       <${Recipients} row=${(peer) => html`<${Recipient} ...${peer} video=${video} />`} />
       <${Options} items=${[repostItem(video), { ...link, run: () => share(video.title, video.share_url) }]} />
     <//>
@@ -40,28 +43,36 @@ function repostItem(video) {
 
 /** @param {Props} props */
 function Recipient({ user, group, video }) {
-  const [{ step = "send", failure }, setState] = useState(/** @type {Props} */ ({}));
-  const key = useMemo(newKey, []);
-  const send = async () => {
-    if (step !== "send") return;
-    setState({ step: "sending" });
-    const body = keepingUnread({ video_id: video.id, key: linkKeys.get(video.id) });
-    const request = call("POST", `conversations/${idOf({ user, group })}/messages`, { body, key });
-    setState(
-      await request.then(
-        () => ({ step: "sent" }),
-        (failure) => ({ failure }),
-      ),
-    );
+  const [key, setKey] = useState(null);
+  const entry = useStore(outbox).find((it) => it.key === key);
+  const isPending = entry?.state === "pending";
+  const isSent = key && !entry;
+  const canSend = !isSent && !isPending;
+  const send = () => {
+    if (!canSend) return;
+    if (entry) return retry(entry);
+    const path = `conversations/${idOf({ user, group })}/messages`;
+    const body = { video_id: video.id, key: linkKeys.get(video.id) };
+    attempt(() => setKey(enqueue({ path, title: user ? nameOf(user) : group.name, text: video.title, body })));
   };
-  const reasonOf = (it) => (group && it.code === USER_NOT_FOUND ? t("outbox.notMember") : explain(it, "conversations"));
-  const label = t(step === "sent" ? "sent" : "send");
+  const status = entry && statusOf(entry);
+  const label = t(isSent ? "sent" : isPending ? "outbox.sending" : "send");
   return html`
     <li>
       <${PeerAvatar} user=${user} group=${group} />
-      <${PeerName} user=${user} group=${group}>${failure && html`<small role="alert">${reasonOf(failure)}</small>`}<//>
-      <button class="button small ${step === "send" ? "main" : ""}" aria-label="${label} ${user ? `@${user.name}` : group.name}"
-        aria-disabled=${step !== "send"} aria-live="polite" onClick=${send}>${label}</button>
+      <${PeerName} user=${user} group=${group}>${status && html`<small role="alert">${status}</small>`}<//>
+      <button class="button small ${canSend ? "main" : ""}" aria-label="${label} ${user ? `@${user.name}` : group.name}"
+        aria-disabled=${!canSend} aria-live="polite" onClick=${send}>${label}</button>
     </li>
   `;
+}
+
+/**
+ * Returns why an entry has not been sent, unless it is on its way.
+ * @param {OutboxEntry} entry
+ */
+function statusOf(entry) {
+  if (entry.state === "rejected") return explainRejection(entry);
+  const reason = entry.state === "unconfirmed" ? "unconfirmed" : delayOf(entry);
+  return reason && t(`outbox.${reason}`);
 }

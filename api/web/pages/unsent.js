@@ -2,11 +2,12 @@
 import { isGroup } from "../lib/groups.js";
 import { t } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
+import { FoldedText } from "../ui/folded.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Empty } from "../ui/lists.js";
 import { BackButton } from "../ui/subpage.js";
-import { UserLine, UserText } from "../ui/text.js";
+import { UserLine } from "../ui/text.js";
 import { SendStatus, useOutbox } from "../ui/unsent.js";
 
 export function Unsent() {
@@ -39,7 +40,7 @@ function Row({ entry }) {
         <time datetime=${time}>${ago(time)}</time>
         <${Icon} name="forward" />
       </a>
-      <${UserText} text=${entry.text} />
+      <${FoldedText} text=${entry.text} />
       <${SendStatus} entry=${entry} canCancel />
     </li>
   `;

@@ -6,6 +6,7 @@ import { Excess, excessOf } from "./excess.js";
 import { html } from "./html.js";
 import { Icon } from "./icon.js";
 import { copyText } from "./unsent.js";
+import "./keyboard.js";
 import { account, isLoggedIn } from "../lib/account.js";
 import { keep, onStorage, readStored } from "../lib/store.js";
 import { explain, t } from "../lib/texts.js";
@@ -15,15 +16,23 @@ export const CHARACTERS_MAX = 500;
 /**
  * `send(text)` takes the text at once; if it throws, the text stays. `name` identifies the draft.
  * `as` replaces the text area, and `children` precede it. Each new truthy value of `isFocused` focuses the field.
+ * The text begins with `prefix` from when that changes, unless the user deletes it.
  * If it `isClosed`, nothing can be sent, and it appears only while it has a text, which the user can copy.
  */
-export function Composer({ name, label, send, isFocused, isClosed, onEscape, as = "textarea", children }) {
+export function Composer({ name, label, send, isFocused, isClosed, onEscape, prefix = "", as = "textarea", children }) {
   const [text, setText] = useDraft(`draft.${name}`);
   const [failure, setFailure] = useState(null);
   const field = useRef(null);
   useLayoutEffect(() => {
     if (isFocused) field.current?.focus();
   }, [isFocused]);
+  const lastPrefix = useRef(prefix);
+  useLayoutEffect(() => {
+    const old = lastPrefix.current;
+    lastPrefix.current = prefix;
+    if (old !== prefix) setText(prefix + (text.startsWith(old) ? text.slice(old.length) : text));
+  }, [prefix]);
+  useLayoutEffect(() => fitHeight(field.current), [text]);
   if (isClosed && !text) return null;
 
   const submit = async (event) => {
@@ -70,6 +79,16 @@ export function Composer({ name, label, send, isFocused, isClosed, onEscape, as 
       </div>
     </form>
   `;
+}
+
+/** Lets the field grow with its text in browsers that lack `field-sizing`. */
+function fitHeight(field) {
+  if (!field || CSS.supports("field-sizing", "content")) return;
+  // The form keeps its height meanwhile, or the list above it would lose its position.
+  field.parentElement.style.minHeight = `${field.offsetHeight}px`;
+  field.style.height = "";
+  if (field.value) field.style.height = `${field.scrollHeight}px`;
+  field.parentElement.style.minHeight = "";
 }
 
 /** The server rejects tabs, which a pasted text can contain. */

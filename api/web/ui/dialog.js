@@ -7,7 +7,7 @@ import { closeModal } from "./modal.js";
 import { t } from "../lib/texts.js";
 
 /**
- * `isSticky`: a click outside does not close it, as after typing in one of its text areas. `isSheet`: on a phone, it
+ * `isSticky`: a click outside does not close it, as after editing or typing a long text. `isSheet`: on a phone, it
  * rises from the bottom edge. `heading` is the markup of `title`, if it needs any.
  */
 export function Dialog({ title, heading, icon, onClose = closeModal, isSticky, isSheet, children }) {
@@ -21,7 +21,7 @@ export function Dialog({ title, heading, icon, onClose = closeModal, isSticky, i
     return () => element.close();
   }, []);
   const onInput = ({ target }) => {
-    hasText.current ||= target.matches("textarea");
+    hasText.current ||= target.matches("textarea, .is-editor *");
   };
   // Not when text is selected with the mouse and the button is released outside.
   const closeOutside = ({ target }) => {

@@ -6,6 +6,7 @@ import { html } from "./html.js";
 import { Icon } from "./icon.js";
 import { markPlace } from "./modal.js";
 import { showNotice } from "./notice.js";
+import "./keyboard.js";
 import { me } from "../lib/me.js";
 import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
@@ -19,16 +20,18 @@ const PASSWORD_MAX = 128;
  * rejected one gets the focus. They stay editable meanwhile.
  *
  * `onDone(result, form)` closes or leaves the form after a success, unless the user has gone elsewhere. `isEditor`: the
- * form can be saved repeatedly, so it also stays if it was edited during the request.
+ * form can be saved repeatedly, so it marks unsaved changes, and stays if it was edited during the request.
  */
 export function Form({ action, onSubmit, onDone, isEditor, isSecondary, children }) {
   const [isWaiting, setWaiting] = useState(false);
   const [failure, setFailure] = useState(null);
+  const [isUnsaved, setUnsaved] = useState(false);
   const isEdited = useRef(false);
   // The login form turns into the sign-up form, and keeps what was typed.
   useEffect(() => setFailure(null), [action]);
   const onInput = () => {
     isEdited.current = true;
+    setUnsaved(true);
   };
   const submit = async (event) => {
     event.preventDefault();
@@ -39,6 +42,7 @@ export function Form({ action, onSubmit, onDone, isEditor, isSecondary, children
     setFailure(null);
     try {
       const result = await onSubmit(Object.fromEntries(new FormData(form)), form);
+      setUnsaved(isEdited.current);
       if (isEditor && isEdited.current) setFailure({ text: "editedWhileSaving" });
       else if (isHere()) onDone?.(result, form);
     } catch (error) {
@@ -50,10 +54,11 @@ export function Form({ action, onSubmit, onDone, isEditor, isSecondary, children
     setWaiting(false);
   };
   return html`
-    <form class="stack" onSubmit=${submit} onInput=${onInput} aria-busy=${isWaiting}>
+    <form class="stack ${isEditor ? "is-editor" : ""}" onSubmit=${submit} onInput=${onInput} aria-busy=${isWaiting}>
       ${children}
       ${failure && html`<p class="problem" role="alert">${explain(failure)}</p>`}
       <button class="button ${isSecondary ? "" : "main"}" disabled=${isWaiting}>${action}</button>
+      ${isEditor && html`<small class="unsaved-mark" role="status">${isUnsaved && t("notSavedYet")}</small>`}
     </form>
   `;
 }

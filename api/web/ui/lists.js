@@ -11,13 +11,13 @@ import { explain, t } from "../lib/texts.js";
 import { useKept } from "../lib/visits.js";
 
 /**
- * Shows a list that outlives the component, and keeps it current. Its beginning is reloaded when the component appears.
+ * Shows a list that outlives the component, and keeps it current. It is reloaded when the component appears.
  * @type {<T>(list: List<T>) => List<T>}
  */
 export function useSharedList(list) {
   useStore(list.changes);
   useEffect(() => {
-    list.refresh();
+    list.reload();
     return list.watch();
   }, [list]);
   return list;
@@ -42,7 +42,7 @@ export function useList(create, inputs = []) {
 export function useKeptList(name, create) {
   const list = useKept(name, create);
   useLayoutEffect(() => {
-    if (list.firstPage) list.refresh();
+    if (list.firstPage) list.reload();
   }, [list]);
   return useList(() => list, [list]);
 }
@@ -89,22 +89,26 @@ export function ListEnd({ isComplete, failure, more }) {
   const latest = useRef(null);
   latest.current = more;
   const isWaiting = !isComplete && !failure;
-  useEffect(() => {
+  // A later effect could run after the observer has asked again.
+  useLayoutEffect(() => {
     if (!isWaiting) return;
     let isLoading = false;
+    let isOver = false;
     const observer = new IntersectionObserver(async ([entry]) => {
       if (!entry.isIntersecting || isLoading) return;
       isLoading = true;
       await latest.current();
       isLoading = false;
       // If the end is still in view, this asks again.
-      if (place.current) {
-        observer.unobserve(place.current);
-        observer.observe(place.current);
-      }
+      if (isOver) return;
+      observer.unobserve(entry.target);
+      observer.observe(entry.target);
     });
     observer.observe(place.current);
-    return () => observer.disconnect();
+    return () => {
+      isOver = true;
+      observer.disconnect();
+    };
   }, [isWaiting]);
   useEffect(() => {
     if (!failure) return;
@@ -115,9 +119,17 @@ export function ListEnd({ isComplete, failure, more }) {
   return html`
     <div class="list-end" ref=${place}>
       ${isWaiting && html`<${Spinner} />`}
-      ${failure && html`<p>${explain(failure)}</p><button class="button" onClick=${more}>${t("retry")}</button>`}
+      ${failure && html`<${Failed} failure=${failure} onRetry=${more} />`}
     </div>
   `;
+}
+
+/** Tells what is missing or forbidden from what has failed, and can be tried again. */
+function Failed({ failure, onRetry }) {
+  const status = failure.isRejection && failure.status;
+  if (status === 404) return html`<${Empty} icon="eyeOff" title=${explain(failure)} hint=${t("goneHint")} />`;
+  if (status === 403) return html`<${Empty} icon="lock" title=${explain(failure)} />`;
+  return html`<p role="alert">${explain(failure)}</p><button class="button" onClick=${onRetry}>${t("retry")}</button>`;
 }
 
 /** What a list says instead of nothing. */

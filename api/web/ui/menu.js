@@ -58,16 +58,20 @@ export async function attemptOnce(name, run) {
   running.delete(name);
 }
 
-/** Asks before calling `run`. `action` is the text of its button. If `run` fails, the dialog stays and reports why. */
+/**
+ * Asks before calling `run`. `action` is the text of its button, and `children` follow `text`. If `run` fails, the dialog
+ * stays and reports why.
+ */
 export function confirmFirst(question) {
   modal.value = html`<${Confirmation} key="question" ...${question} />`;
 }
 
-export function Confirmation({ title, text, action, run }) {
+export function Confirmation({ title, text, action, run, children = null }) {
   return html`
     <${Dialog} title=${title}>
       <${Form} action=${action} onSubmit=${() => run()} onDone=${closeModal}>
         ${text && html`<p class="hint">${text}</p>`}
+        ${children}
       <//>
       <button class="button cancel" autofocus onClick=${closeModal}>${t("cancel")}</button>
     <//>

@@ -52,7 +52,7 @@ export async function copyText(text) {
 }
 
 /** An entry waits for whatever the first one of its path waits for. */
-function delayOf({ path }) {
+export function delayOf({ path }) {
   const first = outbox.value.find((entry) => entry.path === path && entry.state !== "rejected");
   return first?.state === "unconfirmed" ? "held" : first?.waitsFor;
 }

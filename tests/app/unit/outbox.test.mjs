@@ -314,3 +314,38 @@ test("a comment on an unlisted video keeps the key of its link", async () => {
   await elapse(60_000);
   assert.deepEqual([texts, states()], [["a"], []]);
 });
+
+test("a rate limit's Retry-After is honoured, whatever happens meanwhile", async () => {
+  const times = [];
+  const texts = cluster((apply, _, { at }) =>
+    times.push(at) === 1 ? reply(429, { code: 4004 }, { "Retry-After": "30" }) : apply(),
+  );
+  write("a");
+  await elapse(1_000);
+  write("b");
+  dispatchEvent(new Event("online"));
+  await elapse(60_000);
+  assert.deepEqual([texts, times[1] - times[0]], [["a", "b"], 30_000]);
+});
+
+test("a logout also drops the texts that the browser could not store", async (t) => {
+  cluster(silence);
+  const full = t.mock.method(Object.getPrototypeOf(localStorage), "setItem", () => assert.fail("the storage is full"));
+  write("hush");
+  full.mock.restore();
+  assert.deepEqual(states(), ["hush: pending"]);
+  app.account.value = null;
+  await elapse(5_000);
+  const texts = cluster();
+  logIn("1");
+  await elapse(60_000);
+  assert.deepEqual([texts, states()], [[], []]);
+});
+
+test("a shared video that is gone is rejected, but its pasted link is sent as text", async () => {
+  const texts = cluster((apply, { video_id }) => (video_id ? reply(404, { code: 3002 }) : apply()));
+  app.enqueue({ path: CHAT, text: "A title", body: { video_id: "7" } });
+  write("http://a/v/7");
+  await elapse(1_000);
+  assert.deepEqual([texts, states()], [["http://a/v/7"], ["A title: rejected"]]);
+});

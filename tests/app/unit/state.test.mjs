@@ -335,3 +335,30 @@ scene("an unfollow withdraws the reason of a recommendation", async (site, video
   await within(0, app.follow(video.author, false));
   assert.equal(app.reasonFor(app.forYou, video).kind, undefined);
 });
+
+test("a list that is shown again drops what has vanished from its later pages", async () => {
+  const pages = { first: [..."12"], second: [..."34"] };
+  const list = new app.List(async (cursor) => ({
+    items: pages[cursor ?? "first"].map((id) => ({ id })),
+    next_cursor: cursor === "second" ? undefined : "second",
+  }));
+  await list.more();
+  await list.more();
+  pages.second = ["3"];
+  await list.reload();
+  assert.equal(ids(list), "123");
+});
+
+test("a list that keeps failing pauses ever longer, stops, and can be tried again", async () => {
+  const times = [];
+  const list = new app.List(async () => {
+    times.push(performance.now());
+    throw new app.Failure({ status: 503 });
+  });
+  const stop = list.watch();
+  await elapse(3_600_000);
+  assert.deepEqual([times.length, times[1] - times[0], times.at(-1) - times.at(-2)], [41, 3_000, 30_000]);
+  await list.more();
+  assert.equal(times.length, 42);
+  stop();
+});
