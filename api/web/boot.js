@@ -4,8 +4,8 @@
   /** Everything that main.js imports. Named here, so that all of it loads at once. */
   const modules = `
     vendor/preact.mjs vendor/hooks.mjs vendor/htm.mjs main.js
-    feed/captions.js feed/feed.js feed/keys.js feed/players.js feed/slide.js feed/tabs.js feed/timeline.js
-    feed/fullscreen.js feed/session.js feed/speed.js feed/sound_link.js feed/unplayable.js feed/videos.js feed/views.js
+    feed/decoder.js feed/feed.js feed/keys.js feed/players.js feed/slide.js feed/tabs.js feed/timeline.js
+    feed/fullscreen.js feed/session.js feed/speed.js feed/downloads.js feed/videos.js feed/views.js
     lib/account.js lib/keys.js lib/reactions.js lib/records.js lib/route.js lib/server.js lib/site.js lib/store.js
     lib/changes.js lib/code.js lib/list.js lib/outage.js lib/texts.js lib/times.js lib/video.js
     playback/av1.js playback/link.js playback/policy.js playback/scheduler.js playback/stream.js
@@ -72,6 +72,7 @@
     );
     location.href = `${await Promise.any(probes)}/${location.hash}`;
   };
+  const isTooOld = !HTMLScriptElement.supports?.("importmap") || ![].toSorted;
   let scheduler;
   const startApp = () => {
     if (modules.length === 0) return;
@@ -80,6 +81,8 @@
     const texts = fetch(`app/{version}/locales/${language}.json`).then((it) => it.ok && it.json());
     globalThis.firstTexts = { [language]: texts.catch(() => null) };
     const names = modules.splice(0);
+    if (isTooOld)
+      return texts.then((it) => Object.assign(document.body, { className: "failed", innerText: it.tooOld }));
     const loading = Promise.all(names.map(importModule));
     loading
       .then((loaded) => loaded.find((it) => it.textsLoaded).textsLoaded)
@@ -88,7 +91,7 @@
         return isCopy ? leaveCopy() : recover([...names, `locales/${language}.json`]);
       });
     scheduler?.shareLink(loading);
-    if (isFeed && !isCopy) globalThis.firstRequest ??= requestFirst();
+    if (isFeed && !isCopy && !globalThis.firstRequest) globalThis.firstRequest = requestFirst();
   };
   const load = async (path, token) => {
     const headers = token ? { Authorization: `Bearer ${token}` } : {};
@@ -143,8 +146,8 @@
     scheduler.schedule([stream]);
   };
 
-  // Safari has this from 17.4.
-  AbortSignal.any ??= (signals) => {
+  // Safari has this from 17.4. With `??=`, older browsers could not say that they are too old.
+  const anySignal = (signals) => {
     const any = new AbortController();
     for (const signal of signals) {
       if (signal.aborted) any.abort(signal.reason);
@@ -152,16 +155,18 @@
     }
     return any.signal;
   };
+  if (!AbortSignal.any) AbortSignal.any = anySignal;
 
   const theme = kept("theme");
   if (theme) document.documentElement.dataset.theme = theme;
 
-  // The share pages /v/ID and /@NAME, and the site's texts, become routes of the app.
-  const [, sharedVideo, sharedName] = location.pathname.match(/\/(?:v\/([^/]+)|@([^/]+))$/) ?? [];
-  if (sharedVideo) history.replaceState(null, "", `./#/video/${sharedVideo}${location.search}`);
-  if (sharedName) history.replaceState(null, "", `./#/name/${sharedName}`);
-  const [, text] = location.pathname.match(/\/(about|terms|privacy)$/) ?? [];
-  if (text && !sharedVideo) history.replaceState(null, "", `./#/about${text === "about" ? "" : `/${text}`}`);
+  // A path, such as that of the share pages /v/ID and /@NAME, becomes a route of the app.
+  const page = location.pathname.slice(new URL(".", document.baseURI).pathname.length).replace(/\/$/, "");
+  const route = page
+    .replace(/^v\//, "video/")
+    .replace(/^@/, "name/")
+    .replace(/^(terms|privacy)$/, "about/$1");
+  if (page) history.replaceState(null, "", `./#/${route}${location.search}`);
 
   const [, video, search = ""] = location.hash.match(/^#\/video\/(\d+)(\?.*)?$/) ?? [];
   const key = new URLSearchParams(search).get("key");
@@ -170,13 +175,13 @@
   const path = video ? `videos/${video}` : "feeds/for-you";
   const query = key ? `?${new URLSearchParams({ key })}` : video ? "" : "?limit=10";
   // The page names a video for guests. The server does not see the route.
-  const isNamed = !kept("account") && Boolean(video) === Boolean(sharedVideo);
+  const isNamed = !kept("account") && Boolean(video) === Boolean(page);
   const named = isNamed && document.querySelector("meta[name=yin-first]")?.getAttribute("content");
   setTimeout(startApp, TIMEOUT_MS);
   // Behind a proxy that replaces `Host`, only the app corrects the URLs of videos.
   const alias = document.querySelector("meta[name=yin-url]").getAttribute("content");
   const isAliased = alias && new URL(alias).origin !== location.origin;
-  if (!isFeed || !isPlaying || document.hidden || isAliased || isCopy) startApp();
+  if (!isFeed || !isPlaying || document.hidden || isAliased || isCopy || isTooOld) startApp();
   else if (named) play(JSON.parse(named)).catch(startApp);
   else play(loadFirst().then((body) => (video ? body : body.items[0]))).catch(startApp);
 }

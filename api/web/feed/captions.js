@@ -1,16 +1,19 @@
 // Draws a video's captions. The browser's own would lie under the title and the buttons.
-import { useEffect, useLayoutEffect, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 
 import { isLoud } from "./players.js";
 import { checked, withFailover } from "../lib/server.js";
 import { persistentStore, useStore } from "../lib/store.js";
-import { language } from "../lib/texts.js";
+import { language, t } from "../lib/texts.js";
 import { follow, reloadVideo } from "../lib/video.js";
 import { html } from "../ui/html.js";
+import { Icon } from "../ui/icon.js";
 
 const ENTITIES = { "&amp;": "&", "&lt;": "<", "&gt;": ">" };
 /** While a video stalls just before a cue, its position is read at most this often. */
 const WAIT_MIN_MS = 10;
+/** After so many failures, a track loads only when its video is opened again. */
+const FAILURES_MAX = 5;
 const DISPLAY_EVENTS = [
   "fullscreenchange",
   "enterpictureinpicture",
@@ -20,8 +23,8 @@ const DISPLAY_EVENTS = [
 /** By element. A text track cannot be removed, so it is reused. */
 const textTracks = new WeakMap();
 
-/** `null` (while muted), "always" or "never". */
-export const showCaptions = persistentStore("captions", null);
+/** "always", "muted" (while the sound is off) or "never". */
+export const showCaptions = persistentStore("captions", "always");
 /** The language that the viewer last chose, or `null`. */
 export const captionLanguage = persistentStore("captionLanguage", null);
 
@@ -53,9 +56,24 @@ export async function loadCues({ url }) {
 
 /** `Captions`, if the viewer wants them. */
 export function FeedCaptions(props) {
+  return useWanted() && html`<${Captions} ...${props} />`;
+}
+
+export function CaptionsButton() {
+  const isOn = useWanted();
+  const toggle = () => {
+    showCaptions.value = isOn ? "never" : "always";
+  };
+  return html`
+    <button class="reason" aria-pressed=${isOn} onClick=${toggle}><${Icon} name="captions" /><span>${t("captions")}</span></button>
+  `;
+}
+
+/** @returns {boolean} Whether the viewer wants captions now. */
+function useWanted() {
   const mode = useStore(showCaptions);
   const isOn = useStore(isLoud);
-  return (mode ? mode === "always" : !isOn) && html`<${Captions} ...${props} />`;
+  return mode === "always" || (mode !== "never" && !isOn);
 }
 
 /**
@@ -67,12 +85,14 @@ export function Captions({ video, element }) {
   const track = trackOf(video);
   // `cues` is `null` after a failure.
   const [loaded, setLoaded] = useState(null);
+  const failures = useRef(0);
   const isDue = track && loaded?.url !== track.url;
   useEffect(() => {
-    if (!isDue) return;
+    if (!isDue || failures.current >= FAILURES_MAX) return;
     let isOver = false;
     loadCues(track)
       .catch((failure) => {
+        failures.current += 1;
         // A signed URL may have expired.
         if (failure.isNotFound) reloadVideo(video);
         return null;

@@ -8,12 +8,13 @@ import { expect, isLoud, pauseAll, playerAt, setSound, watch } from "./players.j
 import { acceptControls, showMetadata } from "./session.js";
 import { Slide, ratioOf } from "./slide.js";
 import { HELD_SPEED, isHeld, stepSpeed } from "./speed.js";
-import { following, forYou, newest, reasonFor } from "./videos.js";
-import { account, isLoggedIn } from "../lib/account.js";
+import { following, forYou, newest, reasonFor, startingWith } from "./videos.js";
+import { skipView } from "./views.js";
+import { account, isLoggedIn, linkKeys } from "../lib/account.js";
 import { isCutOff } from "../lib/outage.js";
 import { like } from "../lib/reactions.js";
 import { useRecords } from "../lib/records.js";
-import { closePanel, openPanel, panel } from "../lib/route.js";
+import { canGoBack, closePanel, openPanel, pageVisit, panel, query, rename, route, shownRoute } from "../lib/route.js";
 import { useStore } from "../lib/store.js";
 import { explain, t } from "../lib/texts.js";
 import { isVeiled } from "../lib/video.js";
@@ -22,6 +23,7 @@ import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Later, showDialog } from "../ui/later.js";
 import { showNotice } from "../ui/notice.js";
+import { BackButton } from "../ui/subpage.js";
 
 /** The next page is loaded when so few videos are left. */
 const LEFT_MIN = 5;
@@ -94,7 +96,12 @@ export function Feed({ list, onWatch, linked, children }) {
   }, [list]);
   // Before the next page starts a video or loads the watch history.
   useLayoutEffect(() => pauseAll, []);
-  useEffect(() => followVisibility(box.current, (place) => list.moveTo(place)), [videos]);
+  useEffect(() => followVisibility(box.current, (place) => moveTo(list, place)), [videos]);
+  // Firefox 115 lacks `:has()`.
+  useLayoutEffect(() => {
+    document.body.classList.add("is-watching");
+    return () => document.body.classList.remove("is-watching");
+  }, []);
 
   useSystemControls(list, videos, box);
   useFeedKeys({
@@ -147,6 +154,43 @@ export function Feed({ list, onWatch, linked, children }) {
   `;
 }
 
+/** A link leads to its video and comment, but Back leads to where the viewer has gone from there. */
+export function LinkedVideo() {
+  const visit = useStore(pageVisit);
+  return html`<${LinkedFeed} visit=${visit} key=${visit} />`;
+}
+
+/** @param {{ visit: string }} props */
+function LinkedFeed({ visit }) {
+  const [{ list, linked }] = useState(() => {
+    const id = route.value[1];
+    const { key = null, comment } = Object.fromEntries(new URLSearchParams(query.value));
+    return { list: startingWith(id, key, visit), linked: /^\d+$/.test(comment) ? { video: id, comment } : null };
+  });
+  useLayoutEffect(() => {
+    if (linked && !list.firstPage) openPanel("comments");
+  }, []);
+  const onWatch = ({ id }) => {
+    const key = linkKeys.get(id);
+    if (id !== shownRoute.value[1]) rename(`/video/${id}${key ? `?${new URLSearchParams({ key })}` : ""}`);
+  };
+  return html`
+    ${canGoBack() && html`<${BackButton} parent="/" variant="leave round" />`}
+    <${Feed} list=${list} linked=${linked} onWatch=${onWatch} />
+  `;
+}
+
+/**
+ * Follows the viewer to another place.
+ * @type {(list: import("../lib/list.js").List, place: number) => void}
+ */
+function moveTo(list, place) {
+  const video = list.items[list.place];
+  const isDeclined = video && (isVeiled(video) || playerAt(list.place).state.value === "paused");
+  if (isDeclined && place !== list.place) skipView();
+  list.moveTo(place);
+}
+
 /** What follows the last video. Its element must stay the same, because `followVisibility` observes it. */
 function End({ list, isDistant, isChoosing, setChoosing }) {
   // Without recommendations, only the newest videos tell whether the site has any.
@@ -165,57 +209,69 @@ function End({ list, isDistant, isChoosing, setChoosing }) {
   if (isDistant || (!list.isComplete && !list.failure)) {
     return html`<article class="end" aria-label=${t("loading")}><div class="spinner"></div></article>`;
   }
-  if (list.failure?.isNotFound && list.items.length === 0) {
-    return html`
-      <article class="end" aria-label=${t("videoGone")}>
-        <h2>${t("videoGone")}</h2>
-        <p>${t("goneHint")}</p>
-        <a class="button" href="#/">${t("watchOthers")}</a>
-        ${!account.value && html`<button class="link" onClick=${() => isLoggedIn("logInTo.watch")}>${t("logInIfShared")}</button>`}
-      </article>
-    `;
-  }
-  if (list === forYou && !list.isEmpty && !list.failure) {
-    return html`
-      <article class="end" aria-label=${t("caughtUp")}>
-        <${Icon} name="check" />
-        <h2>${t("caughtUp")}</h2>
-        <p>${t("caughtUpHint")}</p>
-        <button class="button main" onClick=${startAgain}>${t("startAgain")}</button>
-      </article>
-    `;
-  }
-  // The recommendations may omit videos that the site has.
-  const hasSeenAll = list === forYou && !list.failure && account.value;
-  if (list.isEmpty && !list.failure && (!hasSeenAll || newest.isEmpty)) return html`<${NoVideos} />`;
-  const [title, hint] = list.failure ? [t("noConnection"), explain(list.failure)] : [t("caughtUp"), t("caughtUpHint")];
-  const isMissingPage = list.failure && list.items.length > 0;
+  const { icon, title, hint, action } = list.failure ? failureOf(list) : endOf(list);
   return html`
-    <article class="end" aria-label=${title}>
-      <h2>${title}</h2>
-      <p>${hint}</p>
-      ${(hasSeenAll || (list !== newest && isCutOff.value)) && html`<a class="button main" href="#/latest">${t("watchLatest")}</a>`}
-      <button class="button" onClick=${() => (isMissingPage ? list.more() : list.showNewest())}>
-        ${t(list.failure ? "retry" : "lookForMore")}
-      </button>
+    <article class="end" aria-label=${t(title)}>
+      <${Icon} name=${icon} />
+      <h2>${t(title)}</h2>
+      ${hint && html`<p>${hint}</p>`}
+      ${action}
     </article>
   `;
+}
+
+/** @typedef {{ icon: string, title: string, hint?: string, action: any }} Ending */
+
+/**
+ * Says why a list does not continue: its video is missing, or it has failed.
+ * @type {(list: import("../lib/list.js").List) => Ending}
+ */
+function failureOf(list) {
+  const { failure } = list;
+  const isEmpty = list.items.length === 0;
+  if (isEmpty && failure.isNotFound) {
+    const logIn = html`<button class="link" onClick=${() => isLoggedIn("logInTo.watch")}>${t("logInIfShared")}</button>`;
+    const action = html`<a class="button" href="#/">${t("watchOthers")}</a>${!account.value && logIn}`;
+    // The API does not reveal whether a private video exists.
+    return { icon: "eyeOff", title: "videoGone", hint: t("videoGoneHint"), action };
+  }
+  const action = html`
+    ${list !== newest && isCutOff.value && html`<a class="button main" href="#/latest">${t("watchLatest")}</a>`}
+    <button class="button" onClick=${() => (isEmpty ? list.showNewest() : list.more())}>${t("retry")}</button>
+  `;
+  return { icon: "warning", title: failure.status ? "videosFailed" : "noConnection", hint: explain(failure), action };
+}
+
+/**
+ * Says what the end of a complete list means.
+ * @type {(list: import("../lib/list.js").List) => Ending}
+ */
+function endOf(list) {
+  if (![forYou, following, newest].includes(list)) {
+    return { icon: "check", title: "listEnd", action: html`<a class="button" href="#/">${t("watchOthers")}</a>` };
+  }
+  // The recommendations may omit videos that the site has.
+  const mayOmit = list === forYou && account.value;
+  if (list.isEmpty && (!mayOmit || newest.isEmpty)) {
+    const action = html`<a class="button main" href="#/upload">${t("firstUpload")}</a>`;
+    return { icon: "film", title: "noVideos", hint: t("noVideosHint"), action };
+  }
+  const again = html`<button class="button main" onClick=${startAgain}>${t("startAgain")}</button>`;
+  const more = html`
+    ${mayOmit && html`<a class="button main" href="#/latest">${t("watchLatest")}</a>`}
+    <button class="button" onClick=${() => list.showNewest()}>${t("lookForMore")}</button>
+  `;
+  return {
+    icon: "check",
+    title: "caughtUp",
+    hint: t("caughtUpHint"),
+    action: list === forYou && !list.isEmpty ? again : more,
+  };
 }
 
 function startAgain() {
   caughtUp = account.value?.id;
   forYou.restart();
-}
-
-function NoVideos() {
-  return html`
-    <article class="end" aria-label=${t("noVideos")}>
-      <${Icon} name="film" />
-      <h2>${t("noVideos")}</h2>
-      <p>${t("noVideosHint")}</p>
-      <a class="button main" href="#/upload">${t("firstUpload")}</a>
-    </article>
-  `;
 }
 
 /** Sound and Pause, in a box that covers the current video but does not scroll with it. */
@@ -296,7 +352,7 @@ function useSystemControls(list, items, box) {
   useLayoutEffect(() => {
     const move = (to) => () => {
       jumpTo(box.current, to);
-      list.moveTo(to);
+      moveTo(list, to);
     };
     const [previous, next] = [place - 1, place + 1].map((to) => (items[to] ? move(to) : null));
     return video && acceptControls(player, { previous, next });

@@ -21,17 +21,23 @@ const ACTIONS = {
   " ": ["pause"],
   Escape: ["close"],
 };
+/** A held key repeats only these. */
+const REPEATED = ["move", "skip", "speed"];
+
+/** The control that was last clicked. It has the focus, but the viewer has not chosen it for the keyboard. */
+let clicked = null;
 
 export function useFeedKeys(actions) {
   const latest = useRef(null);
   latest.current = actions;
   useEffect(() => {
     const onKey = (event) => {
+      if (event.key === "Tab") clicked = null;
       const [name, value] = ACTIONS[event.key] ?? ACTIONS[event.key?.toLowerCase()] ?? [];
       // While a Chinese word is chosen, Escape ends only that.
-      if (!name || event.isComposing || event.ctrlKey || event.altKey || event.metaKey || isTaken(event)) return;
+      if (!name || event.isComposing || event.ctrlKey || event.altKey || event.metaKey || isTaken(event, name)) return;
       event.preventDefault();
-      latest.current[name](value);
+      if (!event.repeat || REPEATED.includes(name)) latest.current[name](value);
     };
     document.addEventListener("keydown", onKey);
     return () => document.removeEventListener("keydown", onKey);
@@ -39,10 +45,15 @@ export function useFeedKeys(actions) {
 }
 
 /** The element with the focus has its own use for this key. */
-function isTaken({ key, target }) {
+function isTaken({ key, target }, action) {
   if (document.querySelector("dialog[open]")) return true;
   if (key === "Escape") return false;
   if (target.closest(".timeline")) return /^(Arrow|Page)/.test(key);
-  if (key === " ") return Boolean(target.closest("button, a, input, textarea, select"));
-  return Boolean(target.closest("input, textarea, select, .panel, .nobody-followed"));
+  if (target.closest("input, textarea, select")) return true;
+  if (key === " ") return target !== clicked && target.matches("button, a");
+  return action !== "comments" && Boolean(target.closest(".panel, .nobody-followed"));
 }
+
+addEventListener("pointerdown", ({ target }) => {
+  clicked = /** @type {Element} */ (target).closest?.("button, a");
+});

@@ -1,9 +1,11 @@
 // The three <video> elements that all feeds share: the previous, current and next video. More would cost memory,
 // and phones limit their number. Phones also allow sound only in elements that a tap has started, so they are reused.
+import { DecoderMonitor } from "./decoder.js";
+import { hasAhead, isOnlyPlain, measureDownload, prefetchFile, probeNode } from "./downloads.js";
 import { beginView, measureView, seekView } from "./views.js";
 import { onChanges } from "../lib/changes.js";
 import { change } from "../lib/records.js";
-import { currentNode, leaveNode, nodes, reachable, withFailover } from "../lib/server.js";
+import { currentNode, leaveNode, nodes, reachable } from "../lib/server.js";
 import { Store, keep, persistentStore, readStored } from "../lib/store.js";
 import * as scheduler from "../playback/scheduler.js";
 
@@ -11,13 +13,13 @@ import * as scheduler from "../playback/scheduler.js";
 const AHEAD_S = 2;
 /** When a video waits so long without any data, its node may be gone. */
 const HEDGE_MS = 1_000;
-/** A larger video is not prefetched, because the viewer may never reach it. */
-const PREFETCH_BYTES_MAX = 8_000_000;
-/** A smaller and shorter download measures the latency rather than the bandwidth. */
-const SAMPLE = { bytes: 50_000, ms: 2_000 };
 /** A stream or HLS that has its data, but does not play for this long, is replaced by H.264 or a plain file. */
 const STUCK_MS = 5_000;
 const RETRY_MS = 3_000;
+/** After so many failed attempts, a video waits for the viewer or for the network's return. */
+const ATTEMPTS_MAX = 100;
+/** A browser may report the size of the picture only after a few `timeupdate` events. */
+const SIZE_UPDATES = 5;
 /** A key moves by a tenth of the video, within these limits. */
 const SKIP_S = { min: 1, max: 5 };
 /** A seek stops this far before the end, where the video would loop. */
@@ -46,6 +48,7 @@ class Player {
   #resumeAt = null;
   #progress = { position: 0, at: 0 };
   #failures = 0;
+  #updates = 0;
   #dataAt = 0;
   #source = null;
   /** When the source began to load; `null` once its bandwidth is measured. */
@@ -69,7 +72,8 @@ class Player {
     element.addEventListener("waiting", () => {
       if (!this.#hasFailed) this.state.value = "loading";
     });
-    element.addEventListener("loadedmetadata", () => this.#measure());
+    element.addEventListener("timeupdate", () => this.#advanced());
+    for (const event of ["loadedmetadata", "resize"]) element.addEventListener(event, () => this.#measure());
     element.addEventListener("progress", () => {
       this.#dataAt = performance.now();
     });
@@ -85,7 +89,10 @@ class Player {
       element.addEventListener(event, () => this === current && this.video && measureView(this.video, element));
     }
     element.addEventListener("seeking", () => seekView(element));
-    element.addEventListener("suspend", () => this.#prefetch());
+    element.addEventListener("suspend", () => {
+      if (this.video && !this.stream && this !== current)
+        this.#prefetching ??= prefetchFile(element, this.#source?.bytes);
+    });
     element.addEventListener("error", () => this.#failed());
     // The app draws the captions, so those of an HLS playlist would appear twice.
     element.textTracks.addEventListener("addtrack", ({ track }) => {
@@ -105,7 +112,7 @@ class Player {
     if (!isFirst) this.#unload();
     this.video = video;
     this.firstId = null;
-    this.#failures = 0;
+    this.#failures = this.#updates = 0;
     this.#resumeAt = isFirst ? null : 0;
     this.state.value = "loading";
     if (!isFirst) return;
@@ -168,8 +175,8 @@ class Player {
 
   /** Pauses. A plain file would go on loading, so it is unloaded until it plays again. */
   stop() {
-    const { buffered, duration, paused } = this.element;
-    const isComplete = buffered.length === 1 && buffered.end(0) >= duration - 0.1;
+    const { buffered, paused } = this.element;
+    const isComplete = buffered.length === 1 && hasAhead(this.element, Infinity);
     this.element.pause();
     if (!this.stream && !paused && !isComplete) this.#unload();
   }
@@ -263,7 +270,7 @@ class Player {
     } else if (this.#isAdaptive && (stream?.failure || now - this.#progress.at > STUCK_MS)) {
       this.reload(!stream?.suspectAv1());
     } else if (!stream && this.state.value === UNREACHABLE && now - this.#dataAt > RETRY_MS) {
-      this.retry();
+      if (mayTryAgain()) this.retry();
     }
   }
 
@@ -273,42 +280,28 @@ class Player {
 
   get isAhead() {
     if (this.stream) return this.stream.gap.ahead >= Math.min(AHEAD_S - 0.5, scheduler.urgentS());
-    const { buffered, currentTime, duration } = this.element;
-    const end = buffered.length ? buffered.end(buffered.length - 1) : 0;
-    return end >= Math.min(currentTime + AHEAD_S, duration - 0.1);
-  }
-
-  /**
-   * The next video normally starts from its element's buffer. If the browser declines to preload it, this puts the
-   * file into the HTTP cache instead. It must be the whole file: Chromium revalidates a part before it plays it.
-   */
-  #prefetch() {
-    const { element } = this;
-    const isDeclined =
-      this.video && !this.stream && this !== current && element.readyState === HTMLMediaElement.HAVE_NOTHING;
-    const isCheap = this.#source?.bytes > 0 && this.#source.bytes <= PREFETCH_BYTES_MAX;
-    if (!isDeclined || !isCheap || this.#prefetching) return;
-    this.#prefetching = new AbortController();
-    // If this fails, the element loads the video when it plays.
-    fetch(element.src, { priority: "low", signal: this.#prefetching.signal })
-      .then((response) => response.blob())
-      .catch(() => {});
+    return hasAhead(this.element, AHEAD_S);
   }
 
   /** Measures only the start of a download: later, the browser slows it down deliberately. */
   #measureBandwidth() {
-    const { buffered, duration } = this.element;
-    if (this.#loadedAt === null || !buffered.length || !this.#source.bytes) return;
-    const bytes = (this.#source.bytes * buffered.end(0)) / duration;
-    const ms = performance.now() - this.#loadedAt;
-    if (bytes >= SAMPLE.bytes || ms >= SAMPLE.ms) scheduler.link.add(bytes, ms / 1_000);
+    if (this.#loadedAt === null || !this.element.buffered.length || !this.#source.bytes) return;
+    measureDownload(this.element, this.#source.bytes, performance.now() - this.#loadedAt);
     this.#loadedAt = null;
   }
 
   #playing() {
     if (this.element.readyState < HTMLMediaElement.HAVE_CURRENT_DATA) return;
-    // An unknown picture format plays as sound alone. With HLS, the size may be reported later.
-    this.state.value = this.element.videoWidth || this.#source?.isHls ? "playing" : FORMAT;
+    // An unknown picture format plays as sound alone.
+    const hasPicture = this.element.videoWidth || this.#source?.isHls || this.#updates < SIZE_UPDATES;
+    this.state.value = hasPicture ? "playing" : FORMAT;
+  }
+
+  #advanced() {
+    if (this.element.paused || !["playing", FORMAT].includes(this.state.value)) return;
+    this.#updates += 1;
+    attempts = 0;
+    this.#playing();
   }
 
   #measure() {
@@ -350,6 +343,8 @@ let isActive = false;
 let isShown = false;
 /** The player that was paused because the page was hidden. */
 let interrupted = null;
+/** The failed attempts since a video has last played. */
+let attempts = 0;
 
 export function playerAt(place) {
   return players[place % players.length];
@@ -364,6 +359,7 @@ export function watch(videos, place) {
   // In a hidden page, only the system's controls keep a video playing.
   const isAttended = !document.hidden || current?.element.paused === false;
   current = player;
+  attempts = 0;
   isShown = true;
   isActive = false;
   interrupted = !isAttended && autoplay.value ? player : null;
@@ -441,21 +437,32 @@ for (const player of players) {
   });
 }
 
-scheduler.configure({ quality: quality.value, resolve: reachable, onError });
+scheduler.configure({ quality: quality.value, resolve: reachable, onError, monitor: new DecoderMonitor() });
 quality.subscribe((value) => {
   scheduler.options.quality = value;
   // What is loaded may have a smaller size.
   for (const player of players) if (player.video && (value === "best" || !player.stream)) player.discard();
 });
 
+/** Counts a failed attempt. After too many, it stops all downloads until the video is started again. */
+function mayTryAgain() {
+  attempts = (attempts + 1) % ATTEMPTS_MAX;
+  if (attempts > 0) return true;
+  if (current?.state.value === "loading") current.state.value = UNREACHABLE;
+  isActive = false;
+  loadNext();
+  return false;
+}
+
+addEventListener("online", () => isShown && current.state.value === UNREACHABLE && current.retry());
+
 async function onError(url, count) {
   if (url.startsWith(currentNode.value)) leaveNode();
+  mayTryAgain();
   if (count <= nodes.length + 1 || current?.state.value !== "loading" || !current.stream) return;
   current.state.value = UNREACHABLE;
-  // A CDN that sends no CORS headers still serves plain files.
   const { stream } = current;
-  const responds = (mode) => fetch(url, { method: "HEAD", mode, cache: "no-store" }).catch(() => null);
-  if ((await responds("no-cors")) && !(await responds("cors")) && stream === current.stream) current.reload(true);
+  if ((await isOnlyPlain(url)) && stream === current.stream) current.reload(true);
 }
 
 // A video that gets nothing from its node continues at the next one.
@@ -481,16 +488,8 @@ onChanges(["left"], () => {
   current = upcoming = globalThis.firstVideo = null;
 });
 
-let isProbing = false;
 setInterval(() => {
   if (!isActive || (document.hidden && current.element.paused)) return;
   current.check();
-  if (!players.some((it) => it.isStarving && (it === current || it.stream)) || nodes.length === 1 || isProbing) return;
-  // A stopped node rejects connections, but an unreachable host sends no response. This probe then fails over.
-  isProbing = true;
-  withFailover((node, signal) => fetch(`${node}healthz`, { signal, cache: "no-store" }))
-    .catch(() => {})
-    .then(() => {
-      isProbing = false;
-    });
+  if (players.some((it) => it.isStarving && (it === current || it.stream))) probeNode();
 }, HEDGE_MS / 4);

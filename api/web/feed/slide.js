@@ -1,29 +1,37 @@
 // One video of a feed, with its caption and actions.
 import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 
-import { FeedCaptions } from "./captions.js";
 import { canFillScreen, isFullscreen, isWide, toggleFullscreen } from "./fullscreen.js";
 import { GONE, UNREACHABLE, autoplay } from "./players.js";
-import { SoundLink } from "./sound_link.js";
 import { beginPress, speed } from "./speed.js";
 import { Timeline } from "./timeline.js";
-import { Unplayable, isUnplayable } from "./unplayable.js";
 import { account } from "../lib/account.js";
 import { importModule } from "../lib/code.js";
 import { bookmark, follow, like } from "../lib/reactions.js";
 import { change, nameOf } from "../lib/records.js";
 import { openPanel } from "../lib/route.js";
+import { useFeature } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { short, t } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
-import { AUDIENCES, isOwn, isVeiled, isWithheld, reloadVideo, statusOf, viewsOf } from "../lib/video.js";
+import {
+  AUDIENCES,
+  REMIX_ICONS,
+  isOwn,
+  isUnplayable,
+  isVeiled,
+  isWithheld,
+  reloadVideo,
+  statusOf,
+  viewsOf,
+} from "../lib/video.js";
 import { conditions } from "../playback/scheduler.js";
 import { MediaSourceClass } from "../playback/stream.js";
 import { Avatar } from "../ui/avatar.js";
 import { Cover } from "../ui/cover.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
-import { showDialog } from "../ui/later.js";
+import { Later, showDialog } from "../ui/later.js";
 import { showNotice } from "../ui/notice.js";
 import { share } from "../ui/share.js";
 import { UserLine, UserText } from "../ui/text.js";
@@ -32,6 +40,8 @@ import { UserLine, UserText } from "../ui/text.js";
 const DOUBLE_TAP_MS = 260;
 /** A press on these is neither a tap on the video nor a hold. */
 const CONTROLS = "a, button, input, .failure, .is-veiled, .is-open";
+/** So many new URLs are tried in a row. */
+const RENEWALS_MAX = 3;
 const UPRIGHT = 9 / 16;
 /** A video that nearly has the shape of a phone's screen fills it, and loses at most this part. */
 const CUT_MAX = 0.16;
@@ -90,8 +100,7 @@ export function Slide({ video, player, screen, isCurrent, reason, reposted_by })
             : html`<${State} name=${isCurrent ? state : "playing"} video=${video} player=${player} />`
         }
         <${Caption} video=${video} reason=${reason} reposter=${reposted_by}>
-          ${!hasVeil && html`<${FeedCaptions} video=${video} element=${isCurrent ? player.element : null} />`}
-          ${!hasVeil && html`<${PlaybackButtons} video=${video} reason=${reason} />`}
+          ${!hasVeil && html`<${Playback} video=${video} reason=${reason} element=${isCurrent ? player.element : null} />`}
         <//>
         <${Actions} video=${video} reason=${reason} />
         ${isCurrent && !hasVeil && html`<${Timeline} player=${player} />`}
@@ -110,6 +119,8 @@ export function ratioOf(video) {
 function useRenewal(video, player, isCurrent) {
   const state = useStore(player.state);
   const [isFinal, setFinal] = useState(false);
+  const renewals = useRef(0);
+  if (state === "playing") renewals.current = 0;
   const hasFailed = isCurrent && player.video === video && [GONE, UNREACHABLE].includes(state);
   useEffect(() => {
     if (!hasFailed) return;
@@ -119,7 +130,8 @@ function useRenewal(video, player, isCurrent) {
     reloadVideo(video).then((result) => {
       if (isOver) return;
       const urls = [video.play_url, ...(video.sources ?? []).map(({ url }) => url)];
-      if (!urls.map(file).includes(file(player.url))) return player.retry();
+      const isRenewed = !urls.map(file).includes(file(player.url));
+      if (isRenewed && renewals.current++ < RENEWALS_MAX) return player.retry();
       // Unless the video itself is gone, the player keeps trying.
       if (!result.isNotFound && !isWithheld(video)) player.state.value = UNREACHABLE;
       setFinal(true);
@@ -183,7 +195,7 @@ function measure(video, { naturalWidth, naturalHeight }) {
 
 /** @param {Props} props */
 function State({ name, video, player }) {
-  if (isUnplayable(video)) return html`<${Unplayable} video=${video} player=${player} />`;
+  if (isUnplayable(video)) return html`<${Later} page="feed/unplayable#Unplayable" video=${video} player=${player} />`;
   if (name === "playing") return null;
   if (name === "loading") return html`<div class="spinner" aria-hidden="true"></div>`;
   if (name === "paused") {
@@ -264,6 +276,21 @@ function Caption({ video, reason, reposter, children }) {
 }
 
 /**
+ * Names the video's sound or source, and leads to its page.
+ * @param {Props} props
+ */
+function SoundLink({ video }) {
+  const own = { kind: "sound", source_id: video.id, source_author: video.author };
+  const { kind, source_id, source_author } = video.remix ?? own;
+  if (!useFeature("remixes") || !source_author || !REMIX_ICONS[kind]) return null;
+  return html`
+    <a class="sound-link" href="#/sound/${source_id}">
+      <${Icon} name=${REMIX_ICONS[kind]} /><span>${t(`remix.with.${kind}`, { name: `@${source_author.name}` })}</span>
+    </a>
+  `;
+}
+
+/**
  * The status, the audience unless it is everyone, and the labels.
  * @param {Props} props
  */
@@ -322,21 +349,34 @@ function Actions({ video, reason }) {
 }
 
 /**
- * Offers full screen for a wide video, and shows a speed other than the normal one.
+ * Shows captions and their button, offers full screen for a wide video, and shows a speed other than the normal one.
  * @param {Props} props
  */
-function PlaybackButtons({ video, reason }) {
+function Playback({ video, reason, element }) {
+  const captions = useCaptions(video, element);
   const chosen = useStore(speed);
   const canExpand = !useStore(isFullscreen) && isWide(video) && canFillScreen(video);
   const openMenu = () => showDialog("pages/video_menu#VideoMenu", { video, reason });
   const button = (icon, text, onClick) =>
     html`<button class="reason" onClick=${onClick}><${Icon} name=${icon} /><span>${text}</span></button>`;
   return html`
+    ${captions && html`<${captions.FeedCaptions} video=${video} element=${element} />`}
     <div class="playback">
+      ${captions && html`<${captions.CaptionsButton} />`}
       ${canExpand && button("expand", t("fullscreen"), () => toggleFullscreen(video))}
       ${chosen !== 1 && button("speed", t("speed.value", { speed: chosen }), openMenu)}
     </div>
   `;
+}
+
+/** Returns the module for captions, if the video has any. After a failure, it loads when the video is shown again. */
+function useCaptions(video, element) {
+  const [module, setModule] = useState(null);
+  const isNeeded = video.captions.length > 0;
+  useEffect(() => {
+    if (isNeeded) importModule("feed/captions.js").then(setModule, console.warn);
+  }, [isNeeded, element]);
+  return isNeeded && module;
 }
 
 /** Returns the handlers that play faster while the video is held. They pass other clicks to `onTap`. */

@@ -2,14 +2,9 @@
 import { useEffect } from "preact/hooks";
 
 import { t } from "../lib/texts.js";
-import { isOwn, isWithheld, whyUnavailable } from "../lib/video.js";
+import { isOwn, isUnplayable, whyUnavailable } from "../lib/video.js";
 import { html } from "../ui/html.js";
 import { showDialog } from "../ui/later.js";
-
-export function isUnplayable(video) {
-  const lacksFile = ["processing", "failed"].includes(video.status) && video.sources.length === 0;
-  return lacksFile || isWithheld(video) || (video.status === "needs_consent" && isOwn(video));
-}
 
 /**
  * Says why, and starts the player when that ends.

@@ -1,11 +1,12 @@
 // Paginated lists of videos. A list outlives its page, so Back returns to the same position.
 import { reportViews } from "./views.js";
 import { account, departures, linkKeys, read, readPage } from "../lib/account.js";
-import { onAnyChange } from "../lib/changes.js";
+import { match, onAnyChange } from "../lib/changes.js";
 import { sharedTag } from "../lib/links.js";
 import { List } from "../lib/list.js";
 import { cutOffNodes, isCutOff, watchingNode } from "../lib/outage.js";
 import { cacheVideo, knownUser, knownVideo, revalidate } from "../lib/records.js";
+import { route } from "../lib/route.js";
 import { HEDGE_MS, home } from "../lib/server.js";
 import { isPublic } from "../lib/video.js";
 
@@ -47,6 +48,7 @@ const IN_FEEDS = {
     "users_suspended *": (video, ids) => ids.split(",").includes(video.author.id),
     "DELETE users/*/follow": (video, user) => isBy(video, user) && !isPublic(video),
   },
+  edits: { mute_undone: (_, restore) => restore() },
   restartsAfter: ["DELETE users/*/mute", "DELETE users/*/block", "PATCH me/privacy", "PATCH me/feed-preferences"],
 };
 /** The further writes that change a list, by the end of its path. */
@@ -63,6 +65,7 @@ export const forYou = new List((cursor) => pageOf("feeds/for-you", cursor, RECOM
   isRanked: true,
   removes: { ...IN_FEEDS.removes, "PUT videos/*/not-interested": isSame },
   edits: {
+    ...IN_FEEDS.edits,
     "DELETE videos/*/not-interested": (videos, _, id) =>
       videos.toSpliced(forYou.place, 0, knownVideo(id)).filter(Boolean),
   },
@@ -91,7 +94,8 @@ export const FEEDS = new Map([
 /** Older lists are forgotten: each search makes one. */
 const LISTS_MAX = 20;
 const lists = new Map();
-let shared = null;
+/** While the last mute can be undone: the `undo` to expect, and for each list a function that restores it. */
+let lastMute = null;
 
 /**
  * Returns the videos at a path of the API.
@@ -148,24 +152,24 @@ function remembered(name, create) {
   return list;
 }
 
-/** The video with this id, followed by the newest videos. `key` is the link key of an unlisted video, or `null`. */
-export function startingWith(id, key) {
+/**
+ * Returns the list of a `visit`. A new one has the video with this id, followed by the newest videos. `key` is the
+ * link key of an unlisted video, or `null`.
+ */
+export function startingWith(id, key, visit) {
   const fetchPage = async (cursor) => {
     if (cursor) return pageOf("feeds/latest", cursor === LATEST ? undefined : cursor);
     const video = (await takeFirst(`videos/${id}`)) ?? (await read(`videos/${id}`));
     return { items: [video], next_cursor: LATEST };
   };
-  if (shared?.id !== id || shared.key !== key) {
-    if (key) linkKeys.set(id, key);
-    // What only hides a video from the feeds does not apply to the one that the link names.
-    const others = Object.entries(IN_FEEDS.removes).map(([pattern, test]) => [
-      pattern,
-      (video, value, entry) => video.id !== id && test(video, value, entry),
-    ]);
-    const removes = { ...Object.fromEntries(others), ...EVERYWHERE.removes };
-    shared = { id, key, list: new List(fetchPage, { ...EVERYWHERE, removes }) };
-  }
-  return shared.list;
+  if (key) linkKeys.set(id, key);
+  // What only hides a video from the feeds does not apply to the one that the link names.
+  const others = Object.entries(IN_FEEDS.removes).map(([pattern, test]) => [
+    pattern,
+    (video, value, entry) => video.id !== id && test(video, value, entry),
+  ]);
+  const removes = { ...Object.fromEntries(others), ...EVERYWHERE.removes };
+  return remembered(`link ${visit}`, () => new List(fetchPage, { ...EVERYWHERE, removes, edits: IN_FEEDS.edits }));
 }
 
 /**
@@ -218,11 +222,41 @@ function unlessCutOff(promise) {
   );
 }
 
+/**
+ * Applies a mute. Returns a function that gives the items without it, and moves back unless the viewer has moved on.
+ * @type {(list: List, change: object) => () => any[]}
+ */
+function applyMute(list, change) {
+  const { items, place } = list;
+  list.apply(change);
+  const next = list.items[list.place];
+  return () => {
+    const shown = list.items[list.place];
+    const restored = [...new Set([...items, ...list.items])];
+    list.place = shown === next ? place : [...restored, undefined].indexOf(shown);
+    return restored;
+  };
+}
+
 onAnyChange((change) => {
-  for (const list of [...FEEDS.values(), shared?.list, ...lists.values()]) list?.apply(change);
+  const all = [...FEEDS.values(), ...lists.values()];
+  const restores = change.kind === lastMute?.undo && !change.isUncertain ? lastMute.restores : null;
+  // Undo must not bring back what something else has removed.
+  const ending = [...Object.keys(IN_FEEDS.removes), ...IN_FEEDS.restartsAfter, "PUT videos/*/not-interested", "left"];
+  if (ending.some((pattern) => match(pattern, change))) lastMute = null;
+  if (match("PUT users/*/mute", change)) {
+    const applied = all.map((list) => /** @type {const} */ ([list, applyMute(list, change)]));
+    lastMute = { undo: change.kind.replace("PUT", "DELETE"), restores: new Map(applied) };
+    return;
+  }
+  for (const list of all)
+    list.apply(restores?.has(list) ? { kind: "mute_undone", result: restores.get(list) } : change);
   // A guest who logs in to like a video stays on it.
   if (change.kind === "viewer") for (const { id } of forYou.items) revalidate(`videos/${id}`);
   if (change.kind !== "left") return;
   lists.clear();
-  shared = globalThis.firstRequest = null;
+  globalThis.firstRequest = null;
+});
+route.subscribe(() => {
+  lastMute = null;
 });

@@ -48,6 +48,14 @@ export function beginView(video) {
   current = video && { video, watched_ms: 0 };
 }
 
+/** Ends the view of a video that the viewer has chosen not to play. Without a report, it would count as unseen. */
+export function skipView() {
+  const video_id = current?.video.id;
+  if (!video_id || current.element || !account.value) return;
+  queue([{ video_id, watched_ms: 0, key: linkKeys.get(video_id) }]);
+  current = null;
+}
+
 /** Call this whenever the element that plays `video` has advanced. Stalls and the distance of a seek do not count. */
 export function measureView(video, element) {
   const { currentTime: position, duration, paused, playbackRate } = element;

@@ -10,9 +10,11 @@ import { register } from "./workers.js";
 
 const RELEASE = `${home}app/release.json`;
 const TIMEOUT_MS = 20_000;
-const FIRST_FILES = [...(globalThis.firstModules ?? []), "style/base.css", "style/feed.css"];
+const FIRST_FILES = [...(globalThis.firstModules ?? []), "style/base.css", "style/feed.css", "icons/icon.svg"];
+/** The page names it. It is the only file that is no text. */
+const TOUCH_ICON = "icons/icon-180.png";
 const NOT_FOR_GUESTS = /^(admin|moderation|import|vendor)\//;
-/** Only files with these extensions are kept. */
+/** Of the others, only files with these extensions are kept. */
 const TYPES = {
   js: "text/javascript",
   mjs: "text/javascript",
@@ -41,6 +43,9 @@ export async function keepFirstScreen() {
   copy = await caches.open(FOLDER);
   for (const name of await lacking([...FIRST_FILES, `locales/${language()}.json`])) {
     await put(name, await fetchFileAt(home, name, { signal: AbortSignal.timeout(TIMEOUT_MS) }));
+  }
+  for (const name of await lacking([TOUCH_ICON])) {
+    await copy.add(new Request(FOLDER + name, { signal: AbortSignal.timeout(TIMEOUT_MS) }));
   }
   await copy.put(RELEASE, new Response(JSON.stringify(release)));
 }

@@ -1,32 +1,5 @@
-// Routes within the app. They follow the `#`, so they work on every node and under every path prefix:
-//
-//   #/                     the recommended videos; the other feeds are #/following and #/latest
-//   #/search               trending videos; with ?q=…, results; also /users, /tags, and /videos/7 to watch them
-//   #/tag/cats             the videos with a hashtag; /7 watches them from this one on
-//   #/inbox                the notifications
-//   #/video/7              one video, followed by the newest; /v/7 leads here; an unlisted one adds ?key=…
-//   #/video/7?comment=9    the same, with this comment or reply shown first
-//   #/captions/7           the editor for its captions
-//   #/statistics/7         its statistics
-//   #/user/5               a profile; also /liked, /followers, /following, and one's own /bookmarks and /reposts
-//   #/name/ada             redirects to the profile with this name; /@ada leads here
-//   #/user/5/video/7       the videos of a user, from this one on; also /liked/7
-//   #/messages/5           a conversation with a user or a group; #/messages/requests and /declined list those with strangers
-//   #/messages/unsent      the messages and comments that have not been sent
-//   #/settings             also /profile, /password, /recovery-codes, /email, /sessions, /privacy, /reports and more
-//   #/reset-password       links in emails add ?name=…&code=…
-//   #/verify-email         likewise
-//   #/oidc                 where the OpenID provider returns to
-//   #/signup               invitations add ?invite=…
-//   #/moderation           the reports; also /review, /appeals, /manage, /log, /invites, /people, /user/5
-//   #/admin                health and a checklist; also /settings, /settings/site.name, /history
-//   #/about                /about leads here; also /terms and /privacy
-//   #/upload               also /record
-//   #/remix/7/duet         the first step of a duet with this video; also /stitch and /sound
-//   #/sound/7              the sound of a video, and its remixes; /9 watches them from this one on
-//   #/import               videos from other sites
-//   #/videos               one's own videos, to change many at once
-//   #/me
+// Routes within the app. They follow the `#`, so they work on every node and under every path prefix. README.md
+// lists them.
 import { onChanges } from "./changes.js";
 import { newKey } from "./keys.js";
 import { Store, readStored } from "./store.js";
@@ -40,6 +13,10 @@ hideForeignRoute();
 
 /** The parts of the address, such as `["user", "5"]`. */
 export const route = new Store(readRoute());
+/** Like `route`, but it also follows `rename`. */
+export const shownRoute = new Store(route.value);
+/** Identifies the page's entry of the history. A panel does not change it. */
+export const pageVisit = new Store(null);
 /** The part of the route after the `?`. */
 export const query = new Store(readQuery());
 /** What is open beside the page, such as `"comments"`. Back closes it. */
@@ -65,6 +42,7 @@ export function go(path, { isReplacing = false } = {}) {
 export function rename(path) {
   history.replaceState(history.state, "", `#${path}`);
   address = location.hash;
+  shownRoute.value = readRoute();
 }
 
 /**
@@ -89,7 +67,7 @@ export function goBack(fallback) {
 
 export function openPanel(name) {
   if (panel.value) return;
-  history.pushState({ panel: name }, "");
+  history.pushState({ panel: name, page: pageVisit.value }, "");
   update();
 }
 
@@ -130,6 +108,7 @@ function hideForeignRoute() {
 function enterEntry() {
   if (!history.state.visit) history.replaceState({ ...history.state, visit: newKey() }, "");
   enterVisit(history.state.visit);
+  pageVisit.value = history.state.page ?? history.state.visit;
 }
 
 function update() {
@@ -147,6 +126,7 @@ function update() {
   enterEntry();
   const parts = readRoute();
   if (parts.join("/") !== route.value.join("/")) route.value = parts;
+  shownRoute.value = parts;
   query.value = readQuery();
   panel.value = history.state.panel ?? null;
   isOnPanel = panel.value !== null;
@@ -154,7 +134,7 @@ function update() {
 }
 
 // After a reload, panels are closed.
-history.replaceState({ ...history.state, depth: history.state?.depth ?? 0, panel: undefined }, "");
+history.replaceState({ ...history.state, depth: history.state?.depth ?? 0, panel: undefined, page: undefined }, "");
 enterEntry();
 depth = history.state.depth;
 addEventListener("popstate", update);

@@ -34,6 +34,11 @@ export function isWithheld(video) {
   return video.status === "taken_down" && isOwn(video);
 }
 
+export function isUnplayable(video) {
+  const lacksFile = ["processing", "failed"].includes(video.status) && video.sources.length === 0;
+  return lacksFile || isWithheld(video) || (video.status === "needs_consent" && isOwn(video));
+}
+
 /** Returns the name of the text that explains the status `source_unavailable`. */
 export function whyUnavailable(video) {
   if (!isOwn(video)) return "remix.unavailable";

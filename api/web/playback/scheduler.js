@@ -1,7 +1,6 @@
 // Makes all requests of adaptive playback, so that they never compete by accident.
 //
 // boot.js loads this folder before the app, so it imports nothing else.
-import { DecoderMonitor } from "./av1.js";
 import { Link } from "./link.js";
 import {
   chooseReplacement,
@@ -36,6 +35,8 @@ export const options = {
   resolve: (url) => url,
   /** A request for `url` has failed, `count` times in a row. It is repeated. */
   onError: (_url, _count) => {},
+  /** The app's `DecoderMonitor`. */
+  monitor: null,
 };
 export let link = new Link();
 /** By the id of their video. */
@@ -45,7 +46,6 @@ let wanted = [];
 let errors = 0;
 let retryAt = 0;
 let timer = null;
-const monitor = new DecoderMonitor();
 
 // The headers of a video arrive together with its first data. Taking that wait for the latency would inflate the rate.
 for (const { requestStart, responseStart } of /** @type {PerformanceNavigationTiming[]} */ (
@@ -148,7 +148,7 @@ export function silenceOf({ request }) {
 
 function tick() {
   link.received(0, now());
-  monitor.observe(wanted[0]?.isDecodingAv1 ? wanted[0].element : null, now());
+  options.monitor?.observe(wanted[0]?.isDecodingAv1 ? wanted[0].element : null, now());
   for (const stream of wanted) if (stream?.request) supervise(stream);
   for (const stream of wanted) stream?.check();
   sendNext();

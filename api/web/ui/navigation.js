@@ -2,7 +2,7 @@
 import { html } from "./html.js";
 import { Icon } from "./icon.js";
 import { FEEDS, forYou } from "../feed/videos.js";
-import { account } from "../lib/account.js";
+import { account, isLoggedIn } from "../lib/account.js";
 import { accountStore } from "../lib/changes.js";
 import { route } from "../lib/route.js";
 import { siteName } from "../lib/site.js";
@@ -20,10 +20,13 @@ export function Navigation() {
   const name = useStore(siteName);
   const own = useStore(account)?.id;
   const isOwn = page === "user" && id === own;
+  const isHome = FEEDS.has(page);
+  const hasMark = isHome || isOwn || (["messages", "inbox", "me"].includes(page) && !id);
   return html`
+    ${hasMark && html`<header class="site-mark brand ${isHome ? "is-over" : ""}"><${Icon} name="logo" /><span>${name}</span></header>`}
     <nav aria-label=${t("mainMenu")}>
       <a class="brand" href="#/" aria-label=${name} tabindex="-1"><${Icon} name="logo" /><b>${name}</b></a>
-      <${Entry} icon="home" to="" isHere=${FEEDS.has(page)} onClick=${() => !page && forYou.restart()}>
+      <${Entry} icon="home" to="" isHere=${isHome} onClick=${() => !page && forYou.restart()}>
         ${t("home")}
       <//>
       <${Entry} icon="search" to="search" isHere=${page === "search" || page === "tag"}>${t("search")}<//>
@@ -38,9 +41,16 @@ export function Navigation() {
       `
       }
       <${Entry} icon="person" to=${own ? `user/${own}` : "me"} isHere=${isOwn || page === "me"}>${t("me")}<//>
+      ${!own && html`<${Entry} icon="key" to="me" onClick=${logIn}>${t("logIn")}<//>`}
       <${Entry} icon="settings" to="settings" isHere=${page === "settings"}>${t("settings")}<//>
     </nav>
   `;
+}
+
+/** @param {MouseEvent} event */
+function logIn(event) {
+  event.preventDefault();
+  isLoggedIn();
 }
 
 function Entry({ icon, to, isHere, count = 0, onClick, children }) {
