@@ -1,21 +1,20 @@
 // Starts the app: the navigation, and the page that the route selects.
 import { render } from "preact";
-import { useEffect, useLayoutEffect, useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 
-import { Feed } from "./feed/feed.js";
+import { Feed, LinkedVideo } from "./feed/feed.js";
 import { pauseAll } from "./feed/players.js";
 import { Tabs } from "./feed/tabs.js";
-import { FEEDS, startingWith } from "./feed/videos.js";
+import { FEEDS } from "./feed/videos.js";
 import { account, confirmationRequest, departures, loginRequest } from "./lib/account.js";
 import { importModule } from "./lib/code.js";
 import { isolated } from "./lib/direction.js";
 import { isCutOff } from "./lib/outage.js";
 import { knownUser, knownVideo, nameOf, useRecords } from "./lib/records.js";
-import { canGoBack, decoded, openPanel, query, route } from "./lib/route.js";
+import { decoded, query, route, shownRoute } from "./lib/route.js";
 import { siteName } from "./lib/site.js";
 import { useStore } from "./lib/store.js";
 import { language, locale, t, textsLoaded } from "./lib/texts.js";
-import { useKept } from "./lib/visits.js";
 import { untilBuffered } from "./playback/scheduler.js";
 import { html } from "./ui/html.js";
 import { Icon } from "./ui/icon.js";
@@ -23,7 +22,6 @@ import { Boundary, Later } from "./ui/later.js";
 import { closeModal, modal } from "./ui/modal.js";
 import { Navigation, unread } from "./ui/navigation.js";
 import { Notice } from "./ui/notice.js";
-import { BackButton } from "./ui/subpage.js";
 import "./ui/scroll.js";
 import "./ui/theme.js";
 
@@ -69,13 +67,13 @@ function App() {
   const scope = ENTRANCES.includes(parts[0]) ? "entrance" : departures.value;
   // The route may have changed since boot.js started a video.
   useEffect(() => {
-    if (PAGES.has(parts[0])) pauseAll();
+    if (parts[0] !== "video" && !FEEDS.has(parts[0] ?? "")) pauseAll();
   }, []);
   useEffect(() => {
     document.documentElement.lang = language();
   });
   return html`
-    <${Title} parts=${parts} />
+    <${Title} />
     <a class="skip" href="#main" onClick=${skipToMain}>${t("skip")}</a>
     <${Navigation} />
     <main id="main" tabindex="-1">
@@ -107,7 +105,8 @@ function Background() {
 }
 
 /** Names the page in the browser's tab. */
-function Title({ parts: [page, id] }) {
+function Title() {
+  const [page, id] = useStore(shownRoute);
   useRecords();
   const user = page === "user" && knownUser(id);
   const text = PAGES.get(page)?.[1];
@@ -123,37 +122,17 @@ function Title({ parts: [page, id] }) {
 }
 
 /** @param {Props} props */
-function Page({ parts: [page, id, kind, video] }) {
+function Page({ parts: [page = "", id, kind, video] }) {
   const parameters = useStore(query);
-  if (page === "video" && id)
-    return html`<${LinkedVideo} id=${id} parameters=${parameters} key="${id} ${parameters}" />`;
+  if (page === "video" && id) return html`<${LinkedVideo} />`;
   if (page === "user" && video) {
     return html`<${Later} page="pages/profile#VideosOf" user=${id} kind=${kind} start=${video} key=${`${id} ${kind}`} />`;
   }
-  if (!PAGES.has(page)) {
-    const name = FEEDS.has(page) ? page : "";
-    return html`<${Feed} list=${FEEDS.get(name)} key="feed ${name}"><${Tabs} current=${name} /><//>`;
-  }
+  if (FEEDS.has(page)) return html`<${Feed} list=${FEEDS.get(page)} key="feed ${page}"><${Tabs} current=${page} /><//>`;
+  if (!PAGES.has(page)) return html`<${Later} page="pages/not_found#NotFound" />`;
   // These pages must outlive their query.
   const key = ["search", "oidc"].includes(page) ? page : `${page} ${id} ${parameters}`;
   return html`<${Later} page=${PAGES.get(page)[0]} id=${id} tab=${kind} key=${key} />`;
-}
-
-/** A link leads to its video and comment, but Back leads to where the viewer has gone from there. */
-function LinkedVideo({ id, parameters }) {
-  const { key = null, comment } = Object.fromEntries(new URLSearchParams(parameters));
-  const list = startingWith(id, key);
-  const linked = /^\d+$/.test(comment) ? { video: id, comment } : null;
-  const link = useKept("link", () => ({ isNew: true }));
-  if (link.isNew) list.place = 0;
-  useLayoutEffect(() => {
-    if (link.isNew && linked) openPanel("comments");
-    link.isNew = false;
-  }, []);
-  return html`
-    ${canGoBack() && html`<${BackButton} parent="/" variant="leave round" />`}
-    <${Feed} list=${list} linked=${linked} />
-  `;
 }
 
 function skipToMain(event) {
