@@ -160,7 +160,8 @@ export async function tapsStory({ browser, home, sample, step }) {
   });
 
   await step("each button of the lists writes at most once", async () => {
-    for (const { id } of [emil, maya, noa]) await client.call("DELETE", `me/followers/${id}`).catch(console.warn);
+    const { items: followers } = await client.call("GET", `users/${client.id}/followers`);
+    for (const { id } of followers) await client.call("DELETE", `me/followers/${id}`);
     await askToFollow([emil, maya, noa]);
     const sent = await tapEach(".rows", at("#/settings/follow-requests"));
     sent.push(...(await tapEach(".rows", at(`#/user/${lin.id}/followers`))));

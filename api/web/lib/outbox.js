@@ -105,25 +105,32 @@ async function sendInOrder(path) {
   senders.set(path, () => {});
   let pauseMs = PAUSE_MIN_MS;
   for (let entry = firstOf(path); entry?.state === "pending"; entry = firstOf(path)) {
-    const failure = await attempt(entry);
-    if (!failure) {
+    // A longer wait means that the clock was set back.
+    const waitMs = entry.notBefore - Date.now();
+    if (waitMs > 0 && waitMs < KEY_LIFETIME_MS) {
+      await pause(path, waitMs);
+    } else if (await attempt(entry)) {
+      await pause(path, pauseMs);
+      pauseMs = Math.min(2 * pauseMs, PAUSE_MAX_MS);
+    } else {
       pauseMs = PAUSE_MIN_MS;
-      continue;
     }
-    const pause = new Promise((resolve) => {
-      senders.set(path, resolve);
-      setTimeout(resolve, pauseMs);
-    });
-    // Nothing shortens the wait that the server has asked for. A rate limit holds at every node.
-    const waitMs = failure.code === RATE_LIMITED ? failure.retryAt - Date.now() : failure.backoffMs;
-    if (waitMs > 0) await new Promise((resolve) => setTimeout(resolve, waitMs));
-    await pause;
-    pauseMs = Math.min(2 * pauseMs, PAUSE_MAX_MS);
   }
   senders.delete(path);
 }
 
-/** An unconfirmed entry holds back the later ones, because the user may yet send it. A rejected one does not. */
+/** Waits for `ms`, or until `sendAll` is called. */
+function pause(path, ms) {
+  return new Promise((resolve) => {
+    senders.set(path, resolve);
+    setTimeout(resolve, ms);
+  });
+}
+
+/**
+ * An unconfirmed entry holds back the later ones, because the user may yet send it. A rejected one does not.
+ * @returns {OutboxEntry & { notBefore?: number }}
+ */
 function firstOf(path) {
   return reload().find((entry) => entry.path === path && entry.state !== "rejected");
 }
@@ -176,8 +183,10 @@ function handleFailure(entry, failure) {
     });
 }
 
+/** `notBefore` makes every tab honour `Retry-After`. Only a rate limit holds at all nodes, and so for its whole time. */
 function postpone({ key }, failure) {
-  update(key, { waitsFor: failure.code ? "server" : "network" });
+  const notBefore = failure.code === RATE_LIMITED ? Number(failure.retryAt) : Date.now() + (failure.backoffMs || 0);
+  update(key, { waitsFor: failure.code ? "server" : "network", notBefore });
   return failure;
 }
 

@@ -1,11 +1,12 @@
 // A list of videos as a grid, and the same list as a feed.
-import { useEffect, useState } from "preact/hooks";
+import { useEffect, useMemo, useState } from "preact/hooks";
 
 import { Feed } from "../feed/feed.js";
 import { playerAt } from "../feed/players.js";
 import { startingWith } from "../feed/videos.js";
 import { account } from "../lib/account.js";
 import { onChanges } from "../lib/changes.js";
+import { newKey } from "../lib/keys.js";
 import { nameOf, useRecords } from "../lib/records.js";
 import { rename } from "../lib/route.js";
 import { useSchedules } from "../lib/schedules.js";
@@ -99,7 +100,8 @@ export function Playlist({ list, start, to, parent }) {
  * because the address may be left from an account's private list.
  */
 function NotInList({ id, canPlay }) {
-  if (canPlay && account.value) return html`<${Feed} list=${startingWith(id, null)} />`;
+  const list = useMemo(() => canPlay && account.value && startingWith(id, null, newKey()), [id, canPlay]);
+  if (list) return html`<${Feed} list=${list} />`;
   const link = html`<a class="button" href="#/video/${id}">${t("openVideo")}</a>`;
   return html`<div class="page"><${Empty} icon="film" title=${t("notInList")}>${link}<//></div>`;
 }
