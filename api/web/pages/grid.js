@@ -1,14 +1,12 @@
 // A list of videos as a grid, and the same list as a feed.
-import { useEffect, useMemo, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useState } from "preact/hooks";
 
 import { Feed } from "../feed/feed.js";
 import { playerAt } from "../feed/players.js";
-import { startingWith } from "../feed/videos.js";
 import { account } from "../lib/account.js";
 import { onChanges } from "../lib/changes.js";
-import { newKey } from "../lib/keys.js";
 import { nameOf, useRecords } from "../lib/records.js";
-import { rename } from "../lib/route.js";
+import { go, rename } from "../lib/route.js";
 import { useSchedules } from "../lib/schedules.js";
 import { useStore } from "../lib/store.js";
 import { short, t } from "../lib/texts.js";
@@ -100,8 +98,11 @@ export function Playlist({ list, start, to, parent }) {
  * because the address may be left from an account's private list.
  */
 function NotInList({ id, canPlay }) {
-  const list = useMemo(() => canPlay && account.value && startingWith(id, null, newKey()), [id, canPlay]);
-  if (list) return html`<${Feed} list=${list} />`;
+  const opens = canPlay && Boolean(account.value);
+  useLayoutEffect(() => {
+    if (opens) go(`/video/${id}`, { isReplacing: true });
+  }, [opens]);
+  if (opens) return null;
   const link = html`<a class="button" href="#/video/${id}">${t("openVideo")}</a>`;
   return html`<div class="page"><${Empty} icon="film" title=${t("notInList")}>${link}<//></div>`;
 }

@@ -76,12 +76,8 @@ export function CoverChooser({ video, onChange }) {
   const [isOpen, setOpen] = useState(false);
   const preview = useRef(null);
   if (!useFeature("transcoding") || video.status !== "ready" || !video.duration_ms) return null;
-  const open = () => {
-    setOpen(true);
-    // The preview shows the first frame.
-    onChange?.(0);
-  };
-  if (!isOpen) return html`<button type="button" class="button" onClick=${open}>${t("chooseCover")}</button>`;
+  if (!isOpen)
+    return html`<button type="button" class="button" onClick=${() => setOpen(true)}>${t("chooseCover")}</button>`;
   const onInput = ({ target }) => {
     preview.current.currentTime = target.value / 1000;
     target.setAttribute("aria-valuetext", seconds(target.value));

@@ -29,6 +29,11 @@ export function Form({ action, onSubmit, onDone, isEditor, isSecondary, children
   const isEdited = useRef(false);
   // The login form turns into the sign-up form, and keeps what was typed.
   useEffect(() => setFailure(null), [action]);
+  // The failure may have pushed the button out of view.
+  const button = useRef(null);
+  useEffect(() => {
+    if (failure && !failure.field && !isEdited.current) button.current.scrollIntoView({ block: "nearest" });
+  }, [failure]);
   const onInput = () => {
     isEdited.current = true;
     setUnsaved(true);
@@ -57,7 +62,7 @@ export function Form({ action, onSubmit, onDone, isEditor, isSecondary, children
     <form class="stack ${isEditor ? "is-editor" : ""}" onSubmit=${submit} onInput=${onInput} aria-busy=${isWaiting}>
       ${children}
       ${failure && html`<p class="problem" role="alert">${explain(failure)}</p>`}
-      <button class="button ${isSecondary ? "" : "main"}" disabled=${isWaiting}>${action}</button>
+      <button class="button ${isSecondary ? "" : "main"}" disabled=${isWaiting} ref=${button}>${action}</button>
       ${isEditor && html`<small class="unsaved-mark" role="status">${isUnsaved && t("notSavedYet")}</small>`}
     </form>
   `;

@@ -61,6 +61,8 @@ class Press {
 
   /** @param {Promise<unknown>} write */
   async #noteWrite(write) {
+    // Further taps on a video add hearts, or pause it.
+    if (!this.#control.matches(CONTROLS)) return;
     this.#wroteAt = this.#control.matches(TOGGLES) ? performance.now() : Infinity;
     await Promise.allSettled([write]);
     if (this.#wroteAt === Infinity) this.#wroteAt = performance.now();
