@@ -7,12 +7,14 @@ import { mentionableName } from "../lib/names.js";
 import { t } from "../lib/texts.js";
 
 /**
- * A `NameField` that replaces a name that cannot be mentioned, when the user leaves it. With `keepsTyped`, the form
- * then has the typed one as `display_name`. While `isNew` is false, the field names an existing account, as typed.
+ * A `NameField` that replaces a name that cannot be mentioned, when the user leaves it, unless they type it a
+ * second time. With `keepsTyped`, the form has the replaced one as `display_name`.
+ * While `isNew` is false, the field names an existing account, as typed.
  * @param {Props} props
  */
 export function NewNameField({ isNew = true, keepsTyped = false, hint, ...input }) {
   const [replaced, setReplaced] = useState("");
+  const [isKept, setKept] = useState(false);
   const displayName = useRef(null);
   const field = () => displayName.current.form.elements.namedItem("name");
   const setName = (name, typed) => {
@@ -25,8 +27,11 @@ export function NewNameField({ isNew = true, keepsTyped = false, hint, ...input 
   const propose = () => {
     const typed = field().value.trim();
     const proposal = mentionableName(typed);
-    if (proposal !== typed) setName(proposal, typed);
-    return proposal !== typed;
+    const isRepeated = typed !== "" && typed === replaced;
+    setKept(isRepeated);
+    if (proposal === typed || isRepeated) return false;
+    setName(proposal, typed);
+    return true;
   };
   // The user must see the proposal before it is submitted.
   const onKeyDown = (event) => {
@@ -36,7 +41,8 @@ export function NewNameField({ isNew = true, keepsTyped = false, hint, ...input 
     if (isNew) propose();
     else if (replaced) setName(replaced, "");
   }, [isNew]);
-  const explanation = replaced && t(keepsTyped ? "nameProposedKept" : "nameProposed", { name: replaced });
+  const proposed = keepsTyped ? "nameProposedKept" : "nameProposed";
+  const explanation = replaced && t(isKept ? "nameUnmentionable" : proposed, { name: replaced });
   return html`
     <${NameField} hint=${explanation || hint} ...${input} ...${isNew && { onChange: propose, onKeyDown }} />
     <input type="hidden" name="display_name" ref=${displayName} />

@@ -38,6 +38,10 @@ class Press {
     setTimeout(lastWrite.subscribe((write) => this.#noteWrite(write)));
   }
 
+  get hasChanged() {
+    return this.#changedAt > -Infinity;
+  }
+
   look() {
     const control = controlAt(this.point);
     const name = nameOf(control);
@@ -158,7 +162,9 @@ function onClick(event) {
   if (!down || event.detail === 0) return;
   const { point, control, isSecond, isIgnored } = down;
   down = null;
-  if (isIgnored || (isSecond && controlAt(point) !== control)) ignore(event);
+  // The system may allow a double click more time than `SETTLE_MS`.
+  const isSlowDouble = isSecond && event.detail === 2 && last?.hasChanged;
+  if (isIgnored || isSlowDouble || (isSecond && controlAt(point) !== control)) ignore(event);
   else watch(new Press(point));
 }
 
