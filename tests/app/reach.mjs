@@ -38,7 +38,7 @@ export async function reachStory({ browser, origin, out, author }) {
   const reader = await Person.arrive(browser, `http://localhost:${blog.address().port}`, DESKTOP);
   const frame = reader.page.frameLocator("iframe");
   await frame.getByRole("link", { name: TITLE }).waitFor();
-  await frame.locator("video").press("Space");
+  await frame.locator("video").click({ position: { x: 40, y: 40 } });
   await frame.locator("video").evaluate(
     (video) =>
       new Promise((resolve) => {

@@ -29,6 +29,7 @@ export async function reloadStory({ browser, home, second, sample, step }) {
   await step("emil's first visit, by a share link and under a path prefix, leaves only code", async () => {
     await emil.watches();
     await emil.hasCopy();
+    await emil.hasCopy("icons/icon-180.png");
     for (const [url, text] of await page.evaluate(readCaches)) {
       assert.ok(url.startsWith(`${proxy.url}app/`), url);
       for (const secret of [token, video.title, video.play_url]) assert.ok(!text.includes(secret), url);
