@@ -4,7 +4,7 @@
   /** Everything that main.js imports. Named here, so that all of it loads at once. */
   const modules = `
     vendor/preact.mjs vendor/hooks.mjs vendor/htm.mjs main.js
-    feed/decoder.js feed/feed.js feed/keys.js feed/players.js feed/slide.js feed/tabs.js feed/timeline.js
+    feed/feed.js feed/keys.js feed/players.js feed/slide.js feed/tabs.js feed/timeline.js
     feed/fullscreen.js feed/session.js feed/speed.js feed/downloads.js feed/videos.js feed/views.js
     lib/account.js lib/keys.js lib/reactions.js lib/records.js lib/route.js lib/server.js lib/site.js lib/store.js
     lib/changes.js lib/code.js lib/list.js lib/outage.js lib/texts.js lib/times.js lib/video.js

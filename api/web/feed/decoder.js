@@ -1,5 +1,6 @@
-// Watches whether this device keeps up with AV1.
+// Watches whether this device keeps up with AV1. The feed loads this with the first video that has that codec.
 import { suspendAv1 } from "../playback/av1.js";
+import { options } from "../playback/scheduler.js";
 
 /** Frames are also dropped just after a start or a seek. */
 const SETTLE_S = 0.5;
@@ -9,7 +10,7 @@ const SAMPLE = { seconds: 1, lossMax: 0.15 };
 const FAILURE = { bad: 3, of: 5 };
 
 /** Suspends AV1 if the decoder drops frames or, as in a video without sound, delays them. */
-export class DecoderMonitor {
+class DecoderMonitor {
   /** Whether each of the last samples was bad. They continue across videos, because most views are short. */
   #samples = [];
   /** The previous observation. */
@@ -47,3 +48,5 @@ export class DecoderMonitor {
 function playsNormally({ paused, seeking, playbackRate }) {
   return !document.hidden && !paused && !seeking && playbackRate > 0 && playbackRate <= 1;
 }
+
+options.monitor = new DecoderMonitor();

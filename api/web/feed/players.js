@@ -1,6 +1,5 @@
 // The three <video> elements that all feeds share: the previous, current and next video. More would cost memory,
 // and phones limit their number. Phones also allow sound only in elements that a tap has started, so they are reused.
-import { DecoderMonitor } from "./decoder.js";
 import { hasAhead, isOnlyPlain, measureDownload, prefetchFile, probeNode } from "./downloads.js";
 import { beginView, measureView, seekView } from "./views.js";
 import { onChanges } from "../lib/changes.js";
@@ -437,7 +436,7 @@ for (const player of players) {
   });
 }
 
-scheduler.configure({ quality: quality.value, resolve: reachable, onError, monitor: new DecoderMonitor() });
+scheduler.configure({ quality: quality.value, resolve: reachable, onError });
 quality.subscribe((value) => {
   scheduler.options.quality = value;
   // What is loaded may have a smaller size.

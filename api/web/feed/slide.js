@@ -17,6 +17,7 @@ import { ago } from "../lib/times.js";
 import {
   AUDIENCES,
   REMIX_ICONS,
+  fillsScreen,
   isOwn,
   isUnplayable,
   isVeiled,
@@ -43,8 +44,6 @@ const CONTROLS = "a, button, input, .failure, .is-veiled, .is-open";
 /** So many new URLs are tried in a row. */
 const RENEWALS_MAX = 3;
 const UPRIGHT = 9 / 16;
-/** A video that nearly has the shape of a phone's screen fills it, and loses at most this part. */
-const CUT_MAX = 0.16;
 
 const LABELS = { sensitive: "eyeOff", ai_generated: "sparkle" };
 /** The icon of each kind of reason for a recommendation. */
@@ -71,7 +70,6 @@ export function Slide({ video, player, screen, isCurrent, reason, reposted_by })
   // The first frame of a stream arrives as soon as a cover would.
   const isManual = !useStore(autoplay);
   const hasCover = isManual || hasVeil || !MediaSourceClass || !video.sources.some((it) => it.index_range);
-  const cut = 1 - Math.min(ratio / screen, screen / ratio);
   const onTap = useTaps({
     onSingle: () => player.toggle(),
     onDouble: (event) => {
@@ -81,7 +79,7 @@ export function Slide({ video, player, screen, isCurrent, reason, reposted_by })
   });
   const pressHandlers = useHold(player, isCurrent, onTap);
   return html`
-    <div class="slide ${cut <= CUT_MAX ? "is-filling" : ""} ${hasVeil ? "is-veiled" : ""}"
+    <div class="slide ${fillsScreen(video, ratio, screen) ? "is-filling" : ""} ${hasVeil ? "is-veiled" : ""}"
       style=${{ "--ratio": ratio }} inert=${!isCurrent} ...${pressHandlers}>
       <div class="stage">
         ${
@@ -353,7 +351,8 @@ function Actions({ video, reason }) {
  * @param {Props} props
  */
 function Playback({ video, reason, element }) {
-  const captions = useCaptions(video, element);
+  const captions = useModule("feed/captions.js", video.captions.length > 0, element);
+  useModule("feed/decoder.js", video.sources.at(-1)?.kind === "av1", element);
   const chosen = useStore(speed);
   const canExpand = !useStore(isFullscreen) && isWide(video) && canFillScreen(video);
   const openMenu = () => showDialog("pages/video_menu#VideoMenu", { video, reason });
@@ -369,12 +368,14 @@ function Playback({ video, reason, element }) {
   `;
 }
 
-/** Returns the module for captions, if the video has any. After a failure, it loads when the video is shown again. */
-function useCaptions(video, element) {
+/**
+ * Returns a module that only some videos need, once it is loaded. After a failure, it loads when `element` changes.
+ * @type {(name: string, isNeeded: boolean, element: HTMLVideoElement | null) => any}
+ */
+function useModule(name, isNeeded, element) {
   const [module, setModule] = useState(null);
-  const isNeeded = video.captions.length > 0;
   useEffect(() => {
-    if (isNeeded) importModule("feed/captions.js").then(setModule, console.warn);
+    if (isNeeded) importModule(name).then(setModule, console.warn);
   }, [isNeeded, element]);
   return isNeeded && module;
 }

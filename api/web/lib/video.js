@@ -16,6 +16,19 @@ export const STATUSES = {
 /** The kinds of remixes, and their icons. */
 export const REMIX_ICONS = { sound: "note", duet: "duet", stitch: "stitch" };
 
+/** A video that nearly has the shape of a phone's screen fills it, and loses at most this part. */
+const CUT_MAX = 0.16;
+
+/**
+ * Returns whether a video is cut to fill the screen. Both shapes are width divided by height. Only videos of at least
+ * 16:9 are made for that, and never a photo post, which is an AVI.
+ * @type {(video: Props["video"], ratio: number, screen: number) => boolean}
+ */
+export function fillsScreen({ sources }, ratio, screen) {
+  const isFilm = Math.max(ratio, 1 / ratio) > 1.7 && sources[0]?.content_type !== "video/x-msvideo";
+  return isFilm && 1 - Math.min(ratio / screen, screen / ratio) <= CUT_MAX;
+}
+
 /** Returns the icon and text for the reason why other users cannot see a video yet, if there is one. */
 export function statusOf(video) {
   return STATUSES[video.status] ?? (video.publish_at ? ["clock", "own.scheduled"] : undefined);

@@ -35,7 +35,7 @@ export const options = {
   resolve: (url) => url,
   /** A request for `url` has failed, `count` times in a row. It is repeated. */
   onError: (_url, _count) => {},
-  /** The app's `DecoderMonitor`. */
+  /** Set by feed/decoder.js. */
   monitor: null,
 };
 export let link = new Link();

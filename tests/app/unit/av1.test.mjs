@@ -5,7 +5,7 @@ import { afterEach, test } from "node:test";
 import { delay, elapse, load, loadAgain } from "./browser.mjs";
 import { av1Decoder, serveVideo } from "./media.mjs";
 
-const app = await load("feed/players", "feed/speed");
+const app = await load("feed/decoder", "feed/players", "feed/speed");
 const DAY_MS = 86_400_000;
 const SOFTWARE = { supported: true, smooth: true, powerEfficient: false };
 const HARDWARE = { ...SOFTWARE, powerEfficient: true };

@@ -1,4 +1,4 @@
-// The place in a feed, and the ends of a player's failures.
+// The place in a feed, the shape of its videos, and the ends of a player's failures.
 import { strict as assert } from "node:assert";
 import { test } from "node:test";
 
@@ -6,7 +6,7 @@ import { elapse, load, serve, within } from "./browser.mjs";
 import { serveVideo } from "./media.mjs";
 import { Site } from "./site.mjs";
 
-const app = await load("lib/account", "lib/changes", "lib/route", "feed/videos", "feed/players");
+const app = await load("lib/account", "lib/changes", "lib/video", "feed/videos", "feed/players");
 const ids = (list) => list.items.map(({ id }) => id).join("");
 const write = (method, path) => within(1_000, app.call(method, path, { key: `${Math.random()}` }));
 const player = app.playerAt(0);
@@ -76,4 +76,11 @@ test("a format is called unsupported only while it plays without a picture", asy
   await elapse(500);
   assert.equal(player.state.value, "playing");
   app.pauseAll();
+});
+
+test("a phone cuts an upright video to fill its screen, but no photo post", () => {
+  const fills = (content_type, ratio, height) => app.fillsScreen({ sources: [{ content_type }] }, ratio, 390 / height);
+  assert.ok(fills("video/mp4", 9 / 16, 788));
+  assert.ok(!fills("video/x-msvideo", 9 / 16, 788));
+  assert.ok(!fills("video/mp4", 3 / 4, 608));
 });
