@@ -37,6 +37,7 @@ export async function captionsStory({ browser, home, out, sample, step }) {
     await ada.reads("line 6");
     await line.fill("Every lantern carries a wish & a <name>");
     await ada.page.reload();
+    await ada.sees("Not saved");
     await line.focus();
     await lookAt(ada, "edit-captions", out);
   });
@@ -50,7 +51,24 @@ export async function captionsStory({ browser, home, out, sample, step }) {
     await ada.seesNotice("Saved");
     await ada.page.keyboard.type(" it");
     assert.equal(await line.inputValue(), "I love it");
+  });
+
+  await step("new lines follow each other, must be visible, and move to the language that she chooses", async () => {
+    await ada.field("Language").selectOption("de");
+    await ada.reads("No captions in this language yet");
+    for (const number of [1, 2]) {
+      await ada.button("Add a line").click();
+      await ada.field(`Text of line ${number}`).fill(`Line ${number}`);
+    }
+    assert.equal(await ada.field("Start of line 2, in seconds").inputValue(), "2");
+    await ada.field("End of line 2, in seconds").fill("2");
+    await ada.sees("This line must end after it starts.");
+    assert.equal(await ada.page.locator("form:invalid").count(), 1);
     await ada.field("Language").selectOption("zh");
+    await ada.page.locator("textarea[lang=zh]").first().waitFor();
+    assert.equal(await ada.field("Text of line 2").inputValue(), "Line 2");
+    await ada.button("Discard changes").click();
+    await ada.press("Discard");
     await ada.reads("No captions in this language yet");
     await ada.page
       .locator("input[type=file]")

@@ -1,16 +1,17 @@
 // The page on which authors upload, write and correct captions. Unsaved changes stay in this browser.
-import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 
 import { languageOptions, nameOfLanguage, nameOfTrack } from "./details.js";
-import { Cues, loadCues } from "../feed/captions.js";
+import { Cues } from "../feed/captions.js";
 import { showMetadata } from "../feed/session.js";
-import { account, asUser, call } from "../lib/account.js";
-import { newKey } from "../lib/keys.js";
+import { account, asUser } from "../lib/account.js";
+import { CaptionDraft, faultOf, inOrder, newCue, unsavedLanguages } from "../lib/captions.js";
 import { cacheVideo, useRecords } from "../lib/records.js";
 import { reachable } from "../lib/server.js";
-import { keep, readStored, useStore } from "../lib/store.js";
+import { useStore } from "../lib/store.js";
 import { explain, language as appLanguage, t } from "../lib/texts.js";
-import { isOwn, reloadVideo } from "../lib/video.js";
+import { seconds } from "../lib/times.js";
+import { isOwn } from "../lib/video.js";
 import { Excess, useLimit } from "../ui/excess.js";
 import { Form, Select } from "../ui/form.js";
 import { html } from "../ui/html.js";
@@ -22,7 +23,8 @@ import { Subpage } from "../ui/subpage.js";
 
 const CAPTIONS_INVALID = 3015;
 const CUE_MAX = 500;
-const NEW_CUE_S = 2;
+/** The times of a file have no days. */
+const TIME_MAX_S = 86_399;
 
 export function EditCaptions({ id }) {
   const loaded = useResource(`videos/${id}`);
@@ -42,83 +44,62 @@ export function EditCaptions({ id }) {
 /** @param {Props} props */
 function Tracks({ video }) {
   useRecords();
+  const unsaved = unsavedLanguages(video);
   const [language, setLanguage] = useState(
-    video.captions[0]?.language ?? (video.language || appLanguage().split("-")[0]),
+    unsaved[0] ?? video.captions[0]?.language ?? (video.language || appLanguage().split("-")[0]),
   );
+  const draft = useMemo(() => new CaptionDraft(video, language), [video, language]);
+  useStore(draft);
   const track = video.captions.find((it) => it.language === language);
   const existing = video.captions.map((it) => [it.language, `${nameOfTrack(it)} ✓`]);
-  const others = languageOptions(language).filter(([tag]) => !existing.some((it) => it[0] === tag));
+  const others = languageOptions(language, ...unsaved).filter(([tag]) => !existing.some((it) => it[0] === tag));
+  const marked = ([tag, name]) => [tag, unsaved.includes(tag) ? `${name} · ${t("captions.unsaved")}` : name];
+  const choose = (tag) => {
+    draft.moveTo(tag);
+    setLanguage(tag);
+  };
   return html`
     <div class="stack">
-      <${Select} label=${t("language")} options=${[...existing, ...others]} value=${language} onChange=${setLanguage}
+      <${Select} label=${t("language")} options=${[...existing, ...others].map(marked)} value=${language} onChange=${choose}
         hint=${track?.automatic && t("captions.automaticHint")} />
-      <${Editor} video=${video} language=${language} track=${track} key=${language} />
+      <${Editor} video=${video} language=${language} track=${track} draft=${draft} key=${language} />
     </div>
   `;
 }
 
-/**
- * Returns the `cues` of the draft, or else those of the track; `null` until they are loaded. `edit(cues)` changes the
- * draft. `send(method, body)` changes the track, and discards the draft unless it was edited meanwhile.
- */
-function useCues(video, language, track, onFailure) {
-  const name = `draft.captions.${video.id}.${language}`;
-  const [cues, setCues] = useState(() => readStored(name));
-  const draft = useRef(cues);
-  const [saves, setSaves] = useState(0);
-  useEffect(() => {
-    if (draft.current) return;
-    let isCurrent = true;
-    const show = (loaded) => isCurrent && !draft.current && setCues(loaded);
-    if (track) loadCues(track).then(show, onFailure);
-    else show([]);
-    return () => {
-      isCurrent = false;
-    };
-  }, [track?.url.split("?")[0], saves]);
-  const edit = (cues) => {
-    draft.current = cues;
-    keep(name, cues);
-    setCues(cues);
-  };
-  const send = async (method, body) => {
-    const sent = draft.current;
-    if (!(await asUser(() => call(method, `videos/${video.id}/captions/${language}`, { body, key: newKey() })))) return;
-    const reloaded = await reloadVideo(video);
-    // The stored draft can also be that of a later visit, or of another tab.
-    if (JSON.stringify(readStored(name)) === JSON.stringify(sent)) keep(name, null);
-    if (draft.current === sent) draft.current = null;
-    if (reloaded === video) setSaves((count) => count + 1);
-    showNotice(t("saved"));
-  };
-  return { cues, edit, send };
-}
-
 /** @param {Props} props */
-function Editor({ video, language, track }) {
+function Editor({ video, language, track, draft }) {
   const [failure, setFailure] = useState(null);
-  const { cues, edit, send } = useCues(video, language, track, setFailure);
+  const { cues, isUnsaved } = useStore(draft);
   const [element, setElement] = useState(null);
+  const durationS = video.duration_ms ? video.duration_ms / 1_000 : undefined;
+  const load = () => {
+    setFailure(null);
+    draft.load().catch(setFailure);
+  };
+  useEffect(load, [track?.url.split("?")[0]]);
   useEffect(() => (element ? showMetadata(video, element) : undefined), [video, element]);
-  const upload = async ({ target }) => {
+  const send = async (file) => {
+    setFailure(null);
+    if (await asUser(() => draft.save(file).then(() => true))) showNotice(t("saved"));
+  };
+  const upload = ({ target }) => {
     const [file] = target.files;
     target.value = "";
-    setFailure(null);
-    if (file) await send("PUT", file).catch(setFailure);
+    if (!file) return;
+    if (!isUnsaved) return send(file).catch(setFailure);
+    const run = () => void send(file).catch(setFailure);
+    confirmFirst({ title: t("captions.confirmReplace"), text: t("cannotUndo"), action: t("captions.replace"), run });
   };
-  const add = () => {
-    const start =
-      Math.round(Math.max(element.currentTime, element.currentTime ? 0 : (cues.at(-1)?.end ?? 0)) * 10) / 10;
-    edit([...cues, { start, end: start + NEW_CUE_S, text: "" }].sort((one, other) => one.start - other.start));
-  };
+  const add = () => draft.edit(inOrder([...cues, newCue(cues, element.currentTime, durationS)]));
   const remove = () =>
     confirmFirst({
       title: t("captions.confirmRemove", { name: nameOfLanguage(language) }),
       text: "",
       action: t("remove"),
-      run: () => send("DELETE"),
+      run: () => send(null),
     });
-  const save = () => (cues.length > 0 ? send("PUT", new Blob([vttOf(cues)])) : remove());
+  const save = () => (cues.length > 0 ? send() : remove());
   return html`
     <div class="cue-preview">
       <video src=${reachable(video.play_url)} poster=${reachable(video.cover_url)} aria-label=${video.title} ref=${setElement}
@@ -142,68 +123,81 @@ function Editor({ video, language, track }) {
     ${failure && html`<p class="problem" role="alert">${explainFile(failure)}</p>`}
     ${
       !cues
-        ? !failure && html`<${Spinner} />`
+        ? failure
+          ? html`<button class="button" onClick=${load}>${t("retry")}</button>`
+          : html`<${Spinner} />`
         : html`
       ${cues.length === 0 && html`<p class="hint">${t("captions.none")}</p>`}
-      <${Form} action=${t("save")} onSubmit=${() => (cues.length > 0 || track) && save()} isEditor>
+      <${Form} action=${t("save")} onSubmit=${() => (cues.length > 0 || track) && save()}>
         ${cues.map(
           (cue, at) => html`
-          <${CueFields} cue=${cue} number=${at + 1} language=${language} onFocus=${() => {
+          <${CueFields} cue=${cue} number=${at + 1} language=${language} durationS=${durationS} onFocus=${() => {
             element.currentTime = cue.start + 0.01;
           }}
-            onChange=${(...changed) => edit(cues.toSpliced(at, 1, ...changed))} />
+            onChange=${(...changed) => draft.edit(cues.toSpliced(at, 1, ...changed))} />
         `,
         )}
         <button type="button" class="button" onClick=${add}><${Icon} name="plus" />${t("captions.addLine")}</button>
+        ${isUnsaved && html`<${Unsaved} draft=${draft} />`}
       <//>
     `
     }
   `;
 }
 
+/** @param {{ draft: CaptionDraft }} props */
+function Unsaved({ draft }) {
+  const discard = () =>
+    confirmFirst({
+      title: t("captions.confirmDiscard"),
+      text: t("cannotUndo"),
+      action: t("record.discard"),
+      run: () => draft.discard(),
+    });
+  return html`
+    <div class="warning unsaved-captions">
+      <p role="status"><b>${t("captions.unsaved")}</b>${t(draft.value.isMerged ? "captions.merged" : "captions.unsavedHint")}</p>
+      <button type="button" class="button small" onClick=${discard}>${t("captions.discard")}</button>
+    </div>
+  `;
+}
+
 /** `onChange` gets the changed cue, or nothing if it is removed. */
-function CueFields({ cue, number, language, onFocus, onChange }) {
+function CueFields({ cue, number, language, durationS, onFocus, onChange }) {
   const field = useLimit(cue.text, CUE_MAX);
-  const time = (name, min) => html`
-    <${Seconds} label=${t(`captions.${name}`, { number })} min=${min} value=${cue[name]}
-      onChange=${(seconds) => onChange({ ...cue, [name]: seconds })} />
+  const fault = faultOf(cue, durationS);
+  const problem = fault ? t(fault, { time: seconds(durationS * 1_000) }) : "";
+  const time = (name) => html`
+    <${Seconds} label=${t(`captions.${name}`, { number })} value=${cue[name]} problem=${name === "start" ? problem : ""}
+      onChange=${(value) => onChange({ ...cue, [name]: value })} />
   `;
   return html`
     <div class="cue input">
-      ${time("start", 0)}<span aria-hidden="true">–</span>${time("end", cue.start)}<small>${t("captions.seconds")}</small>
+      ${time("start")}<span aria-hidden="true">–</span>${time("end")}<small>${t("captions.seconds")}</small>
       <button type="button" class="plain" aria-label=${t("captions.removeLine", { number })} onClick=${() => onChange()}>
         <${Icon} name="trash" />
       </button>
       <textarea rows="2" required ref=${field} lang=${language} dir="auto" value=${cue.text} onFocus=${onFocus}
         aria-label=${t("captions.text", { number })} onInput=${({ target }) => onChange({ ...cue, text: target.value })}></textarea>
       <${Excess} text=${cue.text} max=${CUE_MAX} />
+      ${problem && html`<small class="excess" role="alert">${problem}</small>`}
     </div>
   `;
 }
 
 /** The field is written only if it has another number, so that drawing it cannot replace an incomplete one, such as "1.0". */
-function Seconds({ label, min, value, onChange }) {
+function Seconds({ label, value, problem, onChange }) {
   const field = useRef(null);
+  useLayoutEffect(() => field.current.setCustomValidity(problem), [problem]);
   useLayoutEffect(() => {
     if (field.current.valueAsNumber !== value) field.current.value = Number(value.toFixed(3));
   }, [value]);
   return html`
-    <input type="number" inputmode="decimal" step="any" min=${min} required aria-label=${label} ref=${field}
-      onInput=${({ target }) => target.value && onChange(target.valueAsNumber)} />
+    <input type="number" inputmode="decimal" step="any" min="0" max=${TIME_MAX_S} required aria-label=${label} ref=${field}
+      onInput=${({ target }) => target.value && target.valueAsNumber >= 0 && onChange(Math.min(target.valueAsNumber, TIME_MAX_S))} />
   `;
 }
 
 function explainFile(failure) {
   return failure.code === CAPTIONS_INVALID ? t("captions.badFile", { reason: failure.message }) : explain(failure);
-}
-
-function vttOf(cues) {
-  const time = (seconds) => new Date(Math.round(seconds * 1_000)).toISOString().slice(11, 23);
-  // An empty line would end the cue.
-  const escaped = (text) =>
-    text
-      .trim()
-      .replace(/\n+/g, "\n")
-      .replace(/[&<>]/g, (it) => `&#${it.charCodeAt(0)};`);
-  return `WEBVTT\n\n${cues.map((it) => `${time(it.start)} --> ${time(it.end)}\n${escaped(it.text)}\n`).join("\n")}`;
 }
