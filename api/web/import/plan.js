@@ -1,5 +1,5 @@
 // Decides what to send, and with which fields. The import page and deploy/import-videos.mjs share it.
-import { keyOfOwn } from "./formats/yin.js";
+import { namesOfOwn } from "./formats/yin.js";
 import { read } from "./read.js";
 import { DESCRIPTION_MAX } from "./values.js";
 
@@ -22,18 +22,13 @@ const VISIBLE = /[^\s\p{Default_Ignorable_Code_Point}\u2800]/u;
 export async function plan(files, site, own) {
   const { videos, skipped } = await read(files);
   const byPath = new Map(files.map((file) => [file.path, file]));
-  const byKey = new Map(
-    own.flatMap((it) => [
-      [it.import_key, it],
-      [keyOfOwn(it), it],
-    ]),
-  );
+  const byKey = new Map(own.flatMap((it) => namesOfOwn(it).map((name) => [name, it])));
   // Only the last import can have been interrupted before its captions. The author may have removed those of others.
   const [last] = own.filter((it) => it.import_key).sort((one, other) => other.id - one.id);
   const result = { items: [], links: [], known: 0, skipped };
   for (const video of videos) {
     const file = byPath.get(video.file);
-    const existing = byKey.get(video.key);
+    const existing = [video.key, ...(video.aliases ?? [])].map((name) => byKey.get(name)).find(Boolean);
     const tracks = Object.entries(video.captions)
       .map(([tag, path]) => [tag, byPath.get(path)])
       .filter(([tag]) => !existing?.captions.some((it) => !it.automatic && canonical(it.language) === canonical(tag)));

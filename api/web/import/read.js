@@ -14,8 +14,9 @@ const FORMATS = [readYin, readInstagram, readPeerTube, readMastodon, readTikTok,
  * Returns the videos, oldest first, and what was skipped. A damaged file or row is skipped, and never throws.
  *
  * `files` are those of all parts together, below any folders. `reason` names a text `import.skip.*`.
+ * `aliases` are further names by which the site may know a video: see `namesOfOwn`.
  * @param {{ path: string, size: number, text: () => Promise<string> }[]} files
- * @returns {Promise<{ videos: FoundVideo[], skipped: { reason: string, name: string }[] }>}
+ * @returns {Promise<{ videos: (FoundVideo & { aliases?: string[] })[], skipped: { reason: string, name: string }[] }>}
  */
 export async function read(files) {
   const scan = new Scan(files);

@@ -382,3 +382,48 @@ test("a file that may belong to an unusable row is private", async () => {
     assert.deepEqual([column(videos, "audience"), column(skipped, "reason")], [["private"], [reason]]);
   }
 });
+
+/** Returns the export of a yin account that was created at `since`. */
+function yinExport(since, rows) {
+  const entries = rows.flatMap((row) => [
+    [`videos/${row.id}/video.json`, { title: "Dunes", status: "live", audience: "public", ...row }],
+    [`videos/${row.id}/video.mp4`, null],
+  ]);
+  return filesOf({ "account.json": { created_at: since }, "sessions.json": [], ...Object.fromEntries(entries) });
+}
+
+/** Returns the videos that a site has after the import of `files`. */
+async function importedFrom(files) {
+  const { items } = await plan(files, SITE, []);
+  return items.map(({ video }, at) => ({ id: `${at + 50}`, captions: [], ...fieldsOf(video, {}) }));
+}
+
+test("a scheduled post is known after its publication, but another site's video with its id is not", async () => {
+  const [since, later] = ["2023-01-01T00:00:00.000Z", "2024-04-01T10:00:00.000Z"];
+  const own = await importedFrom(yinExport(since, [{ id: "1", created_at: TIME, publish_at: later }]));
+  const published = [{ id: "1", created_at: later }];
+  assert.equal((await plan(yinExport(since, published), SITE, own)).known, 1);
+  assert.equal((await plan(yinExport("2022-01-01T00:00:00.000Z", published), SITE, own)).known, 0);
+});
+
+test("videos are known in their first account, however they got there and however often they have moved", async () => {
+  const first = [
+    { id: "1", created_at: TIME, captions: [] },
+    { id: "2", created_at: "2020-01-01T00:00:00.000Z", import_key: "instagram:0123456789abcdef", captions: [] },
+  ];
+  let own = first;
+  for (const year of [2021, 2022]) own = await importedFrom(yinExport(`${year}-01-01T00:00:00.000Z`, own));
+  const { known, items } = await plan(yinExport("2023-01-01T00:00:00.000Z", own), SITE, first);
+  assert.deepEqual([known, items], [2, []]);
+});
+
+test("a copy is known if release 0.13.0 has made it, or if the export lacks its account", async () => {
+  const files = yinExport("2023-01-01T00:00:00.000Z", [{ id: "1", created_at: TIME }]);
+  const withoutAccount = files.filter(({ path }) => path.startsWith("videos/"));
+  assert.equal((await plan(files, SITE, await importedFrom(withoutAccount))).known, 1);
+  assert.equal((await plan(withoutAccount, SITE, await importedFrom(files))).known, 1);
+});
+
+test("an export of yin without videos is recognized", async () => {
+  assert.deepEqual((await read(yinExport(TIME, []))).skipped, [{ reason: "noVideos", name: "" }]);
+});
