@@ -141,6 +141,10 @@ async function meetQuota(maya, { out, step }) {
     await untilStored(maya, ({ files }) => files > 1);
     // Leaving the page turns the camera off, and keeps the recording.
     await maya.page.goBack();
+    await maya.link("Review your recording").click();
+    await maya.button("Close").click();
+    await glanceAt(maya, "keep-recording", out);
+    await maya.press("Keep as a draft");
     await maya.sees(KEPT);
     assert.ok(await maya.page.evaluate(() => tracks.every(({ readyState }) => readyState === "ended")));
     await maya.field("Title").fill("hush tomorrow");

@@ -80,6 +80,17 @@ export async function importsStory({ browser, home, out, step }) {
     await mei.seesNotice("4 videos deleted");
     assert.deepEqual(await videosOf(client), []);
   });
+
+  await step("several videos that she drops on the upload page are all offered", async () => {
+    await mei.open("#/upload");
+    const dataTransfer = await mei.page.evaluateHandle(() => {
+      const dropped = new DataTransfer();
+      for (const name of ["a", "b", "c"]) dropped.items.add(new File([name], `${name}.mp4`, { type: "video/mp4" }));
+      return dropped;
+    });
+    await mei.page.locator(".upload .chooser").dispatchEvent("drop", { dataTransfer });
+    await mei.button("Import 3 videos").waitFor();
+  });
   mei.hasNoErrors(404);
   await mei.context.close();
 }

@@ -103,8 +103,27 @@ export async function processingStory({ browser, home, out, sample, step }) {
     await ada.menu("Profile").click();
     await ada.page.getByRole("link", { name: "Trimmed AI-generated" }).waitFor();
   });
+
+  await step("the fine stripes of a photo become an even grey", async () => {
+    const stripes = "color=s=3024x4032,format=gray,geq=lum=255*mod(floor(X/2)\\,2)";
+    execFileSync("ffmpeg", ["-v", "error", "-y", "-f", "lavfi", "-i", stripes, "-frames:v", "1", `${out}/stripes.png`]);
+    await ada.open("#/upload");
+    const [chooser] = await Promise.all([ada.page.waitForEvent("filechooser"), ada.button("Post photos").click()]);
+    await chooser.setFiles(`${out}/stripes.png`);
+    const row = await until(
+      () => ada.page.locator(".mix canvas").evaluate(middleRow),
+      (it) => it.some(Boolean),
+    );
+    assert.ok(Math.max(...row) - Math.min(...row) < 128, `from ${Math.min(...row)} to ${Math.max(...row)}`);
+  });
   ada.hasNoErrors(400, 404);
   await ada.context.close();
+}
+
+/** Runs in the page: returns the red values of 200 pixels in the middle of `canvas`. */
+function middleRow(canvas) {
+  const { data } = canvas.getContext("2d").getImageData(canvas.width / 2 - 100, canvas.height >> 1, 200, 1);
+  return [...data].filter((_, at) => at % 4 === 0);
 }
 
 /** The node has too little memory to transcode. Chromium needs `FAKE_CAMERAS`. */

@@ -21,14 +21,20 @@ export async function remixesStory({ browser, home, out, sample: { lin, maya }, 
   await postPhotos(person, cast);
   await recordDuet(person, cast);
   await withdraw(person, cast);
+  await meetOtherSources(person, cast);
   person.hasNoErrors(403, 404);
   await person.context.close();
 }
 
 async function postPhotos(person, { maya, source, ffmpeg, out, step }) {
   await step("maya uses lin's sound for photos, of which one is unreadable, and orders them", async () => {
-    for (const color of ["red", "blue"]) ffmpeg(`-f lavfi -i color=${color}:90x160 -frames:v 1 ${color}.png`);
+    for (const color of ["red", "blue"]) ffmpeg(`-f lavfi -i color=${color}:160x120 -frames:v 1 ${color}.png`);
     writeFileSync(`${out}/broken.jpg`, "no picture");
+    await person.open("#/upload");
+    await person.page.locator("input[type=file]").setInputFiles(`${out}/source.mp4`);
+    await person.field("Title").fill("Set aside");
+    await person.sees(KEPT);
+    await person.open(`#/video/${source.id}`);
     await person.link("Original sound · @lin").click();
     await person.button("Use this sound").click();
     const [chooser] = await Promise.all([person.page.waitForEvent("filechooser"), person.button("Photos").click()]);
@@ -36,10 +42,12 @@ async function postPhotos(person, { maya, source, ffmpeg, out, step }) {
     await person.reads("can’t read broken.jpg");
     await person.button("Photo 2 of 2").press("ArrowLeft");
     await person.field("Title").fill("Two colours");
+    await person.reads("Your post depends on the original");
     await glanceAt(person, "photos", out);
     await person.button("Post").click();
     await person.sees("Your video is published.");
-    const { play_url, remix } = await newestOf(maya);
+    const { play_url, remix, width, height } = await newestOf(maya);
+    assert.deepEqual([width, height], [960, 720]);
     assert.deepEqual([remix.kind, remix.source_id], ["sound", source.id]);
     writeFileSync(`${out}/photos.mp4`, Buffer.from(await (await fetch(play_url)).arrayBuffer()));
     const pixels = ffmpeg("-i photos.mp4 -vf fps=1/3,scale=1:1 -pix_fmt rgb24 -f rawvideo -");
@@ -47,6 +55,20 @@ async function postPhotos(person, { maya, source, ffmpeg, out, step }) {
       [...pixels].map((value) => Math.round(value / 255)),
       [0, 0, 1, 1, 0, 0],
     );
+  });
+
+  await step("the draft that she had before follows, and she is told why her post cannot be saved", async () => {
+    await person.button("Post another one").click();
+    await person.sees("source.mp4");
+    await person.button("Discard draft").click();
+    await person.press("Discard");
+    await person.reads("A video can be up to 10:00 long");
+    await glanceAt(person, "limits", out);
+    await person.open(`#/video/${(await newestOf(maya)).id}`);
+    await person.choose("Save video");
+    await person.reads("someone else’s video, which doesn’t allow saving");
+    await glanceAt(person, "not-savable", out);
+    await person.press("Close");
   });
 }
 
@@ -74,6 +96,19 @@ async function recordDuet(person, { source, out, step }) {
     await person.sees("Duet with @lin");
     assert.equal(await person.field("Your sound").inputValue(), "0");
   });
+
+  await step("its preview plays where only one video may be audible", async () => {
+    await person.page.evaluate(allowOneAudibleVideo);
+    await person.field("Your sound").fill("50");
+    await person.page.locator(".mix .source").waitFor();
+    await person.button("Play").click();
+    await person.page.waitForFunction(() => {
+      const [own, source] = document.querySelectorAll(".mix video");
+      return !own.paused && !own.muted && !source.paused && own.currentTime > 0.5 && globalThis.startedSounds > 0;
+    });
+    await person.button("Pause").click();
+    await person.field("Your sound").fill("0");
+  });
 }
 
 async function withdraw(person, { lin, maya, source, out, step }) {
@@ -86,7 +121,17 @@ async function withdraw(person, { lin, maya, source, out, step }) {
     await person.sees("Turn your own sound back on?");
     await person.press("Cancel");
     await allow(true);
+    const post = await person.button("Post").boundingBox();
+    let release;
+    const released = new Promise((resolve) => {
+      release = resolve;
+    });
+    await person.routeOnce("**/v1/videos", (route) => released.then(() => route.fallback()), "POST");
     await person.button("Post").click();
+    const cancel = await person.button("Cancel").boundingBox();
+    assert.ok(cancel.y + cancel.height <= post.y, "a second tap on Post cannot hit Cancel");
+    await glanceAt(person, "posting", out);
+    release();
     await person.sees("Your video is published.");
   });
 
@@ -104,6 +149,38 @@ async function withdraw(person, { lin, maya, source, out, step }) {
     writeFileSync(`${out}/own.mp4`, Buffer.from(await (await fetch(play_url)).arrayBuffer()));
     assert.ok(isSilent(`${out}/own.mp4`));
   });
+}
+
+async function meetOtherSources(person, { lin, ffmpeg, out, step }) {
+  await step("a silent video offers no sound, and a sensitive one says that its label is passed on", async () => {
+    ffmpeg("-f lavfi -i testsrc2=72x128:d=1 silent.mp4");
+    const { id } = await lin.publish("Quiet", `${out}/silent.mp4`, { remixes_enabled: "true", sensitive: "true" });
+    await untilReady(lin, id);
+    for (const route of [`#/sound/${id}`, `#/remix/${id}/sound`]) {
+      await person.open(route);
+      await person.page
+        .locator(route.includes("remix") ? ".source-state" : ".note", { hasText: "has no sound" })
+        .waitFor();
+    }
+    await person.open(`#/remix/${id}/duet`);
+    await person.reads("labelled as sensitive, so your video will be too");
+    await glanceAt(person, "sensitive-source", out);
+  });
+}
+
+/** Runs in the page. As on iOS, an audible video pauses the others. It counts the `startedSounds` of Web Audio. */
+function allowOneAudibleVideo() {
+  const { play } = HTMLMediaElement.prototype;
+  HTMLMediaElement.prototype.play = function () {
+    for (const other of document.querySelectorAll("video"))
+      if (other !== this && !this.muted && !other.muted) other.pause();
+    return play.call(this);
+  };
+  const { start } = AudioBufferSourceNode.prototype;
+  AudioBufferSourceNode.prototype.start = function (...times) {
+    globalThis.startedSounds = (globalThis.startedSounds ?? 0) + 1;
+    start.apply(this, times);
+  };
 }
 
 async function newestOf(client) {

@@ -240,7 +240,6 @@ const published = new Promise((resolve) => {
 await ada.button("Post").click();
 await published;
 await ada.button("Cancel").click();
-await ada.button("Post").click();
 await ada.button("Post another one").waitFor();
 const own = await call(survivor.url, token, "GET", `users/${id}/videos`);
 assert.equal(own.items.filter((it) => it.title === "Only once").length, 1);

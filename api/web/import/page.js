@@ -10,6 +10,7 @@ import { useStore } from "../lib/store.js";
 import { explain, sizeOf, t } from "../lib/texts.js";
 import { day } from "../lib/times.js";
 import { AUDIENCES } from "../lib/video.js";
+import { Limits } from "../pages/quota.js";
 import { Suspension } from "../pages/suspension.js";
 import { Select } from "../ui/form.js";
 import { html } from "../ui/html.js";
@@ -57,6 +58,7 @@ function Choosing() {
       <${Icon} name="archive" /><b>${t("import.choose")}</b><small>${t("import.chooseHint")}</small>
     </label>
     <label class="button">${input({ webkitdirectory: true })}${t("import.chooseFolder")}</label>
+    <${Limits} />
     <p class="note"><${Icon} name="lock" />${t("import.local")}</p>
     <h2>${t("import.how")}</h2>
     <div class="folds">

@@ -3,6 +3,8 @@
 export const AVI_TYPE = "video/x-msvideo";
 const CHUNK_HEADER_BYTES = 8;
 const BITMAP_HEADER_BYTES = 40;
+/** Where the main header has the width and the height. */
+const SIZE_OFFSET = 64;
 /** One plane with 24 bits for each pixel, as two 16-bit fields. */
 const PLANES_AND_DEPTH = (24 << 16) | 1;
 
@@ -33,6 +35,12 @@ export async function readAvi(file) {
     offset = ["RIFF", "LIST"].includes(name) ? body + 4 : body + size + (size % 2);
   }
   return frames;
+}
+
+/** Returns the size of the frames in a file of `writeAvi`. */
+export async function readAviSize(file) {
+  const view = new DataView(await file.slice(SIZE_OFFSET, SIZE_OFFSET + 8).arrayBuffer());
+  return { width: view.getUint32(0, true), height: view.getUint32(4, true) };
 }
 
 /** A chunk is padded to an even size. */

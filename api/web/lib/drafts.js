@@ -12,6 +12,8 @@ const LOCK = "yin.draft.";
 /** After this time, a database that does not open counts as unavailable. */
 const OPEN_MS = 15_000;
 
+let lock = { id: null, release() {} };
+
 /**
  * Returns the drafts that no tab has locked: first those with a video, and of these the latest.
  * @returns {Promise<Draft[]>}
@@ -69,14 +71,17 @@ export async function readFile({ id, source }) {
   return new File(blobs, source.name, { type: source.type });
 }
 
-/** Hides a draft from `listDrafts` until the returned function is called, or this tab ends. Not over plain HTTP. */
+/**
+ * Hides the draft `id` from `listDrafts` until this is called with another one or with `null`, or this tab ends. Not
+ * over plain HTTP.
+ */
 export function lockDraft(id) {
-  let release = () => {};
+  if (id === lock.id) return;
+  lock.release();
   const released = new Promise((resolve) => {
-    release = () => resolve(null);
+    lock = { id, release: () => resolve(null) };
   });
-  navigator.locks?.request(LOCK + id, { mode: "shared" }, () => released).catch(console.warn);
-  return release;
+  if (id) navigator.locks?.request(LOCK + id, { mode: "shared" }, () => released).catch(console.warn);
 }
 
 /** Calls `listener` with the draft `currentId()` when another tab may have changed it, and with `null` if it is gone. */

@@ -1,13 +1,17 @@
 // Plays a draft together with its source, as the server will combine them. The own part is the clock.
 import { keepInStep } from "./accompaniment.js";
 import { FULL_VOLUME } from "./remixes.js";
+import { DecodedSound, resumeSound, setVolume, suspendSound } from "./speaker.js";
 import { Store } from "./store.js";
 
 const TICK_MS = 30;
 /** About one frame. */
 const TOLERANCE_S = 0.03;
 
-/** The value has `isPlaying`, and `showsSource` during the first part of a stitch. */
+/**
+ * The value has `isPlaying`, and `showsSource` during the first part of a stitch. It `hasOneSound` if the own part is
+ * muted because the browser cannot play both.
+ */
 export class MixPlayer extends Store {
   /** @type {{ recipe: Recipe | null, trim: Record<string, number> }} */
   settings = { recipe: null, trim: {} };
@@ -15,20 +19,25 @@ export class MixPlayer extends Store {
   #origin;
   #durationMs;
   #source;
+  /** @type {DecodedSound | null} */
+  #sound;
+  /** Where the source was to be at the beginning of the own part, at the last tick. */
+  #shiftMs = 0;
   #timer;
   /** The position of the own part at the last tick. */
   #lastMs = 0;
 
   /**
    * `preview` is a <video> element that loops, or behaves like one. `origin` is its `currentTime` at the beginning.
-   * `source` is the element with the source, or `null`.
+   * `source` is the element with the source, or `null`. With `sound`, its result of `decodeSound`, it stays muted.
    */
-  constructor({ preview, origin, durationMs }, source) {
-    super({ isPlaying: false, showsSource: false });
+  constructor({ preview, origin, durationMs }, source, sound = null) {
+    super({ isPlaying: false, showsSource: false, hasOneSound: false });
     this.#own = preview;
     this.#origin = origin;
     this.#durationMs = durationMs;
     this.#source = source;
+    this.#sound = sound && new DecodedSound(sound);
   }
 
   /** Begins to control the elements. */
@@ -41,14 +50,22 @@ export class MixPlayer extends Store {
   close() {
     clearInterval(this.#timer);
     this.#source?.pause();
+    this.#sound?.stop();
+    suspendSound();
   }
 
   play() {
-    const { showsSource } = this.value;
-    // Safari lets an element play later only if it has played during a tap.
-    this.#start(this.#own);
-    if (this.#source) this.#start(this.#source);
-    if (this.#isStitch) (showsSource ? this.#own : this.#source).pause();
+    resumeSound();
+    if (this.#isStitch) {
+      const [shown, waiting] = this.value.showsSource ? [this.#source, this.#own] : [this.#own, this.#source];
+      // Safari lets an element play later only if it has played during a tap.
+      this.#start(waiting);
+      waiting.pause();
+      this.#start(shown);
+    } else {
+      this.#start(this.#own);
+      if (this.#source) this.#startBeside();
+    }
     this.#tick();
   }
 
@@ -67,13 +84,23 @@ export class MixPlayer extends Store {
   }
 
   #tick() {
-    const { recipe } = this.settings;
-    setVolume(this.#own, recipe?.own_volume);
-    if (this.#source) setVolume(this.#source, recipe?.source_volume);
+    this.#setVolumes();
     if (this.#isStitch) this.#alternate();
     else this.#accompany();
     this.#lastMs = this.#ownMs;
-    this.#set({ isPlaying: !(this.value.showsSource ? this.#source : this.#own).paused });
+    const isPlaying = !(this.value.showsSource ? this.#source : this.#own).paused;
+    // The trimmer also starts the own part.
+    if (isPlaying && !this.value.isPlaying) resumeSound();
+    this.#set({ isPlaying });
+  }
+
+  #setVolumes() {
+    const { own_volume = FULL_VOLUME, source_volume = FULL_VOLUME } = this.settings.recipe ?? {};
+    const isDecoded = Boolean(this.#sound) && !this.#isStitch;
+    const givesWay = this.value.hasOneSound && source_volume > 0;
+    setVolume(this.#own, givesWay ? 0 : own_volume / FULL_VOLUME);
+    if (this.#source) setVolume(this.#source, isDecoded ? 0 : source_volume / FULL_VOLUME);
+    if (isDecoded) this.#sound.volume = source_volume / FULL_VOLUME;
   }
 
   #accompany() {
@@ -81,14 +108,29 @@ export class MixPlayer extends Store {
     const { trim_start_ms: start = 0, trim_end_ms: end = Infinity } = trim;
     const source = this.#source;
     if (!this.#own.paused && (this.#ownMs >= end || this.#ownMs < start - TICK_MS)) this.#rewind();
-    if (!source || !recipe || source.seeking || source.readyState === 0) return;
-    const target = Math.min(source.duration, Math.max(0, recipe.remix_start_ms + this.#ownMs - start) / 1_000);
+    if (!source || !recipe || source.readyState === 0) return;
+    const shiftMs = recipe.remix_start_ms - start;
+    const target = Math.min(source.duration, Math.max(0, shiftMs + this.#ownMs) / 1_000);
     const isStill = this.#own.paused || target >= source.duration - TOLERANCE_S;
+    if (isStill || shiftMs !== this.#shiftMs) this.#sound?.stop();
+    // An element does not move at once after a start or a seek.
+    else if (this.#ownMs > this.#lastMs && !this.#own.seeking) this.#sound?.follow(target);
+    this.#shiftMs = shiftMs;
+    if (source.seeking) return;
     if (!isStill && !source.paused) keepInStep(source, target);
     else if (Math.abs(target - source.currentTime) > TOLERANCE_S) source.currentTime = target;
     if (isStill) source.pause();
     // An element that has ended would start from its beginning.
-    else if (source.paused && !source.ended) this.#start(source);
+    else if (source.paused && !source.ended) this.#startBeside();
+  }
+
+  /** Starts the source while the own part plays. If both are audible, iOS pauses the own part at once. */
+  #startBeside() {
+    this.#start(this.#source);
+    if (!this.#own.paused || this.#source.paused) return;
+    this.#set({ hasOneSound: true });
+    this.#setVolumes();
+    this.#start(this.#own);
   }
 
   #alternate() {
@@ -131,10 +173,4 @@ export class MixPlayer extends Store {
     const isSame = Object.entries(changes).every(([name, value]) => this.value[name] === value);
     if (!isSame) this.value = { ...this.value, ...changes };
   }
-}
-
-/** An iPhone ignores `volume`, but not `muted`. */
-function setVolume(element, volume = FULL_VOLUME) {
-  element.volume = volume / FULL_VOLUME;
-  element.muted = volume === 0;
 }

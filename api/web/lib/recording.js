@@ -1,5 +1,6 @@
 // Records from the camera. MediaRecorder cannot change its track or its size, so it records a canvas of fixed size,
 // and the camera is switched during a pause. Each chunk is stored with the draft at once.
+import { isWebKit } from "./engine.js";
 import { site } from "./site.js";
 import { Store } from "./store.js";
 import { beginRecording } from "./uploads.js";
@@ -14,6 +15,9 @@ const SOUND = { noiseSuppression: false, autoGainControl: false };
 const BITS_PER_SECOND = 3_000_000;
 const TYPES = ["video/webm", "video/mp4"];
 const CHUNK_MS = 500;
+/** A recorder without data is asked for some after the first of these numbers of frames, and fails after the second. */
+const FRAMES_UNTIL_ASKED = 2 * FRAME_RATE;
+const FRAMES_UNTIL_FAILED = 4 * FRAME_RATE;
 /** A recording ends this far below the site's limits, because the encoder's output lags. */
 const SPARE_MS = 400;
 const SPARE_BYTES = 1_000_000;
@@ -37,6 +41,8 @@ export class Camera extends Store {
   #canvas = document.createElement("canvas");
   #closed = new AbortController();
   #isAtLimit = false;
+  #bytes = 0;
+  #frames = 0;
   /** Whether the recording continues after a switch of cameras. A pause during the switch cancels that. */
   #shouldResume = false;
   #accompaniment = null;
@@ -142,7 +148,7 @@ export class Camera extends Store {
     if (!isLive || isStarting || !["ready", "paused"].includes(step)) return;
     if (!this.#accompaniment) return this.#beginTake();
     this.#set({ isStarting: true });
-    const isInStep = await this.#accompaniment.runUp(ms).catch(() => this.#fail("sourceFailed"));
+    const isInStep = await this.#accompaniment.runUp(ms, Boolean(this.#sound)).catch(() => this.#fail("sourceFailed"));
     if (isInStep) this.#beginTake();
     this.#set({ isStarting: false });
   }
@@ -167,7 +173,7 @@ export class Camera extends Store {
     clearTimeout(this.#countdownTimer);
     clearInterval(this.#timer);
     this.#closed.abort();
-    this.#accompaniment?.pause();
+    this.#accompaniment?.close();
     this.#recorder?.stop();
     this.#release();
     this.#set({ step: "finished", countdown: 0, isStarting: false, isLive: false });
@@ -183,15 +189,25 @@ export class Camera extends Store {
       this.#draw();
       this.#set({ ms: performance.now() - this.#beganAt });
       this.#accompaniment?.follow(this.value.ms);
+      this.#expectData();
       if (this.value.ms >= this.limitMs - SPARE_MS) this.#finishAtLimit();
     }, 1_000 / FRAME_RATE);
+  }
+
+  /** It counts frames, because a page that was frozen gets its data late. */
+  #expectData() {
+    this.#frames += 1;
+    if (this.#bytes > 0) return;
+    if (this.#frames === FRAMES_UNTIL_ASKED) this.#recorder.requestData();
+    if (this.#frames === FRAMES_UNTIL_FAILED) this.finish();
   }
 
   #start() {
     const stream = this.#canvas.captureStream(FRAME_RATE);
     if (this.#sound) stream.addTrack(this.#sound);
-    const mimeType = TYPES.find((type) => MediaRecorder.isTypeSupported(type));
-    let bytes = 0;
+    // WebKit's WebM has VP8 instead of H.264. Chromium's MP4 has faults of its own.
+    const types = isWebKit() ? TYPES.toReversed() : TYPES;
+    const mimeType = types.find((type) => MediaRecorder.isTypeSupported(type));
     this.#recorder = new MediaRecorder(stream, { mimeType, videoBitsPerSecond: BITS_PER_SECOND });
     const draft = beginRecording(mimeType, {
       ratio: this.value.ratio,
@@ -200,13 +216,13 @@ export class Camera extends Store {
     });
     this.#recorder.addEventListener("dataavailable", ({ data }) => {
       draft.add(data);
-      bytes += data.size;
-      if (bytes >= (site.value?.max_upload_bytes ?? Infinity) - SPARE_BYTES) this.#finishAtLimit();
+      this.#bytes += data.size;
+      if (this.#bytes >= (site.value?.max_upload_bytes ?? Infinity) - SPARE_BYTES) this.#finishAtLimit();
     });
     // It also stops after an error.
     this.#recorder.addEventListener("stop", () => {
       this.finish();
-      if (bytes > 0 && this.value.ms >= DURATION_MIN_MS) return draft.finish({ isAtLimit: this.#isAtLimit });
+      if (this.#bytes > 0 && this.value.ms >= DURATION_MIN_MS) return draft.finish({ isAtLimit: this.#isAtLimit });
       draft.abort();
       this.#set({ problem: "failed" });
     });

@@ -5,10 +5,13 @@ import { read } from "./account.js";
 import { onChanges } from "./changes.js";
 import { downloadMedia } from "./download.js";
 import { cacheVideo } from "./records.js";
-import { canRemix } from "./remixes.js";
+import { canRemix, hasSound } from "./remixes.js";
 import { route } from "./route.js";
 import { loadSite, site } from "./site.js";
+import { decodeSound } from "./speaker.js";
 import { Store, useStore } from "./store.js";
+
+/** @typedef {LoadedSource & { sound: AudioBuffer | null }} Original `sound` is the result of `decodeSound`. */
 
 /** The width of a duet's tile. */
 const SIDE_MIN_PX = 360;
@@ -21,7 +24,7 @@ let latest = null;
 
 /**
  * Loads the source with this `id`, if there is one. Each use checks again whether it may be remixed.
- * @returns {LoadedSource | null}
+ * @returns {Original | null}
  */
 export function useRemixSource(id) {
   const source = useMemo(() => (id ? sourceOf(id) : null), [id]);
@@ -35,14 +38,14 @@ export function useRemixSource(id) {
   return useStore(source ?? NONE);
 }
 
-/** @extends {Store<LoadedSource>} */
+/** @extends {Store<Original>} */
 class RemixSource extends Store {
   id;
   #released = new AbortController();
   #downloading = null;
 
   constructor(id) {
-    super({ video: null, url: null, percent: 0, problem: null, load: () => this.#load() });
+    super({ video: null, url: null, sound: null, percent: 0, problem: null, load: () => this.#load() });
     this.id = id;
   }
 
@@ -73,8 +76,9 @@ class RemixSource extends Store {
     const onProgress = (part) => this.#set({ percent: Math.floor(100 * part) });
     try {
       const file = await downloadMedia(urlOf(video), { signal, onProgress });
+      const sound = hasSound(video) ? await decodeSound(file, video.duration_ms) : null;
       const problem = this.value.problem === "failed" ? null : this.value.problem;
-      if (!signal.aborted) this.#set({ url: URL.createObjectURL(file), problem });
+      if (!signal.aborted) this.#set({ url: URL.createObjectURL(file), sound, problem });
     } catch {
       this.#fail();
     }

@@ -81,6 +81,20 @@ export function abandon(id) {
   return sendRequest((tus) => tus("DELETE", `v1/uploads/${id}`, TUS)).catch(() => {});
 }
 
+/** Deletes an upload for certain, so that no request can post it. Returns false if it is published or has expired. */
+export async function revoke(id, { signal, report }) {
+  const headers = { ...TUS, "Idempotency-Key": newKey() };
+  try {
+    await persistently((tus) => tus("DELETE", `v1/uploads/${id}`, headers), { signal, report });
+    return true;
+  } catch (failure) {
+    if (failure.code === UPLOAD_NOT_FOUND) return false;
+    throw failure;
+  } finally {
+    report({ isWaiting: false });
+  }
+}
+
 /** Like [ask], but repeats until a node accepts or rejects the request. */
 export async function persistently(send, { signal, report }) {
   for (;;) {

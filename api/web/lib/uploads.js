@@ -10,10 +10,10 @@ import { newKey } from "./keys.js";
 import { cacheVideo } from "./records.js";
 import { recipeOf, withRecipe } from "./remixes.js";
 import { Failure } from "./server.js";
-import { site } from "./site.js";
 import { Store, readStored } from "./store.js";
 import { t } from "./texts.js";
-import { DISK_LOW, abandon, fingerprintOf, persistently, receivedBytes, transfer } from "./tus.js";
+import { DISK_LOW, abandon, fingerprintOf, persistently, receivedBytes, revoke, transfer } from "./tus.js";
+import { isTooLarge, isTooLong, measureLength } from "./upload_limits.js";
 import { completeSizeOf } from "./webm.js";
 import { showNotice } from "../ui/notice.js";
 
@@ -30,6 +30,8 @@ const REJECTIONS = [400, 403, 404, 413, 415, 422];
 export const FILE_MISSING = "draft.missing";
 /** The `text` of the failure when a post got no response, and the cluster has forgotten its upload since. */
 export const MAYBE_POSTED = "draft.maybePosted";
+/** The `text` of the failure when the file was not sent, because of `isTooLong`. */
+export const TOO_LONG = "error3014";
 
 /** @type {Store<Upload>} */
 export const upload = new Store(blank());
@@ -39,8 +41,6 @@ let sending = new AbortController();
 let transferring = null;
 /** The argument of the last `publish`. */
 let lastDefaults;
-/** The lock of the draft that other tabs must not open. */
-let lock = null;
 
 /** Opens a stored draft, if possible `preferredId`, and continues its upload. Does nothing if this tab has a draft. */
 export async function restore(preferredId) {
@@ -171,7 +171,7 @@ export function beginRecording(type, recording) {
 
 /** Sends the file in advance, while the user fills in the form. */
 export function beginUpload() {
-  if (!isTooLarge()) inBackground(start);
+  if (!isTooLarge(upload.value)) inBackground(start);
 }
 
 /** Removes the video from this browser and from the cluster. The other fields remain. */
@@ -216,6 +216,22 @@ export function cancel() {
   stop();
 }
 
+/** Ends `mayBePosted`: revokes the upload, so that the draft can be changed again, or finds the video that it became. */
+export function withdraw() {
+  const { file, stored } = upload.value;
+  const { signal } = sending;
+  // Without the file, the upload is the only copy.
+  if (!file || !mayBePosted()) return;
+  return inBackground(async () => {
+    const isRevoked = await revoke(stored.id, { signal, report: set });
+    if (signal.aborted || isPosting() || upload.value.stored?.id !== stored.id) return;
+    if (!isRevoked) return publish({});
+    forgetExpired();
+    set({ failure: null });
+    showNotice(t("upload.withdrawn"));
+  });
+}
+
 /** Empties this tab's form. It deletes nothing. */
 export function resetUpload() {
   stop();
@@ -225,7 +241,7 @@ export function resetUpload() {
 /** Continues the upload of a restored draft. `file` is what the browser has kept. */
 async function resume(file, signal) {
   const { source, stored } = upload.value;
-  if (isTooLarge()) return;
+  if (isTooLarge(upload.value)) return;
   try {
     await start();
   } catch (failure) {
@@ -262,7 +278,7 @@ function replaceVideo(changes) {
 }
 
 function keepFile(id, file) {
-  const saving = isTooLarge() ? Promise.resolve(false) : savePart(id, 0, file);
+  const saving = isTooLarge(upload.value) ? Promise.resolve(false) : savePart(id, 0, file);
   return saving.then((isKept) => upload.value.id === id && set({ isKept }));
 }
 
@@ -317,7 +333,7 @@ async function confirmUpload(signal) {
 }
 
 async function sendFile(file, signal) {
-  const fingerprint = await fingerprintOf(file);
+  const [fingerprint] = await Promise.all([fingerprintOf(file), measureLength(upload.value)]);
   signal.throwIfAborted();
   // First, because it counts against the quota.
   if (upload.value.stored?.fingerprint !== fingerprint) await forgetStored();
@@ -328,6 +344,7 @@ async function sendFile(file, signal) {
     set({ sent: file.size });
     return stored.id;
   }
+  if (isTooLong(upload.value)) throw failureOf(TOO_LONG);
   const report = ({ id, ...changes }) => {
     if (signal.aborted) return;
     if (id) save({ stored: { id, fingerprint } });
@@ -445,10 +462,6 @@ function tell(text) {
   if (!location.hash.startsWith("#/upload")) showNotice(text);
 }
 
-function isTooLarge() {
-  return upload.value.source.size > site.value?.max_upload_bytes;
-}
-
 /** Returns whether a draft has settings for a video that is still to be recorded or chosen. */
 function isPrepared({ source, access, wantsSound = null }) {
   return !source && (Boolean(access.remix_of) || wantsSound !== null);
@@ -459,15 +472,14 @@ function isPosting() {
 }
 
 onChanges(["left"], resetUpload);
+onChanges(["DELETE videos/*"], ({ isUncertain }, id) => !isUncertain && id === upload.value.video?.id && resetUpload());
 watchDraft(() => upload.value.id, follow);
 keepAwake(upload, () => upload.value.isMoving || isPosting());
 
 upload.subscribe(({ id, step, source, file, isKept }) => {
   const isStoringEdit = source?.replaces && file && isKept === null;
   const isBusy = step === "recording" || isPosting() || isPrepared(upload.value) || isStoringEdit;
-  if (lock?.id === (isBusy ? id : undefined)) return;
-  lock?.release();
-  lock = isBusy ? { id, release: lockDraft(id) } : null;
+  lockDraft(isBusy ? id : null);
 });
 
 addEventListener("beforeunload", (event) => {

@@ -10,25 +10,27 @@ import { Store, useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { clock, seconds } from "../lib/times.js";
 import { mayBePosted, isSourceRejected, setRecipe, upload } from "../lib/uploads.js";
-import { REMIX_ICONS } from "../lib/video.js";
+import { REMIX_ICONS, isOwn } from "../lib/video.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { showDialog } from "../ui/later.js";
 import { confirmFirst } from "../ui/menu.js";
 import { modal } from "../ui/modal.js";
+import { showNotice } from "../ui/notice.js";
 import { UserLine } from "../ui/text.js";
 
 const STOPPED = new Store({ isPlaying: false, showsSource: false });
+const INHERITED_LABELS = ["sensitive", "ai_generated"];
 /** Fine enough to correct the delay of wireless headphones. */
 const START_STEP_MS = 10;
 /** A shorter silence after the end of a sound gets no warning. */
 const SILENCE_MIN_MS = 1_000;
 
 /**
- * Plays the file at `url`, or else the `photos`, with the source `original`. The other properties go to `FileVideo`.
+ * Plays the file at `url`, or else the `photos` of this `ratio`, with the source `original`. The other properties go to `FileVideo`.
  * @param {Props} props
  */
-export function MixPreview({ url, photos, recipe, trim, original, autoplay, onMeasured, ...video }) {
+export function MixPreview({ url, photos, ratio, recipe, trim, original, autoplay, onMeasured, ...video }) {
   const [measured, setMeasured] = useState(null);
   const [player, setPlayer] = useState(null);
   const source = useRef(null);
@@ -37,7 +39,7 @@ export function MixPreview({ url, photos, recipe, trim, original, autoplay, onMe
   if (player) player.settings = { recipe, trim };
   useLayoutEffect(() => {
     if (!measured) return;
-    const created = new MixPlayer(measured, source.current);
+    const created = new MixPlayer(measured, source.current, sourceUrl ? original.sound : null);
     created.settings = { recipe, trim };
     created.open();
     if (autoplay) created.play();
@@ -49,13 +51,16 @@ export function MixPreview({ url, photos, recipe, trim, original, autoplay, onMe
       created.close();
     };
   }, [measured, sourceUrl, kind]);
-  const { isPlaying, showsSource } = useStore(player ?? STOPPED);
+  const { isPlaying, showsSource, hasOneSound } = useStore(player ?? STOPPED);
+  useEffect(() => {
+    if (hasOneSound) showNotice(t("remix.oneSound"));
+  }, [hasOneSound]);
   const measure = (found) => {
     setMeasured(found);
     onMeasured?.(found);
   };
   return html`
-    <div class="mix is-${kind} ${showsSource ? "shows-source" : ""}">
+    <div class="mix is-${kind} ${showsSource ? "shows-source" : ""}" style=${{ "--ratio": ratio }}>
       ${
         photos
           ? html`<${Slideshow} photos=${photos} onMeasured=${measure} />`
@@ -129,8 +134,22 @@ export function MixFields({ draft, original, lengthMs = 0 }) {
       ${hasOwnSound(draft) && slider("own_volume", "remix.ownVolume")}
       ${!isUnusable && slider("source_volume", kind === "sound" ? "remix.soundVolume" : "remix.sourceVolume")}
       ${endsEarly && html`<small role="status">${t("sound.endsEarly", { time: clock(soundMs) })}</small>`}
+      ${!isUnusable && video && html`<${InheritedLabels} video=${video} />`}
+      ${!isUnusable && video && !isOwn(video) && html`<small>${t("remix.depends")}</small>`}
     </div>
   `;
+}
+
+/**
+ * Says which labels a remix gets from its source `video`.
+ * @param {Props} props
+ */
+export function InheritedLabels({ video }) {
+  const texts = INHERITED_LABELS.filter((it) => video.labels.includes(it)).map((it) => t(`remix.inherits.${it}`));
+  return (
+    texts.length > 0 &&
+    html`<div class="warning" role="status"><${Icon} name="warning" /><p>${texts.join(" ")}</p></div>`
+  );
 }
 
 /**

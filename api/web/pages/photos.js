@@ -2,7 +2,7 @@
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 
 import { isolated } from "../lib/direction.js";
-import { FRAME, addPhotos, adding, loadPhotos, moved, photosMax, photosOf, setPhotos } from "../lib/photos.js";
+import { PHOTO_MS, addPhotos, adding, loadPhotos, moved, photosMax, photosOf, setPhotos } from "../lib/photos.js";
 import { useStore } from "../lib/store.js";
 import { language, t } from "../lib/texts.js";
 import { html } from "../ui/html.js";
@@ -11,6 +11,7 @@ import { Icon } from "../ui/icon.js";
 /** Without HEIC in this list, an iPhone converts its photos to JPEG. */
 const TYPES = "image/jpeg,image/png,image/webp,image/avif";
 const THUMBNAIL_PX = 144;
+const SLIDE_PX = 720;
 const TICK_MS = 50;
 /** A pointer that moves less than this only selects a photo. */
 const DRAG_PX = 8;
@@ -127,13 +128,13 @@ export function PhotoList({ photos, disabled, onSelect }) {
 export function Slideshow({ photos, onMeasured }) {
   const clock = useMemo(() => new SlideshowClock(), []);
   const [index, setIndex] = useState(0);
-  clock.duration = (photos.length * FRAME.frameMs) / 1_000;
+  clock.duration = (photos.length * PHOTO_MS) / 1_000;
   useEffect(() => {
     onMeasured({ preview: clock, origin: 0, durationMs: clock.duration * 1_000 });
-    const timer = setInterval(() => setIndex(Math.floor((clock.currentTime * 1_000) / FRAME.frameMs)), TICK_MS);
+    const timer = setInterval(() => setIndex(Math.floor((clock.currentTime * 1_000) / PHOTO_MS)), TICK_MS);
     return () => clearInterval(timer);
   }, []);
-  return html`<${Picture} photo=${photos[index] ?? photos[0]} width=${FRAME.width} />`;
+  return html`<${Picture} photo=${photos[index] ?? photos[0]} width=${SLIDE_PX} />`;
 }
 
 /** Has the members of a looping <video> element that `MixPlayer` uses. */
@@ -171,22 +172,22 @@ class SlideshowClock {
 /** Draws a photo on a canvas, because the Content Security Policy allows no `blob:` images. */
 function Picture({ photo, width }) {
   const canvas = useRef(null);
-  const height = (width * FRAME.height) / FRAME.width;
   useLayoutEffect(() => {
     let isWanted = true;
     const draw = (image) => {
-      if (isWanted) canvas.current.getContext("2d").drawImage(image, 0, 0, width, height);
+      if (isWanted) {
+        const height = Math.round((width * image.height) / image.width);
+        canvas.current.height = height;
+        canvas.current.getContext("2d").drawImage(image, 0, 0, width, height);
+      }
       image.close();
     };
-    createImageBitmap(photo, { resizeWidth: width, resizeHeight: height, resizeQuality: "medium" }).then(
-      draw,
-      console.warn,
-    );
+    createImageBitmap(photo, { resizeWidth: width, resizeQuality: "medium" }).then(draw, console.warn);
     return () => {
       isWanted = false;
     };
   }, [photo]);
-  return html`<canvas ref=${canvas} width=${width} height=${height}></canvas>`;
+  return html`<canvas ref=${canvas} width=${width}></canvas>`;
 }
 
 /** Lets a pointer drag the items of `list`. `drag` has the indexes `from` and `to` until `onDrop` gets them. */

@@ -1,10 +1,10 @@
-// Tells the user that a quota is exhausted, before they record or choose a video.
+// Tells the user the limits, and that a quota is exhausted, before they record or choose a video.
 import { useEffect } from "preact/hooks";
 
 import { loadSite, site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { sizeOf, t } from "../lib/texts.js";
-import { moment } from "../lib/times.js";
+import { clock, moment } from "../lib/times.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { useResource } from "../ui/lists.js";
@@ -23,6 +23,14 @@ export function QuotaWarning() {
   return html`
     <div class="warning" role="status"><${Icon} name="warning" /><p><b>${text}</b>${t("draft.postLater")}</p></div>
   `;
+}
+
+export function Limits() {
+  const limits = useStore(site);
+  if (!limits) return null;
+  const size = sizeOf(limits.max_upload_bytes);
+  const time = limits.max_duration_ms && clock(limits.max_duration_ms);
+  return html`<small class="limits">${t(time ? "upload.limits" : "upload.sizeLimit", { size, time })}</small>`;
 }
 
 function describe(usage, quotas) {

@@ -14,10 +14,12 @@ import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { clock } from "../lib/times.js";
 import { beginUpload, choose, discard, edit, removeVideo, upload } from "../lib/uploads.js";
+import { Dialog } from "../ui/dialog.js";
 import { html } from "../ui/html.js";
 import { Icon, Spinner } from "../ui/icon.js";
 import { Empty } from "../ui/lists.js";
 import { confirmFirst } from "../ui/menu.js";
+import { closeModal, modal } from "../ui/modal.js";
 
 /** The choices for the countdown, in seconds. */
 const COUNTDOWNS = [0, 3, 10];
@@ -57,11 +59,14 @@ export function Recorder() {
   useLayoutEffect(() => {
     if (isOver) leave();
   }, [isOver]);
-  const close = () =>
-    confirmDiscard(() => {
-      isCameraWanted.current = false;
-      discard();
-    });
+  const drop = () => {
+    isCameraWanted.current = false;
+    discard();
+  };
+  const close = (canKeep) => {
+    if (canKeep) modal.value = html`<${CloseQuestion} onKeep=${() => showForm(recipe)} onDiscard=${drop} />`;
+    else confirmDiscard(drop);
+  };
   const retake = () =>
     confirmDiscard(() => {
       isCameraWanted.current = true;
@@ -69,7 +74,7 @@ export function Recorder() {
     });
   if (isOver) return html`<div class="recorder"></div>`;
   if (current.file)
-    return html`<${Review} ...${current} recipe=${recipe} original=${original} onRetake=${retake} onClose=${close} />`;
+    return html`<${Review} ...${current} recipe=${recipe} original=${original} onRetake=${retake} onClose=${() => close(true)} />`;
   if (!canRecord()) return html`<div class="page"><${Empty} icon="camera" title=${t("record.unsupported")} /></div>`;
   return html`
     <${Live} key=${attempt} isKept=${current.isKept} choice=${current.wantsSound} recipe=${recipe} original=${original}
@@ -92,9 +97,11 @@ function Live({ isKept, choice, recipe, original, restart, onClose }) {
   const isAccompanied = kind === "sound" || kind === "duet";
   const isRejected = ["gone", "closed"].includes(original?.problem);
   const lacksSource = (isAccompanied && !original.url) || (isRejected && step === "ready");
+  const accompaniment = useRef(null);
   useLayoutEffect(() => {
     camera.open(preview.current);
-    if (isAccompanied) camera.accompany(new Accompaniment(source.current, recipe.remix_start_ms));
+    accompaniment.current = isAccompanied ? new Accompaniment(source.current, recipe.remix_start_ms) : null;
+    if (isAccompanied) camera.accompany(accompaniment.current);
     // If the user opens another page, the recording waits for their return.
     return () => camera.finish();
   }, []);
@@ -102,10 +109,13 @@ function Live({ isKept, choice, recipe, original, restart, onClose }) {
     const video = original?.video;
     if (isAccompanied && video) camera.original = { id: video.id, durationMs: video.duration_ms };
   }, [original?.video]);
+  useLayoutEffect(() => {
+    if (original?.sound) accompaniment.current?.setSound(original.sound);
+  }, [original?.sound]);
   const close = () => {
     camera.pause();
-    if (step === "ready") leave();
-    else onClose();
+    if (step === "ready" || problem === "failed") leave();
+    else onClose(camera.value.ms >= DURATION_MIN_MS);
   };
   const isRecording = step === "recording";
   const isIdle = isLive && !isRecording && !isStarting && countdown === 0;
@@ -235,9 +245,7 @@ function Review({ file, source, trim, isKept, recipe, original, onRetake, onClos
   const [measured, setMeasured] = useState(null);
   const use = () => {
     beginUpload();
-    // The previous page of a remix may be its first step.
-    if (recipe) go("/upload", { isReplacing: true });
-    else leave();
+    showForm(recipe);
   };
   const status = [
     isAtLimit && t("record.limit"),
@@ -284,6 +292,27 @@ export function Frame({ title = t("record"), variant = "", time, status, tool, o
       ${children}
     </div>
   `;
+}
+
+/** @param {{ onKeep: () => void, onDiscard: () => void }} props */
+function CloseQuestion({ onKeep, onDiscard }) {
+  const choose = (run) => () => {
+    closeModal();
+    run();
+  };
+  return html`
+    <${Dialog} title=${t("record.confirmClose")}>
+      <button class="button main" onClick=${choose(onKeep)}>${t("record.keep")}</button>
+      <button class="button" onClick=${choose(onDiscard)}>${t("draft.discard")}</button>
+      <button class="button cancel" autofocus onClick=${closeModal}>${t("cancel")}</button>
+    <//>
+  `;
+}
+
+/** The previous page of a remix may be its first step. */
+function showForm(recipe) {
+  if (recipe) go("/upload", { isReplacing: true });
+  else leave();
 }
 
 function confirmDiscard(run) {

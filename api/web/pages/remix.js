@@ -2,7 +2,7 @@
 import { useLayoutEffect, useState } from "preact/hooks";
 
 import { FileVideo, VideoInput } from "./draft_file.js";
-import { PlayButton, SourceState } from "./mix.js";
+import { InheritedLabels, PlayButton, SourceState } from "./mix.js";
 import { pickPhotos } from "./photos.js";
 import { Frame } from "./recorder.js";
 import { Trimmer } from "./trimmer.js";
@@ -11,7 +11,7 @@ import { account } from "../lib/account.js";
 import { addPhotos } from "../lib/photos.js";
 import { canRecord } from "../lib/recording.js";
 import { useRemixSource } from "../lib/remix_source.js";
-import { STITCH_MAX_MS, nameOfRemix } from "../lib/remixes.js";
+import { STITCH_MAX_MS, hasSound, nameOfRemix } from "../lib/remixes.js";
 import { go, goBack } from "../lib/route.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
@@ -39,7 +39,8 @@ export function Remix({ id, tab }) {
 
 function Preparation({ id, kind }) {
   const original = useRemixSource(id);
-  const { video, url, problem } = original;
+  const { video, url } = original;
+  const problem = kind === "sound" && video && !hasSound(video) ? "silent" : original.problem;
   const [measured, setMeasured] = useState(null);
   const [chosen, setChosen] = useState(null);
   const [isPlaying, setPlaying] = useState(false);
@@ -66,7 +67,7 @@ function Preparation({ id, kind }) {
               <${PlayButton} isPlaying=${isPlaying} onClick=${toggle} />
             </div>
           `
-            : html`<${SourceState} original=${original} />`
+            : html`<${SourceState} original=${{ ...original, problem }} />`
         }
       </div>
       <footer hidden=${Boolean(problem) && problem !== "failed"}>
@@ -79,6 +80,7 @@ function Preparation({ id, kind }) {
         `
         }
         <p class="hint">${t(`remix.hint.${kind}`)}</p>
+        ${video && html`<${InheritedLabels} video=${video} />`}
         <${Inputs} recipe=${recipe} disabled=${!video || (isStitch && !measured)} />
       </footer>
     <//>

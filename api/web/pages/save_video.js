@@ -3,6 +3,7 @@ import { read } from "../lib/account.js";
 import { prepareDownload } from "../lib/download.js";
 import { cacheVideo } from "../lib/records.js";
 import { t } from "../lib/texts.js";
+import { isOwn } from "../lib/video.js";
 import { Dialog } from "../ui/dialog.js";
 import { html } from "../ui/html.js";
 import { attemptOnce } from "../ui/menu.js";
@@ -12,9 +13,14 @@ import { showNotice } from "../ui/notice.js";
 /** Safari reads a blob only after the user has confirmed the download. */
 const BLOB_LIFETIME_MS = 2 * 60_000;
 
-/** Returns the item for a video's menu, if the viewer may save the video. */
+/** Returns the item for a video's menu, if the viewer may save the video, or is told why their remix cannot be saved. */
 export function saveItem(video) {
-  return video.download_url && { icon: "download", text: t("saveVideo"), run: () => saveVideo(video) };
+  const item = { icon: "download", text: t("saveVideo") };
+  if (video.download_url) return { ...item, run: () => saveVideo(video) };
+  const run = () => {
+    modal.value = html`<${NotSavable} />`;
+  };
+  return isOwn(video) && video.remix && video.status === "ready" && { ...item, run };
 }
 
 /** Shows a failure as a notice. */
@@ -38,6 +44,15 @@ async function save(video) {
   link.download = `video-${video.id}.${new URL(download_url).pathname.split(".").at(-1)}`;
   link.click();
   if (blob) setTimeout(() => URL.revokeObjectURL(link.href), BLOB_LIFETIME_MS);
+}
+
+function NotSavable() {
+  return html`
+    <${Dialog} title=${t("remix.notSavable")} icon="download">
+      <p class="hint">${t("remix.notSavableHint")}</p>
+      <button class="button main" autofocus onClick=${closeModal}>${t("close")}</button>
+    <//>
+  `;
 }
 
 /** Safari opens a tab only directly after a tap. */

@@ -5,7 +5,7 @@ import { Grid, Playlist } from "./grid.js";
 import { videosAt } from "../feed/videos.js";
 import { isLoggedIn } from "../lib/account.js";
 import { cacheVideo, nameOf, useRecords } from "../lib/records.js";
-import { canRemix, soundOf } from "../lib/remixes.js";
+import { canRemix, hasSound, soundOf } from "../lib/remixes.js";
 import { go } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
 import { useFeature } from "../lib/site.js";
@@ -70,7 +70,7 @@ export function ListenButton({ video, listening }) {
   const isPlaying = listening.playing === video;
   return html`
     <button class="listen ${isVeiled(video) ? "is-veiled" : ""}" aria-label=${t("sound.listen", { title: video.title })}
-      aria-pressed=${isPlaying} disabled=${isWithheld(video)} onClick=${() => listening.toggle(video)}>
+      aria-pressed=${isPlaying} disabled=${isWithheld(video) || !hasSound(video)} onClick=${() => listening.toggle(video)}>
       <${Cover} video=${video} loading="lazy" /><span><${Icon} name=${isPlaying ? "pause" : "play"} /></span>
     </button>
   `;
@@ -88,7 +88,7 @@ function Content({ id, remixes }) {
   if (!video) return html`<${ListEnd} ...${loaded} />`;
   const { author, remix_count: count } = video;
   const soundId = soundOf(video);
-  const isUsable = soundId === id ? canRemix(video) : Boolean(soundId);
+  const isUsable = hasSound(video) && (soundId === id ? canRemix(video) : Boolean(soundId));
   return html`
     <div class="sound-head">
       <${ListenButton} video=${video} listening=${listening} />
@@ -101,7 +101,7 @@ function Content({ id, remixes }) {
         hasRemixes &&
         (isUsable
           ? html`<button class="button main" onClick=${() => startRemix(soundId, "sound")}><${Icon} name="camera" />${t("sound.use")}</button>`
-          : html`<p class="note"><${Icon} name="info" />${t("sound.closed")}</p>`)
+          : html`<p class="note"><${Icon} name="info" />${t(hasSound(video) ? "sound.closed" : "remix.silent")}</p>`)
       }
     </div>
     <${Grid} ...${remixes} hasTitles>

@@ -1,31 +1,35 @@
 // The upload page: file selection, preview, title, audience and progress.
-import { useEffect, useLayoutEffect, useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 
 import { AccessFields, accessOf } from "./access.js";
 import { DescriptionField, LanguageFields, TITLE_MAX } from "./details.js";
 import { FileVideo, SaveLink, VideoInput, useFileUrl } from "./draft_file.js";
 import { MixFields, MixPreview } from "./mix.js";
 import { PhotoList, PhotoProblems, pickPhotos, usePhotos } from "./photos.js";
-import { CoverChooser, Processing, useProcessing } from "./processing.js";
-import { QuotaWarning } from "./quota.js";
+import { Posted } from "./posted.js";
+import { Limits, QuotaWarning } from "./quota.js";
 import { RecordButton, Recorder } from "./recorder.js";
 import { Suspension } from "./suspension.js";
 import { Trimmer } from "./trimmer.js";
 import { account } from "../lib/account.js";
 import { onChanges } from "../lib/changes.js";
+import { importModule } from "../lib/code.js";
 import { useMe } from "../lib/me.js";
-import { FRAME, addPhotos, adding, hasChosenPhotos, photosMax, stopAdding } from "../lib/photos.js";
+import { PHOTO_MS, addPhotos, adding, frameOf, hasChosenPhotos, photosMax, stopAdding } from "../lib/photos.js";
 import { useRemixSource } from "../lib/remix_source.js";
 import { recipeOf } from "../lib/remixes.js";
+import { go } from "../lib/route.js";
 import { site } from "../lib/site.js";
 import { persistentStore, useStore } from "../lib/store.js";
 import { explain, sizeOf, t } from "../lib/texts.js";
-import { clock, moment } from "../lib/times.js";
+import { clock } from "../lib/times.js";
+import { isTooLarge, isTooLong } from "../lib/upload_limits.js";
 import {
   FILE_MISSING,
   MAYBE_POSTED,
   NOT_A_VIDEO,
   SOURCE_GONE,
+  TOO_LONG,
   cancel,
   choose,
   discard,
@@ -33,27 +37,18 @@ import {
   forgetPreparation,
   mayBePosted,
   publish,
-  resetUpload,
   restore,
   upload,
+  withdraw,
 } from "../lib/uploads.js";
 import { CompletingArea } from "../ui/completion.js";
 import { Excess, useLimit } from "../ui/excess.js";
 import { html } from "../ui/html.js";
 import { Icon, Spinner } from "../ui/icon.js";
 import { Invitation } from "../ui/invitation.js";
-import { confirmFirst } from "../ui/menu.js";
-import { share } from "../ui/share.js";
+import { attempt, confirmFirst } from "../ui/menu.js";
+import { showNotice } from "../ui/notice.js";
 
-/** The icon, title and hint for an upload that is not published, by its status. */
-const OUTCOMES = {
-  processing: ["film", "uploaded"],
-  failed: ["film", "notPublished"],
-  needs_consent: ["eyeOff", "consent.waiting"],
-  held: ["clock", "waitingForReview", "waitingForReviewHint"],
-  taken_down: ["ban", "takenDown"],
-  source_unavailable: ["eyeOff", "notPublished"],
-};
 /** The language and the choice of automatic captions at the last upload. */
 const habits = persistentStore("draft.habits", null);
 onChanges(["left"], () => {
@@ -70,7 +65,7 @@ export function Upload({ id }) {
 function Editor({ wantsCamera }) {
   const current = useStore(upload);
   const { source, file, step } = current;
-  const isRestored = useRestored(current.id, wantsCamera);
+  const isRestored = useRestored(current, wantsCamera);
   // The problems with photos are forgotten only after this page has shown them.
   useLayoutEffect(() => () => adding.value.left === 0 && stopAdding(), []);
   const canReview = step === "editing" && file && source.recording;
@@ -85,7 +80,7 @@ function Editor({ wantsCamera }) {
       <${Suspension} />
       ${
         step === "done"
-          ? html`<${Done} video=${current.video} />`
+          ? html`<${Posted} video=${current.video} />`
           : html`
           ${!source && html`<${QuotaWarning} />`}
           <div class="sheet">
@@ -99,7 +94,7 @@ function Editor({ wantsCamera }) {
 }
 
 /** Opens a stored draft, and returns whether that is done. A reload returns to the draft `id`, if there are several. */
-function useRestored(id, wantsCamera) {
+function useRestored({ id, source, step }, wantsCamera) {
   // A user who has just asked for the camera does not get the draft of another tab.
   const [isRestored, setRestored] = useState(Boolean(id) || (wantsCamera && wasOpen));
   useLayoutEffect(() => {
@@ -111,6 +106,15 @@ function useRestored(id, wantsCamera) {
   useLayoutEffect(() => {
     if (id) history.replaceState({ ...history.state, draft: id }, "");
   }, [id]);
+  // When a video is posted or discarded, the draft that was set aside for it follows.
+  const hadVideo = useRef(false);
+  const hasVideo = Boolean(source) || step === "done";
+  useLayoutEffect(() => {
+    if (hasVideo) hadVideo.current = true;
+    if (hasVideo || id || wantsCamera || !hadVideo.current) return;
+    hadVideo.current = false;
+    setRestored(false);
+  }, [hasVideo, id, wantsCamera]);
   return isRestored;
 }
 
@@ -133,7 +137,9 @@ function Chooser({ draft }) {
     drag(false)(event);
     const files = [...event.dataTransfer.files];
     if (allowsPhotos && files.length > 0 && files.every(isPhoto)) addPhotos(files);
-    else if (files.length > 0) choose(files[0]);
+    else if (files.length === 1) choose(files[0]);
+    else if (files.length > 1 && recipe) showNotice(t("remix.oneFile"));
+    else if (files.length > 1) attempt(() => importFiles(files));
   };
   if (isAdding) return html`<div class="picker empty"><${Spinner} /><${PhotoProblems} /></div>`;
   return html`
@@ -150,8 +156,17 @@ function Chooser({ draft }) {
       </label>
       <${RecordButton} />
       ${allowsPhotos && html`<button class="button for-photos" onClick=${() => pickPhotos(addPhotos)}><${Icon} name="photo" />${t("photos.post")}</button>`}
+      <${Limits} />
     </div>
   `;
+}
+
+/** The import page posts several videos at once. */
+async function importFiles(files) {
+  const { job, choose: review } = await importModule("import/job.js");
+  if (job.value.step === "sending") return showNotice(t("import.busy"));
+  review(files);
+  go("/import");
 }
 
 /** A GIF is posted as a video. */
@@ -163,6 +178,8 @@ function Preview(current) {
   const { file, source, step, trim } = current;
   const url = useFileUrl(source.hasPhotos ? null : file);
   const photos = usePhotos(current);
+  const frame = frameOf(file);
+  const isAdding = useStore(adding).left > 0;
   const recipe = recipeOf(current);
   const original = useRemixSource(recipe?.remix_of);
   const [measured, setMeasured] = useState(null);
@@ -174,20 +191,20 @@ function Preview(current) {
   const canTrim = (useConversion() || hasTrim) && !isUnknown && isMeasured && measured.durationMs >= 500;
   const disabled = step !== "editing";
   const fileMs = isMeasured ? (trim.trim_end_ms ?? measured.durationMs) - (trim.trim_start_ms ?? 0) : 0;
-  const lengthMs = photos ? photos.length * FRAME.frameMs : fileMs;
+  const lengthMs = photos ? photos.length * PHOTO_MS : fileMs;
   const events = {
     onMeasured: setMeasured,
     onError: () => setUnknown(true),
     onLoadedData: ({ target }) => setUnknown(target.videoWidth === 0),
   };
   const showPhoto = (index) => {
-    if (measured) measured.preview.currentTime = (index * FRAME.frameMs) / 1_000;
+    if (measured) measured.preview.currentTime = (index * PHOTO_MS) / 1_000;
   };
   let picture = html`<${PreviewVideo} key=${url} src=${url} ...${events} />`;
   if (isUnknown || !(url || photos)) {
     picture = html`<div class="no-picture" role="img" aria-label=${t("noPreview")}><${Icon} name=${source.hasPhotos ? "photo" : "film"} /></div>`;
   } else if (recipe || photos) {
-    picture = html`<${MixPreview} key=${url} url=${url} photos=${photos} recipe=${recipe} trim=${trim} original=${original} ...${events} />`;
+    picture = html`<${MixPreview} key=${url} url=${url} photos=${photos} ratio=${frame && frame.width / frame.height} recipe=${recipe} trim=${trim} original=${original} ...${events} />`;
   }
   return html`
     <div class="preview picked">
@@ -198,11 +215,21 @@ function Preview(current) {
         ${!disabled && html`<${DraftButtons} source=${source} url=${url} />`}
       </div>
       ${canTrim && html`<${Trimmer} ...${measured} trim=${trim} disabled=${disabled || mayBePosted()} onChange=${(trim) => edit({ trim })} />`}
-      ${photos && html`<${PhotoList} photos=${photos} disabled=${disabled || mayBePosted()} onSelect=${showPhoto} />`}
+      ${photos && html`<${PhotoList} photos=${photos} disabled=${disabled || isAdding || mayBePosted()} onSelect=${showPhoto} />`}
       ${source.hasPhotos && html`<${PhotoProblems} />`}
-      ${!disabled && mayBePosted() && html`<div class="note" role="status"><${Icon} name="info" />${t("draft.locked")}</div>`}
+      ${!disabled && mayBePosted() && html`<${Locked} canUnlock=${Boolean(file)} />`}
       <${MixFields} draft=${current} original=${original} lengthMs=${lengthMs} />
       <${DraftState} ...${current} />
+    </div>
+  `;
+}
+
+/** @param {{ canUnlock: boolean }} props */
+function Locked({ canUnlock }) {
+  return html`
+    <div class="note locked" role="status">
+      <${Icon} name="info" /><p>${t(canUnlock ? "draft.inDoubt" : "draft.locked")}</p>
+      ${canUnlock && html`<button class="button small" onClick=${withdraw}>${t("draft.unlock")}</button>`}
     </div>
   `;
 }
@@ -213,7 +240,7 @@ function FileName({ file, source, step, photos }) {
   }
   if (!source.hasPhotos) return html`<b class="file">${source.name}</b>`;
   const count = photos?.length;
-  return html`<b class="file">${photos ? `${t("photos.count", { count })} · ${clock(count * FRAME.frameMs)}` : t("photos")}</b>`;
+  return html`<b class="file">${photos ? `${t("photos.count", { count })} · ${clock(count * PHOTO_MS)}` : t("photos")}</b>`;
 }
 
 function DraftButtons({ source: { name, recording, hasPhotos }, url }) {
@@ -236,9 +263,10 @@ function DraftButtons({ source: { name, recording, hasPhotos }, url }) {
 }
 
 /** Says whether the file would survive the closing of the app. */
-function DraftState({ file, source, sent, isKept }) {
-  const isTooLarge = source.size > useStore(site)?.max_upload_bytes;
-  if (isTooLarge || (!file && sent === 0)) return null;
+function DraftState(draft) {
+  const { file, source, sent, isKept } = draft;
+  useStore(site);
+  if (isTooLarge(draft) || (!file && sent === 0)) return null;
   if (isKept === false) {
     const text = t(file ? "draft.notKept" : "draft.onlyUploaded");
     return html`<div class="warning" role="status"><${Icon} name="warning" />${text}</div>`;
@@ -272,13 +300,15 @@ function Progress({ file, source, step, sent, isMoving, isWaiting, failure }) {
   `;
 }
 
-function Form({ source, title, access, step, failure }) {
+function Form(draft) {
+  const { source, title, access, step } = draft;
+  // A trim can end that failure.
+  const failure = draft.failure?.text === TOO_LONG ? null : draft.failure;
   const isEditing = step === "editing";
   // Posting again would return the earlier video, and ignore a new audience.
   const isLocked = !isEditing || mayBePosted();
-  const limit = useStore(site)?.max_upload_bytes ?? Infinity;
-  const isTooLarge = source?.size > limit;
-  const isRejected = isTooLarge || failure?.code === NOT_A_VIDEO || failure?.text === FILE_MISSING;
+  const excess = describeExcess(draft, useStore(site));
+  const isRejected = Boolean(excess) || failure?.code === NOT_A_VIDEO || failure?.text === FILE_MISSING;
   const isAdding = useStore(adding).left > 0;
   const isInDoubt = failure?.text === MAYBE_POSTED;
   const action = access.publish_at ? "schedule" : "publish";
@@ -292,7 +322,11 @@ function Form({ source, title, access, step, failure }) {
     const { language, automatic_captions } = { ...habits.value, ...access };
     habits.value = { language, automatic_captions };
   };
-  const problem = isTooLarge ? t("videoTooLarge", { size: sizeOf(limit) }) : failure && describe(failure, source);
+  const problem = excess || (failure && describe(failure, source));
+  const stop = () => {
+    cancel();
+    withdraw();
+  };
   const change = (field) => edit({ access: { ...access, ...field } });
   const fold = (fields) => html`
     <${MoreOptions} access=${access}>
@@ -315,18 +349,28 @@ function Form({ source, title, access, step, failure }) {
         ${problem && html`<p class="problem" role="alert">${problem}</p>`}
         ${isInDoubt && html`<a class="button" href="#/videos">${t("own")}</a>`}
         ${
-          isEditing
-            ? html`<button class="button main" disabled=${!source || isRejected || isAdding}>${t(isInDoubt ? "draft.postAgain" : action)}</button>`
-            : html`
-            <div class="posting">
-              <p role="status">${t(step === "checking" ? "upload.posting" : "upload.willPost")}</p>
-              <button type="button" class="button" onClick=${cancel}>${t("cancel")}</button>
-            </div>
-          `
+          // It lies above the button, and moves nothing, so that a second tap on Post cannot cancel.
+          !isEditing &&
+          html`
+          <div class="posting">
+            <p role="status">${t(step === "checking" ? "checking" : "upload.willPost")}</p>
+            <button type="button" class="button small" onClick=${stop}>${t("cancel")}</button>
+          </div>
+        `
         }
+        <button class="button main" disabled=${!isEditing || !source || isRejected || isAdding}>
+          ${t(isEditing ? (isInDoubt ? "draft.postAgain" : action) : "upload.posting")}
+        </button>
       </div>
     </form>
   `;
+}
+
+function describeExcess(draft, limits) {
+  if (isTooLarge(draft)) return t("videoTooLarge", { size: sizeOf(limits.max_upload_bytes) });
+  if (!isTooLong(draft) || mayBePosted()) return null;
+  const text = limits.features.includes("conversion") ? "videoTooLongTrim" : "videoTooLong";
+  return t(text, { time: clock(limits.max_duration_ms) });
 }
 
 function describe(failure, source) {
@@ -353,46 +397,6 @@ function MoreOptions({ access, children }) {
       <summary><span><b>${t("upload.more")}</b><small>${t("upload.moreHint")}</small></span><${Icon} name="down" /></summary>
       <div class="stack">${children}</div>
     </details>
-  `;
-}
-
-/** @param {Props} props */
-function Done({ video }) {
-  useProcessing(video);
-  const isReady = !["processing", "failed", "needs_consent", "source_unavailable"].includes(video.status);
-  // Once the user has seen the outcome, the next visit begins with an empty form.
-  useEffect(
-    () => () => {
-      if (upload.value.video === video && video.status !== "processing") resetUpload();
-    },
-    [video],
-  );
-  const ready = video.publish_at
-    ? ["clock", "schedule.done"]
-    : ["check", "published", `audienceHint.${video.audience}`];
-  const [icon, title, hint] = OUTCOMES[video.status] ?? ready;
-  return html`
-    <div class="empty">
-      <${Icon} name=${icon} />
-      <h2 aria-live="polite">${t(title)}</h2>
-      ${hint && hint !== "audienceHint.public" && html`<p>${t(hint)}</p>`}
-      ${video.publish_at && html`<p>${t("schedule.until", { time: moment(video.publish_at) })}</p>`}
-      ${video.label_reason === "file_metadata" && html`<div class="note" role="status"><${Icon} name="sparkle" />${t("upload.aiDeclared")}</div>`}
-      <${Processing} video=${video} onDeleted=${resetUpload} />
-      <div class="buttons">
-        ${isReady && html`<a class="button main" href="#/video/${video.id}" onClick=${resetUpload}>${t("watchIt")}</a>`}
-        ${isReady && html`<a class="button" href="#/captions/${video.id}">${t("captions.edit")}</a>`}
-        ${
-          video.audience === "unlisted" &&
-          video.status !== "needs_consent" &&
-          html`
-          <button class="button" onClick=${() => share(video.title, video.share_url)}>${t("shareLink")}</button>
-        `
-        }
-        <button class="button" onClick=${resetUpload}>${t("anotherUpload")}</button>
-      </div>
-      <${CoverChooser} video=${video} />
-    </div>
   `;
 }
 

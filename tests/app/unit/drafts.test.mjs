@@ -4,7 +4,7 @@ import { test } from "node:test";
 
 import { elapse, load, reply, serve, silence, within } from "./browser.mjs";
 
-const app = await load("lib/account", "lib/remixes", "lib/store", "lib/uploads", "lib/webm");
+const app = await load("lib/account", "lib/changes", "lib/remixes", "lib/site", "lib/store", "lib/uploads", "lib/webm");
 const TUS = { "Tus-Resumable": "1.0.0" };
 const FILE = new File(["a video"], "a.mp4");
 const RECIPE = { remix_of: "7", remix_kind: "duet", remix_start_ms: 0, own_volume: 0, source_volume: 100 };
@@ -36,7 +36,7 @@ class Site {
     }
     const id = path.split("/").pop();
     const upload = this.uploads.get(id);
-    if (!upload || upload.video) return reply(404, null, TUS);
+    if (!upload || upload.video) return reply(404, method === "DELETE" ? { code: 3093 } : null, TUS);
     if (method === "DELETE") this.uploads.delete(id);
     upload.offset += body?.byteLength ?? 0;
     return reply(204, null, { "Upload-Offset": upload.offset });
@@ -306,6 +306,52 @@ scene("edited photos replace the stored ones only when the browser has responded
   assert.equal(app.readStored(name).source?.size, 3);
   await elapse(0);
   assert.deepEqual(draftNames(), [`draft.video.${app.upload.value.id}`]);
+});
+
+scene("a cancelled post that has not arrived leaves a draft that can be changed", async (site) => {
+  site.isFull = true;
+  site.silent = "POST";
+  app.publish({});
+  await until(({ step }) => step === "checking");
+  app.cancel();
+  Object.assign(site, { isFull: false, silent: null });
+  await within(0, app.withdraw());
+  assert.deepEqual([app.mayBePosted(), site.uploads.size], [false, 0]);
+  app.edit({ title: "Sea" });
+  app.publish({});
+  await until(({ step }) => step === "done");
+  assert.deepEqual(
+    site.posts.map((it) => it.title),
+    ["Sea"],
+  );
+});
+
+scene("a cancelled post that has arrived shows its video, until that is deleted", async (site) => {
+  await postWithoutResponse(site);
+  app.withdraw();
+  await until(({ step }) => step === "done");
+  assert.equal(site.posts.length, 1);
+  for (const [id, step] of [
+    ["2", "done"],
+    ["1", "editing"],
+  ]) {
+    app.announce({ kind: `DELETE videos/${id}` });
+    assert.equal(app.upload.value.step, step);
+  }
+});
+
+scene("a video above the limit on length is sent only once it is trimmed", async (site) => {
+  const limits = app.site.value;
+  app.site.value = { ...limits, max_duration_ms: 10_000 };
+  const addEventListener = (_, listener) => listener();
+  document.createElement = () => ({ duration: 12, currentTime: 0, addEventListener, removeAttribute() {}, load() {} });
+  app.choose(new File(["a longer video"], "b.mp4"));
+  await until(({ isMoving }) => !isMoving);
+  assert.deepEqual([site.uploads.size, app.upload.value.failure?.text], [0, "error3014"]);
+  app.edit({ trim: { trim_start_ms: 1_001 } });
+  app.publish({});
+  await until(({ step }) => step === "done");
+  app.site.value = limits;
 });
 
 scene("a draft of release 0.12.0 can be posted", async (site) => {

@@ -3,56 +3,30 @@ import { strict as assert } from "node:assert";
 import { test } from "node:test";
 
 import { elapse, load, within } from "./browser.mjs";
+import { Element, IosElement, webAudio } from "./elements.mjs";
 
-const app = await load("lib/accompaniment", "lib/account", "lib/avi", "lib/mix", "lib/remixes", "lib/video");
+const app = await load(
+  "lib/accompaniment",
+  "lib/account",
+  "lib/avi",
+  "lib/mix",
+  "lib/photos",
+  "lib/remixes",
+  "lib/video",
+);
 const RECIPE = { remix_of: "7", remix_kind: "duet", remix_start_ms: 0, own_volume: 100, source_volume: 100 };
 
-/** A <video> element that needs `delayMs` to start. */
-class Element {
-  paused = true;
-  #positionS = 0;
-  #movesAt = 0;
-  #rate = 1;
+/** Stands in for a decoded sound. */
+const SOUND = {};
 
-  constructor({ duration, delayMs = 0, loop = false }) {
-    Object.assign(this, { duration, delayMs, loop });
-  }
-
-  get currentTime() {
-    const elapsedS = this.paused ? 0 : Math.max(0, performance.now() - this.#movesAt) / 1_000;
-    const position = this.#positionS + elapsedS * this.#rate;
-    return this.loop ? position % this.duration : Math.min(position, this.duration);
-  }
-
-  set currentTime(seconds) {
-    this.#positionS = seconds;
-    this.#movesAt = performance.now() + this.delayMs;
-  }
-
-  get playbackRate() {
-    return this.#rate;
-  }
-
-  set playbackRate(rate) {
-    this.#positionS = this.currentTime;
-    this.#movesAt = Math.max(this.#movesAt, performance.now());
-    this.#rate = rate;
-  }
-
-  get ended() {
-    return this.currentTime >= this.duration;
-  }
-
-  async play() {
-    if (!this.paused) return;
-    this.paused = false;
-    this.#movesAt = performance.now() + this.delayMs;
-  }
-
-  pause() {
-    this.#positionS = this.currentTime;
-    this.paused = true;
-  }
+/** Returns a source with the rules of iOS, on a page without other elements. */
+function iosSource(context, options) {
+  navigator.userAgent = "AppleWebKit/605.1.15 Safari/604.1";
+  navigator.audioSession = { type: "auto" };
+  IosElement.all = [];
+  webAudio.nodes = [];
+  context.after(() => delete navigator.userAgent);
+  return new IosElement({ duration: 60, ...options });
 }
 
 function assertNear(seconds, expected, tolerance) {
@@ -60,9 +34,9 @@ function assertNear(seconds, expected, tolerance) {
 }
 
 /** Returns a player that has been started, with an own part of 8 s. */
-function playMix(context, recipe, source, trim = {}) {
-  const own = new Element({ duration: 8, loop: true });
-  const player = new app.MixPlayer({ preview: own, origin: 0, durationMs: 8_000 }, source);
+function playMix(context, recipe, source, trim = {}, sound = null) {
+  const own = new source.constructor({ duration: 8, loop: true });
+  const player = new app.MixPlayer({ preview: own, origin: 0, durationMs: 8_000 }, source, sound);
   player.settings = { recipe: { ...RECIPE, ...recipe }, trim };
   player.open();
   player.play();
@@ -77,6 +51,7 @@ test("an AVI file returns its frames, also those of an odd size", async () => {
     { width: 720, height: 1280, frameMs: 3_000 },
   );
   assert.equal(Buffer.from(await file.arrayBuffer()).readUInt32LE(4), file.size - 8);
+  assert.deepEqual(await app.readAviSize(file), { width: 720, height: 1280 });
   assert.deepEqual(await Promise.all((await app.readAvi(file)).map((frame) => frame.text())), frames);
 });
 
@@ -157,6 +132,94 @@ test("the preview of a stitch alternates between the source's part and the own o
     assert.equal(own.paused, playing === source);
     assertNear(playing.currentTime, position, 0.1);
   }
+});
+
+test("on iOS, the preview plays both sounds in step, at their volumes, and without a gap", async (context) => {
+  const source = iosSource(context, { delayMs: 150 });
+  const recipe = { remix_start_ms: 10_000, own_volume: 60, source_volume: 40 };
+  const { own, player } = playMix(context, recipe, source, {}, SOUND);
+  await elapse(5_000);
+  assertNear(own.currentTime, 5, 0.05);
+  const [sound, ...restarts] = webAudio.nodes;
+  assertNear(sound.position, 15, 0.02);
+  assertNear(source.currentTime, 15, 0.05);
+  assert.deepEqual([own.loudness, source.loudness, sound.output.gain.value], [0.6, 0, 0.4]);
+  assert.deepEqual([restarts, source.interruptions, navigator.audioSession.type], [[], 0, "playback"]);
+  await elapse(4_000);
+  const playing = () => webAudio.nodes.filter((it) => it.isPlaying);
+  assert.equal(playing().length, 1);
+  assertNear(playing()[0].position, 11, 0.02);
+  player.pause();
+  assert.deepEqual([playing(), navigator.audioSession.type], [[], "auto"]);
+});
+
+test("on iOS, a source that is too long to decode plays alone, and the preview says so", async (context) => {
+  const source = iosSource(context, { delayMs: 150 });
+  const { own, player } = playMix(context, { source_volume: 40 }, source);
+  await elapse(3_000);
+  assertNear(own.currentTime, 3, 0.05);
+  assert.deepEqual([own.loudness, source.loudness, source.interruptions], [0, 0.4, 0]);
+  assert.ok(player.value.hasOneSound);
+});
+
+test("on iOS, a stitch continues after a pause in either part", async (context) => {
+  const source = iosSource(context);
+  const recipe = { remix_kind: "stitch", remix_end_ms: 2_000, own_volume: 60, source_volume: 40 };
+  const { own, player } = playMix(context, recipe, source, {}, SOUND);
+  for (const loudness of [
+    [0, 0.4],
+    [0.6, 0],
+  ]) {
+    await elapse(1_500);
+    player.pause();
+    player.play();
+    await elapse(100);
+    assert.deepEqual([own.loudness, source.loudness], loudness);
+  }
+});
+
+test("on iOS, the sound of a take has no gap when its picture stalls, and a call pauses the take", async (context) => {
+  const element = Object.assign(iosSource(context, { delayMs: 90 }), { addEventListener() {} });
+  const accompaniment = new app.Accompaniment(element, 0);
+  const onPaused = context.mock.fn();
+  accompaniment.setSound?.(SOUND);
+  accompaniment.onPaused(onPaused);
+  await within(600, accompaniment.runUp(5_000, true));
+  const beganAt = performance.now() - element.currentTime * 1_000;
+  const recordedMs = () => performance.now() - beganAt;
+  element.currentTime -= 0.2;
+  const timer = setInterval(() => accompaniment.follow(recordedMs()), 33);
+  await elapse(4_000);
+  assert.deepEqual([element.interruptions, webAudio.nodes.length, navigator.audioSession.type], [0, 1, "auto"]);
+  for (const position of [webAudio.nodes[0].position, element.currentTime])
+    assertNear(position, recordedMs() / 1_000, 0.02);
+  webAudio.context.state = "interrupted";
+  await elapse(33);
+  clearInterval(timer);
+  assert.equal(onPaused.mock.callCount(), 1);
+  accompaniment.close();
+  assert.equal(webAudio.nodes[0].isPlaying, false);
+});
+
+test("only a source of up to three minutes is decoded", async () => {
+  const { decodeSound } = await load("lib/speaker");
+  globalThis.OfflineAudioContext = class {
+    decodeAudioData = async () => SOUND;
+  };
+  const sounds = await Promise.all([180_000, 180_001, undefined].map((ms) => decodeSound(new Blob(["a"]), ms)));
+  assert.deepEqual(sounds, [SOUND, null, null]);
+});
+
+test("a photo post has the shape of its photos, and is not so narrow that a phone cuts a wider one", () => {
+  const [wide, tall, panorama] = [
+    [4032, 3024],
+    [1080, 1920],
+    [9000, 1000],
+  ].map(([width, height]) => ({ width, height }));
+  const frames = [[[wide]], [[tall]], [[panorama]], [[tall, tall, wide]], [[wide], tall], [[tall], wide]].map((it) =>
+    Object.values(app.frameFor(...it)).join("x"),
+  );
+  assert.deepEqual(frames, ["960x720", "720x1280", "1280x720", "720x960", "720x960", "960x720"]);
 });
 
 test("only a file with sound can be louder than its author wants", () => {
