@@ -111,6 +111,7 @@ export async function captionsStory({ browser, home, out, sample, step }) {
     await guest.link("#lanterns").waitFor();
     await lookAt(guest, "description", out);
     await guest.button("Turn sound on").click();
+    await guest.video.getByRole("button", { name: "Captions", pressed: true }).click();
     await guest.video.locator(".cues").waitFor({ state: "detached" });
     await guest.choose("Captions");
     await guest.field("Show captions").selectOption("always");

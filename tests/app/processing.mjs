@@ -104,6 +104,17 @@ export async function processingStory({ browser, home, out, sample, step }) {
     await ada.page.getByRole("link", { name: "Trimmed AI-generated" }).waitFor();
   });
 
+  await step("Save in the video's form also saves the frame that she has chosen", async () => {
+    const coverOf = async () => (await newest()).find((it) => it.title === "From my new phone").cover_url;
+    const before = await coverOf();
+    await ada.open("#/videos");
+    await ada.button("Edit video: From my new phone").click();
+    await ada.button("Choose a cover").click();
+    await ada.field("Frame for the cover").fill("700");
+    await ada.press("Save");
+    await until(coverOf, (it) => it !== before);
+  });
+
   await step("the fine stripes of a photo become an even grey", async () => {
     const stripes = "color=s=3024x4032,format=gray,geq=lum=255*mod(floor(X/2)\\,2)";
     execFileSync("ffmpeg", ["-v", "error", "-y", "-f", "lavfi", "-i", stripes, "-frames:v", "1", `${out}/stripes.png`]);

@@ -62,13 +62,13 @@ export function LanguageFields({ values: { language = "", automatic_captions = t
 
 /** @param {Props} props */
 export function CaptionChoice({ video }) {
-  const modes = ["", "always", "never"].map((mode) => [mode, t(`captions.show.${mode || "muted"}`)]);
+  const modes = ["always", "muted", "never"].map((mode) => [mode, t(`captions.show.${mode}`)]);
   useStore(captionLanguage);
   return html`
     <${Dialog} title=${t("captions")} isSheet>
-      <${Select} label=${t("captions.show")} options=${modes} value=${useStore(showCaptions) ?? ""}
+      <${Select} label=${t("captions.show")} options=${modes} value=${useStore(showCaptions)}
         onChange=${(mode) => {
-          showCaptions.value = mode || null;
+          showCaptions.value = mode;
         }} />
       <${Select} label=${t("language")} options=${video.captions.map((it) => [it.language, nameOfTrack(it)])}
         value=${trackOf(video)?.language} onChange=${(tag) => {
