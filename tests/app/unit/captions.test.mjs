@@ -3,10 +3,9 @@ import { strict as assert } from "node:assert";
 import { test } from "node:test";
 
 import { load, reply, serve, within } from "./browser.mjs";
-
 // The module that reads a track also creates the feed's players.
-globalThis.matchMedia = () => ({ matches: false });
-document.createElement = () => Object.assign(new EventTarget(), { setAttribute() {} });
+import "./media.mjs";
+
 const app = await load("lib/account", "lib/captions", "lib/records", "lib/store");
 const line = (start, end, text = "") => ({ start, end, text });
 const textsOf = (draft) => draft.value.cues.map((it) => it.text);
