@@ -8,10 +8,13 @@ import { cacheVideo } from "./records.js";
 import { canRemix, hasSound } from "./remixes.js";
 import { route } from "./route.js";
 import { loadSite, site } from "./site.js";
-import { decodeSound } from "./speaker.js";
+import { decodeSound, isInaudible } from "./speaker.js";
 import { Store, useStore } from "./store.js";
 
-/** @typedef {LoadedSource & { sound: AudioBuffer | null }} Original `sound` is the result of `decodeSound`. */
+/**
+ * `sound` is the result of `decodeSound`. Whether it `isSilent` may be known only after the download.
+ * @typedef {LoadedSource & { sound: AudioBuffer | null, isSilent: boolean }} Original
+ */
 
 /** The width of a duet's tile. */
 const SIDE_MIN_PX = 360;
@@ -45,7 +48,15 @@ class RemixSource extends Store {
   #downloading = null;
 
   constructor(id) {
-    super({ video: null, url: null, sound: null, percent: 0, problem: null, load: () => this.#load() });
+    super({
+      video: null,
+      url: null,
+      sound: null,
+      isSilent: false,
+      percent: 0,
+      problem: null,
+      load: () => this.#load(),
+    });
     this.id = id;
   }
 
@@ -66,7 +77,7 @@ class RemixSource extends Store {
       return;
     }
     if (!site.value) return this.#fail();
-    this.#set({ video, problem: canRemix(video) ? null : "closed" });
+    this.#set({ video, isSilent: this.value.isSilent || !hasSound(video), problem: canRemix(video) ? null : "closed" });
     if (this.value.problem || this.value.url) return;
     this.#downloading ??= this.#download(video);
   }
@@ -77,8 +88,9 @@ class RemixSource extends Store {
     try {
       const file = await downloadMedia(urlOf(video), { signal, onProgress });
       const sound = hasSound(video) ? await decodeSound(file, video.duration_ms) : null;
+      const isSilent = this.value.isSilent || (sound !== null && isInaudible(sound));
       const problem = this.value.problem === "failed" ? null : this.value.problem;
-      if (!signal.aborted) this.#set({ url: URL.createObjectURL(file), sound, problem });
+      if (!signal.aborted) this.#set({ url: URL.createObjectURL(file), sound, isSilent, problem });
     } catch {
       this.#fail();
     }

@@ -5,6 +5,8 @@
 const DECODED_MS_MAX = 180_000;
 const ENCODED_BYTES_MAX = 64 << 20;
 const SAMPLE_RATE = 48_000;
+/** -60 dB. */
+const AUDIBLE_MIN = 0.001;
 /** A sound starts again if it is this far off on average. Single readings of both clocks can be further off. */
 const DRIFT_S = 0.04;
 const JUMP_S = 0.25;
@@ -29,6 +31,15 @@ export async function decodeSound(file, durationMs) {
     console.warn(error);
     return null;
   }
+}
+
+/**
+ * Returns whether a sound track has nothing to hear, as that of a screen recording.
+ * @param {AudioBuffer} sound
+ */
+export function isInaudible(sound) {
+  const channels = Array.from({ length: sound.numberOfChannels }, (_, index) => sound.getChannelData(index));
+  return channels.every((samples) => samples.every((it) => Math.abs(it) < AUDIBLE_MIN));
 }
 
 /**

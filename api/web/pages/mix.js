@@ -84,7 +84,7 @@ export function PlayButton({ isPlaying, onClick }) {
 /**
  * Names the draft's source `original`, and sets its start and both volumes. Without one, it offers a sound.
  * `lengthMs` is that of the own part, or 0 if it is unknown.
- * @param {{ draft: Upload, original: LoadedSource | null, lengthMs?: number }} props
+ * @param {{ draft: Upload, original: import("../lib/remix_source.js").Original | null, lengthMs?: number }} props
  */
 export function MixFields({ draft, original, lengthMs = 0 }) {
   const recipe = recipeOf(draft);
@@ -133,6 +133,7 @@ export function MixFields({ draft, original, lengthMs = 0 }) {
       ${!isUnusable && hasStart && slider("remix_start_ms", "sound.start", startLimits)}
       ${hasOwnSound(draft) && slider("own_volume", "remix.ownVolume")}
       ${!isUnusable && slider("source_volume", kind === "sound" ? "remix.soundVolume" : "remix.sourceVolume")}
+      ${kind === "sound" && original.isSilent && html`<small role="status">${t("remix.originalSilent")}</small>`}
       ${endsEarly && html`<small role="status">${t("sound.endsEarly", { time: clock(soundMs) })}</small>`}
       ${!isUnusable && video && html`<${InheritedLabels} video=${video} />`}
       ${!isUnusable && video && !isOwn(video) && html`<small>${t("remix.depends")}</small>`}

@@ -85,7 +85,7 @@ export function Recorder() {
 /** `choice` is whether the user has switched the microphone on or off, or else `null`. */
 function Live({ isKept, choice, recipe, original, restart, onClose }) {
   const kind = recipe?.remix_kind;
-  const wantsSound = choice ?? kind !== "sound";
+  const wantsSound = choice ?? (kind !== "sound" || original.isSilent);
   const options = { wantsSound, isUpright: kind === "duet", addedMs: addedMsOf(recipe) };
   const camera = useMemo(() => new Camera(options), []);
   const { step, ms, pauses, countdown, ratio, problem, isLive, isStarting, isMirrored } = useStore(camera);

@@ -11,7 +11,7 @@ import { account } from "../lib/account.js";
 import { addPhotos } from "../lib/photos.js";
 import { canRecord } from "../lib/recording.js";
 import { useRemixSource } from "../lib/remix_source.js";
-import { STITCH_MAX_MS, hasSound, nameOfRemix } from "../lib/remixes.js";
+import { STITCH_MAX_MS, nameOfRemix } from "../lib/remixes.js";
 import { go, goBack } from "../lib/route.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
@@ -40,7 +40,7 @@ export function Remix({ id, tab }) {
 function Preparation({ id, kind }) {
   const original = useRemixSource(id);
   const { video, url } = original;
-  const problem = kind === "sound" && video && !hasSound(video) ? "silent" : original.problem;
+  const problem = kind === "sound" && original.isSilent ? "silent" : original.problem;
   const [measured, setMeasured] = useState(null);
   const [chosen, setChosen] = useState(null);
   const [isPlaying, setPlaying] = useState(false);

@@ -50,7 +50,6 @@ function NotSavable() {
   return html`
     <${Dialog} title=${t("remix.notSavable")} icon="download">
       <p class="hint">${t("remix.notSavableHint")}</p>
-      <button class="button main" autofocus onClick=${closeModal}>${t("close")}</button>
     <//>
   `;
 }

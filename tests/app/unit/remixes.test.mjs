@@ -210,6 +210,12 @@ test("only a source of up to three minutes is decoded", async () => {
   assert.deepEqual(sounds, [SOUND, null, null]);
 });
 
+test("a sound track is inaudible only if all of its channels are", async () => {
+  const { isInaudible } = await load("lib/speaker");
+  const sound = (...channels) => ({ numberOfChannels: channels.length, getChannelData: (index) => channels[index] });
+  assert.deepEqual([sound([0, 0.0001], [0, 0]), sound([0, 0], [0, -0.1])].map(isInaudible), [true, false]);
+});
+
 test("a photo post has the shape of its photos, and is not so narrow that a phone cuts a wider one", () => {
   const [wide, tall, panorama] = [
     [4032, 3024],
