@@ -182,7 +182,7 @@ test("on iOS, the sound of a take has no gap when its picture stalls, and a call
   const element = Object.assign(iosSource(context, { delayMs: 90 }), { addEventListener() {} });
   const accompaniment = new app.Accompaniment(element, 0);
   const onPaused = context.mock.fn();
-  accompaniment.setSound?.(SOUND);
+  accompaniment.setSound(SOUND);
   accompaniment.onPaused(onPaused);
   await within(600, accompaniment.runUp(5_000, true));
   const beganAt = performance.now() - element.currentTime * 1_000;
