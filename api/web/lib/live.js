@@ -12,6 +12,8 @@ import { followStream } from "./stream.js";
 
 /** The writes of the outbox. Every tab shows their entries, and needs the result to replace one. */
 const OF_OUTBOX = /^POST (conversations\/\d+\/messages|videos\/\d+\/comments)$/;
+/** How long a tab that has lost the lock waits before it asks again. */
+const PAUSE_MS = 1_000;
 
 const channel = new BroadcastChannel("yin.events");
 /** The id of the last event. */
@@ -19,6 +21,8 @@ let position;
 /** Ends this tab's stream, or its wait for the lock. */
 let attempt = new AbortController();
 let isReading = false;
+let hasLocks = Boolean(navigator.locks);
+let retryTimer;
 
 function receive({ user, event, id }) {
   if (user !== account.value?.id) return;
@@ -30,7 +34,7 @@ function receive({ user, event, id }) {
 
 async function read(user, signal) {
   const publish = (event, id) => {
-    if (navigator.locks) channel.postMessage({ user, event, id });
+    if (hasLocks) channel.postMessage({ user, event, id });
     receive({ user, event, id });
   };
   const onEvent = (event, id) => {
@@ -43,21 +47,34 @@ async function read(user, signal) {
   await followStream(() => position, onEvent, signal);
 }
 
-/** `steal` takes the lock from another tab, which the browser may have frozen. */
-function connect({ steal }) {
+function disconnect() {
+  clearTimeout(retryTimer);
   attempt.abort();
   attempt = new AbortController();
   isReading = false;
+}
+
+/** `steal` takes the lock from another tab, which the browser may have frozen. */
+function connect({ steal }) {
+  disconnect();
   const { signal } = attempt;
   const user = account.value?.id;
   if (!user) return;
-  if (!navigator.locks) return document.hidden || read(user, signal);
+  if (!hasLocks) return document.hidden || read(user, signal);
   navigator.locks
     .request("yin.events", steal ? { steal } : { signal }, () => read(user, signal))
-    // Another tab has taken the lock.
-    .catch(() => {
-      if (!signal.aborted) connect({ steal: false });
-    });
+    .catch((error) => signal.aborted || onLockRejected(error));
+}
+
+/**
+ * An `AbortError` means that another tab has taken the lock, or in WebKit that this page is being left. Such a page
+ * has all further requests rejected, but runs no timers. After any other error, the tab reads without a lock.
+ * @param {Error} error
+ */
+function onLockRejected(error) {
+  disconnect();
+  hasLocks = error.name === "AbortError";
+  retryTimer = setTimeout(() => connect({ steal: false }), PAUSE_MS);
 }
 
 function reconnect() {
@@ -77,7 +94,7 @@ account.subscribe(() => {
   reconnect();
 });
 document.addEventListener("visibilitychange", () => {
-  if (document.hidden ? !navigator.locks : !isReading) reconnect();
+  if (document.hidden ? !hasLocks : !isReading) reconnect();
   if (!document.hidden && account.value) announce({ kind: "reset" });
 });
 addEventListener("online", reconnect);
