@@ -63,8 +63,6 @@ case $tier in
         need gstreamer1.0-{tools,libav,plugins-good,plugins-bad} vlc-bin vlc-plugin-base
         want "the playback test with mpv is skipped" mpv:mpv
         want "the browser tests in Firefox are skipped" firefox-esr:firefox
-        want "the browser test in WebKit is skipped" \
-            webkit2gtk-driver:WebKitWebDriver gstreamer1.0-libav gstreamer1.0-plugins-bad xvfb:Xvfb
         ;;
 esac
 if [[ $tier =~ ^--(check|tests|long|ci)$ ]]; then
@@ -80,6 +78,8 @@ if [[ $tier =~ ^--(tests|long|ci)$ ]]; then
     want "the browser tests are skipped" nodejs:node npm:npm
     [ -n "${YIN_CHROMIUM:-}" ] || has google-chrome ||
         want "the browser tests are skipped, unless you install Chrome or set YIN_CHROMIUM" chromium:chromium
+    want "the browser tests in WebKit are skipped" \
+        gir1.2-webkit2-4.1 gstreamer1.0-{libav,plugins-bad} python3-gi xvfb:Xvfb
 fi
 [ $((${#required[@]} + ${#optional[@]})) -gt 0 ] || exit 0
 

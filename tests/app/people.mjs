@@ -1,21 +1,26 @@
 // People with a browser each. They find things as people do: by their names on the screen.
 import { strict as assert } from "node:assert";
-import { createRequire } from "node:module";
 
 import { SEED, delayResponses } from "./delays.mjs";
+import { need } from "./packages.mjs";
+import { WebKit } from "./webkit/browser.mjs";
 
-/** Loads a package from the cache: see tests/scripts/app-tools.sh. */
-export const need = createRequire(`${process.env.YIN_APP_TOOLS}/`);
+export { need };
+
 const { chromium, firefox } = need("playwright-core");
 
 export const PHONE = { viewport: { width: 390, height: 844 }, isMobile: true, hasTouch: true };
 export const DESKTOP = { viewport: { width: 1280, height: 800 } };
 export const PASSWORD = "correct horse";
-/**
- * No faults of the page: a dead node refuses connections, a busy one responds 503, and Firefox rejects the style
- * `body {}`, which Playwright adds before it takes a picture.
- */
-const HARMLESS = /net::ERR_|status of 503|sha256-YjaKGiklmzC6wjXA513HAMmzus8VE61XCOT/;
+/** Messages that are no faults of the page. */
+const HARMLESS = [
+  // A dead node refuses connections, and a busy one responds 503.
+  /net::ERR_|status of 503/,
+  // Firefox rejects the style `body {}`, which Playwright adds before it takes a picture.
+  /sha256-YjaKGiklmzC6wjXA513HAMmzus8VE61XCOT/,
+  // WebKitGTK lacks these features.
+  /directive 'manifest-src'|key "interactive-widget"/,
+];
 
 /** Chromium asks its maker's servers at every start, unless told not to. */
 const QUIET = ["--disable-background-networking", "--disable-component-update", "--disable-sync", "--no-first-run"];
@@ -43,8 +48,9 @@ const DISABLED_FEATURES = [
   "Translate",
 ];
 
-/** Starts an installed Chromium or Firefox. */
-export function openBrowser(program, ...flags) {
+/** Starts the Chromium or Firefox at the path `program`, or WebKitGTK if that is "webkit". */
+export async function openBrowser(program, ...flags) {
+  if (program === "webkit") return new WebKit();
   if (/firefox[^/]*$/.test(program)) {
     // Without this channel, Playwright expects a Firefox of its own.
     return firefox.launch({ executablePath: program, channel: "moz-firefox" });
@@ -77,7 +83,7 @@ export function traceFailures(out) {
       const name = `${out}/failure-${number}`;
       console.error(`${name}.png: ${person.page.url()}\n${person.faults.join("\n")}`);
       await person.page.screenshot({ path: `${name}.png` }).catch(console.error);
-      if (Person.isTraced && !person.usesFirefox)
+      if (Person.isTraced && person.usesChromium)
         await person.context.tracing.stop({ path: `${name}.zip` }).catch(console.error);
     }
     process.exit(1);
@@ -136,7 +142,7 @@ export class Person {
     const person = new Person();
     if (isStill) options.reducedMotion = "reduce";
     person.context = await browser.newContext({ locale: "en-US", serviceWorkers: "block", ...options });
-    if (Person.isTraced && !person.usesFirefox) await person.context.tracing.start({ snapshots: true });
+    if (Person.isTraced && person.usesChromium) await person.context.tracing.start({ snapshots: true });
     if (person.usesFirefox && options.reducedMotion === "reduce") {
       await person.context.addInitScript(emulateReducedMotion);
     }
@@ -145,7 +151,7 @@ export class Person {
     // Enough for a busy machine.
     person.context.setDefaultTimeout(90_000);
     const note = (fault) => {
-      if (!HARMLESS.test(fault)) person.faults.push(fault);
+      if (!HARMLESS.some((pattern) => pattern.test(fault))) person.faults.push(fault);
     };
     person.page.on("request", (request) => {
       if (request.url().includes("/douyin/")) note(request.url());
@@ -328,6 +334,10 @@ export class Person {
     await this.page.evaluate((theme) => {
       document.documentElement.dataset.theme = theme;
     }, colorScheme);
+  }
+
+  get usesChromium() {
+    return this.context.browser().browserType() === chromium;
   }
 
   get usesFirefox() {

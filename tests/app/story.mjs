@@ -1,10 +1,12 @@
-// Runs one story in Chromium or Firefox against a new cluster. Stories do not depend on each other.
+// Runs one story in a browser against a new cluster. Stories do not depend on each other.
 //
 //   YIN_APP_STORY=NAME YIN_APP_MAILDIR=DIR YIN_APP_PROGRAM=YIN YIN_APP_DATA=DATA \
 //     node story.mjs BROWSER OUT URL=PID [URL=PID URL=PID]
 //
-// BROWSER is the path of the program. OUT gets the screenshots. With YIN_APP_TRACE=1, a failure also leaves traces.
+// BROWSER is the path of Chromium or Firefox, or "webkit". OUT gets the screenshots. With YIN_APP_TRACE=1, a failure in
+// Chromium also leaves traces.
 // The nodes' mail arrives in DIR. YIN is the server's program, and DATA the data directory of the first node.
+// A story that needs a push service starts it at YIN_APP_PUSH_ORIGIN, which the nodes must trust.
 // `tests/tests/blackbox/social/app.rs` starts this.
 import { abuseStory } from "./abuse.mjs";
 import { accountStory, upgradeStory } from "./accounts.mjs";
@@ -33,7 +35,9 @@ import { remixesStory } from "./remixes.mjs";
 import { addSample } from "./sample.mjs";
 import { composeReadmeImages, screensStory } from "./screens.mjs";
 import { failingCodeStory, leavingStory } from "./state.mjs";
+import { tabsStory } from "./tabs.mjs";
 import { viewersStory } from "./viewers.mjs";
+import { watchingStory } from "./watching.mjs";
 
 const STORIES = {
   abuse: [abuseStory],
@@ -52,6 +56,7 @@ const STORIES = {
   inbox: [inboxStory, groupsStory],
   live: [liveStory],
   meeting: [meetingStory],
+  messages: [conversationsStory],
   outage: [outageStory],
   playback: [playbackStory],
   processing: [processingStory],
@@ -59,9 +64,11 @@ const STORIES = {
   reload: [reloadStory],
   remixes: [remixesStory],
   screens: [screensStory],
+  sessions: [tabsStory, leavingStory],
   state: [leavingStory, failingCodeStory],
   upgrade: [upgradeStory],
   viewers: [viewersStory, formsStory],
+  watching: [watchingStory],
 };
 
 const [program, out, ...given] = process.argv.slice(2);

@@ -210,12 +210,38 @@ async fn the_next_video_starts_without_a_round_trip() {
     play("next-video.mjs", "next-video", 1, "chromium").await;
 }
 
-#[tokio::test]
-#[ignore = "long: needs WebKitGTK"]
-async fn a_viewer_watches_in_webkit() {
-    if !tier::lacks(&["Xvfb"]) {
-        play("webkit.mjs", "playback", 1, "WebKitWebDriver").await;
+/// These stories use no routes of Playwright, with which a page can crash in this engine.
+mod webkit {
+    use super::play;
+
+    #[tokio::test]
+    async fn slow_messages() {
+        play("story.mjs", "messages", 1, "webkit").await;
     }
+
+    #[tokio::test]
+    async fn slow_sessions() {
+        play("story.mjs", "sessions", 1, "webkit").await;
+    }
+
+    #[tokio::test]
+    #[ignore = "long: transcodes and plays two videos"]
+    async fn a_viewer_watches() {
+        play("story.mjs", "watching", 1, "webkit").await;
+    }
+}
+
+/// Returns the name by which the scripts start `WebKitGTK`. Skips the test if a package is missing.
+async fn require_webkit() -> Option<PathBuf> {
+    let probe = Command::new("/usr/bin/python3")
+        .args(["-c", "import gi; gi.require_version('WebKit2', '4.1')"])
+        .output()
+        .await;
+    if !probe.is_ok_and(|output| output.status.success()) {
+        tier::skip("needs the packages python3-gi and gir1.2-webkit2-4.1");
+        return None;
+    }
+    require_browser("Xvfb").map(|_| "webkit".into())
 }
 
 /// Returns the path of a browser. Skips the test if that or another program of the scripts is missing.
@@ -227,15 +253,23 @@ pub(crate) fn require_browser(program: &str) -> Option<PathBuf> {
 /// traces, or `None` if the test is skipped.
 async fn play(script: &str, test: &str, nodes: usize, program: &str) -> Option<PathBuf> {
     let story = test.trim_start_matches("slow_");
-    let browser = require_browser(program)?;
+    let browser = match program {
+        "webkit" => require_webkit().await?,
+        _ => require_browser(program)?,
+    };
     let out = PathBuf::from(env!("CARGO_TARGET_TMPDIR"));
     let out = out.join("app").join(program).join(story);
     std::fs::create_dir_all(&out).expect("a folder");
 
     let mails = tempfile::tempdir().expect("a directory");
     let maildir = mails.path().join("mail");
+    let push_origin = format!("http://{}", free_address().expect("a port"));
     let (_server, settings) = match story {
         "abuse" | "accounts" | "screens" => Some(start_mail_server(&maildir).await?).unzip(),
+        "live" | "readme" => {
+            let settings = format!("[api]\npush_trusted_origins = ['{push_origin}']\n");
+            (None, Some(settings))
+        }
         _ => (None, None),
     };
     let settings = settings.unwrap_or_default();
@@ -266,6 +300,7 @@ async fn play(script: &str, test: &str, nodes: usize, program: &str) -> Option<P
         .args(nodes)
         .env("YIN_APP_STORY", story)
         .env("YIN_APP_MAILDIR", &maildir)
+        .env("YIN_APP_PUSH_ORIGIN", &push_origin)
         .env("YIN_APP_PROGRAM", yin())
         .env("YIN_APP_DATA", &cluster.nodes[0].data)
         .env("YIN_APP_TOOLS", tools.trim());
