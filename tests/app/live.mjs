@@ -2,6 +2,7 @@
 import { strict as assert } from "node:assert";
 
 import { PHONE, Person, loggedIn, savingData } from "./people.mjs";
+import { receivePush } from "./push.mjs";
 import { until } from "./sample.mjs";
 import { glanceAt, lookAt } from "./screens.mjs";
 
@@ -92,7 +93,7 @@ export async function liveStory({ browser, home, out, sample, step }) {
       () => sample.lin.call("GET", "me/notification-preferences"),
       ({ likes }) => !likes,
     );
-    if (!lin.usesFirefox) await receivePush(lin, home.url, maya.id);
+    if (lin.usesChromium) await receivePush(lin, home.url, sample.lin, maya);
     await glanceAt(lin, "notification-settings", out);
   });
   lin.hasNoErrors();
@@ -107,69 +108,6 @@ export async function liveStory({ browser, home, out, sample, step }) {
     );
   });
   await lin.context.close();
-}
-
-/** No push service is reachable, so the subscription is made up, and the message comes from the developer tools. */
-async function receivePush({ page, context }, origin, peer) {
-  await context.grantPermissions(["notifications"]);
-  await page.addInitScript(replacePushService);
-  await page.reload();
-  const devtools = await context.newCDPSession(page);
-  const registered = new Promise((resolve) => {
-    devtools.on("ServiceWorker.workerRegistrationUpdated", ({ registrations }) => {
-      const own = registrations.find(({ scopeURL }) => scopeURL === `${origin}/app/current/`);
-      if (own) resolve(own);
-    });
-  });
-  await devtools.send("ServiceWorker.enable");
-  const started = context.waitForEvent("serviceworker", {
-    predicate: (worker) => worker.url().includes("/worker.js"),
-    timeout: 90_000,
-  });
-  const subscribed = page.waitForResponse(/push-subscriptions/);
-  await page.getByLabel("Push notifications").click();
-  assert.equal((await subscribed).status(), 201);
-  const data = JSON.stringify({ kind: "like", actor_name: "noa", actor_count: 3, url: "/#/inbox", tag: "like" });
-  const { registrationId } = await registered;
-  // Chromium 156 may never list a notification if `getNotifications` is called before `showNotification` resolves.
-  const worker = await started;
-  await worker.evaluate(() => {
-    const show = registration.showNotification.bind(registration);
-    registration.showNotification = (...all) =>
-      show(...all).then(() => {
-        globalThis.isShown = true;
-      });
-  });
-  await devtools.send("ServiceWorker.deliverPushMessage", { origin, registrationId, data });
-  await until(
-    () => worker.evaluate(() => globalThis.isShown),
-    (isShown) => isShown,
-  );
-  const shown = () =>
-    page.evaluate(async () => {
-      const registration = await navigator.serviceWorker.getRegistration("app/current/");
-      return (await registration.getNotifications()).map(({ title, data }) => [title, data.route]);
-    });
-  assert.deepEqual(await until(shown, (all) => all.length > 0), [["noa and 2 others liked your video", "#/inbox"]]);
-  assert.ok(await page.getByLabel("Push notifications").isChecked());
-
-  // Reading a conversation closes its notification, and no other.
-  await worker.evaluate((tag) => registration.showNotification("maya", { tag, data: {} }), `conversation-${peer}`);
-  await until(shown, (all) => all.length === 2);
-  await page.goto(`${origin}/#/messages/${peer}`);
-  await until(shown, (all) => all.length === 1 && all[0][0] !== "maya");
-  await page.goBack();
-  await page.getByLabel("Push notifications").waitFor();
-}
-
-/** Runs in the page. */
-function replacePushService() {
-  const encoded = (bytes) => btoa(String.fromCharCode(...new Uint8Array(bytes)));
-  PushManager.prototype.subscribe = async () => {
-    const { publicKey } = await crypto.subtle.generateKey({ name: "ECDH", namedCurve: "P-256" }, true, ["deriveBits"]);
-    const keys = { p256dh: encoded(await crypto.subtle.exportKey("raw", publicKey)), auth: encoded(16) };
-    return { toJSON: () => ({ endpoint: "https://push.invalid/lin", keys }) };
-  };
 }
 
 /** Runs in the page. Keeps the signals of its open event streams in `streams`. */

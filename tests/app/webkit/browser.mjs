@@ -1,9 +1,9 @@
 // Debian's WebKitGTK, with the part of Playwright's `Browser` and `BrowserContext` that its stories need.
 // It has no routes, because its pages sometimes crash with them.
+import { need } from "../packages.mjs";
 import { Host } from "./host.mjs";
 import { openPage } from "./page.mjs";
 import { blockServiceWorkers, removeMediaSource } from "./scripts.mjs";
-import { need } from "../packages.mjs";
 
 const { webkit } = need("playwright-core");
 

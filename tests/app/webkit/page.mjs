@@ -1,7 +1,7 @@
 // Connects Playwright to a page of WebKitGTK, and supplies the methods that it lacks there.
 import { need } from "../packages.mjs";
-import { URL_REPORT, Transport } from "./transport.mjs";
 import { reportUrls, useDevices } from "./scripts.mjs";
+import { Transport, URL_REPORT } from "./transport.mjs";
 
 const { webkit } = need("playwright-core");
 

@@ -5,20 +5,24 @@
  * `__pwWebViewInput` is internal to Playwright, so check this after an update.
  */
 export function useDevices() {
-  const send = (event) => webkit.messageHandlers.input.postMessage(event);
-  const sendUntil = (seen, event) =>
+  const awaited = new Map();
+  // These come first, because later listeners can stop an event.
+  for (const type of ["keydown", "keyup", "pointerdown", "pointermove", "pointerup"]) {
+    addEventListener(type, () => awaited.get(type)?.(), true);
+  }
+  const send = (event) =>
     new Promise((resolve) => {
-      addEventListener(seen, () => resolve(), { capture: true, once: true });
-      send(event);
+      awaited.set(event.type.replace("mouse", "pointer"), resolve);
+      webkit.messageHandlers.input.postMessage(event);
     });
   const unsupported = () => Promise.reject(new Error("WebKit's driver has only a mouse without a wheel, and keys"));
   globalThis.__pwWebViewInput = {
-    keydown: (event) => sendUntil("keydown", { ...event, type: "keydown" }),
-    keyup: (event) => sendUntil("keyup", { ...event, type: "keyup" }),
+    keydown: (event) => send({ ...event, type: "keydown" }),
+    keyup: (event) => send({ ...event, type: "keyup" }),
     insertText: (text) => document.execCommand("insertText", false, text),
     mouseMove: (event) => send({ ...event, type: "mousemove" }),
     // WebKit derives the clicks from these.
-    mouseEvent: (event) => /^mouse/.test(event.type) && sendUntil(event.type.replace("mouse", "pointer"), event),
+    mouseEvent: (event) => event.type.startsWith("mouse") && send(event),
     tap: unsupported,
     wheel: unsupported,
   };
