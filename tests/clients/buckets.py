@@ -63,7 +63,7 @@ class Site(Cluster):
         self.start_node(0)
         self.admin("config set registration open", 0)
         for quota in ["uploads_per_day", "new_account_actions_per_day"]:
-            self.admin(f"config set quota.{quota} --default", 0)
+            self.admin(f"config set quota.{quota} 0", 0)
         self.login = register(self.urls[0], "ann")
         self.upload(0, large_clip())
         self.environment |= self.old.settings()

@@ -149,7 +149,7 @@ impl Mailer {
     /// Checks that `client` may have a verification mail sent to `to`, and that the server accepts a connection.
     ///
     /// Anybody can create accounts and name any address, so the limit per account does not protect others.
-    /// The connection is tested so that an outage or a wrong setting uses up none of an account's codes.
+    /// The connection is tested so that an outage or a wrong setting uses up none of a mailbox's allowance.
     ///
     /// # Errors
     /// [`Code::RateLimited`] or [`Code::MailFailed`].

@@ -335,7 +335,7 @@ fn policy(scripts: &str, reached: &str, nodes: &[String], media: &BaseUrl) -> St
     let hosts = policy_sources(hosts, reached);
     format!(
         "default-src 'none'; script-src 'self' blob: {scripts}; style-src 'self'; connect-src 'self'{hosts}; \
-         img-src 'self'{hosts}; media-src 'self' blob:{hosts}; manifest-src 'self'; base-uri 'none'; \
+         img-src 'self' blob:{hosts}; media-src 'self' blob:{hosts}; manifest-src 'self'; base-uri 'none'; \
          form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types worker"
     )
 }

@@ -162,7 +162,8 @@ pub(crate) async fn delete(
     Ok(())
 }
 
-/// Mails a verification code to a new address. An empty address removes the current one.
+/// Mails a verification code to a new address, which is stored only if the mail server accepts it. An empty address
+/// removes the current one.
 pub(crate) async fn set_email(
     call: &Call,
     caller: Caller,
@@ -170,16 +171,13 @@ pub(crate) async fn set_email(
     password: Input<'_>,
     accepted: Language,
 ) -> Result<Written, ApiError> {
-    let set = async |verified_hash, pending| {
-        let set = SetEmail {
-            verified_hash,
-            pending,
-        };
-        call.write(Some(caller.token), set.into()).await
-    };
     let text = email.value.trim();
     if text.is_empty() {
-        return set(confirm_password(call, caller, password).await?, None).await;
+        let remove = SetEmail {
+            verified_hash: confirm_password(call, caller, password).await?,
+            pending: None,
+        };
+        return call.write(Some(caller.token), remove.into()).await;
     }
     call.check_write_limit()?;
     let address = Some(text)
@@ -196,8 +194,22 @@ pub(crate) async fn set_email(
         .admit_verification(call.origin.address, &address)
         .await?;
     let code = codes::generate(&*call.app.parts.random);
-    let written = set(verified_hash, Some((text.to_owned(), codes::hash(&code)))).await?;
-    let view = call.read_locally().await?.view;
+    let set = SetEmail {
+        verified_hash,
+        pending: Some((text.to_owned(), codes::hash(&code))),
+    };
+    let view = call.read_behind_barrier().await?.view;
+    // The account's limit on codes must apply before the mail is sent.
+    match apply::dry_run(
+        &view,
+        call.now(&view)?,
+        Some(caller.token),
+        set.clone().into(),
+    ) {
+        Ok(()) => {}
+        Err(Error::Rejected(rejection)) => return Err(rejection.into()),
+        Err(Error::Fault(fault)) => return Err(fault.into()),
+    }
     let name = name_of(&view, caller.user)?;
     let language = accepted.unless_set(account::profile::language(&view, caller.user)?.as_deref());
     drop(view);
@@ -214,7 +226,7 @@ pub(crate) async fn set_email(
     {
         return Err(Code::MailFailed.into());
     }
-    Ok(written)
+    call.write(Some(caller.token), set.into()).await
 }
 
 /// Confirms the pending address of the account `name`.

@@ -5,6 +5,7 @@ use http::StatusCode;
 use model::engine::command::{Operation, Reply};
 use model::id::{UserId, VideoId};
 use model::moderation::action::{self, ActionItem, Measure};
+use model::moderation::outcome::Restriction;
 use model::moderation::{Decide, FileAppeal, Subject};
 use model::privacy::visibility::{Labels, Role};
 use serde::{Deserialize, Serialize};
@@ -71,6 +72,13 @@ pub(super) struct Action {
     appeal: Option<Appeal>,
     /// Whether the affected user can still appeal.
     can_appeal: bool,
+    /// This is the takedown, hold or suspension that applies now.
+    in_force: bool,
+    /// Of an accepted appeal, a `restore` or an `approve`: what applies now in spite of it. Absent if nothing does.
+    /// Known values: `{Restriction}`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    restriction: Option<&'static str>,
 }
 
 page!(ActionPage of Action);
@@ -176,6 +184,8 @@ impl Action {
                 status: it.status.name(),
             }),
             can_appeal: item.can_appeal,
+            in_force: item.is_in_force,
+            restriction: item.restriction.map(Restriction::name),
         }
     }
 }
@@ -340,7 +350,8 @@ pub(super) async fn list_my_actions(call: V1Call) -> HandlerResult {
 
 /// Appeal against a decision
 ///
-/// Each decision can be appealed once, also while you are suspended.
+/// Each decision can be appealed once, also while you are suspended. After a password reset with a code from staff, it
+/// can be appealed again, which replaces an open appeal.
 #[utoipa::path(
     post, path = "/v1/appeals", tag = "reports", request_body = NewAppeal,
     responses((status = 201, description = "The decision, with your appeal", body = Action))

@@ -1,4 +1,6 @@
 //! The admin area: health, nodes, community settings, the site's icon, and password reset links.
+use std::collections::BTreeMap;
+
 use api_common::http::error::{ApiError, Code, HandlerResult};
 use api_common::list::{self, ListKind};
 use axum::extract::{Request, State};
@@ -105,7 +107,16 @@ struct Setting {
     purpose: &'static str,
     /// The value in use. Empty if there is none.
     value: String,
+    /// The value that the site began with: that of `yin up` or a preset, or else the built-in one.
     default: String,
+    /// The least value of a `number`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    min: Option<u64>,
+    /// The greatest value of a `number`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    max: Option<u64>,
     /// The values of a `choice`.
     choices: Vec<String>,
     /// Of a `number`; may be empty.
@@ -168,7 +179,12 @@ struct ResetLink {
 }
 
 impl Setting {
-    fn read(view: &impl View, row: CommunitySetting) -> Result<Self, Fault> {
+    /// `starting` has the [`setting::starting_values`].
+    fn read(
+        view: &impl View,
+        row: CommunitySetting,
+        starting: &BTreeMap<String, String>,
+    ) -> Result<Self, Fault> {
         let CommunitySetting {
             spec,
             group,
@@ -197,13 +213,19 @@ impl Setting {
             }
             SettingKind::Text { .. } | SettingKind::Rate { .. } => (InputKind::Text, Vec::new()),
         };
+        let (min, max) = match spec.kind {
+            SettingKind::Number { min, max } => (Some(min), Some(max)),
+            _ => (None, None),
+        };
         Ok(Self {
             name: spec.name,
             group: group.name(),
             kind: kind.name(),
             purpose: spec.purpose,
             value: shown(spec.name, value.as_ref().unwrap_or(&default)),
-            default,
+            default: starting.get(spec.name).cloned().unwrap_or(default),
+            min,
+            max,
             choices,
             unit: spec.unit,
             revision: stored.map_or(0, |it| it.revision),
@@ -283,8 +305,9 @@ pub(super) async fn retry_jobs(call: V1Call) -> HandlerResult {
 pub(super) async fn list_settings(call: V1Call) -> HandlerResult {
     let view = call.read_as(Role::Admin).await?.view;
     let rows = call.app.operator()?.settings().into_iter();
+    let starting = setting::starting_values(&view)?;
     let items = rows
-        .map(|row| Setting::read(&view, row))
+        .map(|row| Setting::read(&view, row, &starting))
         .collect::<Result<_, _>>()?;
     Ok(ok(&SettingList { items }))
 }
@@ -302,6 +325,9 @@ pub(super) async fn update_setting(call: V1Call) -> HandlerResult {
     let row = rows
         .find(|row| row.spec.name == name)
         .ok_or(Code::SettingNotFound)?;
+    let starting = setting::starting_values(&call.read_locally().await?.view)?;
+    let restored = starting.get(name).filter(|_| value.trim().is_empty());
+    let value = restored.cloned().unwrap_or(value);
     let support = LoginSupport {
         has_provider: call.app.parts.oidc.is_some(),
         has_public_url: call.app.parsed.public.is_some(),
@@ -320,6 +346,7 @@ pub(super) async fn update_setting(call: V1Call) -> HandlerResult {
     Ok(ok(&Setting::read(
         &call.read_after(&written).await?.view,
         row,
+        &starting,
     )?))
 }
 
@@ -335,10 +362,17 @@ pub(super) async fn list_setting_changes(call: V1Call) -> HandlerResult {
     let is_shown = |name: &str| rows.iter().any(|row| row.spec.name == name);
     let page = setting::changes(&reader.view, is_shown, paging.after, paging.limit)?;
     let next_cursor = paging.cursor(&reader, page.next);
+    let starting = setting::starting_values(&reader.view)?;
+    // Without a stored value, the built-in one applied. It is named where it is not the site's default.
+    let spelled = |name: &str, stored: &str| {
+        let row = rows.iter().find(|row| row.spec.name == name);
+        let row = row.filter(|_| stored.is_empty() && starting.contains_key(name));
+        shown(name, row.map_or(stored, |it| it.default.as_str()))
+    };
     let items = page.items.into_iter().map(|(revision, it)| SettingChange {
         id: Id(revision),
-        old_value: shown(&it.name, &it.old.unwrap_or_default()),
-        value: shown(&it.name, &it.new),
+        old_value: spelled(&it.name, &it.old.unwrap_or_default()),
+        value: spelled(&it.name, &it.new),
         admin_id: admin::author_id(&it.author).map(|id| Id(id.0)),
         created_at: Time(it.changed),
         name: it.name,
@@ -381,8 +415,8 @@ pub(super) async fn delete_icon(call: V1Call) -> HandlerResult {
 
 /// Create a link that resets a user's password
 ///
-/// The user is alerted. Using the link ends all sessions, and removes the email address and the recovery codes. A
-/// present or former moderator or admin can get such a link only from `yin user reset-password`.
+/// The user is alerted. Using the link ends all sessions, and removes the email address, the recovery codes and all
+/// other ways to log in. A present or former moderator or admin can get such a link only from `yin user reset-password`.
 #[utoipa::path(
     post, path = "/v1/admin/users/{id}/reset-link", tag = "admin",
     responses((status = 201, description = "The link, which replaces earlier ones", body = ResetLink))

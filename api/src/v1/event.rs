@@ -3,6 +3,7 @@
 //! A stream is a function of the replicated state, so any node can continue it: see [`cursor`]. This file decides
 //! when to read, and when a stream ends. A stream holds no view between reads, and at most one batch of events.
 mod cursor;
+mod queues;
 
 use std::io;
 use std::sync::Arc;

@@ -10,7 +10,8 @@ use model::cluster::site::REGISTRATION;
 use model::federation::{member, policy};
 use model::moderation::Subject;
 use model::moderation::action::{AppealStatus, Measure};
-use model::moderation::queue::Queue;
+use model::moderation::outcome::Restriction;
+use model::moderation::queue::{Decider, Queue};
 use model::moderation::report::{CaseStatus, Category};
 use model::names::Named;
 use model::privacy::visibility::{Audience, Labels, MessagesFrom, Role};
@@ -51,6 +52,7 @@ fn lists() -> Vec<(&'static str, List)> {
         ("Capability", all::<site::Capability>()),
         ("CaseStatus", all::<CaseStatus>()),
         ("Category", all::<Category>()),
+        ("Decider", all::<Decider>()),
         ("DiskState", all::<moderation::DiskState>()),
         ("Emoji", all::<Emoji>()),
         ("EventKind", all::<event::EventKind>()),
@@ -76,6 +78,7 @@ fn lists() -> Vec<(&'static str, List)> {
         ("Reason", all::<Reason>()),
         ("Registration", words(REGISTRATION.kind)),
         ("RemixKind", all::<model::video::remix::Kind>()),
+        ("Restriction", all::<Restriction>()),
         ("Role", all::<Role>()),
         ("Scope", all::<Scope>()),
         ("SettingGroup", all::<SettingGroup>()),

@@ -95,7 +95,9 @@ pub(super) struct AccountRecovery {
     recovered_at: Time,
     /// Whether it removed all other ways to log in. If not, those that a thief has added still work.
     secured: bool,
-    /// Videos that were scheduled, or awaited processing, a review or an appeal. They were made private.
+    /// Whether it used a code from staff, which also removes the recovery codes and the email address.
+    by_staff: bool,
+    /// Videos that were scheduled, or awaited processing or a review. They were made private.
     video_count: u64,
     /// The first 500 of those videos. They may have been deleted since.
     #[schema(value_type = Vec<String>)]
@@ -114,6 +116,7 @@ impl From<Regained> for AccountRecovery {
         Self {
             recovered_at: Time(record.at),
             secured: record.means != Means::OwnCode,
+            by_staff: record.means == Means::StaffCode,
             video_count: stopped.video_count,
             video_ids: stopped.videos.into_iter().map(|it| Id(it.0)).collect(),
             cover_count: stopped.covers,

@@ -51,6 +51,10 @@ pub(super) struct Case {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     video: Option<Video>,
+    /// The target is a video that has been deleted. Otherwise `video` is absent only if you may not play it.
+    video_deleted: bool,
+    /// Who can decide the case. Known values: `{Decider}`.
+    decider: &'static str,
     /// Present if the target is a message in a group.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -129,6 +133,8 @@ struct CaseReport {
 struct CaseAppeal {
     action: Action,
     text: String,
+    /// Another takedown, hold or suspension stays in force if the appeal is accepted.
+    leaves_another: bool,
 }
 
 /// What moderators know about an account.
@@ -195,6 +201,8 @@ impl Case {
             target: item.target.into(),
             user: User::of(call, reader, item.user)?,
             video: video.transpose()?,
+            video_deleted: item.is_video_deleted,
+            decider: item.decider.name(),
             group: item.group.map(|it| CaseGroup {
                 id: Id(it.id.0),
                 name: it.name,
@@ -222,10 +230,12 @@ impl Case {
                 .collect(),
             report_count: item.report_count,
             reports: reports.collect(),
-            appeal: item.appealed.and_then(|item| {
-                let text = item.appeal.as_ref()?.text.clone();
-                let action = Action::new(item, Role::Moderator);
-                Some(CaseAppeal { action, text })
+            appeal: item.appealed.and_then(|appealed| {
+                Some(CaseAppeal {
+                    text: appealed.appeal.as_ref()?.text.clone(),
+                    action: Action::new(appealed, Role::Moderator),
+                    leaves_another: item.leaves_another,
+                })
             }),
             created_at: Time(item.created),
         })

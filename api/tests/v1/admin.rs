@@ -3,7 +3,7 @@ use std::sync::Arc;
 
 use api::operator::{CommunitySetting, NodeSummary, Operator, SettingGroup, SiteHealth};
 use futures_util::future::BoxFuture;
-use model::cluster::setting::ChangeSettings;
+use model::cluster::setting::{ChangeSettings, PRESET_REASON};
 use model::cluster::site;
 use model::privacy::visibility::Role;
 use serde_json::json;
@@ -39,7 +39,7 @@ pub(super) fn operator() -> Arc<dyn Operator> {
     Arc::new(Node)
 }
 
-async fn start_with_admin() -> (Cluster, Api, Arc<dyn Operator>) {
+pub(super) async fn start_with_admin() -> (Cluster, Api, Arc<dyn Operator>) {
     let (cluster, guest) = start(1).await;
     let node = operator();
     cluster.first().app.set_operator(&node);
@@ -119,6 +119,26 @@ async fn only_community_settings_are_shown_and_changed() {
             .to_string()
             .contains("secret")
     );
+}
+
+#[tokio::test]
+async fn a_reset_restores_the_value_that_the_site_began_with() {
+    let (cluster, ada, _node) = start_with_admin().await;
+    let preset = ChangeSettings {
+        reason: PRESET_REASON.to_owned(),
+        ..ChangeSettings::one("site.name", "Harbour", 0)
+    };
+    cluster.propose(preset.into()).await;
+    let put = async |value| {
+        let body = json!({"value": value});
+        ada.send("PUT /admin/settings/site.name", body)
+            .await
+            .is(200)
+    };
+    assert_eq!(put("Docks").await["default"], "Harbour");
+    assert_eq!(put("").await["value"], "Harbour");
+    let before = ada.list("/admin/setting-changes", "/old_value").await;
+    assert_eq!(before, ["Docks", "Harbour", "yin"]);
 }
 
 #[tokio::test]

@@ -1,6 +1,7 @@
 //! The `/v1` API: one story per resource, and checks of all operations in the OpenAPI document.
 mod accounts;
 mod admin;
+mod appeals;
 mod captions;
 mod chat;
 mod comments;

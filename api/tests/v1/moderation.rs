@@ -37,7 +37,7 @@ impl Api {
         cluster.propose(decide.into()).await;
     }
 
-    async fn act(&self, kind: &str, mut body: Value) -> TestResponse {
+    pub(super) async fn act(&self, kind: &str, mut body: Value) -> TestResponse {
         body["kind"] = kind.into();
         body["reason"] = "rule 3".into();
         self.send("POST /moderation/actions", body).await
@@ -57,7 +57,7 @@ impl Api {
         }
     }
 
-    async fn plays(&self, video: &Value) -> bool {
+    pub(super) async fn plays(&self, video: &Value) -> bool {
         let url = video["play_url"].as_str().unwrap();
         let path = &url[url.find("/media/").unwrap()..];
         let request = self.client.request(reqwest::Method::GET, path);

@@ -56,6 +56,9 @@ pub(crate) fn consequence(stored_name: &str, new: Option<&str>) -> Option<&'stat
         ("chat.friends_only", Some("true")) => {
             "existing conversations between users that are not friends stay readable, but cannot be continued"
         }
+        ("registration", None | Some("open")) => {
+            "anybody can register now. To require invitations, run `yin config set registration invite`"
+        }
         ("registration", Some("invite")) => {
             "`yin invite` creates an invitation. Douyin clients and `yin bench` can no longer register"
         }

@@ -9,6 +9,7 @@ use axum::response::Response;
 use model::cluster::setting::{self, ChangeSettings, SettingEdit, SettingSpec};
 use model::engine::command::Operation;
 use model::engine::record::Setting;
+use model::error::Fault;
 use model::id::NodeId;
 use model::privacy::erasure;
 use raft::interface::Consistency;
@@ -46,6 +47,9 @@ pub(crate) struct SettingInfo {
     pub(crate) cluster_value: Option<String>,
     /// The value that applies on the queried node if there is no cluster value.
     pub(crate) default: String,
+    /// The value from `yin up` or a preset, which a reset restores in place of `default`.
+    #[serde(default)]
+    pub(crate) starting_value: Option<String>,
     /// Which values are allowed.
     pub(crate) range: String,
     pub(crate) unit: String,
@@ -56,6 +60,13 @@ pub(crate) struct SettingInfo {
     pub(crate) canaries: BTreeMap<u64, String>,
     /// Why the queried node does not use the cluster value.
     pub(crate) problem: Option<String>,
+}
+
+impl SettingInfo {
+    /// Returns the value that a reset restores.
+    pub(crate) fn restored(&self) -> &str {
+        self.starting_value.as_ref().unwrap_or(&self.default)
+    }
 }
 
 /// Where a value comes from.
@@ -168,6 +179,10 @@ pub(crate) async fn list(ReadyNode(admin): ReadyNode) -> Result<Json<SettingsRes
         shape
     });
     let mut settings: Vec<SettingInfo> = applied.chain(of_nodes).collect();
+    let mut starting = setting::starting_values(&view).map_err(unavailable)?;
+    for setting in &mut settings {
+        setting.starting_value = starting.remove(&setting.name);
+    }
     settings.sort_by(|one, other| one.name.cmp(&other.name));
     Ok(Json(SettingsResponse { revision, settings }))
 }
@@ -182,6 +197,7 @@ fn shape(spec: &SettingSpec, default: String, stored: &BTreeMap<String, Setting>
         origin: SettingOrigin::Default,
         cluster_value: value.filter(|value| !value.is_empty()),
         default,
+        starting_value: None,
         range: spec.kind.range(),
         unit: spec.unit.to_owned(),
         purpose: spec.purpose.to_owned(),
@@ -217,10 +233,11 @@ pub(crate) async fn change(
     let view = newest_view(&admin).await?;
     let stored = setting::stored(&view).map_err(unavailable)?;
     let ChangeRequest {
-        edits: requested,
+        edits: mut requested,
         author,
         reason,
     } = request;
+    resolve_resets(&view, &mut requested).map_err(unavailable)?;
     let members = admin.replica.status().addresses.into_keys();
     let members: BTreeSet<NodeId> = members.collect();
     // Validation may read a file of sensitive words.
@@ -272,6 +289,18 @@ pub(crate) async fn change(
         "cluster settings were changed"
     );
     rollout(&state, &admin, Some(changes)).await
+}
+
+/// Makes each reset restore the value that the site began with. A rollback restores exactly what was stored.
+fn resolve_resets(view: &SharedView, requested: &mut [EditRequest]) -> Result<(), Fault> {
+    let starting = setting::starting_values(view)?;
+    for edit in requested {
+        let is_reset = edit.value.trim().is_empty() && !edit.is_rollback;
+        if let Some(value) = starting.get(&edit.name).filter(|_| is_reset) {
+            edit.value.clone_from(value);
+        }
+    }
+    Ok(())
 }
 
 /// Validates the requested edits. A value for all nodes removes the setting's canary values.

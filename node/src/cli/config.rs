@@ -109,7 +109,7 @@ pub(crate) struct ConfigSetArgs {
     /// The new value.
     #[arg(required_unless_present = "default", allow_hyphen_values = true)]
     pub(crate) value: Option<String>,
-    /// Removes the cluster value, so that the default applies again.
+    /// Restores the default that `yin config get` shows: the value from `yin up` or a preset, or else no cluster value.
     #[arg(long, conflicts_with = "value")]
     pub(crate) default: bool,
     /// Applies the value to this node only, until the setting is next changed for all nodes.
@@ -126,6 +126,18 @@ pub(crate) struct ChangeNote {
     /// The author recorded in the history. Default: the current user.
     #[arg(long)]
     pub(crate) author: Option<String>,
+}
+
+impl ChangeNote {
+    /// Returns the note that marks a change as the site's starting values.
+    fn of_preset(&self) -> Self {
+        let reason = match self.reason.as_str() {
+            "" => setting::PRESET_REASON.to_owned(),
+            own => format!("{}: {own}", setting::PRESET_REASON),
+        };
+        let author = self.author.clone();
+        Self { reason, author }
+    }
 }
 
 pub(crate) async fn run(command: &ConfigCommand) -> Result<()> {
@@ -159,7 +171,7 @@ pub(crate) async fn run(command: &ConfigCommand) -> Result<()> {
                         is_rollback: false,
                     })
                 });
-            change(admin, note, edits.collect()).await
+            change(admin, &note.of_preset(), edits.collect()).await
         }
         ConfigCommand::Edit { admin, note } => editor::edit(admin, note).await,
         ConfigCommand::History { admin, name, limit } => {
@@ -204,7 +216,7 @@ async fn as_of(data: &Path, revision: u64) -> Result<BTreeMap<String, String>> {
 async fn set(flags: &ConfigSetArgs) -> Result<()> {
     let value = stored_form(&flags.name, flags.value.as_deref().unwrap_or_default())?;
     if !flags.default && value.trim().is_empty() {
-        bail!("specify a value, or `--default` to remove the cluster value");
+        bail!("specify a value, or `--default` to restore the default");
     }
     let name = match flags.canary {
         Some(node) => format!("{}@{node}", flags.name),
@@ -343,7 +355,7 @@ fn describe(setting: &SettingInfo) -> String {
     let mut rows = vec![
         ["value".to_owned(), with_unit(setting)],
         ["origin".to_owned(), origin(setting).to_owned()],
-        ["default".to_owned(), setting.default.clone()],
+        ["default".to_owned(), setting.restored().to_owned()],
         ["allowed".to_owned(), setting.range.clone()],
         ["purpose".to_owned(), setting.purpose.clone()],
     ];

@@ -136,7 +136,7 @@ async fn set_up(directory: &DataDirectory, replica: &Replica) -> Result<Option<S
         let change = ChangeSettings {
             edits,
             author: "yin up".to_owned(),
-            reason: "the preset for public sites".to_owned(),
+            reason: setting::PRESET_REASON.to_owned(),
         };
         propose(replica, Operation::ChangeSettings(change)).await?;
     }

@@ -1,6 +1,6 @@
 //! Account credentials: password changes, recovery codes, the email address, and password resets.
 //!
-//! The entry node generates every code and sends any mail after the commit. Only SHA-256 hashes of
+//! The entry node generates every code and sends any mail. Only SHA-256 hashes of
 //! codes enter the log. A command that requires the password carries the stored hash against which
 //! the entry node verified it, and is rejected if that hash has changed since.
 pub mod alert;

@@ -14,6 +14,7 @@ mod deleted;
 mod enforce;
 pub mod group;
 pub mod outbox;
+pub mod outcome;
 pub mod queue;
 pub mod report;
 pub(crate) mod restored;
@@ -303,6 +304,7 @@ pub(crate) fn forget_notice(
     let action = key.action.0;
     tx.db.delete(key);
     tx.db.delete(&key::AppealOf { action });
+    set(tx, &Queue::renewable_key(action), false)?;
     set(tx, &Queue::Appeals.key(action), false)
 }
 

@@ -16,6 +16,7 @@ use model::social::notification::{self, Kind};
 use serde::Serialize;
 use utoipa::ToSchema;
 
+use super::queues::QueueWatch;
 use crate::service::call::Call;
 use crate::service::call::session::Reader;
 use crate::service::listeners::Changes;
@@ -44,6 +45,7 @@ model::named! {
         Folder = "folder": "a conversation has moved; sent like `message_deleted`",
         MessageChanged = "message_changed": "its reactions have changed; sent like `message_deleted`",
         ConversationChanged = "conversation_changed": "it was muted or cleared, its group has changed, or you are no longer a member; sent like `message_deleted`",
+        Queues = "queues": "for staff: a moderation queue has changed in the last seconds",
         Reset = "reset": "events were lost: load your lists again",
         Ping = "ping": "at the start, and after 3 s of silence",
     }
@@ -111,6 +113,7 @@ pub(super) struct Cursor {
     moved: Vec<UserId>,
     reacted: Vec<(UserId, MessageId, UserId)>,
     edited: Vec<UserId>,
+    queues: QueueWatch,
     /// The events that the next batch begins with.
     batch: Vec<u8>,
     /// The size of all earlier batches.
@@ -179,6 +182,7 @@ impl Cursor {
             moved: Vec::new(),
             reacted: Vec::new(),
             edited: Vec::new(),
+            queues: QueueWatch::begin(view, user, known.is_some())?,
             batch: Vec::new(),
             sent_bytes: 0,
         };
@@ -240,6 +244,9 @@ impl Cursor {
         self.read_marks(view)?;
         self.changed_messages(call, reader)?;
         self.changed_conversations(view)?;
+        if self.queues.has_changed(view, user)? {
+            self.push(EventKind::Queues, |_| {});
+        }
         if self.unread.replace(unread) != Some(unread) {
             self.push(EventKind::Unread, |it| it.unread = Some(unread));
         }

@@ -112,6 +112,9 @@ fn to_text(all: &SettingsResponse) -> String {
             "\n# {}\n# Allowed{unit}: {}\n",
             setting.purpose, setting.range
         ));
+        if let Some(value) = &setting.starting_value {
+            text.push_str(&format!("# Default on this site: {value}\n"));
+        }
         let name = &setting.name;
         let value = to_toml(
             name,
@@ -218,6 +221,7 @@ mod tests {
             origin: SettingOrigin::Cluster,
             cluster_value: value.map(str::to_owned),
             default: "7".to_owned(),
+            starting_value: None,
             range: "1 to 9".to_owned(),
             unit: String::new(),
             purpose: "A test.".to_owned(),

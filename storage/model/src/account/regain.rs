@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::account::{quota, rename, ticket};
 use crate::engine::key;
+use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::record::Video;
 use crate::engine::transaction::Transaction;
@@ -62,7 +63,8 @@ pub enum Means {
 pub struct Stopped {
     /// The first [`LISTED_VIDEOS_MAX`] of the videos that `video_count` counts. They may have been deleted since.
     pub videos: Vec<VideoId>,
-    /// Videos that became or stay private: they were scheduled, or awaited processing, a review or an appeal.
+    /// Videos that became or stay private: they were scheduled, or awaited processing or a review. Below level 15,
+    /// also those under appeal.
     pub video_count: u64,
     /// Covers that were chosen but not made yet.
     pub covers: u64,
@@ -201,6 +203,8 @@ impl Stopped {
 }
 
 /// Returns whether a video can reach an audience without another command of its author.
+///
+/// From level 15 on, the success of an appeal does not count: a moderator decides it, and it must restore the video.
 fn appears_later(view: &impl View, id: VideoId, record: &Video) -> Result<bool, Fault> {
     if record.access.audience == Audience::Private {
         return Ok(record.schedule.is_some());
@@ -210,15 +214,24 @@ fn appears_later(view: &impl View, id: VideoId, record: &Video) -> Result<bool, 
         .media
         .as_ref()
         .is_some_and(|it| it.status != Status::Ready || it.is_unavailable());
-    Ok(match record.access.state {
+    let is_appealed = match view.read(&Subject::Video(id).in_force())? {
+        Some(action) => view.has(&Queue::Appeals.key(action))?,
+        None => false,
+    };
+    let state = match record.access.state {
+        VideoState::Held | VideoState::TakenDown
+            if is_appealed && level::of(view)? >= level::V0_14 =>
+        {
+            VideoState::Live
+        }
+        state => state,
+    };
+    Ok(match state {
         VideoState::Live => {
             awaits_file || remix::current_access(view, record)?.is_source_unavailable
         }
         VideoState::Held => true,
-        VideoState::TakenDown => match view.read(&Subject::Video(id).in_force())? {
-            Some(takedown) => view.has(&Queue::Appeals.key(takedown))?,
-            None => false,
-        },
+        VideoState::TakenDown => is_appealed,
         VideoState::Deleted => false,
     })
 }

@@ -30,6 +30,9 @@ pub const VALUE_BYTES_MAX: usize = 64 << 10;
 /// The most that one change may store in all.
 const CHANGE_BYTES_MAX: usize = 1 << 20;
 
+/// Begins the reason of a change that gives a site its [`starting_values`]. It is stored: never change it.
+pub const PRESET_REASON: &str = "the preset for public sites";
+
 /// Changes several settings atomically.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChangeSettings {
@@ -232,6 +235,18 @@ pub fn as_of(view: &impl View, revision: u64) -> Result<BTreeMap<String, String>
         }
     }
     values.retain(|_, value| !value.is_empty());
+    Ok(values)
+}
+
+/// Returns the values that a preset has set, by name. They take the place of the defaults when a setting is reset.
+pub fn starting_values(view: &impl View) -> Result<BTreeMap<String, String>, Fault> {
+    let mut values = BTreeMap::new();
+    for entry in view.list::<key::ConfiguredAt>((), None) {
+        let (_, change) = entry?;
+        if change.reason.starts_with(PRESET_REASON) && !change.new.is_empty() {
+            values.entry(change.name).or_insert(change.new);
+        }
+    }
     Ok(values)
 }
 

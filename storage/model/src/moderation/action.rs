@@ -3,8 +3,9 @@
 //! No command changes or removes an [`Action`]. It contains ids and the moderator's reason, but no copied text.
 use serde::{Deserialize, Serialize};
 
+use super::outcome::{self, Restriction};
 use super::queue::Queue;
-use super::{Subject, Target, below, named};
+use super::{Subject, Target, below, named, set};
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
 use crate::engine::key::{self, Newest};
@@ -53,6 +54,8 @@ crate::named! {
         Warn = "warn": "for reports",
         /// Replaces a member's user name with a neutral one. Needs level 13.
         ResetName = "reset_name": "with the feature `renaming`",
+        /// Only records an accepted appeal that had nothing to reverse, from level 15 on.
+        Overturn = "overturn": "an appeal was accepted, but nothing was restored",
     }
 }
 
@@ -104,8 +107,12 @@ pub struct ActionItem {
     pub id: u64,
     pub action: Action,
     pub appeal: Option<Appeal>,
-    /// The action is against its user, has no appeal yet, and was not reversed or replaced.
+    /// The action is against its user, was not reversed or replaced, and has no appeal since the latest code from staff.
     pub can_appeal: bool,
+    /// The action is the takedown, hold or suspension that applies now.
+    pub is_in_force: bool,
+    /// Of a reversal: what still applies now.
+    pub restriction: Option<Restriction>,
     /// The action took down a video that has a [bar](super::bar) now.
     pub is_barred: bool,
 }
@@ -118,7 +125,7 @@ impl Measure {
         role: Role,
     ) -> impl Iterator<Item = Self> {
         Self::ALL.into_iter().filter_map(move |it| match it {
-            Self::ChangeSetting | Self::RetryJobs | Self::ResetLink => None,
+            Self::ChangeSetting | Self::RetryJobs | Self::ResetLink | Self::Overturn => None,
             Self::Label(_) => Some(Self::Label(labels)),
             Self::Suspend(_) => Some(Self::Suspend(duration_ms)),
             Self::SetRole(_) => Some(Self::SetRole(role)),
@@ -162,7 +169,7 @@ impl Measure {
             Self::TakeDownPost | Self::Warn => true,
             Self::Restore | Self::Approve | Self::Unsuspend | Self::Dismiss => false,
             Self::LegalHold | Self::ReleaseHold | Self::SetRole(_) | Self::LiftBar => false,
-            Self::ChangeSetting | Self::RetryJobs | Self::ResetLink => false,
+            Self::ChangeSetting | Self::RetryJobs | Self::ResetLink | Self::Overturn => false,
         }
     }
 }
@@ -215,7 +222,11 @@ pub fn get(view: &impl View, id: u64) -> Result<ActionItem, Fault> {
     let action = named(view, &key::ActionById { action: Newest(id) })?;
     let appeal = view.read(&key::AppealOf { action: id })?;
     let is_current = action.is_current(view, id)?;
-    let is_first_instance = appeal.is_none() && action.appeal.is_none();
+    let is_first_instance = match appeal.as_ref().map(|it: &Appeal| it.status) {
+        None => action.appeal.is_none(),
+        Some(AppealStatus::Overturned) => false,
+        Some(AppealStatus::Open | AppealStatus::Upheld) => view.has(&Queue::renewable_key(id))?,
+    };
     let is_barred = match action.target.subject {
         Subject::Video(video) if action.measure.is_takedown() => view.has(&key::BarOf { video })?,
         _ => false,
@@ -224,6 +235,8 @@ pub fn get(view: &impl View, id: u64) -> Result<ActionItem, Fault> {
         id,
         is_barred,
         can_appeal: action.measure.is_adverse() && is_first_instance && is_current,
+        is_in_force: is_current && action.in_force().is_some(),
+        restriction: outcome::restriction(view, &action)?,
         action,
         appeal,
     })
@@ -284,8 +297,31 @@ pub fn notices(
     listed.map(|entry| get(view, entry?.0.action.0))
 }
 
-/// Removes the rejected and the open appeals of `user`, which a thief may have filed, so that the owner can appeal. The
-/// decisions about them stay in the audit log. An open appeal stays if it could not be filed again.
+/// Returns whether `author` has an open appeal against a decision about `video`. Reads all notices of the author.
+pub(crate) fn is_video_appealed(
+    view: &impl View,
+    author: UserId,
+    video: VideoId,
+) -> Result<bool, Fault> {
+    use Measure::{Hold, Label, TakeDown, TakeDownPost, Warn};
+    for entry in view.list::<key::Notice>(author, None) {
+        let action = entry?.0.action;
+        if view.has(&Queue::Appeals.key(action.0))? {
+            let it = named(view, &key::ActionById { action })?;
+            let is_about_content =
+                matches!(it.measure, TakeDown | TakeDownPost | Hold | Label(_) | Warn);
+            if is_about_content && it.target.subject == Subject::Video(video) {
+                return Ok(true);
+            }
+        }
+    }
+    Ok(false)
+}
+
+/// Lets `user` appeal again, because a thief may have filed the earlier appeals. Rejected ones are removed, and the
+/// decisions about them stay in the audit log.
+///
+/// An open appeal stays until the owner replaces it. Below level 15, it is removed if it can be filed again.
 pub(crate) fn allow_appeals_again(
     tx: &mut Transaction<'_, impl View>,
     user: UserId,
@@ -295,7 +331,13 @@ pub(crate) fn allow_appeals_again(
         let action = notice.action.0;
         let key = key::AppealOf { action };
         match tx.db.read(&key)?.map(|it| it.status) {
-            Some(AppealStatus::Upheld) => tx.db.delete(&key),
+            Some(AppealStatus::Upheld) => {
+                tx.db.delete(&key);
+                set(tx, &Queue::renewable_key(action), false)?;
+            }
+            Some(AppealStatus::Open) if tx.has_v0_14() => {
+                set(tx, &Queue::renewable_key(action), true)?;
+            }
             Some(AppealStatus::Open)
                 if get(&tx.db, action)?.action.is_current(&tx.db, action)? =>
             {
@@ -328,6 +370,7 @@ impl FileAppeal {
         };
         tx.db.put(&key::AppealOf { action: id }, &appeal);
         tx.db.put(&Queue::Appeals.key(id), &());
+        set(tx, &Queue::renewable_key(id), false)?;
         let target = item.action.target;
         tx.emit(Event::AppealFiled { action: id, target });
         Ok(Reply::Recorded { id })

@@ -48,15 +48,8 @@ impl Decide {
         let (by, is_automated) = by.transpose()?.unzip();
         let (target, case) = self.target(&tx.db)?;
         let standing = visibility::standing(&tx.db, target.user)?;
-        if let Some(by) = by
-            && standing.role > Role::User
-            && role::effective(&tx.db, by)? < Role::Admin
-        {
-            return Err(Rejection::RoleRequired.into());
-        }
-        if tx.has_v0_10() && by == Some(target.user) && !matches!(self.measure, Measure::SetRole(_))
-        {
-            return Err(Rejection::OwnCase.into());
+        if let Some(by) = by {
+            self.check_moderator(tx, by, target.user, standing)?;
         }
         self.check_version(&tx.db, target)?;
         let (measure, has_effect) = match self.appeal {
@@ -70,7 +63,7 @@ impl Decide {
             Measure::Suspend(ms) => ms.map(|ms| Timestamp(tx.now.0.saturating_add(ms))),
             _ => None,
         };
-        let action = Action {
+        let mut action = Action {
             target,
             measure,
             reason: self.reason,
@@ -103,9 +96,29 @@ impl Decide {
         if tx.has_v0_11() {
             bar::follow(tx, &action, has_effect)?;
         }
+        if tx.has_v0_14() && !has_effect && self.appeal.is_some() && measure != Measure::Dismiss {
+            action.measure = Measure::Overturn;
+        }
         let id = record(tx, &action)?;
         prior.store(tx, id);
         Ok(Reply::Recorded { id })
+    }
+
+    /// Checks that `by` may decide about `user`, who has `standing`.
+    fn check_moderator(
+        &self,
+        tx: &Transaction<'_, impl View>,
+        by: UserId,
+        user: UserId,
+        standing: Standing,
+    ) -> Result<(), Error> {
+        if standing.role > Role::User && role::effective(&tx.db, by)? < Role::Admin {
+            return Err(Rejection::RoleRequired.into());
+        }
+        if tx.has_v0_10() && by == user && !matches!(self.measure, Measure::SetRole(_)) {
+            return Err(Rejection::OwnCase.into());
+        }
+        Ok(())
     }
 
     fn check_version(&self, view: &impl View, target: Target) -> Result<(), Error> {

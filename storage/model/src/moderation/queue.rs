@@ -1,11 +1,12 @@
 //! What awaits a moderator: open cases, held videos and open appeals.
 use std::collections::BTreeSet;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use super::action::{self, ActionItem};
 use super::case::{self, CaseSummary, Evidence};
 use super::group::{self, ReportedGroup};
 use super::report::{Category, Report};
-use super::{Subject, Target, first, named};
+use super::{Subject, Target, first, named, reversal, role};
 use crate::account::user::{self, Profile};
 use crate::engine::key;
 use crate::engine::read::Read;
@@ -14,14 +15,16 @@ use crate::error::Fault;
 use crate::federation::remote;
 use crate::id::{UserId, VideoId};
 use crate::page::Page;
-use crate::privacy::visibility::{self, Context, UserState, VideoState};
+use crate::privacy::visibility::{self, Context, Role, UserState, VideoState};
 use crate::social::comment;
-use crate::time::Timestamp;
+use crate::time::{self, Timestamp};
 use crate::video::{self, VideoItem, original};
 
 /// A [`QueueItem`] contains this many of the earliest reports.
 pub const REPORTS_SHOWN_MAX: usize = 20;
 pub const EVIDENCE_SHOWN_MAX: usize = 200;
+/// A [`digest`] reads this many entries of each queue.
+const DIGESTED_MAX: usize = 200;
 /// Added to the sort key of an entry that is not urgent.
 const NOT_URGENT: u64 = 1 << 62;
 
@@ -33,6 +36,15 @@ crate::named! {
         Review = "review",
         /// Ids of appealed actions.
         Appeals = "appeals",
+    }
+}
+
+crate::named! {
+    /// Who can decide an entry.
+    pub enum Decider {
+        Moderator = "moderator",
+        Admin = "admin": "it is about staff",
+        Operator = "operator": "it is about the only admin: see `yin user cases`",
     }
 }
 
@@ -53,6 +65,8 @@ pub struct QueueItem {
     pub user: Profile,
     /// The subject if it is a video that the viewer may play.
     pub video: Option<VideoItem>,
+    /// The subject is a video that has been deleted, alone or with its account.
+    pub is_video_deleted: bool,
     /// Set if the subject is a message in a group.
     pub group: Option<ReportedGroup>,
     /// The subject's text at its first report, until it expires.
@@ -68,6 +82,9 @@ pub struct QueueItem {
     /// The earliest ones, and the earliest of each category, except those of hidden remote accounts.
     pub reports: Vec<Report>,
     pub appealed: Option<ActionItem>,
+    /// Another takedown, hold or suspension stays in force if the appeal is accepted.
+    pub leaves_another: bool,
+    pub decider: Decider,
 }
 
 /// The size of the site. Deleted users and videos are not counted.
@@ -90,6 +107,11 @@ impl Queue {
     /// Returns the key that marks a case of [`Queue::Reports`] as urgent.
     pub(crate) fn urgent_key(id: u64) -> key::Waiting {
         key::Waiting { queue: 3, id }
+    }
+
+    /// Returns the key that lets the appeal against the action `id` be filed again.
+    pub(crate) fn renewable_key(id: u64) -> key::Waiting {
+        key::Waiting { queue: 4, id }
     }
 
     /// Returns the entries for the moderator `viewer`, or for an operator: urgent cases first, and otherwise the oldest.
@@ -208,12 +230,17 @@ impl Queue {
         };
         let user = target.user;
         let profile = user::named_profiles(view, viewer, &[user])?.remove(0);
+        let leaves_another = match &appealed {
+            Some(item) => reversal::leaves_another(view, item, time::log_time(view)?)?,
+            None => false,
+        };
         let mut item = QueueItem {
             id,
             target,
             created,
             user: profile,
             video: None,
+            is_video_deleted: is_video_deleted(view, target)?,
             group: group::of(view, target.subject)?,
             copied_text: None,
             current_text: None,
@@ -223,6 +250,8 @@ impl Queue {
             report_count: 0,
             reports: Vec::new(),
             appealed,
+            leaves_another,
+            decider: decider(view, user)?,
         };
         if let Subject::Video(video) = target.subject
             && visibility::video(view, viewer, video, Context::Media)?.is_some()
@@ -262,6 +291,52 @@ impl QueueItem {
         }
         Ok(())
     }
+}
+
+/// Returns a number that changes with the entries that `viewer` is shown, and with their reports. Compare it only
+/// within one process.
+pub fn digest(view: &impl View, viewer: UserId) -> Result<u64, Fault> {
+    let mut hasher = DefaultHasher::new();
+    for queue in Queue::ALL {
+        let ids = first(queue.ids(view, None), DIGESTED_MAX)?;
+        if ids.len() == DIGESTED_MAX {
+            // Any report or decision may concern the rest.
+            let progress = view.read(&key::Moderated {})?.unwrap_or_default();
+            progress.last.hash(&mut hasher);
+        }
+        for id in ids {
+            if !queue.shows(view, Some(viewer), Filter::default(), id)? {
+                continue;
+            }
+            (queue.name(), id).hash(&mut hasher);
+            if queue == Queue::Reports {
+                let case = named(view, &key::CaseById { case: id })?;
+                case.report_count.hash(&mut hasher);
+            }
+        }
+    }
+    Ok(hasher.finish())
+}
+
+fn decider(view: &impl View, user: UserId) -> Result<Decider, Fault> {
+    if visibility::standing(view, user)?.role == Role::User {
+        return Ok(Decider::Moderator);
+    }
+    let admins = role::holders(view, Role::Admin)?;
+    Ok(match admins.iter().any(|it| *it != user) {
+        true => Decider::Admin,
+        false => Decider::Operator,
+    })
+}
+
+fn is_video_deleted(view: &impl View, target: Target) -> Result<bool, Fault> {
+    let Subject::Video(id) = target.subject else {
+        return Ok(false);
+    };
+    Ok(
+        video::record(view, id)?.is_none_or(|it| it.access.state == VideoState::Deleted)
+            || visibility::standing(view, target.user)?.state == UserState::Deleted,
+    )
 }
 
 /// Counts members, videos and bytes. Reads every user and video, so it must not run on a request's thread.

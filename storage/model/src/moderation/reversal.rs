@@ -1,7 +1,7 @@
 //! What an action replaced, so that its reversal undoes only that action.
 use serde::{Deserialize, Serialize};
 
-use super::action::{self, Action, AppealStatus, Measure};
+use super::action::{self, Action, ActionItem, AppealStatus, Measure};
 use super::{Subject, deleted, named};
 use crate::engine::key::{self};
 use crate::engine::level;
@@ -11,6 +11,7 @@ use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::VideoId;
 use crate::privacy::visibility::{Labels, VideoState};
+use crate::time::Timestamp;
 
 /// The state before a label, a takedown or a suspension. It is not stored if all fields have their defaults.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,29 +91,48 @@ pub(super) fn labels_without(
     })
 }
 
-/// Puts the latest action that `id` replaced back in force, unless it has expired or was overturned. Returns whether
-/// there was one.
-pub(super) fn reinstate(tx: &mut Transaction<'_, impl View>, id: u64) -> Result<bool, Fault> {
-    let reversed = action::get(&tx.db, id)?.action;
-    let user = reversed.target.user;
+/// Returns the latest action that `id` replaced, and that has neither expired by `now` nor been overturned.
+fn replaced(view: &impl View, id: u64, now: Timestamp) -> Result<Option<ActionItem>, Fault> {
     let mut current = id;
-    while let Some(earlier) = Prior::of(&tx.db, Some(current))?.action {
-        let item = action::get(&tx.db, earlier)?;
-        let stands = item
-            .appeal
-            .is_none_or(|it| it.status != AppealStatus::Overturned)
-            && item.action.expires.is_none_or(|it| it > tx.now);
-        if stands && let Some(key) = item.action.in_force() {
-            tx.db.put(&key, &earlier);
-            if let Some(expires) = reversed.expires {
-                tx.db.delete(&key::SuspensionEnd { expires, user });
-            }
-            if let Some(expires) = item.action.expires {
-                tx.db.put(&key::SuspensionEnd { expires, user }, &());
-            }
-            return Ok(true);
+    while let Some(earlier) = Prior::of(view, Some(current))?.action {
+        let item = action::get(view, earlier)?;
+        let appeal = item.appeal.as_ref();
+        let stands = appeal.is_none_or(|it| it.status != AppealStatus::Overturned)
+            && item.action.expires.is_none_or(|it| it > now);
+        if stands && item.action.in_force().is_some() {
+            return Ok(Some(item));
         }
         current = earlier;
     }
-    Ok(false)
+    Ok(None)
+}
+
+/// Returns whether another takedown, hold or suspension would be in force if `item` were overturned at `now`.
+pub(super) fn leaves_another(
+    view: &impl View,
+    item: &ActionItem,
+    now: Timestamp,
+) -> Result<bool, Fault> {
+    if item.is_in_force {
+        return Ok(replaced(view, item.id, now)?.is_some());
+    }
+    item.action.in_force().map_or(Ok(false), |it| view.has(&it))
+}
+
+/// Puts the action that `id` [`replaced`] back in force. Returns whether there was one.
+pub(super) fn reinstate(tx: &mut Transaction<'_, impl View>, id: u64) -> Result<bool, Fault> {
+    let reversed = action::get(&tx.db, id)?.action;
+    let user = reversed.target.user;
+    let earlier = replaced(&tx.db, id, tx.now)?;
+    let Some((key, earlier)) = earlier.and_then(|it| Some((it.action.in_force()?, it))) else {
+        return Ok(false);
+    };
+    tx.db.put(&key, &earlier.id);
+    if let Some(expires) = reversed.expires {
+        tx.db.delete(&key::SuspensionEnd { expires, user });
+    }
+    if let Some(expires) = earlier.action.expires {
+        tx.db.put(&key::SuspensionEnd { expires, user }, &());
+    }
+    Ok(true)
 }

@@ -298,6 +298,8 @@ fn queues<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         } else if key == Queue::urgent_key(id) {
             let is_urgent = CaseSummary::recount(audit.view, id)?.is_urgent();
             refers(audit, key, &Queue::Reports.key(id), move |_, ()| is_urgent)?;
+        } else if key == Queue::renewable_key(id) {
+            refers(audit, key, &key::AppealOf { action: id }, |_, _| true)?;
         } else if key == Queue::Review.key(id) {
             let video = key::VideoById { video: VideoId(id) };
             refers(audit, key, &video, |_, it| {

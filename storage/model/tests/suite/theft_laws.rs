@@ -17,7 +17,8 @@ use model::engine::key;
 use model::engine::level;
 use model::engine::read::Read;
 use model::id::{NodeId, UserId, VideoId};
-use model::moderation::action::Measure;
+use model::moderation::action::{self, Measure};
+use model::moderation::queue::Queue;
 use model::moderation::{Decide, FileAppeal, Subject};
 use model::privacy::SetPrivacy;
 use model::privacy::visibility::Audience;
@@ -93,11 +94,12 @@ impl History {
         let before = history.audiences();
         history.recover_account();
         history.check_stopped(&before);
-        let shown = history.shown();
+        let appealed = history.appealed();
+        let shown = history.shown(&appealed);
         history.check_allowance();
         history.recover_name();
         history.complete_everything(&thiefs_session);
-        history.require(NOTHING_LATER, history.shown() == shown);
+        history.require(NOTHING_LATER, history.shown(&appealed) == shown);
         assert_eq!(history.world.recount().differences, [], "seed {seed}");
         history.violated
     }
@@ -269,10 +271,20 @@ impl History {
         }
     }
 
-    /// Returns the covers of the videos that a guest can play, and whether the account follows the friend.
-    fn shown(&self) -> (Vec<String>, bool) {
+    /// Returns the subjects of the open appeals. A moderator who accepts one restores its video.
+    fn appealed(&self) -> Vec<Subject> {
+        let view = &self.world.memory;
+        let actions = Queue::Appeals.ids(view, None);
+        let items = actions.map(|id| action::get(view, id.unwrap()).unwrap());
+        let in_force = items.filter(|it| it.is_in_force);
+        in_force.map(|it| it.action.target.subject).collect()
+    }
+
+    /// Returns the covers of the other videos that a guest can play, and whether the account follows the friend.
+    fn shown(&self, appealed: &[Subject]) -> (Vec<String>, bool) {
         let view = &self.world.memory;
         let videos = self.audiences().into_keys();
+        let videos = videos.filter(|id| !appealed.contains(&Subject::Video(*id)));
         let items = videos.filter_map(|id| video::item(view, None, id).unwrap());
         let ready = items.filter(|it| *it.status() == Status::Ready);
         let follow = key::Follows {

@@ -37,7 +37,14 @@ impl Oracle {
             && self.has_public_sources(video)
             || audience != Audience::Private && video.access.state == VideoState::Held
             || self.is_reported(subject)
-            || self.is_appealed(subject)
+            || self.moderation.actions.iter().any(|it| {
+                it.is_appeal_open
+                    && it.subject == subject
+                    && matches!(
+                        it.measure,
+                        Measure::TakeDown | Measure::Hold | Measure::Label(_) | Measure::Warn
+                    )
+            })
     }
 
     /// Applies the consequences of the latest command's changes to `before`.

@@ -298,6 +298,7 @@ impl Oracle {
         for old in &mut self.moderation.actions {
             old.is_appeal_open &= Some(old.id) != it.appeal;
             old.is_overturned |= reverses && Some(old.id) == it.appeal;
+            old.can_appeal &= it.measure == M::Dismiss || Some(old.id) != it.appeal;
             old.is_upheld |= it.measure == M::Dismiss && Some(old.id) == it.appeal;
         }
         let id = self.next_moderation_id(now);

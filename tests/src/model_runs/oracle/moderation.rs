@@ -237,6 +237,7 @@ impl Oracle {
         }
         action.can_appeal = false;
         action.is_appeal_open = true;
+        action.is_upheld = false;
         self.moderation.appealed.push(id);
         Ok(Reply::Recorded { id })
     }

@@ -43,13 +43,12 @@ impl Oracle {
                 continue;
             }
             let mut media = video.media.iter();
+            let is_unfinished = video.access.is_source_unavailable
+                || media.any(|it| it.status != Status::Ready || it.is_unavailable());
             let waits = match video.access.state {
-                VideoState::Live => {
-                    video.access.is_source_unavailable
-                        || media.any(|it| it.status != Status::Ready || it.is_unavailable())
-                }
-                VideoState::Held => true,
-                VideoState::TakenDown => is_appealed,
+                VideoState::Live => is_unfinished,
+                VideoState::Held => is_unfinished || !is_appealed,
+                VideoState::TakenDown => is_unfinished && is_appealed,
                 VideoState::Deleted => false,
             };
             video.schedule = None;
@@ -64,10 +63,8 @@ impl Oracle {
     fn allow_appeals_again(&mut self, user: UserId) {
         let moderation = &mut self.moderation;
         for action in &mut moderation.actions {
-            let is_open = action.is_appeal_open && !action.is_lifted;
-            if action.user == user && (action.is_upheld || is_open) {
+            if action.user == user && (action.is_upheld || action.is_appeal_open) {
                 action.is_upheld = false;
-                action.is_appeal_open = false;
                 action.can_appeal = !action.is_lifted;
                 moderation.appealed.retain(|it| *it != action.id);
             }

@@ -98,9 +98,9 @@ async fn open_site(cluster: &mut Cluster) -> Login {
     let admin = sign_up(&cluster.nodes[0].client(), "ada", code.as_deref()).await;
     for change in [
         "registration open",
-        "quota.uploads_per_day --default",
-        "quota.comments_per_day --default",
-        "quota.new_account_actions_per_day --default",
+        "quota.uploads_per_day 0",
+        "quota.comments_per_day 0",
+        "quota.new_account_actions_per_day 0",
     ] {
         run_admin(cluster, &format!("config set {change}"))
             .await
@@ -173,6 +173,13 @@ async fn without_a_data_directory_a_local_site_is_kept_in_the_home_directory() {
     for words in ["members", "config set site.name Home", &backup] {
         let output = bare(words).output().unwrap();
         assert!(output.status.success(), "{words}: {output:?}");
+    }
+    for (words, printed) in [
+        ("config set registration open", "anybody can register"),
+        ("config set registration --default", "open -> invite"),
+    ] {
+        let output = String::from_utf8(bare(words).output().unwrap().stdout).unwrap();
+        assert!(output.contains(printed), "{words}: {output}");
     }
     // This is the node's response, so the command has found it.
     let token = bare("token").output().unwrap();

@@ -5,11 +5,11 @@ use super::{
 };
 use crate::engine::read::Read;
 use crate::engine::view::View;
-use crate::engine::{key, record};
+use crate::engine::{key, level, record};
 use crate::error::Fault;
 use crate::id::{UserId, VideoId};
-use crate::moderation::Subject;
 use crate::moderation::queue::Queue;
+use crate::moderation::{Subject, action};
 use crate::video;
 
 /// Returns whether `viewer` could open `video` only through the role of moderator.
@@ -41,7 +41,9 @@ pub(crate) fn is_reviewable(
             || view.has(&subject.open_case())?
             || view
                 .read(&subject.in_force())?
-                .map_or(Ok(false), is_appealed)?,
+                .map_or(Ok(false), is_appealed)?
+            || (level::of(view)? >= level::V0_14
+                && action::is_video_appealed(view, record.author, video)?),
     )
 }
 
