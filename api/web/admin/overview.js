@@ -66,11 +66,11 @@ function Overview({ me }) {
   // Without waiting for all nodes, so that the tools stay reachable while one is down.
   return html`
     <div class="admin">
+      ${counts && html`<${Checklist} me=${me} counts=${counts} />`}
       <h2>${t("cluster")}</h2>
       <${Cluster} nodes=${nodes} />
       ${!(nodes.value && nodes.isOutdated) && html`<h2>${t("health")}</h2>${warnings}`}
       ${value?.failed_jobs.length > 0 && html`<${FailedJobs} jobs=${value.failed_jobs} />`}
-      ${counts && html`<${Checklist} me=${me} counts=${counts} />`}
       <h2>${t("tab.manage")}</h2>
       <ul class="sheet menu">${TOOLS.map(([to, icon, text]) => html`<${LinkRow} to=${to} icon=${icon} text=${t(text)} />`)}</ul>
       ${
@@ -158,7 +158,7 @@ function FailedJobs({ jobs }) {
         ({ video_id, task, reason }) => html`
         <li class="card" key="${video_id} ${task}">
           <${VideoLink} id=${video_id} />
-          <p class="quoted" lang="en"><small>${task}</small>${reason}</p>
+          <p class="quoted" lang="en"><small>${task.replaceAll("_", " ")}</small>${reason}</p>
           <div class="buttons"><button class="button small" onClick=${() => retry(video_id)}>${t("retry")}</button></div>
         </li>
       `,

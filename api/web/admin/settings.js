@@ -2,12 +2,13 @@
 // its own, so that an invalid value cannot block the others, and two admins do not overwrite each other.
 import { useEffect, useState } from "preact/hooks";
 
-import { SLOW, call } from "../lib/account.js";
+import { IconEditor } from "./icon.js";
+import { opens, scaleOf, summary, parseEntry } from "./values.js";
+import { call, read } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { rename } from "../lib/route.js";
-import { loadSite, siteIcon } from "../lib/site.js";
-import { useStore } from "../lib/store.js";
-import { language, locale, sizeOf, t, term } from "../lib/texts.js";
+import { loadSite } from "../lib/site.js";
+import { locale, t, term } from "../lib/texts.js";
 import { moment } from "../lib/times.js";
 import { UserLink } from "../pages/action.js";
 import { Dialog } from "../ui/dialog.js";
@@ -15,12 +16,12 @@ import { Field, Form, Select, Switch } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Empty, ListEnd, usePages, useResource } from "../ui/lists.js";
-import { attempt, attemptOnce, confirmFirst } from "../ui/menu.js";
+import { attemptOnce, confirmFirst } from "../ui/menu.js";
 import { closeModal, markPlace, modal } from "../ui/modal.js";
 import { showNotice } from "../ui/notice.js";
 import { useUnsaved } from "../ui/unsaved.js";
 
-const MEGABYTE = 1_000_000;
+const EXCERPT_MAX = 100;
 const SETTING_CHANGED = 3051;
 /** A colour input cannot be empty. */
 const DEFAULT_COLOR = "#d9263f";
@@ -71,39 +72,38 @@ export function SiteSettings({ opened, group: only }) {
   );
 }
 
-function Editor({ setting, onChange }) {
-  const { name, kind, unit, value, choices } = setting;
+function Editor({ setting: opened, onChange }) {
+  const { name, kind, value, choices } = opened;
   const [choice, setChoice] = useState(value);
-  const [revision, setRevision] = useState(setting.revision);
-  const scale = unit === "bytes" ? MEGABYTE : 1;
+  // The stored setting, as far as this dialog has shown it.
+  const [setting, setSetting] = useState(opened);
+  const [hasConflict, setConflict] = useState(false);
+  const scale = scaleOf(setting);
   // A row of words above a new line would be taken for a table.
   const text = name === "api.words.list" ? value.replace(/[,，] */g, "\n") : value;
-  const shown = kind === "number" ? `${Number((value / scale).toFixed(2))}` : text;
+  const shown = kind === "number" ? `${Number((value / scale).toFixed(2)) || value / scale}` : text;
   const [stored, setStored] = useState(shown);
   const submit = async (entered) => {
-    const isNumber = kind === "number" && entered !== "";
+    if (entered === stored && !hasConflict) return;
     try {
-      if (entered === stored) return;
-      const saved = await save(name, isNumber ? `${Math.round(entered * scale)}` : entered, revision);
-      setRevision(saved.revision);
+      setSetting(await save(name, parseEntry(setting, entered), setting.revision));
       setStored(entered);
+      setConflict(false);
     } catch (failure) {
-      // The text stays, and saving it again replaces the other admin's.
-      if (failure.code === SETTING_CHANGED) setRevision(undefined);
+      if (failure.code !== SETTING_CHANGED) throw failure;
+      // The text stays. Saving it again replaces only the value that is now shown beside it.
+      setSetting((await read("admin/settings")).items.find((it) => it.name === name));
+      setConflict(true);
       throw failure;
     } finally {
       onChange();
     }
   };
-  const restoreDefault = async () => {
-    const isHere = markPlace();
-    await submit("");
-    if (isHere()) closeModal();
-  };
+  const restoreDefault = () => restore(setting, { value: "", action: t("useDefault"), onChange });
   const label = scale > 1 ? `${labelOf(setting)} (MB)` : labelOf(setting);
   const field = { label, name: "value", hint: hintOf(setting), autofocus: true };
   const input = {
-    number: { type: "number", min: 0, step: scale > 1 ? "any" : 1 },
+    number: { type: "number", step: scale > 1 ? "any" : 1 },
     color: { type: "color", defaultValue: value || DEFAULT_COLOR },
     lines: { rows: 9 },
     list: { rows: 5, autocapitalize: "none", spellcheck: false },
@@ -116,44 +116,18 @@ function Editor({ setting, onChange }) {
             ? html`<${Select} ...${field} value=${choice} onChange=${setChoice} options=${choices.map((it) => [it, term("value", it)])} />`
             : html`<${Field} ...${field} defaultValue=${shown} ...${input} />`
         }
+        ${hasConflict && html`<p class="quoted"><small>${t("theirValue")}</small>${summary(setting, setting.value)}</p>`}
       <//>
       ${
-        value !== setting.default &&
+        setting.value !== setting.default &&
         kind !== "lines" &&
         html`
-        <button class="button cancel" onClick=${() => attemptOnce(name, restoreDefault)}>${t("useDefault")}</button>
+        <button class="button cancel default" onClick=${restoreDefault}>
+          ${t("useDefault")}${" "}<small>${excerpt(setting, setting.default)}</small>
+        </button>
       `
       }
     <//>
-  `;
-}
-
-function IconEditor() {
-  const [isWaiting, setWaiting] = useState(false);
-  const send = (method, body) =>
-    attempt(async () => {
-      setWaiting(true);
-      await call(method, "admin/icon", { body, ...SLOW }).finally(() => setWaiting(false));
-      await loadSite({ isFresh: true });
-      showNotice(t("saved"));
-    });
-  const choose = async ({ target }) => {
-    if (target.files[0]) await send("PUT", target.files[0]);
-    // The same file can then be chosen again.
-    target.value = "";
-  };
-  const remove = () =>
-    confirmFirst({ title: t("removeIcon"), text: "", action: t("remove"), run: () => send("DELETE") });
-  return html`
-    <li class="icon-editor" aria-busy=${isWaiting}>
-      <span><b>${t("setting.site.icon")}</b><small>${t("iconHint")}</small></span>
-      <i class="sign"><${Icon} name="logo" /></i>
-      <label class="button small">
-        <input type="file" accept="image/png,image/jpeg,image/webp,image/gif" class="off-screen" disabled=${isWaiting}
-          onChange=${choose} />${t(isWaiting ? "loading" : "chooseIcon")}
-      </label>
-      ${useStore(siteIcon) && html`<button class="plain" aria-label=${t("removeIcon")} onClick=${remove}><${Icon} name="trash" /></button>`}
-    </li>
   `;
 }
 
@@ -165,8 +139,8 @@ export function SettingHistory() {
   const card = ({ id, name, old_value, value, admin_id, created_at }) => {
     // During an upgrade, another node may know more settings.
     const setting = settings.value.items.find((it) => it.name === name) ?? { name, default: "", revision: 0 };
-    const undo = () =>
-      attemptOnce(name, () => save(name, old_value, setting.revision).finally(settings.refresh)).then(changes.refresh);
+    const onChange = () => Promise.all([settings.refresh(), changes.refresh()]);
+    const undo = () => restore(setting, { value: old_value, action: t("undo"), onChange });
     return html`
       <li class="card change" key=${id}>
         <header><h2>${labelOf(setting)}</h2><small><time datetime=${created_at}>${moment(created_at)}</time></small></header>
@@ -190,11 +164,30 @@ async function save(name, value, revision) {
   return saved;
 }
 
+/**
+ * Returns to an earlier `value`, unless the setting has changed since it was shown. Asks first if that opens the site.
+ * @param {Props} setting
+ * @param {{ value: string, action: string, onChange: () => void }} change An empty `value` is the default.
+ */
+function restore(setting, { value, action, onChange }) {
+  const restored = value || setting.default;
+  const run = () =>
+    save(setting.name, value, setting.revision)
+      .catch((failure) => {
+        if (failure.code === SETTING_CHANGED) failure.text = "error3048";
+        throw failure;
+      })
+      .finally(onChange);
+  if (opens(setting, restored)) {
+    const text = t("settingOpens", { old: excerpt(setting, setting.value), value: excerpt(setting, restored) });
+    return confirmFirst({ title: labelOf(setting), text, action, run });
+  }
+  const isHere = markPlace();
+  return attemptOnce(setting.name, () => run().then(() => isHere() && closeModal()));
+}
+
 /** @param {Props} setting */
-function summary({ kind, unit }, value) {
-  if (value === "") return t("notSet");
-  if (kind === "choice" || kind === "switch") return term("value", value);
-  if (kind !== "number") return value;
-  if (value === "0") return t("noQuota");
-  return unit === "bytes" ? sizeOf(Number(value)) : Number(value).toLocaleString(language());
+function excerpt(setting, value) {
+  const characters = [...summary(setting, value)];
+  return characters.length > EXCERPT_MAX ? `${characters.slice(0, EXCERPT_MAX).join("")}…` : characters.join("");
 }

@@ -44,7 +44,7 @@ function Tabs({ page, isAdmin }) {
     value: counts,
     failure,
     refresh,
-  } = useResource("moderation/stats", { staleAfter: ["POST moderation/*", "notification"] });
+  } = useResource("moderation/stats", { staleAfter: ["POST moderation/*", "notification", "queues"] });
   // Deleted videos free their space a few seconds later.
   useEffect(() => {
     const timer = counts?.disk === "full" && setTimeout(refresh, 3_000);
@@ -98,5 +98,6 @@ function Overview({ counts, failure, isAdmin }) {
       `,
       )}
     </ul>
+    ${isAdmin && html`<p class="hint own-cases">${t("ownCasesHint")} <code>yin user cases NAME --data DIR</code></p>`}
   `;
 }

@@ -7,6 +7,7 @@ import { newKey } from "../lib/keys.js";
 import { nameOf } from "../lib/records.js";
 import { t, term } from "../lib/texts.js";
 import { reloadVideo } from "../lib/video.js";
+import { outcomeOf, restrictionOf } from "../pages/outcomes.js";
 import { CATEGORIES, TEXT_MAX } from "../pages/report.js";
 import { Dialog } from "../ui/dialog.js";
 import { Field, Form, Select, Switch } from "../ui/form.js";
@@ -47,12 +48,6 @@ export function removalIn(group) {
   return group.is_name ? "case.resetName" : "case.deleteMessage";
 }
 
-/** Returns what an action has done. It does not record whether a message was the name of a group. */
-export function outcomeOf({ kind, target }) {
-  if (kind === "take_down" && target.kind === "message") return t("done.take_down.message");
-  return kind === "take_down" && target.kind === "comment" ? t("commentRemoved") : term("done", kind);
-}
-
 /** Records a decision. `body` is that of POST /v1/moderation/actions; `video` is the loaded target, if any. */
 export async function decide(body, key, video) {
   const action = await call("POST", "moderation/actions", { body, key });
@@ -64,8 +59,8 @@ export async function decide(body, key, video) {
     if (["take_down", "hold"].includes(body.kind)) announce({ kind: `video_withdrawn ${video.id}`, isOwn: true });
     reloadVideo(video);
   }
-  if (body.action_id && body.kind === "restore" && !video) showNotice(t("done.overturn"));
-  else showNotice(body.message_id ? outcomeOf(action) : term("done", body.kind));
+  const restriction = restrictionOf(action);
+  showNotice(restriction ? t("outcomeBut", { outcome: outcomeOf(action), restriction }) : outcomeOf(action));
 }
 
 /**

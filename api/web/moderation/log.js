@@ -1,7 +1,7 @@
 // The audit log, and one user's part of it.
 import { useState } from "preact/hooks";
 
-import { outcomeOf, showDecision } from "./decision.js";
+import { showDecision } from "./decision.js";
 import { call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { useMe } from "../lib/me.js";
@@ -10,6 +10,7 @@ import { reasonOf, t, term } from "../lib/texts.js";
 import { day } from "../lib/times.js";
 import { useKeptState } from "../lib/visits.js";
 import { ActionCard, UserLink } from "../pages/action.js";
+import { outcomeOf } from "../pages/outcomes.js";
 import { Field } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Empty, ListEnd, usePages } from "../ui/lists.js";
@@ -50,7 +51,7 @@ function Entries({ query }) {
     <ul class="cards">
       ${actions.items.map(
         (action) => html`
-        <${ActionCard} key=${action.id} action=${withoutSetting(action)} title=${titleOf(action)} byline=${html`
+        <${ActionCard} key=${action.id} action=${withoutSetting(action)} title=${outcomeOf(action)} byline=${html`
           <p class="parties">
             ${
               action.kind === "change_setting"
@@ -118,7 +119,7 @@ export function History({ user }) {
         ${actions.items.map(
           (action) => html`
           <li key=${action.id}>
-            <b>${titleOf(action)}</b> <small>${day(action.created_at)}</small>
+            <b>${outcomeOf(action)}</b> <small>${day(action.created_at)}</small>
             <${UserText} text=${reasonOf(action)} />
           </li>
         `,
@@ -132,11 +133,4 @@ export function History({ user }) {
 /** The reason of a changed setting is its name, which the byline shows. */
 function withoutSetting(action) {
   return action.kind === "change_setting" ? { ...action, reason: "" } : action;
-}
-
-/** @param {Schemas["Action"]} action */
-function titleOf({ kind, role, target, action_id }) {
-  if (kind === "set_role") return t("roleSet", { role: term("role", role) });
-  if (kind === "dismiss" && action_id) return t("appealStatus.upheld");
-  return outcomeOf({ kind, target });
 }

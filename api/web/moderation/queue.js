@@ -1,45 +1,35 @@
 // A queue of cases: urgent ones first, then the oldest. Each shows the content in place, and takes one tap to decide.
-import { useEffect, useMemo, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
 
-import {
-  DAY_MS,
-  POST_CATEGORIES,
-  accountKinds,
-  decide,
-  outcomeOf,
-  removalIn,
-  showDecision,
-  suggestReason,
-  videoKinds,
-} from "./decision.js";
+import { Choices, canRestore } from "./choices.js";
 import { History } from "./log.js";
+import { arrange } from "./rows.js";
 import { Captions } from "../feed/captions.js";
 import { showMetadata } from "../feed/session.js";
 import { Badges } from "../feed/slide.js";
-import { announce } from "../lib/changes.js";
-import { newKey } from "../lib/keys.js";
+import { onChanges } from "../lib/changes.js";
 import { cacheUser, cacheVideo, useRecords } from "../lib/records.js";
 import { reachable } from "../lib/server.js";
-import { explain, reasonOf, t, term } from "../lib/texts.js";
-import { ago } from "../lib/times.js";
+import { reasonOf, t, term } from "../lib/texts.js";
+import { ago, moment } from "../lib/times.js";
 import { reloadVideo } from "../lib/video.js";
 import { useKeptState } from "../lib/visits.js";
-import { VideoLink } from "../pages/action.js";
+import { UserLink, VideoLink } from "../pages/action.js";
 import { Transcript } from "../pages/details.js";
-import { CATEGORIES, TEXT_MAX } from "../pages/report.js";
+import { hasEnded, outcomeOf } from "../pages/outcomes.js";
+import { CATEGORIES } from "../pages/report.js";
 import { Cover } from "../ui/cover.js";
-import { excessOf } from "../ui/excess.js";
-import { Field, Select } from "../ui/form.js";
+import { Select } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Empty, ListEnd, usePages, useResource } from "../ui/lists.js";
-import { confirmFirst } from "../ui/menu.js";
-import { showNotice } from "../ui/notice.js";
 import { PersonRow } from "../ui/person.js";
 import { UserLine, UserText } from "../ui/text.js";
 
-const SUBJECT_CHANGED = 3048;
-const SUSPENSION = { kind: "suspend", duration_ms: 7 * DAY_MS, text: "suspendForWeek" };
+/** The moderator's own actions, after which the cards move into the order of the queue. */
+const OWN_CHANGES = ["POST moderation/*", "case_changed"];
+/** The kinds of appealed decisions that have a title of their own. */
+const APPEALED = ["take_down", "hold", "label", "suspend", "warn"];
 
 /** `queue` is reports, review or appeals. `user` limits it to one user. */
 export function Queue({ queue, user }) {
@@ -64,23 +54,50 @@ function Cases({ queue, query }) {
     {
       keep: keepCase,
       removes: { "case_closed *": (item, id) => encodeURIComponent(item.id) === id },
-      staleAfter: ["POST moderation/*", "case_changed"],
+      staleAfter: [...OWN_CHANGES, "queues", "notification"],
     },
     query,
   );
+  const [rows, sort] = useRows(cases);
   useRecords();
   if (cases.isEmpty && (query.user_id || query.category)) return html`<p class="hint">${t("noCases")}</p>`;
   if (cases.isEmpty) return html`<${Empty} icon="check" title=${t("queueEmpty")} hint=${t(`queueEmpty.${queue}`)} />`;
+  const count = rows.filter((row) => row.isLate && !row.isClosed).length;
+  const showUrgent = ({ currentTarget }) => {
+    currentTarget.closest(".page").scrollTo(0, 0);
+    sort();
+  };
   return html`
+    <div class="late" role="status">
+      ${count > 0 && html`<button class="button main" onClick=${showUrgent}><${Icon} name="warning" />${t("showUrgent", { count })}</button>`}
+    </div>
     <ul class="cards">
-      ${cases.items.map(
-        (item) => html`
-        <${Case} key=${item.id} item=${item} queue=${queue} />
+      ${rows.map(
+        ({ item, version, isClosed }) => html`
+        <${Case} key=${item.id} item=${item} version=${version} isClosed=${isClosed} queue=${queue} />
       `,
       )}
     </ul>
     <${ListEnd} ...${cases} />
   `;
+}
+
+/** Returns the rows of a list, and a function that sorts them. Only the moderator's own actions move a card. */
+function useRows(cases) {
+  const state = useMemo(() => ({ rows: [], isSorting: true }), [cases]);
+  const [, render] = useState(null);
+  const sort = () => {
+    state.isSorting = true;
+    render({});
+  };
+  useLayoutEffect(() => {
+    // After Back, the list is being reloaded.
+    sort();
+    return onChanges([...OWN_CHANGES, "case_closed *"], sort);
+  }, [state]);
+  state.rows = arrange(state.isSorting ? [] : state.rows, cases.items, cases.isComplete);
+  state.isSorting &&= cases.isLoading;
+  return [state.rows, sort];
 }
 
 function keepCase(item) {
@@ -95,7 +112,10 @@ function Case({ item, ...choices }) {
   );
   const isEdited = Boolean(current_text) && texts.some((text) => text !== current_text);
   const subject = group && (group.is_name ? "name" : "message");
-  const title = subject ? t(`case.${subject}`) : term("target", target.kind);
+  const kind = subject ? t(`case.${subject}`) : term("target", target.kind);
+  const title = appeal
+    ? t(APPEALED.includes(appeal.action.kind) ? `appealAgainst.${appeal.action.kind}` : "appeal")
+    : kind;
   const caption = subject ? t(`case.${subject}Quoted`) : isEdited && t("asReported");
   const [hasHistory, setHistory] = useState(false);
   return html`
@@ -108,6 +128,7 @@ function Case({ item, ...choices }) {
       ${video && html`<${Player} video=${video} />`}
       <div class="stack">
         ${video && html`<div><p class="quoted"><${UserLine} as="b" text=${video.title} /></p><${Badges} video=${video} /></div>`}
+        ${video?.remix && html`<${Source} remix=${video.remix} />`}
         ${video?.description && html`<${UserText} as="blockquote" class="evidence" text=${video.description} />`}
         ${video?.captions.map((track) => html`<${Transcript} key=${track.url} track=${track} />`)}
         ${group?.name && !group.is_name && html`<${GroupName} label=${t("case.inGroup")} name=${group.name} />`}
@@ -119,7 +140,7 @@ function Case({ item, ...choices }) {
         ${isEdited && html`<blockquote class="evidence"><small>${t("asEdited")}</small><${UserText} as="span" text=${current_text} /></blockquote>`}
         ${group?.name && group.is_name && html`<${GroupName} label=${t("case.currentName")} name=${group.name} />`}
         ${evidence.map(({ avatar }) => avatar && !appeal && html`<${ReportedAvatar} user=${user.id} avatar=${avatar} />`)}
-        ${target.kind === "video" && !video && html`<p class="hint">${t("videoDeleted")}</p>`}
+        ${target.kind === "video" && !video && html`<p class="hint">${t(item.video_deleted ? "videoDeleted" : "videoRestricted")}</p>`}
         ${target.kind === "comment" && html`<${VideoLink} id=${target.video_id} isComment />`}
         <ul class="rows flush">
           <${PersonRow} user=${user} to="moderation/user/${user.id}" detail=${user.suspended && t("suspendedTag")}>
@@ -130,10 +151,26 @@ function Case({ item, ...choices }) {
         </ul>
         ${hasHistory && html`<${History} user=${user.id} />`}
         <${Reports} ...${item} />
-        ${appeal && html`<${Appeal} appeal=${appeal} />`}
-        <${Choices} item=${item} ...${choices} />
+        ${appeal && html`<${Appeal} appeal=${appeal} video=${video} />`}
+        <${Choices} item=${item} category=${byCategory(item.reports)[0]?.[0]} ...${choices} />
       </div>
     </li>
+  `;
+}
+
+/**
+ * A part of a remix is somebody else's.
+ * @param {{ remix: Schemas["Remix"] }} props
+ */
+function Source({ remix: { kind, source_id, source_author } }) {
+  return html`
+    <div class="source">
+      <p>
+        <b>${term("caseRemix", kind)}</b>${" "}
+        ${source_author ? html`<${UserLink} id=${source_author.id} />` : t("remix.unavailable")}
+      </p>
+      ${source_id && html`<${VideoLink} id=${source_id} />`}
+    </div>
   `;
 }
 
@@ -172,7 +209,13 @@ function Player({ video }) {
 
 function ReportedAvatar({ user, avatar }) {
   const { value } = useResource(`moderation/users/${user}/avatar`, undefined, { avatar });
-  return value && html`<img src=${value.url} width="128" height="128" alt=${t("reportedAvatar")} />`;
+  // The page's policy allows no `data:` images.
+  const url = useMemo(() => {
+    const bytes = value && Uint8Array.from(atob(value.url.split(",")[1]), (it) => it.charCodeAt(0));
+    return bytes && URL.createObjectURL(new Blob([bytes], { type: "image/jpeg" }));
+  }, [value?.url]);
+  useEffect(() => () => url && URL.revokeObjectURL(url), [url]);
+  return url && html`<img src=${url} width="128" height="128" alt=${t("reportedAvatar")} />`;
 }
 
 function Reports({ reports, categories = [] }) {
@@ -201,103 +244,20 @@ function byCategory(reports) {
   return groups.sort(([, one], [, other]) => other.length - one.length);
 }
 
-function Appeal({ appeal: { action, text } }) {
+function Appeal({ appeal, video }) {
+  const { action, text, leaves_another } = appeal;
+  const other = canRestore({ video, appeal }) ? "earlierTakedown" : "leavesAnother";
+  const remark = leaves_another ? other : hasEnded(action) && "appealedHasEnded";
+  const until = action.expires_at && t("until", { time: moment(action.expires_at) });
+  const facts = [
+    outcomeOf(action),
+    ...(action.labels ?? []).map((it) => term("badge", it)),
+    until,
+    ago(action.created_at),
+  ];
   return html`
-    <p class="quoted"><small>${outcomeOf(action)} · ${ago(action.created_at)}</small><${UserText} as="span" text=${reasonOf(action)} /></p>
+    <p class="quoted"><small>${facts.filter(Boolean).join(" · ")}</small><${UserText} as="span" text=${reasonOf(action)} /></p>
     <blockquote class="evidence"><small>${t("appealOf")}</small><${UserText} as="span" text=${text} /></blockquote>
+    ${remark && html`<p class="note"><${Icon} name="info" />${t(remark)}</p>`}
   `;
-}
-
-/** Returns the decisions that get a button, the main one first: fields of the request, and the button's `text`. */
-function choicesOf({ target, user, video, group, appeal, reports }, queue) {
-  if (appeal) {
-    // For an appeal, `restore` reverses any kind of decision.
-    const text = video?.status === "taken_down" ? "kind.restore" : "overturn";
-    return [
-      { kind: "restore", text, isMain: true },
-      { kind: "dismiss", text: "uphold" },
-    ];
-  }
-  const takeDown = { kind: "take_down", text: "takeDownAndBar" };
-  if (queue === "review") return [{ kind: "approve", isMain: true }, takeDown];
-  const dismiss = { kind: "dismiss" };
-  if (target.kind === "comment") return [{ kind: "take_down", text: "removeComment", isMain: true }, dismiss];
-  const warn = { kind: "warn", isMain: true };
-  const sanction = user.name && !user.suspended ? SUSPENSION : { kind: "warn" };
-  if (group) return [{ kind: "take_down", text: removalIn(group), isMain: true, isFinal: true }, sanction, dismiss];
-  if (target.kind !== "video") return [{ ...sanction, isMain: true }, dismiss];
-  if (!video || video.status === "taken_down") return [warn, dismiss];
-  const label = { kind: "label", labels: [...video.labels, "sensitive"], text: "markSensitive" };
-  const mayBeStolen = reports.every(({ category }) => POST_CATEGORIES.includes(category));
-  const post = mayBeStolen && { kind: "take_down", scope: "post", text: "removePost", isMain: true };
-  return [post, { ...takeDown, isMain: !post }, dismiss, !video.labels.includes("sensitive") && label];
-}
-
-function Choices({ item, queue }) {
-  const {
-    target: { user_id, video_id, comment_id, message_id },
-    user,
-    video,
-    group,
-    appeal,
-  } = item;
-  const target = { user_id, video_id, comment_id, message_id, version: item.version };
-  const choices = choicesOf(item, queue).filter(Boolean);
-  const category = byCategory(item.reports)[0]?.[0];
-  const suggest = (kind) => {
-    return appeal
-      ? t(kind === "dismiss" ? "reasonFor.appealUpheld" : "reasonFor.appealGranted")
-      : suggestReason(kind, category);
-  };
-  // Until the moderator edits the reason, each button sends the one that suits it.
-  const [edited, setEdited] = useState(null);
-  const [{ isWaiting, failure }, setState] = useState(/** @type {Props} */ ({}));
-  const key = useMemo(newKey, [edited, item.version]);
-  const send = async ({ kind, labels = undefined, duration_ms = undefined, scope = undefined }) => {
-    const ids = appeal ? { action_id: appeal.action.id, version: item.version } : target;
-    const reason = edited?.trim() || suggest(kind);
-    setState({ isWaiting: true });
-    try {
-      await decide({ ...ids, kind, labels, duration_ms, scope, reason }, `${key}-${scope ?? kind}`, video);
-      announce({ kind: `case_closed ${encodeURIComponent(item.id)}` });
-    } catch (failure) {
-      if (failure.code !== SUBJECT_CHANGED) return setState({ failure });
-      showNotice(explain(failure));
-      setState({});
-      announce({ kind: "case_changed" });
-    }
-  };
-  const choose = (choice) => {
-    if (!choice.isFinal) return send(choice);
-    const action = t(choice.text);
-    confirmFirst({
-      title: action,
-      text: `${t(`${choice.text}Hint`)} ${t("cannotUndo")}`,
-      action,
-      run: () => send(choice),
-    });
-  };
-  const kinds = [...accountKinds(user), ...(video ? videoKinds(video) : []), "legal_hold"];
-  if (group) kinds.push("take_down");
-  if (queue === "reports") kinds.push("warn");
-  const more = () => showDecision({ target, user, video, group, kinds, category });
-  return html`
-    <${Field} label=${t("reasonShown")} rows="2" maxlength=${TEXT_MAX} value=${edited ?? suggest(choices[0].kind)}
-      onInput=${(event) => setEdited(event.target.value)} />
-    ${failure && html`<p class="problem" role="alert">${explain(failure)}</p>`}
-    <div class="buttons choices">
-      ${choices.map(
-        (choice) => html`
-        <button class="button ${choice.isMain ? "main" : ""}" disabled=${isWaiting || excessOf(edited ?? "", TEXT_MAX) > 0}
-          onClick=${(event) => isSingle(event) && choose(choice)}>${t(choice.text ?? `kind.${choice.kind}`)}</button>
-      `,
-      )}
-      ${!appeal && html`<button class="button" disabled=${isWaiting} onClick=${more}>${t("otherDecision")}</button>`}
-    </div>
-  `;
-}
-
-/** The second click of a double click could hit the next case, which has moved into the place of the decided one. */
-function isSingle({ detail }) {
-  return detail <= 1;
 }

@@ -22,6 +22,7 @@ import { PersonRow } from "../ui/person.js";
 import { SearchField } from "../ui/search_field.js";
 import { NO_NAMES, UserText } from "../ui/text.js";
 
+const ROLE_REQUIRED = 2040;
 const ROLES = { user: "person", moderator: "shield", admin: "key" };
 const DECISIONS = { staleAfter: ["POST moderation/*", "PUT users/*/role"] };
 
@@ -138,7 +139,10 @@ function Account({ id, isAdmin }) {
 function offerResetLink(user) {
   // No idempotency key: each attempt generates another code, which replaces the earlier one.
   const run = async () => {
-    const { url } = await call("POST", `admin/users/${user.id}/reset-link`);
+    const { url } = await call("POST", `admin/users/${user.id}/reset-link`).catch((failure) => {
+      if (failure.code === ROLE_REQUIRED) failure.explanation = t("resetLinkFormerStaff", user);
+      throw failure;
+    });
     modal.value = html`<${CopyDialog} title=${t("resetLink")} icon="key" hint=${t("resetLinkOnce", user)} text=${url} />`;
   };
   confirmFirst({ title: t("resetLink"), text: t("resetLinkWarning", user), action: t("createInvite"), run });

@@ -1,6 +1,7 @@
 // A recorded decision, as moderators and the affected user see it.
 import { useEffect } from "preact/hooks";
 
+import { hasEnded, restrictionOf } from "./outcomes.js";
 import { read } from "../lib/account.js";
 import { onChanges } from "../lib/changes.js";
 import { cacheUser, cacheVideo, knownUser, knownVideo, useRecords } from "../lib/records.js";
@@ -20,13 +21,14 @@ export function ActionCard({ action, title, byline, children }) {
   const facts = [
     automated && t("automated"),
     action.barred && t("fileBarred"),
-    expires_at && t("until", { time: moment(expires_at) }),
+    hasEnded(action) ? t("notInForce") : expires_at && t("until", { time: moment(expires_at) }),
     ...(labels ?? []).map((label) => term("badge", label)),
   ].filter(Boolean);
   return html`
     <li class="card">
       <header><h2>${title}</h2><small><time datetime=${created_at}>${moment(created_at)}</time></small></header>
       ${byline}
+      ${action.restriction && html`<p class="restriction">${restrictionOf(action)}</p>`}
       ${target.video_id && html`<${VideoLink} id=${target.video_id} isComment=${target.kind === "comment"} />`}
       ${reason && html`<p class="quoted"><small>${t("reason")}</small><${UserText} as="span" text=${reasonOf(action)} /></p>`}
       ${facts.length > 0 && html`<ul class="chips">${facts.map((fact) => html`<li>${fact}</li>`)}</ul>`}

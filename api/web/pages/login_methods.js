@@ -9,7 +9,7 @@ import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { day, moment } from "../lib/times.js";
-import { Codes } from "../ui/codes.js";
+import { Codes, closeUnsaved } from "../ui/codes.js";
 import { Dialog } from "../ui/dialog.js";
 import { CodeField, Field, Form, OwnPassword } from "../ui/form.js";
 import { html } from "../ui/html.js";
@@ -36,7 +36,7 @@ export function LoginMethods({ me }) {
       if (codes.length === 0) return reload().then(() => isHere() && close());
       // The codes are shown only once, so they must not depend on a further request.
       modal.value = html`
-        <${Dialog} title=${t("saveCodes")} icon="key" onClose=${close} isSticky key="codes">
+        <${Dialog} title=${t("saveCodes")} icon="key" onClose=${closeUnsaved} isSticky key="codes">
           <p class="note"><${Icon} name="shield" />${t("codesRenewed")}</p>
           <${Codes} name=${me.name} codes=${codes} onDone=${close} />
         <//>

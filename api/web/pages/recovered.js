@@ -1,6 +1,8 @@
 // What a password reset or "Secure account" has stopped, and what the owner can do next.
 import { seenRecovery } from "./suspension.js";
 import { goBack } from "../lib/route.js";
+import { site } from "../lib/site.js";
+import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { moment } from "../lib/times.js";
 import { html } from "../ui/html.js";
@@ -23,6 +25,7 @@ export function Recovered({ me }) {
   };
   return html`
     <div class="stack">
+      ${recovery.by_staff && html`<${Removed} me=${me} />`}
       <p class="hint">${t(stopped.length > 0 ? "recovered.hint" : "recovered.nothing", { time: moment(recovery.recovered_at) })}</p>
       ${
         stopped.length > 0 &&
@@ -42,5 +45,27 @@ export function Recovered({ me }) {
       </ul>
       <button class="button main" onClick=${done}>${t("done")}</button>
     </div>
+  `;
+}
+
+/**
+ * What a code from staff has removed, and is not set up again.
+ * @param {Props} props
+ */
+function Removed({ me }) {
+  const sendsMail = useStore(site)?.features?.includes("email");
+  const missing = [
+    me.recovery_code_count === 0 && ["settings/recovery-codes", "key", "newCodes"],
+    sendsMail && !me.email && ["settings/email", "mail", "recovered.addEmail"],
+    !me.has_totp && me.passkey_count === 0 && ["settings/login", "shield", "step.factor"],
+  ].filter(Boolean);
+  return html`
+    <p class="note"><${Icon} name="info" />${t("recovered.removed")}</p>
+    ${
+      missing.length > 0 &&
+      html`
+      <ul class="sheet menu">${missing.map(([to, icon, text]) => html`<${LinkRow} key=${to} to=${to} icon=${icon} text=${t(text)} />`)}</ul>
+    `
+    }
   `;
 }

@@ -1,5 +1,5 @@
 // The pages that take a one-time code and need no login. Links in emails fill in their fields.
-import { useState } from "preact/hooks";
+import { useRef, useState } from "preact/hooks";
 
 import { SecondFactor } from "./login.js";
 import { SLOW, account } from "../lib/account.js";
@@ -16,13 +16,21 @@ import { markPlace } from "../ui/modal.js";
 import { showNotice } from "../ui/notice.js";
 import { Subpage } from "../ui/subpage.js";
 
+const ADDRESS = /^[^@\s]+@[^@\s]+\.[^@\s]+$/;
+
 export function ResetPassword() {
   const link = linkParameters();
   const { features, provider_only } = useStore(site) ?? {};
   const hasEmail = features?.includes("email") && !provider_only;
   const [wantsMail, setWantsMail] = useState(false);
   const [mailedName, setMailedName] = useState(null);
+  const doubted = useRef(null);
   const mail = async ({ name }) => {
+    // A user name can look like an address too, so the same text is accepted the second time.
+    if (ADDRESS.test(name.trim()) && doubted.current !== name) {
+      doubted.current = name;
+      throw Object.assign(new Error("not a user name"), { text: "nameNotAddress", field: "name" });
+    }
     await request("POST", "v1/password-reset-requests", { body: { name: name.trim() }, ...SLOW });
     setMailedName(name.trim());
     setWantsMail(false);
@@ -61,6 +69,7 @@ export function ResetPassword() {
           ? html`<p class="note" role="status"><${Icon} name="mail" />${t("codeMailed")}</p>`
           : html`<p class="hint">${t(link.code ? "resetLinkHint" : provider_only ? "operatorCodeHint" : "resetHint")}</p>`
       }
+      ${!mailedName && html`<p class="note"><${Icon} name="info" />${t("staffCodeRemoves")}</p>`}
       <${NameField} defaultValue=${mailedName ?? link.name} />
       <${CodeField} label=${t("resetCode")} defaultValue=${link.code} />
       <${PasswordField} label=${t("newPassword")} name="new_password" isNew />

@@ -10,7 +10,7 @@ import { goBack } from "../lib/route.js";
 import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
-import { Codes, hasUnsavedCodes, postponedCodes } from "../ui/codes.js";
+import { Codes, closeUnsaved, hasUnsavedCodes, postponedCodes } from "../ui/codes.js";
 import { Dialog } from "../ui/dialog.js";
 import { CodeField, Field, Form, OwnPassword, PasswordField, Switch } from "../ui/form.js";
 import { html } from "../ui/html.js";
@@ -47,9 +47,12 @@ export function SecureAccount({ me }) {
       closeModal();
       goBack("/settings");
     };
-    modal.value = html`<${Dialog} title=${t("secured")} icon="key" isSticky><${Codes} name=${me.name} codes=${codes} onDone=${done} /><//>`;
+    modal.value = html`<${Dialog} title=${t("secured")} icon="key" onClose=${closeUnsaved} isSticky><${Codes} name=${me.name} codes=${codes} onDone=${done} /><//>`;
   };
   const save = ({ old_password, new_password }) => {
+    if (!usesProvider && old_password === new_password) {
+      throw Object.assign(new Error("the same password"), { text: "samePassword", field: "new_password" });
+    }
     const keep_email = keepsEmail ? me.email : undefined;
     return usesProvider
       ? secureProviderAccount(keep_email, show)

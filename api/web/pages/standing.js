@@ -2,15 +2,15 @@
 import { useEffect, useMemo, useState } from "preact/hooks";
 
 import { ActionCard } from "./action.js";
+import { toldOf } from "./outcomes.js";
 import { TEXT_MAX } from "./report.js";
 import { Suspension } from "./suspension.js";
 import { call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { markSeen } from "../lib/notices.js";
-import { knownVideo, useRecords } from "../lib/records.js";
 import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
-import { reasonOf, t, term } from "../lib/texts.js";
+import { reasonOf, t } from "../lib/texts.js";
 import { Dialog } from "../ui/dialog.js";
 import { Field, Form } from "../ui/form.js";
 import { html } from "../ui/html.js";
@@ -19,10 +19,12 @@ import { closeModal, modal } from "../ui/modal.js";
 import { showNotice } from "../ui/notice.js";
 import { UserText } from "../ui/text.js";
 
+/** While one of these is appealed, moderators can play its video. */
+const SHOWS_VIDEO = ["take_down", "hold", "label", "warn"];
+
 export function Standing() {
-  const actions = usePages("me/actions", { growsAfter: ["notification"], staleAfter: ["POST appeals"] });
+  const actions = usePages("me/actions", { staleAfter: ["notification", "POST appeals"] });
   const contact = useStore(site)?.contact;
-  useRecords();
   const isLoaded = actions.items.length > 0;
   useEffect(() => {
     if (isLoaded) markSeen(actions.items);
@@ -33,13 +35,13 @@ export function Standing() {
     <ul class="cards">
       ${actions.items.map(
         (action) => html`
-        <${ActionCard} key=${action.id} action=${action} title=${titleOf(action)}>
+        <${ActionCard} key=${action.id} action=${action} title=${toldOf(action)}>
           ${
             action.can_appeal &&
             html`
             <button class="button" onClick=${() => {
               modal.value = html`<${Appeal} action=${action} />`;
-            }}>${t("appeal")}</button>
+            }}>${t(action.appeal ? "appealAgain" : "appeal")}</button>
           `
           }
         <//>
@@ -56,15 +58,6 @@ export function Standing() {
   `;
 }
 
-/** @param {Schemas["Action"]} action */
-function titleOf({ kind, role, target }) {
-  if (kind === "set_role" && role) return t("roleSet", { role: term("role", role) });
-  // A video that its author has deleted does not return.
-  if (kind === "restore" && (target.kind !== "video" || !knownVideo(target.video_id))) return t("told.reversed");
-  if (kind === "take_down" && ["comment", "message"].includes(target.kind)) return t(`told.take_down.${target.kind}`);
-  return term("told", kind);
-}
-
 function Appeal({ action }) {
   const [text, setText] = useState("");
   const key = useMemo(newKey, [text]);
@@ -76,6 +69,8 @@ function Appeal({ action }) {
     <${Dialog} title=${t("appealTitle")} isSheet isSticky>
       <${Form} action=${t("sendAppeal")} onSubmit=${send} onDone=${closeModal}>
         <${UserText} as="blockquote" text=${reasonOf(action)} />
+        ${action.appeal?.status === "open" && html`<p class="hint">${t("appealReplaces")}</p>`}
+        ${action.target.kind === "video" && SHOWS_VIDEO.includes(action.kind) && html`<p class="hint">${t("appealShowsVideo")}</p>`}
         <${Field} label=${t("appealText")} name="text" rows="4" maxlength=${TEXT_MAX} required autofocus
           hint=${t("appealHint")} value=${text} onInput=${(event) => setText(event.target.value)} />
       <//>

@@ -14,20 +14,24 @@ import { showDialog } from "../ui/later.js";
 /** The time of the latest recovery whose summary the user has closed. */
 export const seenRecovery = persistentStore("seenRecovery", null);
 
-/** Reports that the account is suspended, or else that it was recovered or its name was reset. Renders nothing otherwise. */
+/** Reports that the account is suspended or its name was reset, and that it was recovered. Renders nothing otherwise. */
 export function Suspension({ hasLink = true }) {
   const own = useStore(me);
-  const isSuspended = own?.suspended;
-  const until = useStore(notices).decisions.find(({ kind }) => kind === "suspend")?.expires_at;
-  useEffect(() => {
-    if (isSuspended) refreshNotices();
-  }, [isSuspended]);
   const seen = useStore(seenRecovery);
-  if (own?.recovery && own.recovery.recovered_at !== seen && !isSuspended) return html`<${Recovery} />`;
-  if (own?.name_reset && !isSuspended) return html`<${NameReset} name=${own.name} />`;
-  return (
-    isSuspended &&
-    html`
+  const isRecovered = own?.recovery && own.recovery.recovered_at !== seen;
+  return html`
+    ${own?.suspended && html`<${Suspended} hasLink=${hasLink} />`}
+    ${isRecovered && html`<${Recovery} isByStaff=${own.recovery.by_staff} />`}
+    ${own?.name_reset && !own.suspended && !isRecovered && html`<${NameReset} name=${own.name} />`}
+  `;
+}
+
+function Suspended({ hasLink }) {
+  const until = useStore(notices).decisions.find(({ kind, in_force }) => kind === "suspend" && in_force)?.expires_at;
+  useEffect(() => {
+    refreshNotices();
+  }, []);
+  return html`
     <div class="warning" role="status">
       <${Icon} name="warning" />
       <p>
@@ -36,15 +40,17 @@ export function Suspension({ hasLink = true }) {
         ${hasLink && html`<a href="#/settings/status">${t("seeWhy")}</a>`}
       </p>
     </div>
-  `
-  );
+  `;
 }
 
-function Recovery() {
+function Recovery({ isByStaff }) {
   return html`
     <div class="warning" role="status">
       <${Icon} name="shield" />
-      <p>${t("recovered.banner")}<a href="#/settings/recovered">${t("recovered.open")}</a></p>
+      <p>
+        ${t(isByStaff ? "recovered.staffBanner" : "recovered.banner")}
+        <a href="#/settings/recovered">${t(isByStaff ? "recovered.setUp" : "recovered.open")}</a>
+      </p>
     </div>
   `;
 }

@@ -1,10 +1,12 @@
-// New recovery codes, which the server shows only once, and the reminder to save those of a new account.
-import { useEffect, useState } from "preact/hooks";
+// New recovery codes, which the server shows only once, and the reminder to save them.
+import { useLayoutEffect, useState } from "preact/hooks";
 
 import { html } from "./html.js";
 import { Icon } from "./icon.js";
+import { closeModal } from "./modal.js";
 import { showNotice } from "./notice.js";
 import { copy } from "./share.js";
+import { account } from "../lib/account.js";
 import { accountStore, onChanges } from "../lib/changes.js";
 import { home } from "../lib/server.js";
 import { persistentStore, useStore } from "../lib/store.js";
@@ -13,21 +15,37 @@ import { t } from "../lib/texts.js";
 /** After this time, whoever has the device needs the password to get codes. */
 const POSTPONED_MS = 600_000;
 
-/** Whether the account was created in this browser, and has saved no codes here since. */
+/** Whether the account has got codes in this browser, and has not saved them. */
 export const hasUnsavedCodes = persistentStore("unsavedCodes", null);
-/** The codes of the sign-up, or `null`. They suffice to take over the account, so they are kept only in memory. */
+/** The codes that are not saved yet, or `null`. They suffice to take over the account, so they are kept only in memory. */
 const postponed = accountStore(null);
 
 /** Lets a new member continue, and save `codes` later. */
 export function postponeCodes(codes) {
-  hasUnsavedCodes.value = true;
-  postponed.value = codes.length > 0 ? { codes, until: Date.now() + POSTPONED_MS } : null;
+  remember(account.value.name, codes);
   showNotice(t("codesLater"));
 }
 
-/** Returns the codes of the sign-up while they may be shown, and otherwise `null`. */
+/** Closes a dialog with `Codes` that the user has not saved, and says where they are. */
+export function closeUnsaved() {
+  closeModal();
+  showNotice(t("codesKept"));
+}
+
+/**
+ * @param {string} name
+ * @param {string[]} codes
+ */
+function remember(name, codes) {
+  hasUnsavedCodes.value = true;
+  postponed.value = codes.length > 0 ? { name, codes, until: Date.now() + POSTPONED_MS } : null;
+}
+
+/** Returns the unsaved codes while they may be shown, and otherwise `null`. */
 export function postponedCodes() {
-  return hasUnsavedCodes.value && Date.now() < postponed.value?.until ? postponed.value.codes : null;
+  const { name, codes, until } = postponed.value ?? {};
+  // Securing an account logs it out, so another one may have logged in since.
+  return hasUnsavedCodes.value && name === account.value?.name && Date.now() < until ? codes : null;
 }
 
 export function CodesReminder() {
@@ -42,10 +60,15 @@ export function CodesReminder() {
 /** `name` is the account's. */
 export function Codes({ name, codes, onDone }) {
   const [copyText, setCopyText] = useState("copy");
-  // Newer codes replace those of the sign-up.
-  useEffect(() => {
-    if (codes !== postponed.value?.codes) postponed.value = null;
+  // The earlier codes have ended, so these must outlast the dialog or the page.
+  useLayoutEffect(() => {
+    if (codes !== postponed.value?.codes) remember(name, codes);
   }, [codes]);
+  useLayoutEffect(() => {
+    const ignoreEscape = (event) => event.key === "Escape" && event.preventDefault();
+    addEventListener("keydown", ignoreEscape);
+    return () => removeEventListener("keydown", ignoreEscape);
+  }, []);
   const done = () => {
     hasUnsavedCodes.value = null;
     postponed.value = null;
