@@ -4,3 +4,4 @@ pub(crate) mod lists;
 pub(crate) mod page;
 pub(crate) mod share;
 pub(crate) mod site;
+pub(crate) mod unknown;

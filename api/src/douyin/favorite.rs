@@ -51,7 +51,8 @@ impl Listing for Liked {
         after: Option<u64>,
         limit: usize,
     ) -> Result<Option<Page<VideoItem>>, Fault> {
-        favorite::liked_by(view, self.viewer, self.user, after, limit)
+        let page = favorite::liked_by(view, self.viewer, self.user, after, limit)?;
+        Ok(page.map(|it| list::usable(it, self.viewer)))
     }
 
     fn media_viewer(&self) -> Option<UserId> {

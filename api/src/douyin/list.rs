@@ -21,6 +21,7 @@ use futures_util::stream;
 use model::error::Fault;
 use model::id::UserId;
 use model::page::Page;
+use model::video::VideoItem;
 use parking_lot::Mutex;
 use storage::state::SharedView;
 use tokio::task::AbortHandle;
@@ -88,6 +89,15 @@ pub(crate) trait Listing: Send + Sync + 'static {
     fn media_viewer(&self) -> Option<UserId> {
         None
     }
+}
+
+/// Removes the videos that a client of this API cannot use: a hidden remix has no file, and another user's unlisted
+/// video needs its key.
+pub(crate) fn usable(mut page: Page<VideoItem>, viewer: Option<UserId>) -> Page<VideoItem> {
+    page.items.retain(|it| {
+        !it.access.is_source_unavailable && (it.access.link == 0 || viewer == Some(it.author.id))
+    });
+    page
 }
 
 /// The `limit` that the client requests, at most `most`.

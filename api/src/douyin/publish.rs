@@ -70,7 +70,8 @@ impl Listing for Published {
         after: Option<u64>,
         limit: usize,
     ) -> Result<Option<Page<VideoItem>>, Fault> {
-        video::published_by(view, self.viewer, self.author, after, limit)
+        let page = video::published_by(view, self.viewer, self.author, after, limit)?;
+        Ok(page.map(|it| list::usable(it, self.viewer)))
     }
 
     fn media_viewer(&self) -> Option<UserId> {

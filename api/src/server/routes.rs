@@ -14,7 +14,7 @@ use tower::ServiceBuilder;
 use tower_http::compression::CompressionLayer;
 
 use crate::federation::inbox;
-use crate::pages::{embed, lists, page, share, site};
+use crate::pages::{embed, lists, page, share, site, unknown};
 use crate::server::middleware::Middleware;
 use crate::server::{compression, files, health, nearest, probe};
 use crate::service::app::App;
@@ -92,7 +92,7 @@ pub(crate) fn router(app: &App) -> Router {
             crate::federation::routes::routes(),
             app.clone(),
         ))
-        .fallback(async || ApiError::from(Code::PathUnknown))
+        .fallback_service(unknown::respond.with_state(app.clone()))
         .method_not_allowed_fallback(async || ApiError::from(Code::MethodUnknown))
         .merge(route::router(health_routes(), app.clone()))
         .layer(middleware)

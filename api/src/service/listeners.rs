@@ -157,7 +157,9 @@ impl Registry {
                 wake(user, None, &|it| it.messages = true);
                 wake(peer, None, &|it| it.add_reader(user));
             }
-            Event::Notified { user, .. } | Event::NotificationsChanged { user } => {
+            Event::Notified { user, .. }
+            | Event::NotificationsChanged { user }
+            | Event::FollowRequested { followee: user, .. } => {
                 wake(user, None, &|it| it.notifications = true);
             }
             // Only the user who acted: the other one must not learn of a block or a mute by an event.

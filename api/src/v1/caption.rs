@@ -6,13 +6,15 @@ use axum::response::IntoResponse;
 use http::StatusCode;
 use model::engine::idempotency::fingerprint;
 use model::id::VideoId;
-use model::video::details::{Captions, Cues, SetCaptions};
+use model::video::details::{Captions, Cues, SetCaptions, Version};
 use serde::Serialize;
-use utoipa::ToSchema;
+use utoipa::openapi::path::{Parameter, ParameterIn};
+use utoipa::{IntoParams, ToSchema};
 
 use crate::service::video::details;
 use crate::v1::V1;
 use crate::v1::call::V1Call;
+use crate::v1::openapi::parameter;
 
 /// A video's captions in one language.
 #[derive(Serialize, ToSchema)]
@@ -23,6 +25,8 @@ pub(super) struct CaptionTrack {
     pub(super) url: String,
     /// Whether speech recognition made them, and the author has not corrected them.
     pub(super) automatic: bool,
+    /// It changes with the cues. Pass it as `replaces` to save or remove them without losing a later change.
+    pub(super) version: String,
 }
 
 /// The cue in which a search has found its words.
@@ -39,13 +43,24 @@ pub(super) struct SpokenMatch {
 #[expect(dead_code, reason = "only describes the body")]
 struct CaptionFile(Vec<u8>);
 
+/// Describes the query parameter that [`replaces`] reads.
+pub(super) struct Replaces;
+
+impl IntoParams for Replaces {
+    fn into_params(_: impl Fn() -> Option<ParameterIn>) -> Vec<Parameter> {
+        let text = "The `version` of the captions that you have edited, or `none` if there were none in this language. \
+            If they have changed since, the request fails with `captions_changed`.";
+        vec![parameter(ParameterIn::Query, "replaces", Some(text))]
+    }
+}
+
 /// Set the captions of one of your videos
 ///
 /// `language` is a BCP 47 tag. The file replaces the captions in that language, and automatic ones in any of its variants.
 /// Its times count from the start of the published video. Styles and positions are dropped. An error names the line, and
 /// changes nothing. A camera's telemetry is rejected.
 #[utoipa::path(
-    put, path = "/v1/videos/{id}/captions/{language}", tag = "videos",
+    put, path = "/v1/videos/{id}/captions/{language}", tag = "videos", params(Replaces),
     request_body(content = inline(CaptionFile), content_type = "application/octet-stream"),
     responses((status = 204, description = "The video has these captions"))
 )]
@@ -53,6 +68,7 @@ pub(super) async fn set_captions(State(api): State<V1>, request: Request) -> Han
     let call = V1Call::receive(&api, request, captions::FILE_BYTES_MAX).await?;
     let caller = call.authenticate_writer().await?;
     let (video, language) = target(&call)?;
+    let replaces = replaces(&call)?;
     let cues = call.app.pictures.parse_captions(call.body.clone()).await?;
     let found = call.find(Code::VideoNotFound, |view, viewer| {
         model::video::item(view, viewer, video)
@@ -65,7 +81,14 @@ pub(super) async fn set_captions(State(api): State<V1>, request: Request) -> Han
         return Err(ApiError::invalid(Code::CaptionsInvalid, "body", message));
     }
     let captions = Captions { language, cues };
-    let operation = |captions| SetCaptions { video, captions }.into();
+    let operation = |captions| {
+        SetCaptions {
+            video,
+            captions,
+            replaces,
+        }
+        .into()
+    };
     let sent = fingerprint(&operation(captions.clone()));
     let checked = details::filtered(&call.app, captions).map(operation);
     call.write_checked(caller, sent, checked).await?;
@@ -74,16 +97,24 @@ pub(super) async fn set_captions(State(api): State<V1>, request: Request) -> Han
 
 /// Remove the captions of one of your videos
 #[utoipa::path(
-    delete, path = "/v1/videos/{id}/captions/{language}", tag = "videos",
+    delete, path = "/v1/videos/{id}/captions/{language}", tag = "videos", params(Replaces),
     responses((status = 204, description = "The video has no captions in this language"))
 )]
 pub(super) async fn delete_captions(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_for_withdrawal().await?;
     let (video, language) = target(&call)?;
+    let replaces = replaces(&call)?;
     let cues = Cues::default();
     let captions = Captions { language, cues };
-    call.write_and_respond(caller, SetCaptions { video, captions })
-        .await
+    call.write_and_respond(
+        caller,
+        SetCaptions {
+            video,
+            captions,
+            replaces,
+        },
+    )
+    .await
 }
 
 fn target(call: &V1Call) -> Result<(VideoId, String), ApiError> {
@@ -91,4 +122,15 @@ fn target(call: &V1Call) -> Result<(VideoId, String), ApiError> {
         call.id("id", VideoId)?,
         captions::language(call.path("language")?)?,
     ))
+}
+
+fn replaces(call: &V1Call) -> Result<Option<Version>, ApiError> {
+    let parse = |text| match text {
+        "none" => Ok(Version(None)),
+        _ => u64::from_str_radix(text, 16).map(|tag| Version(Some(tag))),
+    };
+    call.query("replaces")?.map(parse).transpose().map_err(|_| {
+        let message = "replaces must be the `version` of the captions, or `none`";
+        ApiError::invalid(Code::ValueUnknown, "replaces", message)
+    })
 }

@@ -47,7 +47,7 @@ struct ViewReports {
     views: Vec<ViewReport>,
 }
 
-/// A video that has played, however briefly. Omit one that failed to load.
+/// A video that has played, however briefly, or that the user has passed (0 ms). Omit one that failed to load.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct ViewReport {
@@ -131,7 +131,7 @@ pub(super) async fn report_views(call: V1Call) -> HandlerResult {
         let duration_ms = record.media.map(|it| it.original.duration_ms);
         let signal = Signal::of_play(report.watched_ms, duration_ms);
         signals.push((id, signal));
-        if user != Some(record.author) {
+        if report.watched_ms > 0 && user != Some(record.author) {
             let guests = u64::from(signal.is_view() && user.is_none());
             plays.push((
                 id,

@@ -7,7 +7,8 @@ use axum::response::{Html, IntoResponse, Response};
 use http::header::CONTENT_SECURITY_POLICY;
 use serde_json::Value;
 
-use crate::v1::openapi::DOCUMENT;
+use crate::v1::call::V1Call;
+use crate::v1::openapi::{DEFAULT_SITE, DOCUMENT};
 
 const POLICY: &str =
     "default-src 'none'; style-src 'unsafe-inline'; base-uri 'none'; frame-ancestors 'none'";
@@ -22,6 +23,8 @@ details, section { border-top: 1px solid #8886; padding: .4rem 0 }
 summary { cursor: pointer }
 summary b { display: inline-block; width: 4.5em; font-size: .85em }
 summary span { float: right }
+nav ul { columns: 10rem; text-transform: capitalize }
+pre { white-space: pre-wrap; overflow-wrap: anywhere; background: #8882; padding: .75rem }
 code { overflow-wrap: anywhere }
 table { width: 100%; border-collapse: collapse; table-layout: fixed; margin-bottom: .5rem }
 th, td { text-align: left; vertical-align: top; padding: .2rem .5rem .2rem 0 }
@@ -31,15 +34,27 @@ th:last-child { width: 45% }
 <main><h1>yin API reference</h1>
 "#;
 
+/// These tags come first, in this order. The others follow by name.
+const FIRST_TAGS: [&str; 5] = ["feeds", "videos", "comments", "users", "sessions"];
+const EXAMPLE: &str = r#"# The latest videos. Reading needs no token.
+curl "$SITE/v1/feeds/latest?limit=5"
+
+# Log in. The response has your "token".
+curl "$SITE/v1/sessions" -d '{"name": "NAME", "password": "PASSWORD"}'
+
+# Publish a video.
+curl "$SITE/v1/videos" -H "Authorization: Bearer TOKEN" -F file=@clip.mp4 -F title=Hello"#;
+
 /// `GET /v1/docs`
-pub(super) async fn serve() -> Response {
+pub(super) async fn serve(call: V1Call) -> Response {
     static PAGE: LazyLock<String> = LazyLock::new(|| {
         let document = serde_json::from_str(&DOCUMENT).expect("the document is JSON");
         let mut html = HEAD.to_owned();
         write_page(&document, &mut html).expect("writing to a string cannot fail");
         html
     });
-    ([(CONTENT_SECURITY_POLICY, POLICY)], Html(PAGE.as_str())).into_response()
+    let page = PAGE.replacen(DEFAULT_SITE, &escape_html(call.site().as_str()), 1);
+    ([(CONTENT_SECURITY_POLICY, POLICY)], Html(page)).into_response()
 }
 
 fn write_page(document: &Value, html: &mut String) -> fmt::Result {
@@ -51,9 +66,14 @@ fn write_page(document: &Value, html: &mut String) -> fmt::Result {
         operations
             .extend(members(item).map(|(method, it)| (text(&it["tags"][0]), path, method, it)));
     }
-    operations.sort_by(|one, other| one.0.cmp(&other.0));
-    for group in operations.chunk_by(|one, other| one.0 == other.0) {
-        writeln!(html, "<h2>{}</h2>", group[0].0)?;
+    operations.sort_by_cached_key(|(tag, ..)| {
+        let place = FIRST_TAGS.iter().position(|it| it == tag);
+        (place.unwrap_or(FIRST_TAGS.len()), tag.clone())
+    });
+    let groups = operations.chunk_by(|one, other| one.0 == other.0);
+    write_introduction(groups.clone().map(|it| it[0].0.as_str()), html)?;
+    for group in groups {
+        writeln!(html, r#"<h2 id="{0}">{0}</h2>"#, group[0].0)?;
         for (_, path, method, operation) in group {
             let method = method.to_uppercase();
             let summary = text(&operation["summary"]);
@@ -65,7 +85,7 @@ fn write_page(document: &Value, html: &mut String) -> fmt::Result {
             html.push_str("</details>\n");
         }
     }
-    html.push_str("<h2>Types</h2>\n");
+    html.push_str("<h2 id=\"types\">Types</h2>\n");
     for (name, schema) in members(&document["components"]["schemas"]) {
         let description = text(&schema["description"]);
         writeln!(
@@ -84,6 +104,20 @@ fn write_page(document: &Value, html: &mut String) -> fmt::Result {
         html.push_str("</section>\n");
     }
     html.write_str("</main></html>\n")
+}
+
+/// Writes the example, and the table of contents for these `tags`.
+fn write_introduction<'a>(tags: impl Iterator<Item = &'a str>, html: &mut String) -> fmt::Result {
+    let example = escape_html(EXAMPLE);
+    writeln!(
+        html,
+        "<h2>Example</h2><pre>SITE={DEFAULT_SITE}\n\n{example}</pre>"
+    )?;
+    html.push_str("<nav><h2>Contents</h2><ul>\n");
+    for tag in tags.chain(["types"]) {
+        writeln!(html, r##"<li><a href="#{tag}">{tag}</a>"##)?;
+    }
+    html.write_str("</ul></nav>\n")
 }
 
 fn write_operation(operation: &Value, html: &mut String) -> fmt::Result {

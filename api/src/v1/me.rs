@@ -13,9 +13,8 @@ use raft::interface::Written;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::service::account::profile::{self, AVATAR_BYTES_MAX};
+use crate::service::account::profile::{self, AVATAR_BYTES_MAX, Texts};
 use crate::service::call::session::{Caller, Reader};
-use crate::service::text::Input;
 use crate::v1::V1;
 use crate::v1::call::{V1Call, ok};
 use crate::v1::privacy::Privacy;
@@ -131,6 +130,9 @@ struct ProfileUpdate {
     display_name: Option<String>,
     #[schema(max_length = 300, nullable = false)]
     bio: Option<String>,
+    /// Removes your avatar in the same change.
+    #[schema(nullable = false)]
+    remove_avatar: Option<bool>,
 }
 
 #[derive(Deserialize, ToSchema)]
@@ -212,12 +214,12 @@ pub(super) async fn get_me(call: V1Call) -> HandlerResult {
 )]
 pub(super) async fn update_me(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_for_withdrawal().await?;
-    let ProfileUpdate { display_name, bio } = call.json()?;
-    let display_name = display_name
-        .as_deref()
-        .map(|it| Input::new("display_name", it));
-    let bio = bio.as_deref().map(|it| Input::new("bio", it));
-    let written = profile::edit(&call, caller, display_name, bio).await?;
+    let update: ProfileUpdate = call.json()?;
+    let texts = Texts {
+        display_name: update.display_name.as_deref(),
+        bio: update.bio.as_deref(),
+    };
+    let written = profile::edit(&call, caller, texts, update.remove_avatar == Some(true)).await?;
     respond_after(&call, caller, &written).await
 }
 
@@ -240,16 +242,25 @@ pub(super) async fn set_language(call: V1Call) -> HandlerResult {
 
 /// Upload your avatar
 ///
-/// The image is cropped to a square and re-encoded without its metadata.
+/// The image is cropped to a square and re-encoded without its metadata. The parameters change your profile as
+/// `PATCH /v1/me` does, in the same step: after an error, nothing has changed.
 #[utoipa::path(
     put, path = "/v1/me/avatar", tag = "accounts",
+    params(
+        ("display_name" = Option<String>, Query, nullable = false, description = "Your new display name."),
+        ("bio" = Option<String>, Query, nullable = false, description = "Your new bio."),
+    ),
     request_body(content = inline(Image), content_type = "application/octet-stream"),
     responses((status = 200, description = "Your profile", body = Me))
 )]
 pub(super) async fn set_avatar(State(api): State<V1>, request: Request) -> HandlerResult {
     let call = V1Call::receive(&api, request, AVATAR_BYTES_MAX).await?;
     let caller = call.authenticate_writer().await?;
-    let written = profile::set_avatar(&call, caller, &call.body).await?;
+    let texts = Texts {
+        display_name: call.query("display_name")?,
+        bio: call.query("bio")?,
+    };
+    let written = profile::set_avatar(&call, caller, &call.body, texts).await?;
     respond_after(&call, caller, &written).await
 }
 

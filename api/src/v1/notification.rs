@@ -7,10 +7,10 @@ use model::id::UserId;
 use model::moderation::action::Measure;
 use model::privacy::visibility::Role;
 use model::social::conversation::{self, Folder};
-use model::social::group;
 use model::social::notification::{
     self, Kind, NotificationItem, ReadNotifications, SetNotifications,
 };
+use model::social::{group, relation};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -81,11 +81,31 @@ pub(super) struct Unread {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     group_messages: Option<u64>,
+    /// The number of requests that have `request_messages`. Absent if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    message_requests: Option<u64>,
+    /// The number of follow requests that await your decision, up to 200. Absent if there are none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub(super) follow_requests: Option<u64>,
 }
 
 impl Unread {
+    pub(super) fn count_notifications(
+        &mut self,
+        view: &impl View,
+        user: UserId,
+    ) -> Result<(), Fault> {
+        self.notifications = notification::unread_count(view, user)?;
+        self.follow_requests = Some(relation::request_count(view, user)?).filter(|it| *it > 0);
+        Ok(())
+    }
+
     pub(super) fn count_messages(&mut self, view: &impl View, user: UserId) -> Result<(), Fault> {
-        self.request_messages = conversation::unread_total(view, user, Folder::Requests)?;
+        let requests = conversation::unread_counts(view, user, Folder::Requests)?;
+        self.request_messages = requests.iter().sum();
+        self.message_requests = (!requests.is_empty()).then_some(requests.len() as u64);
         let in_groups = group::unread_total(view, user)?;
         let accepted = conversation::unread_total(view, user, Folder::Accepted)?;
         self.group_messages = (in_groups > 0).then_some(in_groups);
@@ -115,7 +135,7 @@ pub(super) struct NotificationPreferences {
     replies: Option<bool>,
     #[schema(nullable = false)]
     mentions: Option<bool>,
-    /// Includes follow requests.
+    /// Includes follow requests, and the acceptance of yours.
     #[schema(nullable = false)]
     follows: Option<bool>,
     #[schema(nullable = false)]
@@ -206,10 +226,8 @@ pub(super) async fn read_notifications(call: V1Call) -> HandlerResult {
 )]
 pub(super) async fn get_unread(call: V1Call) -> HandlerResult {
     let (reader, caller) = call.read_as_caller().await?;
-    let mut unread = Unread {
-        notifications: notification::unread_count(&reader.view, caller.user)?,
-        ..Unread::default()
-    };
+    let mut unread = Unread::default();
+    unread.count_notifications(&reader.view, caller.user)?;
     unread.count_messages(&reader.view, caller.user)?;
     Ok(ok(&unread))
 }

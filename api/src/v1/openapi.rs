@@ -13,7 +13,7 @@ use futures_util::future::BoxFuture;
 use http::Method;
 use utoipa::openapi::path::{Operation, Parameter, ParameterBuilder, ParameterIn, PathItem};
 use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityRequirement, SecurityScheme};
-use utoipa::openapi::{self, Content, Info, OpenApi, Ref, RefOr, Required, Schema};
+use utoipa::openapi::{self, Content, Info, OpenApi, Ref, RefOr, Required, Schema, Server};
 use utoipa::{PartialSchema, ToSchema};
 use utoipa_axum::router::UtoipaMethodRouter;
 
@@ -28,6 +28,9 @@ const DESCRIPTION: &str = "Short videos, users, comments and chat. Ids are strin
     `application/problem+json` (RFC 9457). For resumable uploads, point a tus 1.0 client at `/v1/uploads`.";
 const IDEMPOTENCY_KEY: &str = "A unique key of 1 to 255 characters. A retry with the same key within an hour, \
     on any node, takes effect only once.";
+
+/// The server in the reference document. A node names the site instead.
+pub(super) const DEFAULT_SITE: &str = "http://localhost:8080";
 
 /// The document as JSON.
 pub(super) static DOCUMENT: LazyLock<String> = LazyLock::new(|| known_values::fill(template()));
@@ -214,13 +217,15 @@ pub(super) fn template() -> String {
             SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer)),
         );
     let mut document = OpenApi::new(info, paths);
+    document.servers = Some(vec![Server::new(DEFAULT_SITE)]);
     document.components = Some(components.build());
     document.to_pretty_json().expect("the document is JSON") + "\n"
 }
 
 /// `GET /v1/openapi.json`
-pub(super) async fn serve() -> Response {
-    json(DOCUMENT.as_str())
+pub(super) async fn serve(call: V1Call) -> Response {
+    let quoted = |url: &str| serde_json::Value::from(url).to_string();
+    json(DOCUMENT.replacen(&quoted(DEFAULT_SITE), &quoted(call.site().as_str()), 1))
 }
 
 #[cfg(test)]
@@ -306,12 +311,8 @@ mod tests {
         }
     }
 
-    #[tokio::test]
-    async fn the_reference_page_is_current() {
-        let body = axum::body::to_bytes(serve().await.into_body(), usize::MAX)
-            .await
-            .unwrap();
-        expect_test::expect_file!["../../../docs/reference/openapi.json"]
-            .assert_eq(str::from_utf8(&body).unwrap());
+    #[test]
+    fn the_reference_page_is_current() {
+        expect_test::expect_file!["../../../docs/reference/openapi.json"].assert_eq(&DOCUMENT);
     }
 }

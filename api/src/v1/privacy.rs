@@ -62,6 +62,8 @@ impl From<visibility::Privacy> for Privacy {
 }
 
 /// Change your privacy settings
+///
+/// Turning `private` off accepts the follow requests that wait: the first 50 at once, and the others shortly afterwards.
 #[utoipa::path(
     patch, path = "/v1/me/privacy", tag = "privacy", request_body = PrivacyUpdate,
     responses((status = 200, description = "Your settings", body = Privacy))

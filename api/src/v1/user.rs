@@ -4,7 +4,7 @@ use api_video::delivery::url;
 use model::account::user::{self, Profile};
 use model::error::Fault;
 use model::id::UserId;
-use model::privacy::visibility::UserState;
+use model::privacy::visibility::{MessagesFrom, UserState};
 use model::social::marks;
 use model::social::relation::{self, Follow, Unfollow};
 use serde::Serialize;
@@ -74,6 +74,10 @@ pub(super) struct User {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     follows_you: Option<bool>,
+    /// Present if this user accepts no messages from the viewer. Only in `/v1/users/{id}`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    messages_restricted: Option<bool>,
 }
 
 page!(UserPage of User);
@@ -105,6 +109,7 @@ impl User {
             requested: follows_you.map(|_| profile.is_requested),
             followed: follows_you.map(|_| profile.is_follow),
             follows_you,
+            messages_restricted: None,
         }
     }
 
@@ -198,9 +203,15 @@ pub(super) async fn get_user(call: V1Call) -> HandlerResult {
         user::profile(view, viewer, id)
     });
     let (reader, profile) = found.await?;
-    Ok(ok(
-        &User::of(&call, &reader, profile)?.with_address(&reader)?
-    ))
+    let senders = profile.standing.privacy.messages_from;
+    let mut user = User::of(&call, &reader, profile)?.with_address(&reader)?;
+    let is_restricted = match senders {
+        MessagesFrom::Everyone => false,
+        MessagesFrom::Following => user.follows_you == Some(false),
+        MessagesFrom::Nobody => true,
+    };
+    user.messages_restricted = is_restricted.then_some(true);
+    Ok(ok(&user))
 }
 
 /// List a user's followers

@@ -251,6 +251,7 @@ impl Video {
             language: it.language.clone(),
             url: urls.captions(call.site(), &item, it),
             automatic: it.is_automatic,
+            version: format!("{:016x}", it.tag),
         };
         let schedule = item.schedule.filter(|_| is_own);
         let import_key = item.origin.import_key().filter(|_| is_own);

@@ -175,7 +175,15 @@ async fn telemetry_is_rejected_and_what_was_stored_earlier_is_not_shown() {
     let captions = Captions { language, cues };
     let token = &anna.user.as_ref().unwrap().token;
     cluster
-        .propose_as(Some(token), SetCaptions { video, captions }.into())
+        .propose_as(
+            Some(token),
+            SetCaptions {
+                video,
+                captions,
+                replaces: None,
+            }
+            .into(),
+        )
         .await;
     anna.caption(&path, "de", "Wolken").await.is(204);
     let found = &anna.get("/search/videos?q=wolken").await["items"][0];

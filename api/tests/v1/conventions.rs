@@ -355,5 +355,10 @@ async fn the_reference_page_shows_every_operation_and_type() {
         assert!(page.contains(&format!("id=\"{name}\"")), "{name}");
     }
     assert!(page.contains("<code>next_cursor</code><td>string, optional"));
-    assert!(!page.contains("<script") && !page.contains("://"));
+    // The only URL is that of the site, in the example.
+    let site = document["servers"][0]["url"].as_str().unwrap();
+    let request = api.request("GET /docs").build().unwrap();
+    assert_eq!(request.url().as_str(), format!("{site}/v1/docs"));
+    assert!(page.contains(&format!("SITE={site}\n")) && page.contains("href=\"#videos\""));
+    assert!(!page.contains("<script") && page.matches("://").count() == 1);
 }

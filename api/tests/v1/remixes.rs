@@ -1,4 +1,6 @@
 //! Remixes in responses, media requests and exports. The tests commit the results of their jobs, without ffmpeg.
+mod hiding;
+
 use model::id::{NodeId, UserId, VideoId};
 use model::privacy::purge::{Purge, PurgeId};
 use model::privacy::visibility::Role;
@@ -355,12 +357,13 @@ async fn cached_feeds_do_not_name_a_source_to_a_viewer_whom_its_author_blocks() 
     site.anna
         .run(format!("PUT /users/{}/block", blocked.id()))
         .await;
-    let duet = site.duet().await;
+    let remix = site.remix("sound", &[]).await.is(201);
+    site.render(&remix, ["mixed", "own"]).await;
     for feed in ["/feeds/latest?limit=1", "/feeds/trending"] {
         for (viewer, sees_source) in [(&site.guest, true), (&blocked, false), (&site.guest, true)] {
             let items = viewer.get(feed).await["items"].take();
             let mut items = items.as_array().unwrap().iter();
-            let shown = items.find(|it| it["id"] == duet["id"]).unwrap();
+            let shown = items.find(|it| it["id"] == remix["id"]).unwrap();
             assert_eq!(
                 shown["remix"].get("source_author").is_some(),
                 sees_source,

@@ -1,18 +1,14 @@
 //! The leader's job that reviews remixes after their sources have changed; see [`model::video::remix::review`].
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result};
 use futures_util::future::BoxFuture;
-use model::engine::command::Reply;
 use model::video::remix::review::{self, ReviewRemixes};
 use raft::interface::Consistency;
 use raft::replica::Replica;
-use tokio::time::{Instant, sleep};
 
 use crate::job::{Job, Progress, Spec};
-use crate::purge::PAUSE_FACTOR;
-
-const TIMEOUT: Duration = Duration::from_secs(10);
+use crate::step::{self, TIMEOUT};
 
 /// Works through the queued reviews, one step at a time.
 pub struct RemixReviewer {
@@ -35,14 +31,9 @@ impl Job for RemixReviewer {
                 return Ok(Progress::Done);
             }
             drop(view);
-            let started = Instant::now();
             let step = ReviewRemixes { limit: self.limit };
-            let reply = self.replica.propose(step.into(), TIMEOUT).await;
-            if let Reply::Rejected(rejection) = reply.context("proposing a review of remixes")? {
-                bail!(rejection);
-            }
-            sleep(started.elapsed() * PAUSE_FACTOR).await;
-            Ok(Progress::More)
+            let proposed = step::propose(&self.replica, step.into()).await;
+            proposed.context("proposing a review of remixes")
         })
     }
 }

@@ -210,6 +210,9 @@ pub enum Rejection {
     RemixNotAllowed,
     #[error("a remix contains at most 4 other videos: choose an earlier video of this chain")]
     TooManySources,
+
+    #[error("the captions have changed since you loaded them: load them again")]
+    CaptionsChanged,
 }
 
 /// This replica could not read its state or understand a record. The fault lies in this machine,

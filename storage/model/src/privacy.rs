@@ -6,6 +6,7 @@ pub mod deletion;
 pub mod erasure;
 pub mod hold;
 pub mod journal;
+pub(crate) mod link;
 pub mod purge;
 pub mod reach;
 pub mod visibility;
@@ -18,6 +19,7 @@ use crate::engine::command::{Operation, Reply};
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::privacy::visibility::{Access, Audience, MessagesFrom};
+use crate::social::relation::approval;
 
 /// What an author chooses about a video. `None` means unchanged, or the default for a new video.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -79,6 +81,7 @@ impl SetPrivacy {
         let mut standing = visibility::standing(&tx.db, user)?;
 
         let privacy = &mut standing.privacy;
+        let becomes_public = privacy.is_private && self.is_private == Some(false);
         set(&mut privacy.is_private, self.is_private);
         set(&mut privacy.hides_likes, self.hides_likes);
         set(&mut privacy.messages_from, self.messages_from);
@@ -87,6 +90,9 @@ impl SetPrivacy {
         set(&mut labels.is_sensitive, self.hides_sensitive);
         set(&mut labels.is_ai_generated, self.hides_ai_generated);
         user::set_standing(tx, user, standing)?;
+        if becomes_public && tx.has_v0_14() {
+            approval::begin(tx, user)?;
+        }
         Ok(Reply::Done)
     }
 }

@@ -157,6 +157,7 @@ impl VideoItem {
         let access = consent::restrict(self.access, self.media.as_ref());
         from.sees_video(&access, &self.author.standing, context)
             && !(is_unavailable && matches!(context, Context::Feed(_)))
+            && !self.remix.as_ref().is_some_and(|it| it.shows_blocked)
     }
 
     /// Returns the best file that plays everywhere, or the uploaded one if there is none.

@@ -23,7 +23,7 @@ pub(super) fn check(oracle: &Oracle, view: &Memory, stats: &mut Stats) -> Result
             let page = video::published_by(view, viewer, known.author, None, usize::MAX)
                 .map_err(faulty)?;
             let is_listed = page.is_some_and(|page| page.iter().any(|it| it.id == known.id));
-            same("friends", &is_listed, &oracle.shows(viewer, known))?;
+            same("friends", &is_listed, &oracle.lists_video(viewer, known))?;
 
             let follows = oracle.follows().contains(&(me, known.author));
             let is_followed = oracle.follows().contains(&(known.author, me));

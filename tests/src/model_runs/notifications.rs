@@ -73,6 +73,7 @@ fn is_true(oracle: &Oracle, me: UserId, item: &NotificationItem) -> bool {
         let stands = match (item.kind, video) {
             (Kind::Like, Some(it)) => it.author == me && oracle.likes().contains(&(actor, it.id)),
             (Kind::Follow, _) => oracle.follows().contains(&(actor, me)),
+            (Kind::FollowAccepted, _) => oracle.follows().contains(&(me, actor)),
             (Kind::FollowRequest, _) => oracle.relations.requests.contains(&(actor, me)),
             _ => item.comment.iter().all(|shown| {
                 let mut all = oracle.comments().iter();
@@ -82,6 +83,5 @@ fn is_true(oracle: &Oracle, me: UserId, item: &NotificationItem) -> bool {
         let is_muted = oracle.relations.mutes.contains(&(me, actor));
         stands && actor != me && !is_muted && oracle.lists(Some(me), actor)
     };
-    video.is_none_or(|it| oracle.shows(Some(me), it))
-        && item.actor.iter().all(|it| is_true_of(it.id))
+    video.is_none_or(|it| oracle.recalls(me, it)) && item.actor.iter().all(|it| is_true_of(it.id))
 }

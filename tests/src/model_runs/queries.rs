@@ -255,10 +255,11 @@ impl Query<'_> {
         let is_open = oracle.is_inside(viewer, user)
             && (viewer == Some(user) || !oracle.standing(user).privacy.hides_likes);
         let shows = |id| {
-            oracle
-                .videos()
-                .iter()
-                .any(|it| it.id == id && oracle.shows(viewer, it))
+            let mut videos = oracle.videos().iter().filter(|it| it.id == id);
+            videos.any(|it| match viewer == Some(user) {
+                true => oracle.recalls(user, it) && !oracle.shows_blocked(viewer, it),
+                false => oracle.lists_video(viewer, it),
+            })
         };
         let edges = oracle
             .likes()
@@ -294,7 +295,7 @@ impl Query<'_> {
         let newest = videos.into_iter().rev().filter(|it| {
             oracle.shows(None, it)
                 && !it.media.as_ref().is_some_and(|it| it.is_unavailable())
-                && oracle.shows(viewer, it)
+                && oracle.lists_video(viewer, it)
                 && !has(&oracle.relations.mutes, viewer, Some(it.author))
                 && !it.access.labels.intersects(hidden.unwrap_or_default())
         });
@@ -378,7 +379,7 @@ impl Query<'_> {
         let known: Vec<_> = videos
             .into_iter()
             .rev()
-            .filter(|it| it.author == user && self.oracle.shows(viewer, it))
+            .filter(|it| it.author == user && self.oracle.lists_video(viewer, it))
             .map(|it| it.id)
             .collect();
         let after = cursor(rng, &known);

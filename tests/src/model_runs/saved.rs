@@ -23,8 +23,8 @@ pub(super) fn check(oracle: &Oracle, view: &Memory, me: UserId) -> Result<(), Br
         .rev()
         .filter(|it| it.0 == me)
         .filter_map(|it| find(it.1));
-    let known =
-        known.filter(|it| it.access.audience != Audience::Unlisted && oracle.shows(Some(me), it));
+    let known = known
+        .filter(|it| it.access.audience != Audience::Unlisted && oracle.lists_video(Some(me), it));
     same(
         "bookmarks",
         &Vec::from_iter(seen.iter().map(|it| it.id)),
@@ -53,7 +53,7 @@ fn following_feed(oracle: &Oracle, me: UserId) -> Vec<VideoId> {
     let mut entries = Vec::new();
     for (index, it) in oracle.videos().iter().enumerate() {
         let is_shown = is_wanted(it.author)
-            && oracle.shows(Some(me), it)
+            && oracle.lists_video(Some(me), it)
             && it.access.audience != Audience::Unlisted
             && !it
                 .access

@@ -317,6 +317,12 @@ impl Steps {
             5 => EditProfile {
                 display_name: optional,
                 bio: address,
+                avatar: rng.in_thousand(400).then(|| SetAvatar {
+                    image: rng.in_thousand(600).then(|| BlobRef {
+                        sha256: [byte; 32],
+                        ..self.blob(rng)
+                    }),
+                }),
             }
             .into(),
             6 => SetAvatar {

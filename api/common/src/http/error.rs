@@ -127,6 +127,7 @@ codes! {
     3033 TooManyGroups         200 409 "a user is in at most 100 groups, and one friend can add them to at most 40 of these: they must leave one first";
     3034 RemixNotAllowed       200 403 "this video cannot be remixed: it and each video in it must be ready and public, and allow remixes";
     3035 TooManySources        200 403 "a remix contains at most 4 other videos: choose an earlier video of this chain";
+    3036 CaptionsChanged       200 409 "the captions have changed since you loaded them: load them again";
     3039 TooManyPins           200 409 "at most 3 videos can be pinned: unpin one first";
     3040 MessageNotFound       200 404 "no such message";
     3041 ReportNotFound        200 404 "no such report";
@@ -354,6 +355,7 @@ impl From<Rejection> for ApiError {
             Rejection::NameConfusable => Code::NameConfusable,
             Rejection::FederationOff => Code::FederationOff,
             Rejection::HandlePermanent => Code::HandlePermanent,
+            Rejection::CaptionsChanged => Code::CaptionsChanged,
             Rejection::TooManyCaptions => Code::TooManyCaptions,
             Rejection::SecondFactorRequired => Code::SecondFactorRequired,
             Rejection::ChallengeExpired => Code::ChallengeExpired,

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use api_common::options::Current;
+use api_video::delivery::url;
 use futures_util::future::BoxFuture;
 use jobs::{Job, Progress, Spec};
 use model::account::alert::Alert;
@@ -241,7 +242,13 @@ fn payload(view: &SharedView, user: UserId, entry: PushEntry) -> Result<Option<P
             unread.map(|it| {
                 let url = match (&it.video, &it.comment) {
                     (Some(video), Some(comment)) => {
-                        format!("/#/video/{}?comment={}", video.id, comment.id)
+                        let key = url::key(video).map(|it| format!("&key={it}"));
+                        format!(
+                            "/#/video/{}?comment={}{}",
+                            video.id,
+                            comment.id,
+                            key.unwrap_or_default()
+                        )
                     }
                     _ => "/#/inbox".to_owned(),
                 };

@@ -135,13 +135,11 @@ impl SharedVideos {
             is_sensitive: items.iter().any(|it| it.access.labels.is_sensitive),
             is_ai_generated: items.iter().any(|it| it.access.labels.is_ai_generated),
         };
-        let sources = items
-            .iter()
-            .filter_map(|it| it.remix.as_ref()?.source.as_ref());
+        let remixes = items.iter().filter_map(|it| it.remix.as_ref());
         Self {
             ids,
             authors,
-            source_authors: sources.map(|(_, author)| author.id).collect(),
+            source_authors: remixes.flat_map(|it| &it.source_authors).copied().collect(),
             labels,
         }
     }

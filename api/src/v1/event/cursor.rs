@@ -39,7 +39,7 @@ model::named! {
         Notification = "notification": "new, or a group that has grown",
         Unread = "unread": "at the start, and when a count changes",
         Read = "read": "a user has read your messages",
-        Video = "video": "its processing has ended",
+        Video = "video": "its processing has ended, or it is a remix that has become unavailable",
         MessageDeleted = "message_deleted": "only while you are connected, and not for each of many at once",
         Folder = "folder": "a conversation has moved; sent like `message_deleted`",
         MessageChanged = "message_changed": "its reactions have changed; sent like `message_deleted`",
@@ -210,7 +210,7 @@ impl Cursor {
     pub(super) fn recount(&mut self) {
         let unread = self.unread.unwrap_or_default();
         self.awaits_messages |= unread.messages > 0;
-        self.awaits_notifications |= unread.notifications > 0;
+        self.awaits_notifications |= unread.notifications > 0 || unread.follow_requests.is_some();
     }
 
     /// Returns the next events, encoded. Without `may_scan`, notifications wait. With `may_ping`, the batch is not
@@ -235,7 +235,7 @@ impl Cursor {
         }
         if self.awaits_notifications && may_scan {
             self.notifications(call, reader)?;
-            unread.notifications = notification::unread_count(view, user)?;
+            unread.count_notifications(view, user)?;
         }
         self.read_marks(view)?;
         self.changed_messages(call, reader)?;

@@ -67,10 +67,17 @@ pub fn embed_page(site: &BaseUrl, item: &VideoItem) -> String {
 
 fn page_of(site: &BaseUrl, folder: &str, item: &VideoItem) -> String {
     let page = [site.as_str(), folder, itoa::Buffer::new().format(item.id.0)].concat();
-    match item.access.link {
-        0 => page,
-        link => format!("{page}?key={link:016x}"),
+    match key(item) {
+        None => page,
+        Some(key) => format!("{page}?key={key}"),
     }
+}
+
+/// Returns the `key` in the links of an unlisted video.
+#[must_use]
+pub fn key(item: &VideoItem) -> Option<String> {
+    let link = item.access.link;
+    (link != 0).then(|| format!("{link:016x}"))
 }
 
 /// Parses the `key` of a [`video_page`].

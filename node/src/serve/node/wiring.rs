@@ -6,6 +6,7 @@ use std::time::Duration;
 use api::Https;
 use api::operator::Operator;
 use jobs::Job;
+use jobs::approvals::Approver;
 use jobs::purge::Purger;
 use jobs::remixes::RemixReviewer;
 use jobs::rotation::KeyRotation;
@@ -190,6 +191,7 @@ impl RunningNode {
             }),
             PublishScheduled::job(replica(), self.clock.clone()),
             Box::new(Purger::new(replica(), Duration::from_secs(1), 200)),
+            Box::new(Approver { replica: replica() }),
             Box::new(RemixReviewer {
                 replica: replica(),
                 interval: Duration::from_secs(1),

@@ -86,7 +86,14 @@ impl World {
         let language = language.to_owned();
         let cues = Cues((0..).zip(texts).map(cue).collect());
         let captions = Captions { language, cues };
-        self.run(Some(0), SetCaptions { video, captions });
+        self.run(
+            Some(0),
+            SetCaptions {
+                video,
+                captions,
+                replaces: None,
+            },
+        );
     }
 
     fn describe(&mut self, video: VideoId, description: &str) {
@@ -168,7 +175,14 @@ fn results_follow_likes_edits_and_deletions() {
     world.run(Some(0), DeleteVideo { video: videos[0] });
     let display_name = Some("小狗".to_owned());
     let bio = None;
-    world.run(Some(1), EditProfile { display_name, bio });
+    world.run(
+        Some(1),
+        EditProfile {
+            display_name,
+            bio,
+            avatar: None,
+        },
+    );
     check(&world, "猫", "#猫#貓|猫1;猫|猫王;猫 1");
     check(&world, "狗", "#狗;猫;狗 1");
     world.run(None, ForceDelete::Account(user));

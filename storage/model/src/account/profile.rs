@@ -32,6 +32,8 @@ pub struct AvatarId {
 pub struct EditProfile {
     pub display_name: Option<String>,
     pub bio: Option<String>,
+    #[serde(skip)]
+    pub avatar: Option<SetAvatar>,
 }
 
 /// Sets the actor's avatar to an image that is already in the bucket. `None` restores the default.
@@ -77,6 +79,9 @@ impl EditProfile {
             ..old
         };
 
+        if let Some(avatar) = self.avatar {
+            return avatar.store(tx, user, new);
+        }
         tx.db.put(&key::UserById { user }, &new);
         tx.emit(Event::ProfileEdited { user });
         Ok(Reply::Done)

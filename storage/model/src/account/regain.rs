@@ -101,6 +101,7 @@ pub(super) fn apply(
     record.stopped.covers += cancel_covers(tx, user)?;
     record.stopped.uploads += upload::end_unfinished(tx, user)?;
     record.stopped.follow_requests += relation::withdraw_requests(tx, user)?;
+    relation::approval::cancel(tx, user)?;
     ticket::end_all(tx, user)?;
 
     let is_by_staff = means == Means::StaffCode;

@@ -202,7 +202,7 @@ commands! {
     29 ReportBackup in cluster::backup: Essential,
     31 Login in account::user: Essential,
     32 EndSession in account::token: Essential,
-    33 EditProfile in account::profile: Essential,
+    33 EditProfile in account::profile: EssentialIf(|it| it.avatar.as_ref().is_none_or(|it| it.image.is_none())),
     34 SetAvatar in account::profile: EssentialIf(|it| it.image.is_none()),
     35 ChangePassword in account: Essential,
     36 SetRecoveryCodes in account: Essential,
@@ -231,6 +231,7 @@ commands! {
     58 SetMute in privacy::block: Essential,
     59 AcceptFollower in social::relation: Ordinary,
     60 RemoveFollower in social::relation: Essential,
+    188 ApproveRequests in social::relation::approval: Ordinary [since V0_14],
 
     // Deletion.
     61 DeleteVideo in privacy::deletion: Essential,
@@ -363,6 +364,8 @@ commands! {
     145 EditSchedule of EditVideo,
     175 PublishExtended of Publish [since V0_13],
     176 EditPermissions of EditVideo [since V0_13],
+    189 ReplaceCaptions of SetCaptions [since V0_14],
+    190 EditWithAvatar of EditProfile [since V0_14],
     163 ReceiveSuspended of Receive [since V0_12],
     167 ExtendUpload of AppendUpload [since V0_12],
     172 SendKeepingUnread of SendMessage [since V0_13],

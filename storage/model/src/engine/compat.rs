@@ -1,11 +1,13 @@
 //! The encodings that commands have gained over time, and the earlier forms of their fields.
 mod chat;
+mod profile;
 mod video;
 
 use serde::{Deserialize, Serialize};
 
 pub(super) use self::chat::{ReportInGroup, SendKeepingUnread, SendReply, SendVideo};
-pub(super) use self::video::{EditPermissions, PublishExtended};
+pub(super) use self::profile::EditWithAvatar;
+pub(super) use self::video::{EditPermissions, PublishExtended, ReplaceCaptions};
 use crate::account::login::{Challenge, Proof, SecondFactor};
 use crate::account::methods::ExternalIdentity;
 use crate::account::registration::Register;

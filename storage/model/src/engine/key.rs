@@ -440,6 +440,10 @@ keys! {
     0xfe5a RemixOfAuthor { source_author: UserId, author: UserId, remix: VideoId } => () [Custom, Derived, Indirect];
     /// The next key of an unfinished review of remixes; a part that is 0 does not restrict it.
     0xfe5b QueuedRemixReview { source: VideoId, source_author: UserId, author: UserId } => Vec<u8> [Custom, Temporary, Bookkeeping];
+    /// The secret of the link with which the user has liked, commented on or bookmarked an unlisted video.
+    0xfe5c KnownLink { user: UserId, video: VideoId } => u64 [User, Secret, Undone];
+    /// An account that has become public, and whose follow requests are not all accepted yet.
+    0xfe5d QueuedApproval { user: UserId } => () [Custom, Temporary, Bookkeeping];
 
     /// The origin and the signing key of federation.
     0xfe70 FederationSite {} => site::Site [Global, Secret, Rule];

@@ -165,7 +165,7 @@ records! {
     crate::privacy::purge::Pending,
 
     // Notifications.
-    crate::social::notification::Notification, crate::social::notification::Summary,
+    crate::social::notification::Summary,
     // Descriptions and captions.
     crate::video::details::Cues,
 
@@ -227,6 +227,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 
 extended_record!(Invitation: creator);
 extended_record!(crate::social::participation::Participation: added_by);
+extended_record!(crate::social::notification::Notification: earlier);
 extended_record!(Token: scopes);
 extended_record!(DailyUse: new_account_actions; imports);
 extended_record!(Message: video; kind, reply_to, reactions);

@@ -45,6 +45,8 @@ pub(crate) enum Rule {
     Barriers {
         blocks: bool,
     },
+    /// The videos that the viewer likes. The viewer may know the link of any unlisted one.
+    OwnLikes,
 }
 
 #[derive(Clone, Copy)]
@@ -75,6 +77,7 @@ impl Rule {
     fn code(self) -> u8 {
         let (kind, flags) = match self {
             Self::Users => (0, [false; 3]),
+            Self::OwnLikes => (7, [false; 3]),
             Self::Senders(folder) => (1, Folder::ALL.map(|it| folder == Some(it))),
             Self::Barriers { blocks } => (2, [blocks, false, false]),
             Self::Comments {
@@ -104,6 +107,13 @@ impl Rule {
     fn shows(self, from: Viewpoint, video: &Access, user: &Standing) -> bool {
         match self {
             Self::Videos { context, .. } => from.sees_video(video, user, context),
+            Self::OwnLikes => {
+                let from = Viewpoint {
+                    has_link: true,
+                    ..from
+                };
+                from.sees_video(video, user, Context::List)
+            }
             Self::Senders(_) => from.as_recipient().lists_user(user),
             Self::Comments { is_host: true, .. } if Viewpoint::default().lists_user(user) => true,
             _ => from.lists_user(user),
@@ -201,7 +211,7 @@ impl Filter {
                 Rule::Videos {
                     may_follow: true,
                     ..
-                }
+                } | Rule::OwnLikes
             );
             let closest = Viewpoint {
                 follows,

@@ -310,7 +310,7 @@ impl Viewpoint {
         self.follows && self.viewer != ViewerStanding::Suspended
     }
 
-    fn is_separated(self) -> bool {
+    pub(crate) fn is_separated(self) -> bool {
         self.barrier.blocks || (self.barrier.is_blocked && self.viewer != ViewerStanding::Staff)
     }
 
@@ -339,7 +339,7 @@ impl Viewpoint {
     }
 
     /// Like [`Self::read`], but leaves `follows` false unless `needs_follow` is set.
-    fn read_relations(
+    pub(crate) fn read_relations(
         view: &impl View,
         viewer: Option<UserId>,
         user: UserId,

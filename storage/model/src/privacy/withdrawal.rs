@@ -93,7 +93,12 @@ fn only_removes(view: &impl View, user: UserId, operation: &Operation) -> Result
             it.image.is_none() && record.is_some_and(|it| it.avatar.is_some())
         }
         O::SetCaptions(it) => it.captions.cues.0.is_empty(),
-        O::EditProfile(it) => is_blank(it.display_name.as_deref()) && is_blank(it.bio.as_deref()),
+        O::EditProfile(it) => {
+            let removes = |avatar| only_removes(view, user, &O::SetAvatar(avatar));
+            is_blank(it.display_name.as_deref())
+                && is_blank(it.bio.as_deref())
+                && it.avatar.clone().map_or(Ok(true), removes)?
+        }
 
         // Visibility.
         O::Unfollow(_) | O::RemoveFollower(_) | O::RemoveMember(_) | O::UnsubscribePush(_) => true,

@@ -22,6 +22,7 @@ use crate::federation::note;
 use crate::id::{CommentId, UserId, VideoId};
 use crate::page::Page;
 use crate::page::filter::{Filter, Rule, Subject};
+use crate::privacy::link;
 use crate::privacy::visibility::{self, Context, VideoRef, Viewpoint};
 use crate::social::notification;
 use crate::time::Timestamp;
@@ -318,12 +319,13 @@ pub(crate) fn referenced(
 }
 
 /// Returns the actor, if that user may comment on `video`.
-fn commenter(tx: &Transaction<'_, impl View>, video: VideoId) -> Result<UserId, Error> {
+fn commenter(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Result<UserId, Error> {
     let author = tx.active_actor()?;
     let record = tx.visible_video(author, video, Context::Interaction)?;
     if record.access.comments_off {
         return Err(Rejection::CommentsOff.into());
     }
+    link::remember(tx, author, video, &record);
     Ok(author)
 }
 
@@ -472,28 +474,5 @@ impl AddReply {
         tx.db.put(&comment_key(video, reply_to), &parent);
         tx.db.put(&reply_key(video, reply_to, comment.id), &());
         Ok(Reply::Replied { comment, reply_to })
-    }
-}
-
-impl DeleteComment {
-    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let Self { video, comment } = self;
-        let actor = tx.actor()?;
-        // The key contains the video, so a comment under another video is not found.
-        let record = tx.db.read(&comment_key(video, comment))?;
-        let record = record.ok_or(Rejection::CommentNotFound)?;
-        // Users can delete their own comments even under a video that is hidden from them now.
-        if actor != record.author {
-            let link = tx.link;
-            let reference = VideoRef { id: video, link };
-            let seen = visibility::video(&tx.db, Some(actor), reference, Context::Direct)?;
-            if seen.ok_or(Rejection::CommentNotFound)?.author != actor {
-                visible(&tx.db, Some(actor), video, comment)?.ok_or(Rejection::CommentNotFound)?;
-                return Err(Rejection::NotTheAuthor.into());
-            }
-        }
-
-        delete(tx, video, comment)?;
-        Ok(Reply::Done)
     }
 }

@@ -153,6 +153,11 @@ pub fn inbox(
 /// Returns the number of unread messages in the conversations that [`of_user`] lists, unless they are muted. It counts at most
 /// [`CONVERSATIONS_MAX`] of them.
 pub fn unread_total(view: &impl View, user: UserId, wanted: Folder) -> Result<u64, Fault> {
+    Ok(unread_counts(view, user, wanted)?.iter().sum())
+}
+
+/// Returns the terms of [`unread_total`]: one for each conversation that has unread messages.
+pub fn unread_counts(view: &impl View, user: UserId, wanted: Folder) -> Result<Vec<u64>, Fault> {
     let listed = Filter::new(Some(user), Rule::Senders(Some(wanted)), 0).scan::<key::UnreadFrom>(
         view,
         user,
@@ -172,7 +177,7 @@ pub fn unread_total(view: &impl View, user: UserId, wanted: Folder) -> Result<u6
         }
         Ok(counts)
     })?;
-    Ok(counts.iter().sum())
+    Ok(counts.items)
 }
 
 /// Returns the id up to which `peer` has read the conversation with `user`. `None` if `peer` has read nothing, is

@@ -17,6 +17,7 @@ use crate::error::Fault;
 use crate::id::{UserId, VideoId};
 use crate::page::Page;
 use crate::page::filter::{Filter, Rule, Subject};
+use crate::privacy::link;
 use crate::privacy::visibility::{Context, Viewpoint};
 use crate::social::notification;
 use crate::video::{self, VideoItem};
@@ -34,7 +35,7 @@ pub struct Unlike {
 }
 
 /// Returns the videos that `user` likes and `viewer` may see, latest like first; `None` if the user is missing
-/// or hidden.
+/// or hidden. Only the user's own list has the unlisted videos whose [`link`] that user knows.
 ///
 /// The sort key is the like's [`place`].
 pub fn liked_by(
@@ -49,14 +50,27 @@ pub fn liked_by(
         sequence: Newest(sequence),
     });
     user::list_of(view, viewer, user, Viewpoint::sees_likes, || {
-        let rule = Rule::Videos {
-            context: Context::List,
-            may_follow: true,
+        let is_own = viewer == Some(user);
+        let rule = match is_own {
+            true => Rule::OwnLikes,
+            false => Rule::Videos {
+                context: Context::List,
+                may_follow: true,
+            },
         };
         let listed = Filter::new(viewer, rule, limit)
             .scan(view, user, after, |_, video| Subject::Video(*video));
         let videos = listed.map(|entry| entry.map(|(key, video)| (key.sequence.0, video)));
-        video::page(view, viewer, Context::List, videos, limit)
+        Page::collect(videos, limit, |ids| {
+            let mut shown = Vec::with_capacity(ids.len());
+            for item in video::named_items(view, viewer, &ids)? {
+                let has_link = is_own && link::is_known(view, user, item.id, &item.access)?;
+                if item.is_visible(viewer, Context::List, has_link) {
+                    shown.push(item);
+                }
+            }
+            Ok(shown)
+        })
     })
 }
 
@@ -74,7 +88,9 @@ impl Like {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let video = self.video;
         let user = tx.active_actor()?;
-        let author = tx.visible_video(user, video, Context::Interaction)?.author;
+        let record = tx.visible_video(user, video, Context::Interaction)?;
+        let author = record.author;
+        link::remember(tx, user, video, &record);
         let edge = key::Favorite { video, user };
         // The next lines overwrite this key, so the engine need not cache this read.
         if tx.db.read_once(&edge)?.is_some() {

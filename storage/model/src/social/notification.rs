@@ -5,6 +5,7 @@
 //! muted since, so those commands need not find it.
 //!
 //! The rules of other entities call the functions in this file, which do nothing during an import.
+mod actors;
 mod query;
 
 use std::collections::BTreeMap;
@@ -24,7 +25,7 @@ use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::{CommentId, UserId, VideoId};
 use crate::privacy::block;
-use crate::privacy::visibility::{self, Context, UserState};
+use crate::privacy::visibility::{self, UserState};
 use crate::time::Timestamp;
 use crate::video::media::Status;
 
@@ -36,6 +37,8 @@ pub const KEPT: usize = 100;
 const ALERT_INTERVAL_MS: u64 = 10 * 60 * 1000;
 /// A group names its latest actors, and only counts earlier ones.
 pub const ACTORS_MAX: usize = 8;
+/// The maximum number of [`Notification::earlier`] comments of one actor.
+pub const EARLIER_MAX: usize = 15;
 /// A group of likes names its first actors. Further likes write nothing: the video's counter has their number.
 pub const LIKERS_MAX: usize = 3;
 
@@ -49,10 +52,11 @@ crate::named! {
         Mention = "mention",
         Follow = "follow",
         FollowRequest = "follow_request",
-        Upload = "upload": "the processing of your video has ended",
+        Upload = "upload": "the processing of your video has ended, or your remix has become unavailable",
         Moderation = "moderation",
         /// See [`crate::account::alert`]. It cannot be turned off.
         Alert = "alert",
+        FollowAccepted = "follow_accepted": "the `actor` has accepted your follow request",
     }
 }
 
@@ -61,7 +65,7 @@ crate::named! {
 pub struct Topic {
     pub kind: Kind,
     pub video: Option<VideoId>,
-    /// The thread of a reply, a moderator's action, an alert, or 1 for mentions in comments; otherwise zero.
+    /// The thread of a reply, a moderator's action, an alert, the accepting user, or 1 for mentions in comments; otherwise zero.
     pub detail: u64,
 }
 
@@ -88,6 +92,8 @@ pub struct Notification {
     pub others: u64,
     /// In an unread group of [`LIKERS_MAX`] likes: the video's number of likes after the last of them.
     pub counted_likes: Option<u64>,
+    /// Earlier comments of `actors`, latest first. One is shown in place of a deleted one. This came with version 2.
+    pub earlier: Vec<Actor>,
 }
 
 /// What is stored once for each user.
@@ -138,6 +144,10 @@ impl Topic {
 impl Summary {
     #[must_use]
     pub fn wants(self, kind: Kind) -> bool {
+        let kind = match kind {
+            Kind::FollowAccepted => Kind::Follow,
+            other => other,
+        };
         self.disabled & 1 << kind as u64 == 0
     }
 }
@@ -285,15 +295,7 @@ fn join(
     let key = topic.key(user);
     let sequence = tx.next_sequence();
     let was_stored = group.is_some();
-    // A hidden group is replaced, so that this action is reported as new. So is an alert, at a limited rate.
-    let group = match group {
-        Some(it) if topic.kind == Kind::Alert && it.created.0 + ALERT_INTERVAL_MS <= tx.stamp.0 => {
-            None
-        }
-        Some(it) if query::visible_actors(&tx.db, user, &it, 1)?.is_some() => Some(it),
-        _ => None,
-    };
-    let mut group = group.unwrap_or(Notification {
+    let mut new = Notification {
         id: sequence,
         sequence,
         created: tx.stamp,
@@ -301,13 +303,34 @@ fn join(
         actors: Vec::new(),
         others: 0,
         counted_likes: None,
-    });
+        earlier: Vec::new(),
+    };
+    // A hidden group is replaced, so that this action is reported as new. So is an alert, at a limited rate.
+    let mut group = match group {
+        Some(it) if topic.kind == Kind::Alert && it.created.0 + ALERT_INTERVAL_MS <= tx.stamp.0 => {
+            new
+        }
+        Some(it) if query::visible_actors(&tx.db, user, &it, 1)?.is_some() => it,
+        Some(hidden) if tx.has_v0_14() => {
+            actors::inherit(&tx.db, user, &mut new, &hidden)?;
+            new
+        }
+        _ => new,
+    };
     group.sequence = sequence;
     if tx.has_v0_12() && topic.kind != Kind::Alert {
         group.created = tx.stamp;
     }
-    if let Some((user, comment)) = actor {
-        add_actor(&mut group, Actor { user, comment }, tx.has_v0_12());
+    if let Some((actor, comment)) = actor {
+        actors::add(
+            tx,
+            user,
+            &mut group,
+            Actor {
+                user: actor,
+                comment,
+            },
+        )?;
     }
     if topic.kind == Kind::Like && group.actors.len() >= LIKERS_MAX {
         let likes = query::like_count(&tx.db, topic)?;
@@ -325,24 +348,6 @@ fn join(
     }
     tx.emit(Event::Notified { user, id, is_new });
     Ok(())
-}
-
-/// Makes `actor` the latest one of `group`.
-fn add_actor(group: &mut Notification, actor: Actor, keeps_member: bool) {
-    group.actors.retain(|it| it.user != actor.user);
-    group.actors.insert(0, actor);
-    group.others += u64::from(group.actors.len() > ACTORS_MAX);
-    // One member stays named, so that blocking a domain does not hide the group.
-    if keeps_member
-        && group
-            .actors
-            .get(ACTORS_MAX)
-            .is_some_and(|it| !it.user.is_remote())
-        && are_remote(&group.actors[..ACTORS_MAX])
-    {
-        group.actors.remove(ACTORS_MAX - 1);
-    }
-    group.actors.truncate(ACTORS_MAX);
 }
 
 /// Removes the notifications and the settings of a deleted user.
@@ -386,7 +391,7 @@ fn mentioned(view: &impl View, video: VideoId, text: &str) -> Result<Vec<UserId>
 fn viewers(view: &impl View, video: VideoId, named: &[UserId]) -> Result<Vec<UserId>, Fault> {
     let mut users = Vec::new();
     for &user in named {
-        if visibility::video(view, Some(user), video, Context::List)?.is_some() {
+        if query::sees_video(view, user, video)? {
             users.push(user);
         }
     }

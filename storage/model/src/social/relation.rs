@@ -1,4 +1,5 @@
 //! Follows between users. Friends are users that follow each other.
+pub mod approval;
 mod friend;
 
 use serde::{Deserialize, Serialize};
@@ -22,6 +23,9 @@ use crate::page::filter::{Filter, Rule, Subject};
 use crate::privacy::visibility::{self, Viewpoint};
 use crate::social::conversation::{self, Folder};
 use crate::social::notification::{self, Kind};
+
+/// The maximum of [`request_count`].
+pub const REQUESTS_COUNTED_MAX: usize = 200;
 
 /// The actor follows `user`, or requests it if that account is private. Following twice changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -109,6 +113,11 @@ pub fn requests(
     })
 }
 
+/// Returns the number of users in [`requests`], up to [`REQUESTS_COUNTED_MAX`].
+pub fn request_count(view: &impl View, followee: UserId) -> Result<u64, Fault> {
+    Ok(requests(view, followee, None, REQUESTS_COUNTED_MAX)?.len() as u64)
+}
+
 /// Returns the sequence number that positions a follow in both users' lists, even if the follow has
 /// ended. `None` if it never existed.
 pub fn place(view: &impl View, follower: UserId, followee: UserId) -> Result<Option<u64>, Fault> {
@@ -169,7 +178,7 @@ impl AcceptFollower {
         let followee = tx.active_actor()?;
         visibility::reachable_user(&tx.db, followee, follower)?;
         if tx.db.has(&key::Requested { follower, followee })? {
-            add_follow(tx, follower, followee)?;
+            approval::accept(tx, follower, followee)?;
         } else if !tx.db.has(&key::Follows { follower, followee })? {
             return Err(Rejection::UserNotFound.into());
         }
@@ -279,6 +288,7 @@ pub(crate) fn end_request(
     if exists {
         tx.db.delete(&key::Requested { follower, followee });
         tx.db.delete(&key::FollowRequest { followee, follower });
+        tx.emit(Event::NotificationsChanged { user: followee });
     }
     Ok(exists)
 }

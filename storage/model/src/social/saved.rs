@@ -14,6 +14,7 @@ use crate::error::{Error, Fault, Rejection};
 use crate::id::{UserId, VideoId};
 use crate::page::Page;
 use crate::page::filter::{Filter, Rule, Subject};
+use crate::privacy::link;
 use crate::privacy::visibility::{self, Context, Labels, VideoRef};
 use crate::video::{self, VideoItem, following};
 
@@ -194,7 +195,9 @@ fn bookmark(
     id: VideoId,
     position: &mut u64,
 ) -> Result<(), Error> {
-    let link = Some(tx.visible_video(user, id, Context::List)?.access.link).filter(|it| *it != 0);
+    let record = tx.visible_video(user, id, Context::List)?;
+    link::remember(tx, user, id, &record);
+    let link = Some(record.access.link).filter(|it| *it != 0);
     if *position == 0 {
         *position = tx.next_sequence();
     }

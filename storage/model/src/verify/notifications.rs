@@ -38,6 +38,13 @@ fn check<V: View>(
     let is_ordered = (group.id..=audit.totals.sequence).contains(&group.sequence);
     let what = || format!("{} has its key and order", key::describe(&key.encode()));
     audit.compare(what, &(matches_key && is_ordered), &true);
+    let is_named = |user| group.actors.iter().any(|it| it.user == user);
+    let what = || format!("{} names its commenters", key::describe(&key.encode()));
+    audit.compare(
+        what,
+        &group.earlier.iter().all(|it| is_named(it.user)),
+        &true,
+    );
     for user in group.actors.iter().map(|it| it.user) {
         audit.expect_that(key, &key::UserById { user }, "a user", |_| true)?;
     }

@@ -34,6 +34,15 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         let claim = "a user who is not purged";
         audit.expect_that(&key, &owner, claim, |it| !it.name.is_empty())?;
     }
+    for entry in audit.view.list((), None) {
+        let (key @ key::KnownLink { user, video }, _) = entry?;
+        audit.expect_that(&key, &key::UserById { user }, "a user", |_| true)?;
+        audit.expect_that(&key, &key::VideoById { video }, "a video", |_| true)?;
+    }
+    for entry in audit.view.list((), None) {
+        let (key @ key::QueuedApproval { user }, ()) = entry?;
+        audit.expect_that(&key, &key::UserById { user }, "a user", |_| true)?;
+    }
     for entry in audit.view.list::<key::FollowRequest>((), None) {
         let (key, time) = entry?;
         let key::FollowRequest { followee, follower } = key;

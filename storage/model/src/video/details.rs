@@ -94,7 +94,14 @@ pub struct Permissions {
 pub struct SetCaptions {
     pub video: VideoId,
     pub captions: Captions,
+    /// The version that the author has edited. Any other is replaced only by equal cues. `None` replaces any.
+    #[serde(skip)]
+    pub replaces: Option<Version>,
 }
+
+/// The [`Track::tag`] of the captions in one language; `None` if there are none.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Version(pub Option<u64>);
 
 /// Records that a node works on [`Task::Transcribe`]. It repeats this within [`job::TRANSCODER_MS`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -397,12 +404,26 @@ pub(super) fn edit(
 
 impl SetCaptions {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let Self { video, captions } = self;
+        let Self {
+            video,
+            captions,
+            replaces,
+        } = self;
         tx.active_actor()?;
         let mut record = video::own(tx, video)?;
         let mut details = get(&tx.db, video)?;
 
         let has_text = !captions.cues.0.is_empty();
+        if let Some(edited) = replaces {
+            let track = details
+                .tracks
+                .iter()
+                .find(|it| it.language == captions.language);
+            let current = Version(track.map(|it| it.tag));
+            if current != edited && current != Version(has_text.then(|| captions.cues.tag())) {
+                return Err(Rejection::CaptionsChanged.into());
+            }
+        }
         if has_text {
             let language = primary(&captions.language);
             remove_automatic(tx, video, &mut details, |it| primary(it) == language);

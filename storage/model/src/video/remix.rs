@@ -107,6 +107,10 @@ pub struct RemixItem {
     pub is_reach_limited: bool,
     /// See [`Remix::awaits_removal`].
     pub awaits_removal: bool,
+    /// The authors of all sources, also of hidden ones.
+    pub source_authors: Vec<UserId>,
+    /// The viewer's lists omit it, because it is a duet or a stitch with a user whom a block hides.
+    pub shows_blocked: bool,
 }
 
 impl Recipe {
@@ -312,7 +316,26 @@ pub(super) fn item(
         allows_remixes,
         is_reach_limited: is_reach_limited(view, record)?,
         awaits_removal: remix.awaits_removal,
+        source_authors: remix.sources.iter().map(|it| it.author).collect(),
+        shows_blocked: shows_blocked(view, viewer, record)?,
     })))
+}
+
+/// See [`RemixItem::shows_blocked`]. It reads nothing unless `record` is a duet or a stitch by another user.
+pub(crate) fn shows_blocked(
+    view: &impl View,
+    viewer: Option<UserId>,
+    record: &Video,
+) -> Result<bool, Fault> {
+    if record.remixed_author().is_none() || viewer == Some(record.author) {
+        return Ok(false);
+    }
+    for source in record.remix_sources() {
+        if Viewpoint::read_relations(view, viewer, source.author, false)?.is_separated() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Returns whether the author of a source keeps their videos from other sites.

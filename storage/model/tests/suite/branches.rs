@@ -33,6 +33,7 @@ fn bio(text: &str) -> Operation {
     EditProfile {
         bio: Some(text.to_owned()),
         display_name: None,
+        avatar: None,
     }
     .into()
 }

@@ -100,6 +100,7 @@ fn world() -> World {
     crate::federation::add_data(&mut world);
     crate::remote::add_data(&mut world, users[2], videos[5]);
     add_examination(&mut world, videos[5]);
+    crate::approvals::add_data(&mut world, users[1], videos[0]);
     crate::chat::add_data(&mut world);
     crate::remix::add_data(&mut world);
     world
@@ -296,6 +297,7 @@ const ALONE: &[&str] = &[
     "FederationSite",
     "KnownHost",
     "QueuedChange",
+    "QueuedApproval",
     "QueuedRemixReview",
     "QueuedReview",
     "ReachEnded",
@@ -333,6 +335,7 @@ const OPTIONAL: &[&str] = &[
     "QueuedMail",
     "InForce",
     "Invited",
+    "KnownLink",
     "LanguageOf",
     "LegalHold",
     "LimitedReach",

@@ -4,7 +4,7 @@ use model::error::Rejection;
 use model::id::{NodeId, VideoId};
 use model::video::EditVideo;
 use model::video::details::{
-    self, AnnounceTranscriber, Captions, Changes, Cue, Cues, Permissions, SetCaptions,
+    self, AnnounceTranscriber, Captions, Changes, Cue, Cues, Permissions, SetCaptions, Version,
 };
 use model::video::schedule::PublishAt;
 
@@ -39,9 +39,23 @@ pub(crate) fn operations(video: VideoId) -> [Operation; 3] {
             ..edit
         }
         .into(),
-        SetCaptions { video, captions }.into(),
+        SetCaptions {
+            video,
+            captions,
+            replaces: None,
+        }
+        .into(),
         AnnounceTranscriber { node: NodeId(1) }.into(),
     ]
+}
+
+pub(crate) fn replace_captions(video: VideoId) -> Operation {
+    SetCaptions {
+        video,
+        captions: captions("en", Some("c")),
+        replaces: Some(Version(Some(300))),
+    }
+    .into()
 }
 
 /// Returns the two forms that have the permissions, each with all earlier fields.
@@ -81,8 +95,12 @@ pub(crate) fn operation(word: &str, args: &Args, video: VideoId) -> Option<Opera
             }
             .into()
         }
-        "set_captions" => SetCaptions {
+        "set_captions" | "replace_captions" => SetCaptions {
             video,
+            replaces: args.option("edited").map(|text| {
+                let edited = captions("", Some(text)).cues;
+                Version((text != "none").then(|| edited.tag()))
+            }),
             captions: captions(args.word(1), args.option("text")),
         }
         .into(),
@@ -137,7 +155,15 @@ fn a_video_has_at_most_ten_languages() {
     let (mut world, video) = captioned();
     let mut set = |language: &str| {
         let captions = captions(language, Some("new"));
-        world.run("alice", SetCaptions { video, captions }.into())
+        world.run(
+            "alice",
+            SetCaptions {
+                video,
+                captions,
+                replaces: None,
+            }
+            .into(),
+        )
     };
     (1..details::TRACKS_MAX).for_each(|it| assert_eq!(set(&format!("l{it}")), Reply::Done));
     assert_eq!(set("fr"), Reply::Rejected(Rejection::TooManyCaptions));

@@ -8,6 +8,7 @@ mod abuse;
 mod abuse_laws;
 mod acme;
 mod admin;
+mod approvals;
 mod backups;
 mod bars;
 mod branches;

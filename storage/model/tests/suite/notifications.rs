@@ -1,16 +1,16 @@
 //! Notifications: samples, script syntax, and the bounds that are too high for a script.
-use model::engine::command::Operation;
+use model::engine::command::{Operation, Reply};
 use model::engine::memory::Memory;
 use model::engine::{key, level, record};
 use model::id::{CommentId, MessageId, UserId, VideoId};
 use model::privacy::deletion::ForceDelete;
 use model::privacy::visibility::VideoRef;
-use model::social::comment::AddComment;
+use model::social::comment::{AddComment, DeleteComment};
 use model::social::conversation;
 use model::social::favorite::Like;
 use model::social::message::SendMessage;
 use model::social::notification::{
-    self, Actor, KEPT, Kind, LIKERS_MAX, Notification, ReadNotifications, STORED_MAX,
+    self, Actor, EARLIER_MAX, KEPT, Kind, LIKERS_MAX, Notification, ReadNotifications, STORED_MAX,
     SetNotifications, Summary, Topic,
 };
 use model::social::relation::Follow;
@@ -93,8 +93,11 @@ pub(crate) fn records(out: &mut String) {
         actors: vec![Actor { user, comment }],
         others: 2,
         counted_likes: Some(3),
+        earlier: Vec::new(),
     };
     line(out, "Notification", &group);
+    let earlier = group.actors.clone();
+    line(out, "Notification", &Notification { earlier, ..group });
     let summary = Summary {
         count: 1,
         trimmed: 2,
@@ -192,6 +195,31 @@ fn a_group_counts_the_actors_that_it_no_longer_names() {
         world.run("", ForceDelete::Account(user.unwrap().unwrap()).into());
     }
     assert_eq!(query(&world.memory, ann), "1 unread\n1 comment by 7: viral");
+}
+
+#[test]
+fn a_group_remembers_the_first_and_the_latest_comments_of_an_actor() {
+    let (mut world, ann, video) = start();
+    world.register("ben");
+    let mut ids = Vec::new();
+    for number in 0..3 * EARLIER_MAX {
+        let text = number.to_string();
+        let Reply::Commented { comment } = world.run("ben", AddComment { video, text }.into())
+        else {
+            panic!("comment {number} was rejected");
+        };
+        ids.push(comment.id);
+    }
+    let mut shown = Vec::new();
+    for &comment in ids.iter().rev() {
+        let groups = notification::list(&world.memory, ann, None, 9).unwrap();
+        shown.push(groups[0].comment.as_ref().unwrap().id);
+        world.run("ben", DeleteComment { video, comment }.into());
+    }
+    shown.dedup();
+    let latest = ids.iter().rev().take(EARLIER_MAX);
+    assert!(shown.iter().eq(latest.chain(&ids[..1])));
+    assert_eq!(query(&world.memory, ann), "0 unread");
 }
 
 #[test]

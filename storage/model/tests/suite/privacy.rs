@@ -206,6 +206,7 @@ pub(crate) fn operation(
         .into(),
         "set_block" => SetBlock { user, is_on }.into(),
         "set_mute" => SetMute { user, is_on }.into(),
+        "approve_requests" => model::social::relation::approval::ApproveRequests {}.into(),
         "accept_follower" => AcceptFollower { user }.into(),
         "remove_follower" => RemoveFollower { user }.into(),
         _ => return None,

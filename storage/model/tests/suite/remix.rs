@@ -318,9 +318,15 @@ fn the_captions_of_a_stitch_lose_the_part_of_the_source_once_even_in_a_restore()
         language: "en".to_owned(),
         cues: cues(&[(0, 200), (150, 250), (300, 400)]),
     };
-    site.0
-        .world
-        .run("bob", SetCaptions { video, captions }.into());
+    site.0.world.run(
+        "bob",
+        SetCaptions {
+            video,
+            captions,
+            replaces: None,
+        }
+        .into(),
+    );
     site.0.world.back_up();
     site.run("bob: remove_source v2; bob: remove_source v2");
     let shifted = cues(&[(0, 50), (100, 200)]);

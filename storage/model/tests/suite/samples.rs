@@ -234,6 +234,19 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.extend(crate::chat::operations());
     operations.extend(crate::remix::operations());
     operations.extend(crate::legacy::operations());
+    operations.push(model::social::relation::approval::ApproveRequests {}.into());
+    operations.push(crate::details::replace_captions(VideoId(2)));
+    let avatar = Some(SetAvatar {
+        image: Some(blob("a", "image/jpeg")),
+    });
+    operations.push(
+        EditProfile {
+            display_name: None,
+            bio: Some("b".to_owned()),
+            avatar,
+        }
+        .into(),
+    );
     operations
 }
 
@@ -369,6 +382,7 @@ fn account_operations() -> Vec<Operation> {
         EditProfile {
             display_name: Some(text("d")),
             bio: None,
+            avatar: None,
         }
         .into(),
         SetAvatar {
@@ -614,6 +628,7 @@ pub(crate) fn rejections() -> Vec<Rejection> {
     all.push(Rejection::TooManyPins);
     all.extend(crate::chat::REJECTIONS);
     all.extend([Rejection::RemixNotAllowed, Rejection::TooManySources]);
+    all.push(Rejection::CaptionsChanged);
     all
 }
 

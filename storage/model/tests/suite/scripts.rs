@@ -211,6 +211,7 @@ fn transcript(outcome: &Outcome, shows_all: bool) -> String {
         ", remix: None",
         ", remix_count: 0",
         ", added_by: None",
+        ", earlier: []",
         &format!(", standing: {:?}", Standing::default()),
         &format!(", access: {:?}", Access::default()),
         ", is_source_unavailable: false",

@@ -52,7 +52,11 @@ impl Oracle {
                 };
             }
             Operation::EditProfile(it) => {
-                let own = &mut self.user(self.active(actor?)?)?.account;
+                let me = self.active(actor?)?;
+                if let Some(avatar) = &it.avatar {
+                    self.set_avatar(me, avatar.image.as_ref())?;
+                }
+                let own = &mut self.user(me)?.account;
                 own.display_name = it
                     .display_name
                     .as_ref()

@@ -126,6 +126,11 @@ impl Oracle {
         let details = &mut self.video(it.video)?.details;
         let Captions { language, cues } = it.captions.clone();
         let new = (!cues.0.is_empty()).then_some((false, cues));
+        let tag = |track: Option<&(bool, Cues)>| track.map(|it| it.1.tag());
+        let current = tag(details.captions.get(&language));
+        if it.replaces.is_some_and(|it| it.0 != current) && tag(new.as_ref()) != current {
+            return Err(Rejection::CaptionsChanged);
+        }
         let has_new_text = details.captions.remove(&language) != new && new.is_some();
         details.captions.extend(new.map(|it| (language, it)));
         if !details.wants_transcript() {

@@ -1,9 +1,12 @@
 //! The oracle's rules for audiences, privacy settings, blocks and follow requests.
 use model::engine::command::{Command, Operation, Reply};
+use model::engine::level;
 use model::error::Rejection;
 use model::id::{UserId, VideoId};
 use model::privacy::visibility::{Access, Audience, Labels, Role, Standing, UserState, VideoState};
 use model::privacy::{SetPrivacy, Sharing};
+use model::social::comment::AddComment;
+use model::social::favorite::Like;
 use model::video::media::Need;
 
 use super::{Expected, Oracle, Video, set};
@@ -14,6 +17,8 @@ pub(in super::super) struct Relations {
     pub(in super::super) blocks: Vec<(UserId, UserId)>,
     pub(in super::super) mutes: Vec<(UserId, UserId)>,
     pub(in super::super) requests: Vec<(UserId, UserId)>,
+    /// The links that users have shown.
+    links: Vec<(UserId, VideoId, u64)>,
 }
 
 impl Oracle {
@@ -45,9 +50,20 @@ impl Oracle {
                 self.link = Some(it.link);
                 let reply = run(self, Operation::clone(&it.operation));
                 self.link = None;
+                if let (
+                    Ok(me),
+                    Ok(_),
+                    Operation::Like(Like { video })
+                    | Operation::AddComment(AddComment { video, .. }),
+                ) = (actor, &reply, &*it.operation)
+                {
+                    self.remember_link(me, *video, it.link);
+                }
                 return Some(reply);
             }
             Operation::SetPrivacy(it) => actor.map(|me| self.set_privacy(me, it)),
+            // No history has enough users for a second step.
+            Operation::ApproveRequests(_) => Ok(()),
             Operation::SetBlock(it) => actor.and_then(|me| {
                 self.check_barrier(me, it.user)?;
                 set(&mut self.relations.blocks, (me, it.user), it.is_on);
@@ -88,7 +104,32 @@ impl Oracle {
         Some(done.map(|()| Reply::Done))
     }
 
+    fn remember_link(&mut self, me: UserId, video: VideoId, link: u64) {
+        let mut videos = self.videos.iter();
+        let is_current = videos.any(|it| (it.id, it.access.link) == (video, link));
+        if is_current && link != 0 && self.level >= level::V0_14 {
+            self.relations
+                .links
+                .retain(|it| (it.0, it.1) != (me, video));
+            self.relations.links.push((me, video, link));
+        }
+    }
+
+    fn accept_requests(&mut self, me: UserId) {
+        let mut edges = Vec::from_iter(self.relations.requests.extract_if(.., |it| it.1 == me));
+        edges.sort_unstable();
+        edges.retain(|it| self.standing(it.0).state != UserState::Deleted);
+        for edge in edges {
+            self.folders.remove(&edge);
+            set(&mut self.follows, edge, true);
+        }
+    }
+
     fn set_privacy(&mut self, me: UserId, it: &SetPrivacy) {
+        let becomes_public = self.standing(me).privacy.is_private && it.is_private == Some(false);
+        if becomes_public && self.level >= level::V0_14 {
+            self.accept_requests(me);
+        }
         for user in self.users.iter_mut().filter(|user| user.id == me) {
             let old = &mut user.standing.privacy;
             old.is_private = it.is_private.unwrap_or(old.is_private);
@@ -130,7 +171,7 @@ impl Oracle {
         self.follows.contains(&(me, user)) && self.active(me).is_ok()
     }
 
-    fn moderates(&self, viewer: Option<UserId>) -> bool {
+    pub(super) fn moderates(&self, viewer: Option<UserId>) -> bool {
         viewer.is_some_and(|me| self.standing(me).role != Role::User && self.active(me).is_ok())
     }
 
@@ -179,7 +220,23 @@ impl Oracle {
     }
 
     /// Returns whether lists show `video` to `viewer`.
+    pub(in super::super) fn lists_video(&self, viewer: Option<UserId>, video: &Video) -> bool {
+        self.shows(viewer, video) && !self.shows_blocked(viewer, video)
+    }
+
+    /// Returns whether the likes and the notifications of `me` show `video`.
+    pub(in super::super) fn recalls(&self, me: UserId, video: &Video) -> bool {
+        let link = video.access.link;
+        let is_known = self.relations.links.contains(&(me, video.id, link));
+        self.shows_with(Some(me), video, is_known.then_some(link))
+    }
+
+    /// Returns whether `viewer` may see `video` without a role.
     pub(in super::super) fn shows(&self, viewer: Option<UserId>, video: &Video) -> bool {
+        self.shows_with(viewer, video, self.link)
+    }
+
+    fn shows_with(&self, viewer: Option<UserId>, video: &Video, shown: Option<u64>) -> bool {
         let Access {
             audience,
             state,
@@ -194,7 +251,7 @@ impl Oracle {
             Audience::Friends => viewer.is_some_and(|me| {
                 self.is_follower(me, video.author) && self.follows.contains(&(video.author, me))
             }),
-            Audience::Unlisted => link != 0 && self.link == Some(link),
+            Audience::Unlisted => link != 0 && shown == Some(link),
             Audience::Private => false,
         };
         state != VideoState::Deleted

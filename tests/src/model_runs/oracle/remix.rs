@@ -8,7 +8,7 @@ use model::privacy::purge::PurgeId;
 use model::privacy::visibility::{Audience, Labels, UserState, VideoState};
 use model::video::job::Task;
 use model::video::media::{Need, Status};
-use model::video::remix::{NewRemix, SOURCE_DELETED};
+use model::video::remix::{Kind, NewRemix, SOURCE_DELETED};
 
 use super::{Expected, Oracle, Video};
 
@@ -18,6 +18,7 @@ pub(in super::super) struct Remix {
     sources: Vec<VideoId>,
     /// In histories, the source's part of a stitch is longer than all cues.
     is_stitch: bool,
+    has_pictures: bool,
     is_purged: bool,
     awaits_removal: bool,
     /// Those of its sources after the previous command.
@@ -59,6 +60,23 @@ impl Oracle {
         Some(done.map(|()| Reply::Done))
     }
 
+    /// Returns whether `video` is another user's duet or stitch with somebody whom a block hides from `viewer`.
+    pub(in super::super) fn shows_blocked(&self, viewer: Option<UserId>, video: &Video) -> bool {
+        let Some(me) = viewer.filter(|it| *it != video.author) else {
+            return false;
+        };
+        let blocks = &self.relations.blocks;
+        let is_hidden = |user| {
+            blocks.contains(&(me, user)) || blocks.contains(&(user, me)) && !self.moderates(viewer)
+        };
+        let mut sources = self
+            .videos
+            .iter()
+            .filter(|it| video.sources().contains(&it.id));
+        video.remix.as_ref().is_some_and(|it| it.has_pictures)
+            && sources.any(|it| is_hidden(it.author))
+    }
+
     pub(in super::super) fn admit_remix(
         &self,
         me: UserId,
@@ -87,6 +105,7 @@ impl Oracle {
         }
         Ok(Remix {
             sources: sources.iter().map(|it| it.id).collect(),
+            has_pictures: new.recipe.kind != Kind::Sound,
             is_stitch: new.recipe.end_ms.is_some(),
             is_purged: false,
             awaits_removal: false,

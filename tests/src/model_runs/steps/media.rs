@@ -11,7 +11,7 @@ use model::time::Timestamp;
 use model::video::BlobRef;
 use model::video::consent::GiveConsent;
 use model::video::details::{
-    AnnounceTranscriber, Captions, Changes, Cue, Cues, Permissions, SetCaptions,
+    AnnounceTranscriber, Captions, Changes, Cue, Cues, Permissions, SetCaptions, Version,
 };
 use model::video::job::{
     AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
@@ -252,7 +252,17 @@ fn details_operation(rng: &mut Rng, video: VideoId, node: NodeId) -> Operation {
             ..edit
         }
         .into(),
-        1 => SetCaptions { video, captions }.into(),
+        1 => {
+            let edited = self::captions(rng).cues;
+            let version = Version((!edited.0.is_empty()).then(|| edited.tag()));
+            let replaces = rng.in_thousand(500).then_some(version);
+            SetCaptions {
+                video,
+                captions,
+                replaces,
+            }
+            .into()
+        }
         _ => AnnounceTranscriber { node }.into(),
     }
 }

@@ -7,6 +7,7 @@ use model::privacy::visibility::{Audience, Labels, MessagesFrom};
 use model::privacy::{SetPrivacy, Sharing, WithLink};
 use model::social::comment::AddComment;
 use model::social::favorite::Like;
+use model::social::relation::approval::ApproveRequests;
 use model::social::relation::{AcceptFollower, Follow, RemoveFollower, Unfollow};
 use model::video::EditVideo;
 use model::video::Publish;
@@ -78,6 +79,7 @@ impl Steps {
             7 => SetBlock { user, is_on }.into(),
             8 => SetMute { user, is_on }.into(),
             9..11 => AcceptFollower { user }.into(),
+            11 if is_on && rng.in_thousand(500) => ApproveRequests {}.into(),
             11 => RemoveFollower { user }.into(),
             _ => change_friendship(rng, oracle, me, user),
         }

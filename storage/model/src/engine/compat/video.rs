@@ -1,8 +1,8 @@
-//! The forms that carry a remix, or the permissions in [`Changes`].
+//! The forms that carry a remix, the permissions in [`Changes`], or the version of captions.
 use serde::{Deserialize, Serialize};
 
 use super::{Form, PublishDated, PublishVideo};
-use crate::video::details::{Changes, Permissions};
+use crate::video::details::{Changes, Permissions, SetCaptions, Version};
 use crate::video::remix::NewRemix;
 use crate::video::schedule::PublishAt;
 use crate::video::{EditVideo, Publish};
@@ -47,6 +47,25 @@ impl Form for EditPermissions {
         EditVideo {
             details: Some(details),
             publish_at,
+            ..base
+        }
+    }
+}
+
+#[derive(Deserialize)]
+pub(in crate::engine) struct ReplaceCaptions(SetCaptions, Version);
+
+impl Form for ReplaceCaptions {
+    type Command = SetCaptions;
+
+    fn encode(it: &SetCaptions) -> Option<impl Serialize> {
+        Some((it, it.replaces?))
+    }
+
+    fn decode(self) -> SetCaptions {
+        let Self(base, version) = self;
+        SetCaptions {
+            replaces: Some(version),
             ..base
         }
     }

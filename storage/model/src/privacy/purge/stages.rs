@@ -74,6 +74,7 @@ stages! {
         Recheck = 28,
         Participations = 29,
         EarlierMemberships = 30,
+        KnownLinks = 31,
     }
     Comments: CommentsStage {
         Comments = 0,
@@ -115,6 +116,7 @@ impl Stage {
     /// Returns the feature level below which a purge ends before this stage.
     pub(super) fn level(self) -> u32 {
         match self {
+            Self::Account(AccountStage::KnownLinks) => level::V0_14,
             Self::Account(stage) if stage >= AccountStage::EndedIds => level::V0_13,
             Self::Account(stage) if stage >= AccountStage::EdgeIds => level::V0_11,
             Self::Account(stage) if stage >= AccountStage::Evidence => level::V0_10,

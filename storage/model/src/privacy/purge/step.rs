@@ -246,6 +246,7 @@ impl<V: View> Step<'_, '_, V> {
             S::Recheck => self.delete_all::<key::RecheckOf>(user),
             S::Participations => self.participations(user),
             S::EarlierMemberships => self.delete_all::<key::EarlierMembership>(user),
+            S::KnownLinks => self.delete_all::<key::KnownLink>(user),
         }
     }
 
@@ -332,6 +333,7 @@ impl<V: View> Step<'_, '_, V> {
             let before = group.actors.len();
             let is_purged = |user| step.shared.iter().any(|(id, _)| id.owner == user);
             group.actors.retain(|it| !is_purged(it.user));
+            group.earlier.retain(|it| !is_purged(it.user));
             if group.actors.len() < before {
                 step.tx.db.put(&key, &group);
             }

@@ -14,7 +14,7 @@ use crate::engine::transaction::{RuleResult, Transaction, down, up};
 use crate::engine::view::View;
 use crate::error::{Error, Fault, Rejection};
 use crate::id::{CommentId, UserId, VideoId};
-use crate::privacy::visibility::Context;
+use crate::privacy::visibility::{self, Context};
 use crate::video;
 
 /// The actor likes a comment, or no longer does. Doing either twice changes nothing.
@@ -162,6 +162,29 @@ impl PinComment {
         } else {
             tx.db.put(&key::PinnedComment { video }, &comment);
         }
+        Ok(Reply::Done)
+    }
+}
+
+impl super::DeleteComment {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        let Self { video, comment } = self;
+        let actor = tx.actor()?;
+        // The key contains the video, so a comment under another video is not found.
+        let record = tx.db.read(&comment_key(video, comment))?;
+        let record = record.ok_or(Rejection::CommentNotFound)?;
+        // Users can delete their own comments even under a video that is hidden from them now.
+        if actor != record.author {
+            let link = tx.link;
+            let reference = visibility::VideoRef { id: video, link };
+            let seen = visibility::video(&tx.db, Some(actor), reference, Context::Direct)?;
+            if seen.ok_or(Rejection::CommentNotFound)?.author != actor {
+                visible(&tx.db, Some(actor), video, comment)?.ok_or(Rejection::CommentNotFound)?;
+                return Err(Rejection::NotTheAuthor.into());
+            }
+        }
+
+        super::delete(tx, video, comment)?;
         Ok(Reply::Done)
     }
 }

@@ -15,11 +15,12 @@ use crate::id::{UserId, VideoId};
 use crate::moderation::action::Measure;
 use crate::moderation::role;
 use crate::page::Page;
+use crate::privacy::link;
 use crate::privacy::visibility::Role;
-use crate::privacy::visibility::{self, Context, Viewpoint};
+use crate::privacy::visibility::{self, Context, VideoRef, Viewpoint};
 use crate::social::comment::CommentItem;
 use crate::time::Timestamp;
-use crate::video::{self, VideoItem};
+use crate::video::{self, VideoItem, remix};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NotificationItem {
@@ -143,14 +144,14 @@ pub(super) fn visible_actors(
     limit: usize,
 ) -> Result<Option<Vec<Actor>>, Fault> {
     if let Some(video) = group.topic.video
-        && visibility::video(view, Some(user), video, Context::List)?.is_none()
+        && !sees_video(view, user, video)?
     {
         return Ok(None);
     }
     let mut actors = Vec::new();
-    for actor in &group.actors {
-        if actors.len() < limit && is_visible(view, user, group.topic, *actor)? {
-            actors.push(*actor);
+    for &actor in &group.actors {
+        if actors.len() < limit {
+            actors.extend(latest_visible(view, user, group, actor)?);
         }
     }
     let is_shown = match group.topic.kind {
@@ -184,13 +185,53 @@ pub(super) fn is_from_hidden_remotes(
     Ok(!group.actors.is_empty() && level::of(view)? >= level::V0_12)
 }
 
-/// Returns whether an action still stands, and `user` may be told about its actor.
-fn is_visible(view: &impl View, user: UserId, topic: Topic, actor: Actor) -> Result<bool, Fault> {
+/// Returns whether the notifications of `user` may contain a video, and with it the link of an unlisted one.
+pub(super) fn sees_video(view: &impl View, user: UserId, id: VideoId) -> Result<bool, Fault> {
+    let Some(record) = video::record(view, id)? else {
+        return Ok(false);
+    };
+    let link = link::is_known(view, user, id, &record.access)?.then_some(record.access.link);
+    if visibility::video(view, Some(user), VideoRef { id, link }, Context::List)?.is_none() {
+        return Ok(false);
+    }
+    // Commands use this too, to decide who is notified.
+    Ok(!remix::shows_blocked(view, Some(user), &record)? || level::of(view)? < level::V0_14)
+}
+
+/// Returns the latest action of `actor` that still stands, if `user` may be told about that user.
+fn latest_visible(
+    view: &impl View,
+    user: UserId,
+    group: &Notification,
+    actor: Actor,
+) -> Result<Option<Actor>, Fault> {
+    for action in group.actions_of(actor) {
+        if stands(view, user, group.topic, action)? {
+            let from = Viewpoint::read(view, Some(user), actor.user)?;
+            let is_shown = !from.barrier.mutes
+                && from.lists_user(&visibility::shown_standing(view, actor.user)?);
+            return Ok(is_shown.then_some(action));
+        }
+    }
+    Ok(None)
+}
+
+/// Returns whether an action that concerns `user` is not undone.
+pub(super) fn stands(
+    view: &impl View,
+    user: UserId,
+    topic: Topic,
+    actor: Actor,
+) -> Result<bool, Fault> {
     let follower = actor.user;
     let followee = user;
-    let stands = match (topic.kind, topic.video, actor.comment.map(Newest)) {
+    Ok(match (topic.kind, topic.video, actor.comment.map(Newest)) {
         (Kind::Follow, ..) => view.has(&key::Follows { follower, followee })?,
         (Kind::FollowRequest, ..) => view.has(&key::Requested { follower, followee })?,
+        (Kind::FollowAccepted, ..) => view.has(&key::Follows {
+            follower: user,
+            followee: actor.user,
+        })?,
         (Kind::Like, Some(video), _) => {
             let user = actor.user;
             view.has(&key::Favorite { video, user })?
@@ -201,11 +242,7 @@ fn is_visible(view: &impl View, user: UserId, topic: Topic, actor: Actor) -> Res
         }
         (_, Some(video), Some(comment)) => view.has(&key::CommentOn { video, comment })?,
         _ => true,
-    };
-    let from = Viewpoint::read(view, Some(user), actor.user)?;
-    Ok(stands
-        && !from.barrier.mutes
-        && from.lists_user(&visibility::shown_standing(view, actor.user)?))
+    })
 }
 
 /// Returns whether the current text of the actor's comment, or else of the video, mentions `user`.

@@ -16,6 +16,7 @@ use crate::error::{Error, Fault};
 use crate::id::{UserId, VideoId};
 use crate::page::next_keys;
 use crate::privacy::visibility::{Labels, Standing, UserState};
+use crate::social::notification::{self, Kind};
 use crate::{moderation, video};
 
 /// The maximum number of remixes that one step visits.
@@ -201,7 +202,7 @@ fn step(
 }
 
 /// Gives a remix that is not deleted the availability and the labels of its sources. Returns whether it has thereby
-/// become available or unavailable.
+/// become available or unavailable. Its author is notified of the latter.
 pub(crate) fn update(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Result<bool, Fault> {
     let mut record = video::named(&tx.db, video)?;
     let mut labels = Labels::default();
@@ -214,6 +215,9 @@ pub(crate) fn update(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Res
     new.labels = follow_sources(tx, video, &mut record, labels);
     video::set_access(tx, video, &mut record, new)?;
     tx.emit(Event::RemixReviewed { video });
+    if tx.has_v0_14() && new.is_source_unavailable && !old.is_source_unavailable {
+        notification::add(tx, record.author, Kind::Upload.about(Some(video), 0), None)?;
+    }
     Ok(old.is_source_unavailable != new.is_source_unavailable)
 }
 

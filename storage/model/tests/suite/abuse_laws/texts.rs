@@ -35,7 +35,7 @@ impl History {
             (5, Subject::Comment(video, comment), _) => (author, DeleteComment { video, comment }.into()),
             (_, Subject::Comment(video, comment), _) => (author, EditComment { video, comment, text }.into()),
             (_, Subject::Message(_, message), &Some((to, _))) => (author, DeleteMessage { to, message }.into()),
-            _ => (author, EditProfile { display_name: None, bio: Some(text) }.into()),
+            _ => (author, EditProfile { display_name: None, bio: Some(text), avatar: None }.into()),
         }
     }
 

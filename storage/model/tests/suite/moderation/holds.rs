@@ -69,7 +69,11 @@ impl Site {
     fn captions(&self, text: &str) -> SetCaptions {
         let video = self.video;
         let captions = crate::details::captions("en", Some(text));
-        SetCaptions { video, captions }
+        SetCaptions {
+            video,
+            captions,
+            replaces: None,
+        }
     }
 
     fn all<K: Key>(&self) -> Vec<K::Value> {
@@ -275,6 +279,7 @@ fn a_step_of_the_purge_is_bounded_by_keys_and_by_bytes() {
         site.run(EditProfile {
             display_name: None,
             bio,
+            avatar: None,
         });
     }
     site.decide(site.anna, Measure::ReleaseHold);

@@ -212,6 +212,7 @@ impl History {
         let origin = Origin {
             author,
             upload: source.map(|_| upload.video.key.clone()),
+            has_pictures: upload.remix.is_some_and(|it| it.recipe.kind != Kind::Sound),
             sources,
             awaits_removal: false,
         };

@@ -142,7 +142,7 @@ impl Readers<'_> {
             let page = remix::list(self.view, viewer, source.id.into(), None, LIMIT).unwrap();
 
             let is_listed = |it| remixes.contains(&it) && reference.sees(viewer, it);
-            self.compare_list(&page.unwrap(), is_listed, "remixes");
+            self.compare_list(viewer, &page.unwrap(), is_listed, "remixes");
         }
     }
 
@@ -151,6 +151,7 @@ impl Readers<'_> {
         let is_in_feed =
             |it| reference.sees(None, it) && reference.sees(viewer, it) && reference.has_file(it);
         self.compare_list(
+            viewer,
             &feed::before(self.view, viewer, None, LIMIT).unwrap(),
             is_in_feed,
             "feed",
@@ -159,6 +160,7 @@ impl Readers<'_> {
             let published = video::published_by(self.view, viewer, user, None, LIMIT).unwrap();
             let is_listed = |it| reference.author(it) == user && self.shows(viewer, it);
             self.compare_list(
+                viewer,
                 &published.map_or(Vec::new(), |it| it.items),
                 is_listed,
                 "profile",
@@ -166,7 +168,7 @@ impl Readers<'_> {
             let liked = favorite::liked_by(self.view, viewer, user, None, LIMIT).unwrap();
             let pinned = pin::list(self.view, viewer, user).unwrap();
             for item in liked.into_iter().chain(pinned).flat_map(|it| it.items) {
-                self.require(self.shows(viewer, item.id), "likes or pins", item.id);
+                self.require(self.lists(viewer, item.id), "likes or pins", item.id);
             }
             if let Some(profile) = user::profile(self.view, viewer, user)
                 .unwrap()
@@ -198,7 +200,7 @@ impl Readers<'_> {
         items.extend(notifications.into_iter().filter_map(|it| it.video));
         for item in items {
             self.require(
-                self.shows(Some(user), item.id),
+                self.lists(Some(user), item.id),
                 "a user's own lists",
                 item.id,
             );
@@ -211,15 +213,21 @@ impl Readers<'_> {
         (is_own && !self.reference.is_deleted(video)) || self.reference.sees(viewer, video)
     }
 
+    fn lists(&self, viewer: Option<UserId>, video: VideoId) -> bool {
+        self.shows(viewer, video) && !self.reference.shows_blocked(viewer, video)
+    }
+
     fn compare_list(
         &self,
+        viewer: Option<UserId>,
         items: &[VideoItem],
         is_expected: impl Fn(VideoId) -> bool,
         reader: &str,
     ) {
         let listed = BTreeSet::from_iter(items.iter().map(|it| it.id));
         for &video in self.reference.lineage.videos.keys() {
-            self.compare(listed.contains(&video), is_expected(video), reader, video);
+            let is_listed = is_expected(video) && !self.reference.shows_blocked(viewer, video);
+            self.compare(listed.contains(&video), is_listed, reader, video);
         }
     }
 

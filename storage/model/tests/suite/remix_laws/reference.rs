@@ -22,6 +22,8 @@ pub(super) struct Origin {
     pub(super) author: UserId,
     /// The key of the upload, if it was published as a remix.
     pub(super) upload: Option<String>,
+    /// It was published as a duet or a stitch.
+    pub(super) has_pictures: bool,
     /// Direct and indirect ones.
     pub(super) sources: Vec<VideoId>,
     /// Its author has asked to remove them, and that still waits.
@@ -137,6 +139,15 @@ impl<'a> Reference<'a> {
             && self.is_active(author)
             && viewer.is_none_or(|it| !self.is_separated(it, author))
             && self.is_available(video)
+    }
+
+    /// Returns whether the lists of `viewer` omit a video because of the users who appear in it.
+    pub(super) fn shows_blocked(&self, viewer: Option<UserId>, video: VideoId) -> bool {
+        let viewer = viewer.filter(|it| *it != self.author(video));
+        let is_hidden =
+            |source| viewer.is_some_and(|it| self.is_separated(it, self.author(source)));
+        self.lineage.videos[&video].has_pictures
+            && self.sources(video).iter().copied().any(is_hidden)
     }
 
     /// Returns whether a video counts as one of its author's works, and as a remix of its sources.

@@ -330,9 +330,12 @@ impl Player {
                 session: token_of(name).into(),
             }
             .into(),
-            "edit_profile" => EditProfile {
+            "edit_profile" | "edit_with_avatar" => EditProfile {
                 display_name: option("display_name"),
                 bio: option("bio"),
+                avatar: first.map(|key| SetAvatar {
+                    image: Some(blob(key, "image/jpeg")),
+                }),
             }
             .into(),
             "set_avatar" => SetAvatar {
