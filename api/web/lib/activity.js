@@ -1,5 +1,5 @@
 // The account's notifications: their order, and where each leads.
-import { account, call, readPage } from "./account.js";
+import { account, call, linkKeyOf, readPage } from "./account.js";
 import { List } from "./list.js";
 import { cacheUser, cacheVideo } from "./records.js";
 
@@ -16,6 +16,7 @@ export function activity() {
       "reset",
       "notification",
       "fewer_notifications",
+      "follow_requests",
       "PUT notifications/read",
       "* users/*/block",
       "* users/*/mute",
@@ -30,9 +31,18 @@ export function routeOf({ kind, role, alert, actor, actor_count, video, comment 
   if (alert) return pages[alert] ?? "/settings/secure";
   if (kind === "moderation") return { admin: "/admin", moderator: "/moderation" }[role] ?? "/settings/status";
   if (kind === "follow_request") return "/settings/follow-requests";
-  if (video && comment) return `/video/${video.id}?comment=${comment.id}`;
-  if (video) return `/video/${video.id}`;
+  if (video) return routeOfVideo(video.id, comment?.id);
   return actor && actor_count === 1 ? `/user/${actor.id}` : `/user/${account.value?.id}/followers`;
+}
+
+/**
+ * The route of an unlisted video has its key, so that it survives a reload.
+ * @param {string} id
+ * @param {string | undefined} comment
+ */
+function routeOfVideo(id, comment) {
+  const given = Object.entries({ comment, key: linkKeyOf(`videos/${id}`) }).filter(([, value]) => value);
+  return given.length > 0 ? `/video/${id}?${new URLSearchParams(given)}` : `/video/${id}`;
 }
 
 /** Marks the notification of the comment with this id as read, unless the mark would also cover an older unread one. */

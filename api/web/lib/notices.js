@@ -1,13 +1,15 @@
-// What awaits the account's attention: follow requests and moderation decisions. They are loaded together with the
+// What awaits the account's attention: follow requests and moderation decisions. Decisions are loaded with the
 // profile, so a new role or a suspension also appears without a reload.
 import { account, call, readPage } from "./account.js";
 import { accountStore, onChanges } from "./changes.js";
-import { loadMe, me } from "./me.js";
+import { loadMe } from "./me.js";
+import { revalidate } from "./records.js";
 import { site } from "./site.js";
 import { keep, readStored } from "./store.js";
+import { followRequests } from "./unread.js";
 
 /** The notifications that announce a change. */
-const KINDS = ["alert", "follow_request", "moderation"];
+const KINDS = ["alert", "moderation"];
 const NONE = { requests: 0, decisions: [], unseen: 0 };
 
 /** The number of follow `requests`, the newest `decisions`, and how many of those are `unseen` in this browser. */
@@ -16,15 +18,11 @@ export const notices = accountStore(NONE);
 export const refreshNotices = coalesced(async () => {
   const own = account.value;
   if (!own) return;
-  const firstPage = async (isWanted, path) => (isWanted ? (await readPage(path)).items : []);
   try {
     await loadMe();
-    const [requests, decisions] = await Promise.all([
-      firstPage(me.value?.privacy?.private, "me/follow-requests"),
-      firstPage(true, "me/actions"),
-    ]);
+    const { items: decisions } = await readPage("me/actions");
     if (decisions.length > 0 && !readStored(`seen.${own.id}`)) await recallSeen(decisions);
-    if (account.value?.token === own.token) show({ requests: requests.length, decisions });
+    if (account.value?.token === own.token) show({ decisions });
   } catch {
     // The previous counts stay until the next refresh.
   }
@@ -82,6 +80,12 @@ function show(changes) {
 }
 
 site.subscribe(refreshNotices);
-onChanges(["reset", "viewer", "* me/follow-requests/*", "* users/*/block", "POST appeals"], refreshNotices);
+onChanges(["reset", "viewer", "POST appeals"], refreshNotices);
 onChanges(["notification"], ({ notification }) => KINDS.includes(notification.kind) && refreshNotices());
+// Every button for that user then shows the new relation.
+onChanges(["notification"], ({ notification: { kind, actor } }) => {
+  if (actor && ["follow", "follow_accepted"].includes(kind)) revalidate(`users/${actor.id}`);
+});
+followRequests.subscribe((requests) => show({ requests }));
+show({ requests: followRequests.value });
 refreshNotices();

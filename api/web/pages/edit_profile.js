@@ -28,15 +28,14 @@ const REMOVED = Symbol("removed");
 export function EditProfile({ me }) {
   // `null` if unchanged, `REMOVED`, or a promise of the result of `prepare`.
   const chosen = useRef(null);
+  const base = useRef({ display_name: me.display_name, bio: me.bio });
   const save = async ({ display_name, bio }) => {
-    const avatar = await chosen.current;
-    if (avatar === REMOVED) await call("DELETE", "me/avatar", { key: newKey() });
-    else if (avatar) await call("PUT", "me/avatar", { body: avatar.blob, key: newKey(), ...SLOW });
-    // Only what has changed: a request that merely empties a field passes even beyond the write limit.
+    // Only what the user has changed, so that another device's change stays. A request that merely empties a field
+    // also passes beyond the write limit.
     const fields = Object.entries({ display_name: display_name.trim(), bio: bio.trim() });
-    const body = Object.fromEntries(fields.filter(([name, value]) => value !== (me[name] ?? "")));
-    const isEdited = Object.keys(body).length > 0;
-    cacheMe(await (isEdited ? call("PATCH", "me", { body, key: newKey() }) : call("GET", "me")));
+    const texts = Object.fromEntries(fields.filter(([name, value]) => value !== (base.current[name] ?? "")));
+    cacheMe(await send(texts, await chosen.current));
+    Object.assign(base.current, texts);
     showNotice(t("saved"));
   };
   return html`
@@ -45,12 +44,25 @@ export function EditProfile({ me }) {
         chosen.current = avatar;
       }} />
       <${Field} label=${t("displayName")} name="display_name" maxlength=${DISPLAY_NAME_MAX} autocomplete="nickname"
-        defaultValue=${me.display_name} placeholder=${me.name} hint=${t("displayNameHint")} />
+        defaultValue=${base.current.display_name} placeholder=${me.name} hint=${t("displayNameHint")} />
       <${UserName} me=${me} />
-      <${Field} label=${t("bio")} name="bio" as=${CompletingArea} rows="4" maxlength=${BIO_MAX} defaultValue=${me.bio}
+      <${Field} label=${t("bio")} name="bio" as=${CompletingArea} rows="4" maxlength=${BIO_MAX} defaultValue=${base.current.bio}
         hint=${t("bioHint", { count: BIO_MAX })} />
     <//>
   `;
+}
+
+/**
+ * Saves the changes in one request, so that all or none take effect. Returns the profile.
+ * @param {{ display_name?: string, bio?: string }} texts
+ * @param {{ blob: Blob } | typeof REMOVED | null} avatar
+ */
+function send(texts, avatar) {
+  if (avatar === REMOVED) return call("PATCH", "me", { body: { ...texts, remove_avatar: true }, key: newKey() });
+  // An empty parameter would be omitted. The server trims the space.
+  const query = Object.fromEntries(Object.entries(texts).map(([name, text]) => [name, text || " "]));
+  if (avatar) return call("PUT", "me/avatar", { query, body: avatar.blob, key: newKey(), ...SLOW });
+  return Object.keys(texts).length > 0 ? call("PATCH", "me", { body: texts, key: newKey() }) : call("GET", "me");
 }
 
 /** @param {Props} props */

@@ -32,6 +32,7 @@ const KINDS = {
   mention: "at",
   follow: "person",
   follow_request: "person",
+  follow_accepted: "person",
   upload: "film",
   moderation: "shield",
   alert: "warning",

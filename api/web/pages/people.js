@@ -12,39 +12,45 @@ import { PersonRow } from "../ui/person.js";
 import { Subpage } from "../ui/subpage.js";
 
 /**
- * `kind` is `"following"` or `"followers"`.
+ * `kind` is `"following"` or `"followers"`. An `obstacle` is shown in place of a list that the viewer may not see.
  * @param {Props} props
  */
-export function People({ user, kind }) {
+export function People({ user, kind, obstacle }) {
+  const title = `${t(kind === "following" ? "followedTitle" : "followersTitle")} · ${isolated(nameOf(user))}`;
+  return html`
+    <${Subpage} title=${title} parent="/user/${user.id}">${obstacle ?? html`<${Rows} user=${user} kind=${kind} />`}<//>
+  `;
+}
+
+/** @param {Props} props */
+function Rows({ user, kind }) {
   const people = usePages(`users/${user.id}/${kind === "following" ? "following" : "followers"}`, {
     keep: cacheUser,
-    staleAfter: ["* users/*/follow", "* users/*/block", "DELETE me/followers/*", "PUT me/follow-requests/*"],
+    staleAfter: ["* users/*/follow", "* users/*/block", "DELETE me/followers/*", "PUT me/follow-requests/*", "notification"],
+    concerns: ({ notification }) => !notification || ["follow", "follow_accepted"].includes(notification.kind),
   });
-  const title = `${t(kind === "following" ? "followedTitle" : "followersTitle")} · ${isolated(nameOf(user))}`;
   const own = account.value?.id;
   return html`
-    <${Subpage} title=${title} parent="/user/${user.id}">
-      ${people.isEmpty && html`<${Empty} title=${t("noPeople")} />`}
-      <ul class="rows flush">
-        ${people.items.map(
-          (person) => html`
-          <${PersonRow} key=${person.id} user=${person}
-            detail=${!person.remote_url && `${short(person.follower_count)} ${t("followers", { count: person.follower_count })}`}>
-            ${own !== person.id && html`<${FollowButton} user=${person} />`}
-            ${
-              own === user.id &&
-              kind === "followers" &&
-              html`
-              <button class="plain" aria-label="${t("remove")} @${person.name}" onClick=${() => confirmRemoveFollower(person)}>
-                <${Icon} name="close" />
-              </button>
-            `
-            }
-          <//>
-        `,
-        )}
-      </ul>
-      <${ListEnd} ...${people} />
-    <//>
+    ${people.isEmpty && html`<${Empty} title=${t("noPeople")} />`}
+    <ul class="rows flush">
+      ${people.items.map(
+        (person) => html`
+        <${PersonRow} key=${person.id} user=${person}
+          detail=${!person.remote_url && `${short(person.follower_count)} ${t("followers", { count: person.follower_count })}`}>
+          ${own !== person.id && html`<${FollowButton} user=${person} />`}
+          ${
+            own === user.id &&
+            kind === "followers" &&
+            html`
+            <button class="plain" aria-label="${t("remove")} @${person.name}" onClick=${() => confirmRemoveFollower(person)}>
+              <${Icon} name="close" />
+            </button>
+          `
+          }
+        <//>
+      `,
+      )}
+    </ul>
+    <${ListEnd} ...${people} />
   `;
 }

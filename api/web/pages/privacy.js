@@ -13,7 +13,7 @@ import { t } from "../lib/texts.js";
 import { Select, Switch } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Empty, ListEnd, usePages } from "../ui/lists.js";
-import { LinkRow, attempt, attemptOnce, confirmFirst } from "../ui/menu.js";
+import { LinkRow, attempt, confirmFirst } from "../ui/menu.js";
 import { showNotice } from "../ui/notice.js";
 import { PersonRow } from "../ui/person.js";
 import { useUnsaved } from "../ui/unsaved.js";
@@ -69,10 +69,10 @@ export function FollowRequests() {
   const people = usePages("me/follow-requests", {
     keep: cacheUser,
     removes: { "* me/follow-requests/*": isSame, "PUT users/*/block": isSame },
-    staleAfter: ["notification"],
+    staleAfter: ["notification", "follow_requests"],
   });
   const response = (user, isAccepted) =>
-    attemptOnce(`follow request ${user.id}`, async () => {
+    attempt(async () => {
       try {
         await call(isAccepted ? "PUT" : "DELETE", `me/follow-requests/${user.id}`, { key: newKey() });
         change(user, { follows_you: isAccepted });

@@ -42,13 +42,17 @@ export function Profile({ id, tab = "video" }) {
     "* me/follow-requests/*",
     "* videos/*",
     "PATCH me",
+    "follow_requests",
   ];
   const { failure, more: load } = useResource(`users/${id}`, { keep: cacheProfile, staleAfter });
   useRecords();
   const user = knownUser(id);
   const { requests } = useStore(notices);
   if (!user || failure?.isNotFound) return html`<${Placeholder} failure=${failure} onRetry=${load} />`;
-  if (tab === "followers" || tab === "following") return html`<${People} user=${user} kind=${tab} key=${tab} />`;
+  if (tab === "followers" || tab === "following") {
+    const obstacle = obstacleOf(user, own, t(user.requested ? "requestPendingPeople" : "privatePeopleHint"));
+    return html`<${People} user=${user} kind=${tab} obstacle=${obstacle} key=${tab} />`;
+  }
   return html`
     <div class="page profile">
       ${own === id ? html`<${Suspension} />` : html`<div class="bar"><${BackButton} parent="/" /></div>`}
@@ -68,10 +72,25 @@ export function Profile({ id, tab = "video" }) {
   `;
 }
 
-/** Lists never have the address, so only its absence from a profile means that it has ended. */
+/** Lists never have these members, so only their absence from a profile means that they have ended. */
 function cacheProfile(user) {
   user.fediverse_address ??= null;
+  user.messages_restricted ??= false;
   return cacheUser(user);
+}
+
+/**
+ * Returns the reason why the account `own` cannot see the videos and the people of `user`, if there is one.
+ * @param {Schemas["User"]} user
+ * @param {string | undefined} own
+ * @param {string} privateHint
+ */
+function obstacleOf(user, own, privateHint) {
+  if (user.blocked) return html`<${Empty} icon="ban" title=${t("youBlocked", user)} hint=${t("youBlockedHint")} />`;
+  if (user.remote_url)
+    return html`<${Empty} icon="globe" title=${t("fediverse.remote")} hint=${t("fediverse.remoteHint", { host: hostOf(user) })} />`;
+  const isClosed = user.private && !user.followed && own !== user.id;
+  return isClosed ? html`<${Empty} icon="lock" title=${t("privateAccount")} hint=${privateHint} />` : null;
 }
 
 /**
@@ -81,13 +100,8 @@ function cacheProfile(user) {
 function Content({ user, tab, own }) {
   const { id } = user;
   const ownTabs = own === id ? [...OWN_TABS.keys()] : [];
-  if (user.blocked) return html`<${Empty} icon="ban" title=${t("youBlocked", user)} hint=${t("youBlockedHint")} />`;
-  if (user.remote_url)
-    return html`<${Empty} icon="globe" title=${t("fediverse.remote")} hint=${t("fediverse.remoteHint", { host: hostOf(user) })} />`;
-  if (user.private && !user.followed && own !== id) {
-    const hint = t(user.requested ? "requestPending" : "privateHint");
-    return html`<${Empty} icon="lock" title=${t("privateAccount")} hint=${hint} />`;
-  }
+  const obstacle = obstacleOf(user, own, t(user.requested ? "requestPending" : "privateHint"));
+  if (obstacle) return obstacle;
   return html`
     <div class="tabs">
       <a href="#/user/${id}" aria-current=${tab === "video" ? "page" : undefined}>${t("videos")}</a>
@@ -144,11 +158,6 @@ function Head({ user, isOwn }) {
     user.follows_you && "followsYou",
     user.muted && "mutedTag",
   ].filter(Boolean);
-  const relation = user.blocked
-    ? html`<button class="button main" onClick=${() => attempt(() => block(user, false))}>${t("unblock")}</button>`
-    : user.remote_url
-      ? html`<a class="button" href=${user.remote_url} target="_blank" rel="noopener nofollow ugc">${t("fediverse.originalProfile")}</a>`
-      : html`<${FollowButton} user=${user} /><a class="button" href="#/messages/${user.id}">${t("message")}</a>`;
   const feed = () => !user.private && !user.remote_url && feedItem(`@${encodeURIComponent(user.name)}`);
   return html`
     <header class="head">
@@ -168,7 +177,7 @@ function Head({ user, isOwn }) {
             <a class="button" href="#/settings">${t("settings")}</a>
             <a class="round" href="#/videos" aria-label=${t("own")} title=${t("own")}><${Icon} name="list" /></a>
           `
-            : relation
+            : html`<${Relation} user=${user} />`
         }
         <button class="round" aria-label=${t("shareProfile")} onClick=${() => share(nameOf(user), user.share_url)}>
           <${Icon} name="share" />
@@ -184,6 +193,23 @@ function Head({ user, isOwn }) {
       </div>
     </header>
   `;
+}
+
+/**
+ * The buttons for another user.
+ * @param {Props} props
+ */
+function Relation({ user }) {
+  const chat = (text) => html`<a class="button" href="#/messages/${user.id}">${text}</a>`;
+  if (user.blocked) {
+    return html`
+      <button class="button main" onClick=${() => attempt(() => block(user, false))}>${t("unblock")}</button>
+      ${!user.remote_url && chat(t("earlierMessages"))}
+    `;
+  }
+  if (user.remote_url)
+    return html`<a class="button" href=${user.remote_url} target="_blank" rel="noopener nofollow ugc">${t("fediverse.originalProfile")}</a>`;
+  return html`<${FollowButton} user=${user} />${!user.messages_restricted && chat(t("message"))}`;
 }
 
 function Address({ address }) {
