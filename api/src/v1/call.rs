@@ -183,6 +183,17 @@ impl IntoParams for Link {
     }
 }
 
+/// Describes the query parameter that names the edited version of captions.
+pub(super) struct Replaces;
+
+impl IntoParams for Replaces {
+    fn into_params(_: impl Fn() -> Option<ParameterIn>) -> Vec<Parameter> {
+        let text = "The `version` of the captions that you have edited, or `none` if there were none in this language. \
+            If they have changed since, the request fails with `captions_changed`.";
+        vec![parameter(ParameterIn::Query, "replaces", Some(text))]
+    }
+}
+
 impl Deref for V1Call {
     type Target = Call;
 

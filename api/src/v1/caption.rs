@@ -8,13 +8,11 @@ use model::engine::idempotency::fingerprint;
 use model::id::VideoId;
 use model::video::details::{Captions, Cues, SetCaptions, Version};
 use serde::Serialize;
-use utoipa::openapi::path::{Parameter, ParameterIn};
-use utoipa::{IntoParams, ToSchema};
+use utoipa::ToSchema;
 
 use crate::service::video::details;
 use crate::v1::V1;
-use crate::v1::call::V1Call;
-use crate::v1::openapi::parameter;
+use crate::v1::call::{Replaces, V1Call};
 
 /// A video's captions in one language.
 #[derive(Serialize, ToSchema)]
@@ -42,17 +40,6 @@ pub(super) struct SpokenMatch {
 #[schema(value_type = String, format = Binary)]
 #[expect(dead_code, reason = "only describes the body")]
 struct CaptionFile(Vec<u8>);
-
-/// Describes the query parameter that [`replaces`] reads.
-pub(super) struct Replaces;
-
-impl IntoParams for Replaces {
-    fn into_params(_: impl Fn() -> Option<ParameterIn>) -> Vec<Parameter> {
-        let text = "The `version` of the captions that you have edited, or `none` if there were none in this language. \
-            If they have changed since, the request fails with `captions_changed`.";
-        vec![parameter(ParameterIn::Query, "replaces", Some(text))]
-    }
-}
 
 /// Set the captions of one of your videos
 ///

@@ -2,6 +2,7 @@
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 
 import { SLOW, call } from "../lib/account.js";
+import { checkUnchanged } from "../lib/edits.js";
 import { newKey } from "../lib/keys.js";
 import { cacheMe } from "../lib/me.js";
 import { goBack } from "../lib/route.js";
@@ -10,10 +11,11 @@ import { moment } from "../lib/times.js";
 import { Avatar, hasPhoto } from "../ui/avatar.js";
 import { CompletingArea } from "../ui/completion.js";
 import { Dialog } from "../ui/dialog.js";
-import { Field, Form, NameField, OwnPassword } from "../ui/form.js";
+import { Field, Form, OwnPassword } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { closeModal, modal } from "../ui/modal.js";
+import { NewNameField } from "../ui/new_name.js";
 import { showNotice } from "../ui/notice.js";
 
 const DISPLAY_NAME_MAX = 50;
@@ -29,13 +31,16 @@ export function EditProfile({ me }) {
   // `null` if unchanged, `REMOVED`, or a promise of the result of `prepare`.
   const chosen = useRef(null);
   const base = useRef({ display_name: me.display_name, bio: me.bio });
+  // Unlike `base`, it follows a conflict that the user was told of.
+  const seen = useRef({ ...base.current });
   const save = async ({ display_name, bio }) => {
     // Only what the user has changed, so that another device's change stays. A request that merely empties a field
     // also passes beyond the write limit.
     const fields = Object.entries({ display_name: display_name.trim(), bio: bio.trim() });
     const texts = Object.fromEntries(fields.filter(([name, value]) => value !== (base.current[name] ?? "")));
+    if (Object.keys(texts).length > 0) checkUnchanged(texts, seen.current, await call("GET", "me"));
     cacheMe(await send(texts, await chosen.current));
-    Object.assign(base.current, texts);
+    for (const known of [base, seen]) Object.assign(known.current, texts);
     showNotice(t("saved"));
   };
   return html`
@@ -97,7 +102,7 @@ function NameDialog({ me }) {
   return html`
     <${Dialog} title=${t("rename")} isSheet isSticky>
       <${Form} action=${t("rename")} onSubmit=${save} onDone=${closeModal}>
-        <${NameField} label=${t(isReturn ? "rename.former" : "rename.new")} hint=${t(isReturn ? "rename.formerHint" : "rename.interval")} autofocus />
+        <${NewNameField} isNew=${!isReturn} label=${t(isReturn ? "rename.former" : "rename.new")} hint=${t(isReturn ? "rename.formerHint" : "rename.interval")} autofocus />
         <${OwnPassword} />
         <p class="note">
           <${Icon} name="info" />${t("rename.effects", { name: me.name })} ${handle && t("rename.handle", { handle })}
