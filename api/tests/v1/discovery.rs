@@ -222,11 +222,13 @@ async fn guests_plays_count_separately_and_only_the_author_reads_statistics() {
     let bert = guest.register("bert").await;
     let video = anna.publish("old").await;
     let _newer = anna.publish("new").await;
+    // A video that was only passed has not played.
     guest.watch(&[&video], 0).await;
+    guest.watch(&[&video], 1).await;
     guest.watch(&[&video; 100], 9_000).await;
     settle(&cluster).await;
     assert_eq!(guest.titles("/feeds/trending").await, "new old");
-    bert.watch(&[&video], 0).await;
+    bert.watch(&[&video], 1).await;
     for user in [&anna, &bert, &bert] {
         user.watch(&[&video], 9_000).await;
     }
