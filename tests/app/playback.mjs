@@ -172,6 +172,7 @@ export async function playbackStory({ browser, home, second, out, sample, step }
     );
     await reaches((it) => it.currentTime > 2.5 && it.videoWidth === 320 && it.src.startsWith("blob:"));
     assert.ok((await ranges()).some((it) => it.includes(new URL(sources.at(-1).url).pathname)));
+    await reaches(() => performance.getEntriesByType("resource").some(({ name }) => name.endsWith("feed/decoder.js")));
   });
 
   await step("the size falls with the link, and playback resumes after an outage", async () => {

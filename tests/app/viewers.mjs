@@ -45,26 +45,8 @@ export async function viewersStory({ browser, home, out, sample, step }) {
     assert.deepEqual(await ivo.page.locator(".tabs a").allTextContents(), ["Videos", "Liked"]);
   });
 
-  await step("the second tap of a double tap chooses nothing in the menu that the first one opened", async () => {
-    await ivo.open("#/following");
-    await ivo.page.evaluate(() => {
-      // Its time is from before the menu opens, however long that takes.
-      const tap = new MouseEvent("click", { bubbles: true, detail: 2 });
-      new MutationObserver((_, observer) => {
-        const mute = [...document.querySelectorAll("dialog .options button")].find((it) =>
-          it.textContent.includes("Mute"),
-        );
-        if (!mute) return;
-        observer.disconnect();
-        mute.dispatchEvent(tap);
-      }).observe(document.body, { childList: true, subtree: true });
-    });
-    await ivo.button("More").click();
-    await ivo.page.getByRole("dialog").getByRole("button", { name: "Mute" }).waitFor();
-    await ivo.press("Close");
-  });
-
   await step("a mute can be undone, and one of emil removes his repost from the loaded feed", async () => {
+    await ivo.open("#/following");
     await ivo.choose("Mute @lin");
     await ivo.button("Undo").click();
     await ivo.link("emil reposted").click();

@@ -156,7 +156,7 @@ function remembered(name, create) {
  * Returns the list of a `visit`. A new one has the video with this id, followed by the newest videos. `key` is the
  * link key of an unlisted video, or `null`.
  */
-export function startingWith(id, key, visit = id) {
+export function startingWith(id, key, visit) {
   const fetchPage = async (cursor) => {
     if (cursor) return pageOf("feeds/latest", cursor === LATEST ? undefined : cursor);
     const video = (await takeFirst(`videos/${id}`)) ?? (await read(`videos/${id}`));
