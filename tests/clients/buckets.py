@@ -167,6 +167,8 @@ def rules(site, server, is_versioned):
 
 
 def move(site):
+    # By default, backups on the same server as the videos do not copy them.
+    site.admin("config set backup.with_blobs true", 0)
     site.admin("config set backup.to s3://backups/site", 0)
     until("the first backup", lambda: site.status(0)["backup"])
     site.copy_by_the_manual()

@@ -14,7 +14,7 @@ import { promisify } from "node:util";
 
 import { openBrowser } from "../app/people.mjs";
 import { until } from "../app/sample.mjs";
-import { startSite } from "../bench/media/site.mjs";
+import { startSite } from "../bench/media/cluster.mjs";
 
 /** At 25 per second, so that the last segment has a single frame. */
 const FRAMES = 151;

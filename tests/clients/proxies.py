@@ -351,9 +351,9 @@ def repeats_only_safe_requests(kind, work, certificate):
     """A write that a node may have read is not sent to another one, unless the cluster recognises it."""
     DyingNode.read.clear()
     key = {"Idempotency-Key": "a"}
-    with proxy_before(DyingNode, kind, work, certificate) as phone:
-        for method, path, headers in [("POST", "/write", {}), ("POST", "/keyed", key), ("GET", "/read", {})]:
-            # Until then, the proxy avoids nodes that failed.
+    for method, path, headers in [("POST", "/write", {}), ("POST", "/keyed", key), ("GET", "/read", {})]:
+        # A proxy avoids nodes that have failed, and so might have no other node for a later request.
+        with proxy_before(DyingNode, kind, work, certificate) as phone:
             def arrives(method=method, path=path, headers=headers):
                 status = phone.send(method, path, headers=headers)[0]
                 assert status >= 500, f"{path}: {status}"
