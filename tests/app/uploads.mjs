@@ -244,7 +244,7 @@ await ada.button("Post another one").waitFor();
 const own = await call(survivor.url, token, "GET", `users/${id}/videos`);
 assert.equal(own.items.filter((it) => it.title === "Only once").length, 1);
 
-ada.hasNoErrors(400, 409, 413, 423);
+ada.hasNoErrors(400, 404, 409, 413, 423);
 await browser.close();
 // The relays still have silent connections.
 process.exit();

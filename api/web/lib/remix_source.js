@@ -4,6 +4,7 @@ import { useEffect, useMemo } from "preact/hooks";
 import { read } from "./account.js";
 import { onChanges } from "./changes.js";
 import { downloadMedia } from "./download.js";
+import { lacksSoundTrack } from "./mp4.js";
 import { cacheVideo } from "./records.js";
 import { canRemix, hasSound } from "./remixes.js";
 import { route } from "./route.js";
@@ -87,8 +88,9 @@ class RemixSource extends Store {
     const onProgress = (part) => this.#set({ percent: Math.floor(100 * part) });
     try {
       const file = await downloadMedia(urlOf(video), { signal, onProgress });
-      const sound = hasSound(video) ? await decodeSound(file, video.duration_ms) : null;
-      const isSilent = this.value.isSilent || (sound !== null && isInaudible(sound));
+      const hasTrack = !(await lacksSoundTrack(file));
+      const sound = hasTrack ? await decodeSound(file, video.duration_ms) : null;
+      const isSilent = !hasTrack || (sound !== null && isInaudible(sound));
       const problem = this.value.problem === "failed" ? null : this.value.problem;
       if (!signal.aborted) this.#set({ url: URL.createObjectURL(file), sound, isSilent, problem });
     } catch {

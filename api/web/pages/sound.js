@@ -5,6 +5,7 @@ import { Grid, Playlist } from "./grid.js";
 import { videosAt } from "../feed/videos.js";
 import { isLoggedIn } from "../lib/account.js";
 import { cacheVideo, nameOf, useRecords } from "../lib/records.js";
+import { useRemixSource } from "../lib/remix_source.js";
 import { canRemix, hasSound, soundOf } from "../lib/remixes.js";
 import { go } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
@@ -19,6 +20,9 @@ import { Empty, ListEnd, useResource } from "../ui/lists.js";
 import { showNotice } from "../ui/notice.js";
 import { BackButton } from "../ui/subpage.js";
 import { UserLine } from "../ui/text.js";
+
+/** A video without renditions is downloaded to tell whether it has sound, if it is at most this large. */
+const EXAMINED_BYTES_MAX = 4 << 20;
 
 /** `id` is that of the sound's video, and `tab` the remix to play. */
 export function Sound({ id = "0", tab: start }) {
@@ -83,12 +87,16 @@ function Content({ id, remixes }) {
   const hasRemixes = useFeature("remixes");
   useRecords();
   const video = loaded.value;
+  const isExamined =
+    video?.sources.length === 1 && video.sources[0].kind === "original" && video.sources[0].bytes <= EXAMINED_BYTES_MAX;
+  const examined = useRemixSource(isExamined ? id : null);
   if (loaded.failure?.isNotFound)
     return html`<${Empty} icon="note" title=${t("sound.gone")} hint=${t("sound.goneHint")} />`;
   if (!video) return html`<${ListEnd} ...${loaded} />`;
   const { author, remix_count: count } = video;
   const soundId = soundOf(video);
-  const isUsable = hasSound(video) && (soundId === id ? canRemix(video) : Boolean(soundId));
+  const isSilent = !hasSound(video) || Boolean(examined?.isSilent);
+  const isUsable = !isSilent && (soundId === id ? canRemix(video) : Boolean(soundId));
   return html`
     <div class="sound-head">
       <${ListenButton} video=${video} listening=${listening} />
@@ -101,7 +109,7 @@ function Content({ id, remixes }) {
         hasRemixes &&
         (isUsable
           ? html`<button class="button main" onClick=${() => startRemix(soundId, "sound")}><${Icon} name="camera" />${t("sound.use")}</button>`
-          : html`<p class="note"><${Icon} name="info" />${t(hasSound(video) ? "sound.closed" : "remix.silent")}</p>`)
+          : html`<p class="note"><${Icon} name="info" />${t(isSilent ? "remix.silent" : "sound.closed")}</p>`)
       }
     </div>
     <${Grid} ...${remixes} hasTitles>

@@ -216,6 +216,15 @@ test("a sound track is inaudible only if all of its channels are", async () => {
   assert.deepEqual([sound([0, 0.0001], [0, 0]), sound([0, 0], [0, -0.1])].map(isInaudible), [true, false]);
 });
 
+test("only an MP4 file whose index has no sound track lacks one", async () => {
+  const { lacksSoundTrack } = await load("lib/mp4");
+  const box = (name, body) => `\0\0\0${String.fromCharCode(8 + body.length)}${name}${body}`;
+  const track = (kind) => box("hdlr", `${"\0".repeat(8)}${kind}`);
+  const mp4 = (...kinds) => box("mdat", track("soun")) + box("moov", kinds.map(track).join(""));
+  const files = [mp4("vide"), mp4("vide", "soun"), "another kind of file", "\0".repeat(40)];
+  assert.deepEqual(await Promise.all(files.map((it) => lacksSoundTrack(new Blob([it])))), [true, false, false, false]);
+});
+
 test("a photo post has the shape of its photos, and is not so narrow that a phone cuts a wider one", () => {
   const [wide, tall, panorama] = [
     [4032, 3024],
