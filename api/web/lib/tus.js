@@ -41,7 +41,10 @@ export async function transfer(file, id, { signal, report, creation = {} }) {
     const headers = { ...TUS, "Upload-Offset": start, "Content-Type": "application/offset+octet-stream" };
     // These bytes may only have reached a buffer, so they never complete the file.
     const onProgress = ({ loaded }) => report({ sent: Math.min(start + loaded, file.size - 1), isWaiting: false });
-    return offsetOf(await tus("PATCH", `v1/uploads/${id}`, headers, chunk, { onProgress, onSilence }));
+    const end = offsetOf(await tus("PATCH", `v1/uploads/${id}`, headers, chunk, { onProgress, onSilence }));
+    if (end > start) return end;
+    // Sending the chunk again would never end, as behind a proxy that drops the header.
+    throw Object.assign(new Failure({ status: 400 }), { text: "upload.stuck" });
   };
   for (let isNew = false; offset !== file.size; ) {
     if (!id) {

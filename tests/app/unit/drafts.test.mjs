@@ -354,6 +354,13 @@ scene("a video above the limit on length is sent only once it is trimmed", async
   app.site.value = limits;
 });
 
+scene("an upload ends with a failure if a proxy drops its offset", async () => {
+  const requests = serve(() => (requests.length > 50 ? silence() : reply(204, null, { Location: "uploads/9" })));
+  app.choose(new File(["another video"], "b.mp4"));
+  await until(({ failure }) => failure);
+  assert.equal(requests.filter(({ method }) => method === "PATCH").length, 1);
+});
+
 scene("a draft of release 0.12.0 can be posted", async (site) => {
   app.keep(draftNames()[0], null);
   app.keep("draft.title.1", "Old");
