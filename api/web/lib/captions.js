@@ -81,18 +81,19 @@ export class CaptionDraft extends Store {
       await this.load();
       throw conflict();
     }
-    await this.#finish(sent, lines);
+    await this.#finish(sent, lines, file === undefined);
   }
 
-  /** What was typed while the `lines` were sent stays unsaved. */
-  async #finish(sent, lines) {
+  /** What was typed while the `lines` were sent stays unsaved. Unless they `areSaved`, the result must be loaded. */
+  async #finish(sent, lines, areSaved) {
     this.#loads += 1;
-    this.#saved = lines;
+    this.#saved = areSaved ? lines : null;
     // The stored changes can also be those of a later visit, or of another tab.
     const stored = readChanges(this.#video, this.#language);
     const later = [this.#changes, stored].find((it) => it && JSON.stringify(it) !== JSON.stringify(sent));
     this.#keep(later ? { base: lines, cues: later.cues } : null);
-    await this.load();
+    // The save has succeeded anyway.
+    await this.load().catch(console.warn);
     this.value = { ...this.value, isMerged: false };
   }
 

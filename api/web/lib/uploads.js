@@ -41,6 +41,8 @@ let sending = new AbortController();
 let transferring = null;
 /** The argument of the last `publish`. */
 let lastDefaults;
+/** The last `withdraw`. A post waits for it, because it may delete the upload. */
+let withdrawing;
 
 /** Opens a stored draft, if possible `preferredId`, and continues its upload. Does nothing if this tab has a draft. */
 export async function restore(preferredId) {
@@ -197,6 +199,8 @@ export async function publish(defaults) {
   if (failure?.text === MAYBE_POSTED) forgetExpired();
   set({ step: "sending", failure: null });
   try {
+    if (withdrawing) await withdrawing;
+    signal.throwIfAborted();
     const posted = await postUpload(defaults, signal);
     stop();
     deleteDraft(id);
@@ -222,14 +226,16 @@ export function withdraw() {
   const { signal } = sending;
   // Without the file, the upload is the only copy.
   if (!file || !mayBePosted()) return;
-  return inBackground(async () => {
+  withdrawing = inBackground(async () => {
     const isRevoked = await revoke(stored.id, { signal, report: set });
-    if (signal.aborted || isPosting() || upload.value.stored?.id !== stored.id) return;
-    if (!isRevoked) return publish({});
-    forgetExpired();
+    if (signal.aborted || upload.value.stored?.id !== stored.id) return;
+    if (isRevoked) forgetExpired();
+    if (isPosting()) return;
+    if (!isRevoked) return void publish({});
     set({ failure: null });
     showNotice(t("upload.withdrawn"));
   });
+  return withdrawing;
 }
 
 /** Empties this tab's form. It deletes nothing. */
@@ -301,6 +307,7 @@ function stop() {
   sending.abort();
   sending = new AbortController();
   transferring = null;
+  withdrawing = null;
   set({ step: "editing", isMoving: false, isWaiting: false });
 }
 

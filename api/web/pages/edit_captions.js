@@ -82,6 +82,7 @@ function Editor({ video, language, track, draft }) {
   const send = async (file) => {
     setFailure(null);
     if (await asUser(() => draft.save(file).then(() => true))) showNotice(t("saved"));
+    if (!draft.value.cues) load();
   };
   const upload = ({ target }) => {
     const [file] = target.files;

@@ -121,6 +121,16 @@ test("neither a file nor a removal replaces captions that the author has not see
   }
 });
 
+test("a save has succeeded even if the captions cannot be read afterwards", async ({ mock }) => {
+  mock.method(console, "warn", () => {});
+  const site = new Site("one");
+  const draft = await site.open();
+  type(draft, 0, "first");
+  site.beforeWrite = () => serve(() => reply(429, { code: 4004 }));
+  await draft.save();
+  assert.deepEqual([site.texts, textsOf(draft), draft.value.isUnsaved], [["first"], ["first"], false]);
+});
+
 test("new lines follow the choice of their language, but corrections stay with their track", async () => {
   const empty = new Site();
   const draft = await empty.open();

@@ -2,7 +2,7 @@
 import { strict as assert } from "node:assert";
 import { test } from "node:test";
 
-import { elapse, load, reply, serve, silence, within } from "./browser.mjs";
+import { delay, elapse, load, network, reply, serve, silence, within } from "./browser.mjs";
 
 const app = await load("lib/account", "lib/changes", "lib/remixes", "lib/site", "lib/store", "lib/uploads", "lib/webm");
 const TUS = { "Tus-Resumable": "1.0.0" };
@@ -324,6 +324,21 @@ scene("a cancelled post that has not arrived leaves a draft that can be changed"
     site.posts.map((it) => it.title),
     ["Sea"],
   );
+});
+
+scene("a post waits until the cancelled one is withdrawn, and then makes one video", async (site) => {
+  Object.assign(site, { isFull: true, silent: "POST" });
+  app.publish({});
+  await until(({ step }) => step === "checking");
+  app.cancel();
+  Object.assign(site, { isFull: false, silent: null });
+  const { handle } = network;
+  serve((request) => (request.method === "DELETE" ? delay(500, handle(request)) : handle(request)));
+  app.withdraw();
+  app.publish({});
+  await elapse(500);
+  await until(({ step, failure }) => step === "done" || failure);
+  assert.deepEqual([app.upload.value.step, site.posts.length], ["done", 1]);
 });
 
 scene("a cancelled post that has arrived shows its video, until that is deleted", async (site) => {
