@@ -155,10 +155,7 @@ async function meetOtherSources(person, { lin, ffmpeg, out, step }) {
   await step("a silent video offers no sound, and a sensitive one says that its label is passed on", async () => {
     ffmpeg("-f lavfi -i testsrc2=72x128:d=1 silent.mp4");
     const { id } = await lin.publish("Quiet", `${out}/silent.mp4`, { remixes_enabled: "true", sensitive: "true" });
-    await until(
-      () => lin.call("GET", `videos/${id}`),
-      ({ sources }) => sources.some((it) => it.kind === "rendition"),
-    );
+    await untilReady(lin, id);
     for (const route of [`#/sound/${id}`, `#/remix/${id}/sound`]) {
       await person.open(route);
       await person.page
