@@ -2,7 +2,7 @@
 import { strict as assert } from "node:assert";
 import { test } from "node:test";
 
-import { elapse, load, reply, serve, silence, within } from "./browser.mjs";
+import { delay, elapse, load, network, reply, serve, silence, within } from "./browser.mjs";
 
 const app = await load("lib/account", "lib/changes", "lib/remixes", "lib/site", "lib/store", "lib/uploads", "lib/webm");
 const TUS = { "Tus-Resumable": "1.0.0" };
@@ -326,6 +326,21 @@ scene("a cancelled post that has not arrived leaves a draft that can be changed"
   );
 });
 
+scene("a post waits until the cancelled one is withdrawn, and then makes one video", async (site) => {
+  Object.assign(site, { isFull: true, silent: "POST" });
+  app.publish({});
+  await until(({ step }) => step === "checking");
+  app.cancel();
+  Object.assign(site, { isFull: false, silent: null });
+  const { handle } = network;
+  serve((request) => (request.method === "DELETE" ? delay(500, handle(request)) : handle(request)));
+  app.withdraw();
+  app.publish({});
+  await elapse(500);
+  await until(({ step, failure }) => step === "done" || failure);
+  assert.deepEqual([app.upload.value.step, site.posts.length], ["done", 1]);
+});
+
 scene("a cancelled post that has arrived shows its video, until that is deleted", async (site) => {
   await postWithoutResponse(site);
   app.withdraw();
@@ -352,6 +367,13 @@ scene("a video above the limit on length is sent only once it is trimmed", async
   app.publish({});
   await until(({ step }) => step === "done");
   app.site.value = limits;
+});
+
+scene("an upload ends with a failure if a proxy drops its offset", async () => {
+  const requests = serve(() => (requests.length > 50 ? silence() : reply(204, null, { Location: "uploads/9" })));
+  app.choose(new File(["another video"], "b.mp4"));
+  await until(({ failure }) => failure);
+  assert.equal(requests.filter(({ method }) => method === "PATCH").length, 1);
 });
 
 scene("a draft of release 0.12.0 can be posted", async (site) => {
