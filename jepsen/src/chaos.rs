@@ -67,7 +67,7 @@ pub(crate) struct Chaos {
 
 /// The faults of this run, and those that are not possible here.
 struct Faults {
-    kinds: Vec<Arc<dyn Nemesis>>,
+    kinds: Vec<Nemesis>,
     off: std::collections::BTreeMap<String, String>,
     planned: Vec<Planned>,
 }
@@ -113,7 +113,7 @@ impl Chaos {
 
     /// Returns the requested faults that are possible here.
     fn faults(&self, environment: &Environment) -> Result<Faults> {
-        let mut wanted: Vec<Arc<dyn Nemesis>> = Vec::new();
+        let mut wanted: Vec<Nemesis> = Vec::new();
         if self.selection.nemesis.is_empty() {
             for profile in &self.selection.profile {
                 wanted.extend(nemesis::of_profile(profile)?);
@@ -131,8 +131,8 @@ impl Chaos {
             match kind.is_possible(&environment.capabilities, self.nodes()) {
                 Ok(()) => kinds.push(kind),
                 Err(reason) => {
-                    println!("off        {}: {reason}", kind.name());
-                    off.insert(kind.name().to_owned(), reason);
+                    println!("off        {}: {reason}", kind.name);
+                    off.insert(kind.name.to_owned(), reason);
                 }
             }
         }
@@ -144,14 +144,11 @@ impl Chaos {
         })
     }
 
-    fn plan(&self, kinds: &[Arc<dyn Nemesis>]) -> Vec<Planned> {
+    fn plan(&self, kinds: &[Nemesis]) -> Vec<Planned> {
         let Selection { seed, seconds, .. } = self.selection;
         let measured_alone = [nemesis::Class::Grey, nemesis::Class::Nat];
-        let mut planned = if kinds.iter().all(|it| measured_alone.contains(&it.class())) {
-            let faults: Vec<_> = kinds
-                .iter()
-                .map(|it| (it.name(), it.length_ms().1))
-                .collect();
+        let mut planned = if kinds.iter().all(|it| measured_alone.contains(&it.class)) {
+            let faults: Vec<_> = kinds.iter().map(|it| (it.name, it.length_ms.1)).collect();
             schedule::one_by_one(seed, seconds, &faults)
         } else {
             schedule::plan(seed, seconds, &for_schedule(kinds))
@@ -178,9 +175,10 @@ impl Chaos {
         let zones = (0..self.nodes())
             .filter(|_| self.zones)
             .map(|it| ZONES[zone_of(it)]);
-        let has_clocks = faults.kinds.iter().any(|kind| {
-            kind.class() == nemesis::Class::Clock || kind.name() == nemesis::CLOCK_LEAP
-        });
+        let has_clocks = faults
+            .kinds
+            .iter()
+            .any(|kind| kind.class == nemesis::Class::Clock || kind.name == nemesis::CLOCK_LEAP);
         let options = world::Options {
             yin: self.yin.clone(),
             old_yin: self.upgrade_from.clone(),
@@ -215,11 +213,11 @@ impl Chaos {
     }
 }
 
-fn for_schedule(kinds: &[Arc<dyn Nemesis>]) -> Vec<Kind> {
+fn for_schedule(kinds: &[Nemesis]) -> Vec<Kind> {
     let kinds = kinds.iter().map(|kind| Kind {
-        name: kind.name(),
-        class: kind.class().name(),
-        length_ms: kind.length_ms(),
+        name: kind.name,
+        class: kind.class.name(),
+        length_ms: kind.length_ms,
     });
     kinds.collect()
 }
@@ -308,7 +306,7 @@ impl Running {
             })?;
             tokio::time::sleep_until(start + Duration::from_millis(planned.at_ms)).await;
             let runner = runner.clone();
-            faults.spawn(async move { runner.run(id, &*nemesis, &planned).await });
+            faults.spawn(async move { runner.run(id, &nemesis, &planned).await });
         }
         tokio::time::sleep_until(start + Duration::from_secs(self.chaos.selection.seconds)).await;
         end.send_replace(true);

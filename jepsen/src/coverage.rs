@@ -1,7 +1,6 @@
 //! Coverage gates: what must have happened for a run to be meaningful. A failed gate makes the verdict
 //! *unknown*.
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use crate::evidence::{FaultEvent, FaultStep, Gate, LinkCount, Sample, WorkloadResult};
 use crate::nemesis::{Class, Nemesis};
@@ -14,7 +13,7 @@ const OK_PER_MINUTE: u64 = 20;
 
 pub(crate) struct Seen<'a> {
     pub(crate) seconds: u64,
-    pub(crate) kinds: &'a [Arc<dyn Nemesis>],
+    pub(crate) kinds: &'a [Nemesis],
     pub(crate) planned: &'a [Planned],
     pub(crate) events: &'a [FaultEvent],
     pub(crate) samples: &'a [Sample],
@@ -100,10 +99,10 @@ fn each_kind(seen: &Seen<'_>) -> Vec<Gate> {
         .collect()
 }
 
-fn by_class(kinds: &[Arc<dyn Nemesis>]) -> BTreeMap<Class, Vec<&'static str>> {
+fn by_class(kinds: &[Nemesis]) -> BTreeMap<Class, Vec<&'static str>> {
     let mut classes: BTreeMap<Class, Vec<&'static str>> = BTreeMap::new();
     for kind in kinds {
-        classes.entry(kind.class()).or_default().push(kind.name());
+        classes.entry(kind.class).or_default().push(kind.name);
     }
     classes
 }

@@ -29,8 +29,8 @@ pub(crate) fn doctor() -> Result<u8> {
     println!("Faults:");
     let mut is_complete = true;
     for nemesis in nemesis::all() {
-        let name = nemesis.name();
-        let class = nemesis.class().name();
+        let name = nemesis.name;
+        let class = nemesis.class.name();
         match nemesis.is_possible(&capabilities, 3) {
             Ok(()) => println!("  yes  {name:26} ({class})"),
             Err(reason) => {
@@ -122,7 +122,7 @@ impl SelfTest {
         })
     }
 
-    fn kinds(&self) -> Result<Vec<Arc<dyn Nemesis>>> {
+    fn kinds(&self) -> Result<Vec<Nemesis>> {
         if self.faults.is_empty() {
             return Ok(nemesis::all());
         }
@@ -133,16 +133,16 @@ impl SelfTest {
         named.collect()
     }
 
-    async fn each(&self, cx: &FaultContext, kinds: &[Arc<dyn Nemesis>]) -> u8 {
+    async fn each(&self, cx: &FaultContext, kinds: &[Nemesis]) -> u8 {
         let mut code = 0;
         for nemesis in kinds {
-            let name = nemesis.name();
+            let name = nemesis.name;
             if let Err(reason) = nemesis.is_possible(&cx.world.capabilities, 3) {
                 println!("off     {name}: {reason}");
                 code = code.max(2);
                 continue;
             }
-            match self.one(cx, &**nemesis).await {
+            match self.one(cx, nemesis).await {
                 Ok(proof) => println!(
                     "works   {name}: {}; {}; {}",
                     proof.done, proof.bit, proof.healed
@@ -156,7 +156,7 @@ impl SelfTest {
         code
     }
 
-    async fn one(&self, cx: &FaultContext, nemesis: &dyn Nemesis) -> Result<runner::Proof> {
+    async fn one(&self, cx: &FaultContext, nemesis: &Nemesis) -> Result<runner::Proof> {
         let violations_before = cx.journal.violations().len();
         let proof = runner::prove(cx, nemesis, self.seed).await?;
         for node in cx.world.nodes() {

@@ -1,6 +1,5 @@
 //! S3 server faults: down, hanging, slow, returning 503, or aborting responses. Only uploads and video
 //! downloads may be affected.
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -12,10 +11,7 @@ use tokio::net::TcpStream;
 use super::fault_claims::{BUCKET, Claim};
 use super::{Class, Fault, FaultContext, InjectionError, Nemesis};
 use crate::world::World;
-use crate::world::capabilities::Capabilities;
 use crate::world::s3_proxy::ProxyMode;
-
-struct Bucket(&'static str, fn(&mut Rng) -> ProxyMode);
 
 struct BucketFault {
     mode: ProxyMode,
@@ -23,41 +19,21 @@ struct BucketFault {
     _claim: Claim,
 }
 
-impl Nemesis for Bucket {
-    fn name(&self) -> &'static str {
-        self.0
-    }
-
-    fn class(&self) -> Class {
-        Class::S3
-    }
-
-    fn length_ms(&self) -> (u64, u64) {
-        (3_000, 10_000)
-    }
-
-    fn is_possible(&self, _: &Capabilities, _: usize) -> Result<(), String> {
-        Ok(())
-    }
-
-    fn install<'a>(
-        &'a self,
-        cx: &'a FaultContext,
-        rng: &'a mut Rng,
-    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
-        Box::pin(async move {
-            let claim = cx.fault_claims.claim(&[BUCKET])?;
-            let mode = (self.1)(rng);
-            let proxy = &cx.world.s3.proxy;
-            let corrupted_before = proxy.corrupted();
-            proxy.set(mode);
-            Ok(Box::new(BucketFault {
-                mode,
-                corrupted_before,
-                _claim: claim,
-            }) as Box<dyn Fault>)
-        })
-    }
+async fn disturb(
+    cx: &FaultContext,
+    rng: &mut Rng,
+    mode: fn(&mut Rng) -> ProxyMode,
+) -> Result<BucketFault, InjectionError> {
+    let claim = cx.fault_claims.claim(&[BUCKET])?;
+    let mode = mode(rng);
+    let proxy = &cx.world.s3.proxy;
+    let corrupted_before = proxy.corrupted();
+    proxy.set(mode);
+    Ok(BucketFault {
+        mode,
+        corrupted_before,
+        _claim: claim,
+    })
 }
 
 impl Fault for BucketFault {
@@ -114,22 +90,25 @@ async fn knock(world: &World) -> std::io::Result<usize> {
     stream.read(&mut response).await
 }
 
-pub(super) fn all() -> Vec<Arc<dyn Nemesis>> {
-    let all = [
-        Bucket("s3-down", |_| ProxyMode::Down),
-        Bucket("s3-hang", |_| ProxyMode::Hang),
-        Bucket("s3-slow", |rng| {
+pub(super) fn all() -> Vec<Nemesis> {
+    let s3 = |name, mode: fn(&mut Rng) -> ProxyMode| {
+        Nemesis::new(name, Class::S3, move |cx, rng| {
+            Box::pin(disturb(cx, rng, mode))
+        })
+        .lasting_ms(3_000, 10_000)
+    };
+    vec![
+        s3("s3-down", |_| ProxyMode::Down),
+        s3("s3-hang", |_| ProxyMode::Hang),
+        s3("s3-slow", |rng| {
             ProxyMode::Slow(Duration::from_millis(rng.between(50, 500)))
         }),
-        Bucket("s3-busy", |_| ProxyMode::Busy),
-        Bucket("s3-truncated-responses", |rng| {
+        s3("s3-busy", |_| ProxyMode::Busy),
+        s3("s3-truncated-responses", |rng| {
             ProxyMode::CutResponses(rng.between(1, 8_000))
         }),
-        Bucket("s3-cut-uploads", |rng| {
+        s3("s3-cut-uploads", |rng| {
             ProxyMode::CutRequests(rng.between(100, 30_000))
         }),
-    ];
-    all.into_iter()
-        .map(|one| Arc::new(one) as Arc<dyn Nemesis>)
-        .collect()
+    ]
 }

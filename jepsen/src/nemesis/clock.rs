@@ -10,7 +10,6 @@ use super::fault_claims::Claim;
 use super::process::{Targets, choose, names};
 use super::{Class, Fault, FaultContext, InjectionError, Nemesis};
 use crate::world::admin;
-use crate::world::capabilities::Capabilities;
 use crate::world::node::Node;
 
 #[derive(Clone, Copy, Debug)]
@@ -22,8 +21,6 @@ enum Kind {
     Strobe,
     Drift,
 }
-
-struct Clocks(&'static str, Kind, Targets);
 
 struct SkewedClocks {
     nodes: Vec<Arc<Node>>,
@@ -44,73 +41,51 @@ const MEASURED_MS: i64 = 3_000;
 /// Smaller jumps can't be told from that.
 const SEEN_FROM_MS: u64 = 4_000;
 
-impl Nemesis for Clocks {
-    fn name(&self) -> &'static str {
-        self.0
-    }
-
-    fn class(&self) -> Class {
-        match self.1 {
-            Kind::Leap => Class::Operator,
-            Kind::Jump | Kind::Strobe | Kind::Drift => Class::Clock,
+async fn skew(
+    cx: &FaultContext,
+    rng: &mut Rng,
+    kind: Kind,
+    who: Targets,
+) -> Result<SkewedClocks, InjectionError> {
+    let (nodes, claim) = choose(cx, who, rng).await?;
+    let jump_ms = jump_ms(rng);
+    let mut strobe = None;
+    let (detail, is_seen) = match kind {
+        Kind::Jump => {
+            set(&nodes, jump_ms * 1_000_000, 0)?;
+            (format!("{jump_ms:+} ms"), true)
         }
-    }
-
-    fn length_ms(&self) -> (u64, u64) {
-        (2_000, 10_000)
-    }
-
-    fn is_possible(&self, capabilities: &Capabilities, _: usize) -> Result<(), String> {
-        capabilities.clocks.clone()
-    }
-
-    fn install<'a>(
-        &'a self,
-        cx: &'a FaultContext,
-        rng: &'a mut Rng,
-    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
-        Box::pin(async move {
-            let (nodes, claim) = choose(cx, self.2, rng).await?;
-            let jump_ms = jump_ms(rng);
-            let mut strobe = None;
-            let (detail, is_seen) = match self.1 {
-                Kind::Jump => {
-                    set(&nodes, jump_ms * 1_000_000, 0)?;
-                    (format!("{jump_ms:+} ms"), true)
-                }
-                Kind::Leap => {
-                    let days = i64::try_from(rng.between(1, LEAP_DAYS_MAX)).context("small")?;
-                    let days = if rng.below(2) == 0 { days } else { -days };
-                    set(&nodes, days * 86_400 * 1_000_000_000, 0)?;
-                    (format!("{days:+} days"), false)
-                }
-                Kind::Drift => {
-                    let rate_ppm = i64::try_from(rng.between(500, 100_000)).context("small")?;
-                    let rate_ppm = if rng.below(2) == 0 {
-                        rate_ppm
-                    } else {
-                        -rate_ppm
-                    };
-                    set(&nodes, 0, rate_ppm)?;
-                    (format!("gains {rate_ppm} µs a second"), false)
-                }
-                Kind::Strobe => {
-                    let pause = Duration::from_millis(rng.between(20, 200));
-                    let task = strobe_task(nodes.clone(), jump_ms * 1_000_000, pause);
-                    strobe = Some(tokio::spawn(task));
-                    (format!("{jump_ms:+} ms and back, every {pause:?}"), false)
-                }
+        Kind::Leap => {
+            let days = i64::try_from(rng.between(1, LEAP_DAYS_MAX)).context("small")?;
+            let days = if rng.below(2) == 0 { days } else { -days };
+            set(&nodes, days * 86_400 * 1_000_000_000, 0)?;
+            (format!("{days:+} days"), false)
+        }
+        Kind::Drift => {
+            let rate_ppm = i64::try_from(rng.between(500, 100_000)).context("small")?;
+            let rate_ppm = if rng.below(2) == 0 {
+                rate_ppm
+            } else {
+                -rate_ppm
             };
-            let seen = is_seen && jump_ms.unsigned_abs() >= SEEN_FROM_MS;
-            Ok(Box::new(SkewedClocks {
-                nodes,
-                detail,
-                seen_ms: seen.then_some(jump_ms),
-                strobe,
-                _claim: claim,
-            }) as Box<dyn Fault>)
-        })
-    }
+            set(&nodes, 0, rate_ppm)?;
+            (format!("gains {rate_ppm} µs a second"), false)
+        }
+        Kind::Strobe => {
+            let pause = Duration::from_millis(rng.between(20, 200));
+            let task = strobe_task(nodes.clone(), jump_ms * 1_000_000, pause);
+            strobe = Some(tokio::spawn(task));
+            (format!("{jump_ms:+} ms and back, every {pause:?}"), false)
+        }
+    };
+    let seen = is_seen && jump_ms.unsigned_abs() >= SEEN_FROM_MS;
+    Ok(SkewedClocks {
+        nodes,
+        detail,
+        seen_ms: seen.then_some(jump_ms),
+        strobe,
+        _claim: claim,
+    })
 }
 
 /// Each order of magnitude is equally likely.
@@ -210,14 +185,25 @@ async fn offset_ms(node: &Node, right: &[String]) -> Option<i64> {
     Some(-reported["clock_offset_ms"].as_i64()?)
 }
 
-pub(super) fn all() -> Vec<Arc<dyn Nemesis>> {
+pub(super) fn all() -> Vec<Nemesis> {
+    let clock = |name, kind, who| {
+        let class = match kind {
+            Kind::Leap => Class::Operator,
+            Kind::Jump | Kind::Strobe | Kind::Drift => Class::Clock,
+        };
+        Nemesis::new(name, class, move |cx, rng| {
+            Box::pin(skew(cx, rng, kind, who))
+        })
+        .lasting_ms(2_000, 10_000)
+        .requiring(|capabilities, _| capabilities.clocks.clone())
+    };
     vec![
-        Arc::new(Clocks("clock-jump", Kind::Jump, Targets::One)),
-        Arc::new(Clocks("clock-jump-leader", Kind::Jump, Targets::Leader)),
-        Arc::new(Clocks("clock-jump-majority", Kind::Jump, Targets::Majority)),
-        Arc::new(Clocks("clock-strobe", Kind::Strobe, Targets::One)),
-        Arc::new(Clocks("clock-drift", Kind::Drift, Targets::Leader)),
-        Arc::new(Clocks(super::CLOCK_LEAP, Kind::Leap, Targets::One)),
+        clock("clock-jump", Kind::Jump, Targets::One),
+        clock("clock-jump-leader", Kind::Jump, Targets::Leader),
+        clock("clock-jump-majority", Kind::Jump, Targets::Majority),
+        clock("clock-strobe", Kind::Strobe, Targets::One),
+        clock("clock-drift", Kind::Drift, Targets::Leader),
+        clock(super::CLOCK_LEAP, Kind::Leap, Targets::One),
     ]
 }
 

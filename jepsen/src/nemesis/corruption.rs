@@ -13,8 +13,7 @@ use super::fault_claims::{Claim, DATA};
 use super::journal::HarnessViolation;
 use super::membership::token;
 use super::process::{Targets, choose};
-use super::{Class, Fault, FaultContext, InjectionError, Nemesis};
-use crate::world::capabilities::Capabilities;
+use super::{Class, Fault, FaultContext, InjectionError, Nemesis, require};
 use crate::world::disk::flip_bit;
 use crate::world::node::Node;
 use crate::world::{run, text};
@@ -41,8 +40,6 @@ enum Kind {
     OldCopy,
 }
 
-struct Corrupt(&'static str, Kind);
-
 struct Corrupted {
     kind: Kind,
     node: Arc<Node>,
@@ -56,82 +53,54 @@ struct Corrupted {
     _claim: Claim,
 }
 
-impl Nemesis for Corrupt {
-    fn name(&self) -> &'static str {
-        self.0
+async fn corrupt(
+    cx: &FaultContext,
+    rng: &mut Rng,
+    kind: Kind,
+) -> Result<Corrupted, InjectionError> {
+    let data = cx.fault_claims.claim(&[DATA])?;
+    let (mut nodes, claim) = choose(cx, Targets::One, rng).await?;
+    let node = nodes.remove(0);
+    let id = all_are_well(cx, &node).await?;
+    let token = match kind {
+        Kind::Wipe => Some(token(cx, rng).await?),
+        _ => None,
+    };
+    if kind == Kind::OldCopy {
+        copy_and_go_on(cx, &node).await?;
     }
-
-    fn class(&self) -> Class {
-        match self.1 {
-            Kind::FlipLog | Kind::TornTail | Kind::LoseLog => Class::Disk,
-            Kind::Wipe | Kind::OldCopy => Class::Operator,
+    node.kill().await?;
+    let log = node.data.join("log");
+    let mut aside = None;
+    let detail = match kind {
+        Kind::FlipLog => flip(&log, rng)?,
+        Kind::TornTail => tear(&log, rng)?,
+        Kind::LoseLog => {
+            let to = node.data.with_file_name("log-aside");
+            std::fs::rename(&log, &to).context("moving the log aside")?;
+            aside = Some(to);
+            "log removed, identity kept".to_owned()
         }
-    }
-
-    fn length_ms(&self) -> (u64, u64) {
-        (500, 3_000)
-    }
-
-    fn is_possible(&self, _: &Capabilities, nodes: usize) -> Result<(), String> {
-        if nodes < 3 {
-            return Err(
-                "needs three nodes: the others must keep the data that this one loses".into(),
-            );
+        Kind::Wipe => {
+            std::fs::remove_dir_all(&node.data).context("wiping the node")?;
+            node.give_token(token.unwrap_or_default());
+            "wiped, rejoining".to_owned()
         }
-        Ok(())
-    }
-
-    fn install<'a>(
-        &'a self,
-        cx: &'a FaultContext,
-        rng: &'a mut Rng,
-    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
-        Box::pin(async move {
-            let data = cx.fault_claims.claim(&[DATA])?;
-            let (mut nodes, claim) = choose(cx, Targets::One, rng).await?;
-            let node = nodes.remove(0);
-            let id = all_are_well(cx, &node).await?;
-            let token = match self.1 {
-                Kind::Wipe => Some(token(cx, rng).await?),
-                _ => None,
-            };
-            if self.1 == Kind::OldCopy {
-                copy_and_go_on(cx, &node).await?;
-            }
-            node.kill().await?;
-            let log = node.data.join("log");
-            let mut aside = None;
-            let detail = match self.1 {
-                Kind::FlipLog => flip(&log, rng)?,
-                Kind::TornTail => tear(&log, rng)?,
-                Kind::LoseLog => {
-                    let to = node.data.with_file_name("log-aside");
-                    std::fs::rename(&log, &to).context("moving the log aside")?;
-                    aside = Some(to);
-                    "log removed, identity kept".to_owned()
-                }
-                Kind::Wipe => {
-                    std::fs::remove_dir_all(&node.data).context("wiping the node")?;
-                    node.give_token(token.unwrap_or_default());
-                    "wiped, rejoining".to_owned()
-                }
-                Kind::OldCopy => {
-                    std::fs::remove_dir_all(&node.data).context("removing the node's data")?;
-                    std::fs::rename(copy_of(&node), &node.data).context("restoring the copy")?;
-                    "started on an older copy of its data".to_owned()
-                }
-            };
-            Ok(Box::new(Corrupted {
-                kind: self.1,
-                node,
-                id,
-                detail,
-                aside,
-                data: Some(data),
-                _claim: claim,
-            }) as Box<dyn Fault>)
-        })
-    }
+        Kind::OldCopy => {
+            std::fs::remove_dir_all(&node.data).context("removing the node's data")?;
+            std::fs::rename(copy_of(&node), &node.data).context("restoring the copy")?;
+            "started on an older copy of its data".to_owned()
+        }
+    };
+    Ok(Corrupted {
+        kind,
+        node,
+        id,
+        detail,
+        aside,
+        data: Some(data),
+        _claim: claim,
+    })
 }
 
 fn copy_of(node: &Node) -> PathBuf {
@@ -324,12 +293,20 @@ impl Corrupted {
     }
 }
 
-pub(super) fn all() -> Vec<Arc<dyn Nemesis>> {
+pub(super) fn all() -> Vec<Nemesis> {
+    let corruption = |name, class, kind| {
+        Nemesis::new(name, class, move |cx, rng| Box::pin(corrupt(cx, rng, kind)))
+            .lasting_ms(500, 3_000)
+            .requiring(|_, nodes| {
+                let reason = "needs three nodes: the others must keep the data that this one loses";
+                require(nodes >= 3, reason)
+            })
+    };
     vec![
-        Arc::new(Corrupt("disk-flip-log", Kind::FlipLog)),
-        Arc::new(Corrupt("disk-torn-tail", Kind::TornTail)),
-        Arc::new(Corrupt("disk-lose-log", Kind::LoseLog)),
-        Arc::new(Corrupt("operator-wipe", Kind::Wipe)),
-        Arc::new(Corrupt("operator-old-copy", Kind::OldCopy)),
+        corruption("disk-flip-log", Class::Disk, Kind::FlipLog),
+        corruption("disk-torn-tail", Class::Disk, Kind::TornTail),
+        corruption("disk-lose-log", Class::Disk, Kind::LoseLog),
+        corruption("operator-wipe", Class::Operator, Kind::Wipe),
+        corruption("operator-old-copy", Class::Operator, Kind::OldCopy),
     ]
 }

@@ -16,12 +16,8 @@ use tokio::process::Child;
 use super::fault_claims::Claim;
 use super::process::{Targets, choose};
 use super::{Class, Fault, FaultContext, InjectionError, Nemesis};
-use crate::world::capabilities::Capabilities;
 use crate::world::node::Node;
 use crate::world::text;
-
-/// Leaves less free space on the disk than the node wants to reserve.
-struct Full;
 
 struct Filled {
     node: Arc<Node>,
@@ -30,43 +26,20 @@ struct Filled {
     _claim: Claim,
 }
 
-impl Nemesis for Full {
-    fn name(&self) -> &'static str {
-        "disk-full"
-    }
-
-    fn class(&self) -> Class {
-        Class::Disk
-    }
-
-    fn length_ms(&self) -> (u64, u64) {
-        (3_000, 10_000)
-    }
-
-    fn is_possible(&self, capabilities: &Capabilities, _: usize) -> Result<(), String> {
-        capabilities.mounts.clone()
-    }
-
-    fn install<'a>(
-        &'a self,
-        cx: &'a FaultContext,
-        rng: &'a mut Rng,
-    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
-        Box::pin(async move {
-            let (node, claim) = one(cx, rng).await?;
-            let filling = node.clone();
-            let filled = tokio::task::spawn_blocking(move || {
-                let disk = filling.disk.as_ref().context("a disk of its own")?;
-                disk.fill()
-            });
-            filled.await.context("filling the disk")??;
-            Ok(Box::new(Filled {
-                node,
-                filled_ms: cx.world.begun.elapsed_ms(),
-                _claim: claim,
-            }) as Box<dyn Fault>)
-        })
-    }
+/// Leaves less free space on the disk than the node wants to reserve.
+async fn fill(cx: &FaultContext, rng: &mut Rng) -> Result<Filled, InjectionError> {
+    let (node, claim) = one(cx, rng).await?;
+    let filling = node.clone();
+    let filled = tokio::task::spawn_blocking(move || {
+        let disk = filling.disk.as_ref().context("a disk of its own")?;
+        disk.fill()
+    });
+    filled.await.context("filling the disk")??;
+    Ok(Filled {
+        node,
+        filled_ms: cx.world.begun.elapsed_ms(),
+        _claim: claim,
+    })
 }
 
 async fn one(cx: &FaultContext, rng: &mut Rng) -> Result<(Arc<Node>, Claim), InjectionError> {
@@ -124,8 +97,6 @@ enum Kind {
     Error,
 }
 
-struct Sync(&'static str, Kind);
-
 struct Traced {
     kind: Kind,
     node: Arc<Node>,
@@ -134,44 +105,20 @@ struct Traced {
     _claim: Claim,
 }
 
-impl Nemesis for Sync {
-    fn name(&self) -> &'static str {
-        self.0
-    }
-
-    fn class(&self) -> Class {
-        Class::Disk
-    }
-
-    fn length_ms(&self) -> (u64, u64) {
-        (3_000, 8_000)
-    }
-
-    fn is_possible(&self, capabilities: &Capabilities, _: usize) -> Result<(), String> {
-        capabilities.tracing.clone()
-    }
-
-    fn install<'a>(
-        &'a self,
-        cx: &'a FaultContext,
-        rng: &'a mut Rng,
-    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
-        Box::pin(async move {
-            let (node, claim) = one(cx, rng).await?;
-            let inject = match self.1 {
-                Kind::Slow => format!("delay_enter={}", rng.between(20, 400) * 1_000),
-                Kind::Error => format!("error=EIO:when={}+", rng.between(1, 20)),
-            };
-            let tracer = Tracer::attach(cx, &node, &inject).await?;
-            Ok(Box::new(Traced {
-                kind: self.1,
-                node,
-                inject,
-                tracer,
-                _claim: claim,
-            }) as Box<dyn Fault>)
-        })
-    }
+async fn trace(cx: &FaultContext, rng: &mut Rng, kind: Kind) -> Result<Traced, InjectionError> {
+    let (node, claim) = one(cx, rng).await?;
+    let inject = match kind {
+        Kind::Slow => format!("delay_enter={}", rng.between(20, 400) * 1_000),
+        Kind::Error => format!("error=EIO:when={}+", rng.between(1, 20)),
+    };
+    let tracer = Tracer::attach(cx, &node, &inject).await?;
+    Ok(Traced {
+        kind,
+        node,
+        inject,
+        tracer,
+        _claim: claim,
+    })
 }
 
 /// An `strace` that delays the syncs of a node, or makes them fail.
@@ -282,10 +229,19 @@ impl Traced {
     }
 }
 
-pub(super) fn all() -> Vec<Arc<dyn Nemesis>> {
+pub(super) fn all() -> Vec<Nemesis> {
+    let sync = |name, kind| {
+        Nemesis::new(name, Class::Disk, move |cx, rng| {
+            Box::pin(trace(cx, rng, kind))
+        })
+        .lasting_ms(3_000, 8_000)
+        .requiring(|capabilities, _| capabilities.tracing.clone())
+    };
     vec![
-        Arc::new(Full),
-        Arc::new(Sync("disk-slow-sync", Kind::Slow)),
-        Arc::new(Sync("disk-failed-sync", Kind::Error)),
+        Nemesis::new("disk-full", Class::Disk, |cx, rng| Box::pin(fill(cx, rng)))
+            .lasting_ms(3_000, 10_000)
+            .requiring(|capabilities, _| capabilities.mounts.clone()),
+        sync("disk-slow-sync", Kind::Slow),
+        sync("disk-failed-sync", Kind::Error),
     ]
 }

@@ -19,7 +19,6 @@ use super::fault_claims::{Claim, NETWORK};
 use super::partition::{DirectedLink, network};
 use super::process::{leader_and_followers, names};
 use super::{Class, Fault, FaultContext, InjectionError, Nemesis};
-use crate::world::capabilities::Capabilities;
 use crate::world::node::Node;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -29,8 +28,6 @@ enum Kind {
     Throttle,
     Bursts,
 }
-
-struct Grey(&'static str, Kind);
 
 struct Degraded {
     kind: Kind,
@@ -44,60 +41,36 @@ struct Degraded {
     _claim: Claim,
 }
 
-impl Nemesis for Grey {
-    fn name(&self) -> &'static str {
-        self.0
+async fn slow_down(
+    cx: &FaultContext,
+    rng: &mut Rng,
+    kind: Kind,
+    kills_leader: bool,
+) -> Result<Degraded, InjectionError> {
+    let (leader, followers) = leader_and_followers(cx, rng).await?;
+    let (nodes, killed) = match (kills_leader, kind) {
+        (false, _) => (vec![leader], None),
+        (true, Kind::SlowDisk) => (followers, Some(leader)),
+        (true, _) => (followers[..1].to_vec(), Some(leader)),
+    };
+    let mut claimed: Vec<&str> = nodes.iter().chain(&killed).map(|it| &*it.name).collect();
+    claimed.extend((kind == Kind::Throttle).then_some(NETWORK));
+    let mut fault = Degraded {
+        _claim: cx.fault_claims.claim(&claimed)?,
+        kind,
+        nodes,
+        killed,
+        tracers: Vec::new(),
+        links: Vec::new(),
+        bursts: None,
+    };
+    for node in fault.nodes.clone() {
+        fault.degrade(cx, node).await?;
     }
-
-    fn class(&self) -> Class {
-        Class::Grey
+    if let Some(leader) = &fault.killed {
+        leader.kill().await?;
     }
-
-    fn length_ms(&self) -> (u64, u64) {
-        (14_000, 18_000)
-    }
-
-    fn is_possible(&self, capabilities: &Capabilities, nodes: usize) -> Result<(), String> {
-        match self.1 {
-            _ if nodes < 3 => Err("needs three nodes".into()),
-            Kind::SlowDisk | Kind::HungDisk => capabilities.tracing.clone(),
-            Kind::Throttle => capabilities.network.clone(),
-            Kind::Bursts => Ok(()),
-        }
-    }
-
-    fn install<'a>(
-        &'a self,
-        cx: &'a FaultContext,
-        rng: &'a mut Rng,
-    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
-        Box::pin(async move {
-            let (leader, followers) = leader_and_followers(cx, rng).await?;
-            let (nodes, killed) = match (self.0.ends_with("-kill-leader"), self.1) {
-                (false, _) => (vec![leader], None),
-                (true, Kind::SlowDisk) => (followers, Some(leader)),
-                (true, _) => (followers[..1].to_vec(), Some(leader)),
-            };
-            let mut claimed: Vec<&str> = nodes.iter().chain(&killed).map(|it| &*it.name).collect();
-            claimed.extend((self.1 == Kind::Throttle).then_some(NETWORK));
-            let mut fault = Degraded {
-                _claim: cx.fault_claims.claim(&claimed)?,
-                kind: self.1,
-                nodes,
-                killed,
-                tracers: Vec::new(),
-                links: Vec::new(),
-                bursts: None,
-            };
-            for node in fault.nodes.clone() {
-                fault.degrade(cx, node).await?;
-            }
-            if let Some(leader) = &fault.killed {
-                leader.kill().await?;
-            }
-            Ok(Box::new(fault) as Box<dyn Fault>)
-        })
-    }
+    Ok(fault)
 }
 
 impl Degraded {
@@ -224,16 +197,29 @@ impl Fault for Degraded {
     }
 }
 
-pub(super) fn all() -> Vec<Arc<dyn Nemesis>> {
+pub(super) fn all() -> Vec<Nemesis> {
+    let grey = |name: &'static str, kind| {
+        let kills_leader = name.ends_with("-kill-leader");
+        Nemesis::new(name, Class::Grey, move |cx, rng| {
+            Box::pin(slow_down(cx, rng, kind, kills_leader))
+        })
+        .lasting_ms(14_000, 18_000)
+        .requiring(move |capabilities, nodes| match kind {
+            _ if nodes < 3 => Err("needs three nodes".into()),
+            Kind::SlowDisk | Kind::HungDisk => capabilities.tracing.clone(),
+            Kind::Throttle => capabilities.network.clone(),
+            Kind::Bursts => Ok(()),
+        })
+    };
     vec![
-        Arc::new(Grey("slow-disk-leader", Kind::SlowDisk)),
-        Arc::new(Grey("hung-disk-leader", Kind::HungDisk)),
-        Arc::new(Grey("throttle-leader", Kind::Throttle)),
-        Arc::new(Grey("bursts-leader", Kind::Bursts)),
-        Arc::new(Grey("slow-disks-kill-leader", Kind::SlowDisk)),
-        Arc::new(Grey("hung-disk-kill-leader", Kind::HungDisk)),
-        Arc::new(Grey("throttle-kill-leader", Kind::Throttle)),
-        Arc::new(Grey("bursts-kill-leader", Kind::Bursts)),
-        Arc::new(super::snapshot::CorruptSnapshot),
+        grey("slow-disk-leader", Kind::SlowDisk),
+        grey("hung-disk-leader", Kind::HungDisk),
+        grey("throttle-leader", Kind::Throttle),
+        grey("bursts-leader", Kind::Bursts),
+        grey("slow-disks-kill-leader", Kind::SlowDisk),
+        grey("hung-disk-kill-leader", Kind::HungDisk),
+        grey("throttle-kill-leader", Kind::Throttle),
+        grey("bursts-kill-leader", Kind::Bursts),
+        super::snapshot::corrupt_snapshot(),
     ]
 }

@@ -1,5 +1,4 @@
 //! Links that are slow or lossy, or drop large packets.
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -9,9 +8,8 @@ use harness::rng::Rng;
 use router::{Count, Link, Member};
 
 use super::fault_claims::{Claim, NETWORK};
-use super::partition::{DirectedLink, network, way_names};
+use super::partition::{DirectedLink, has_links, network, way_names};
 use super::{Class, Fault, FaultContext, InjectionError, Nemesis};
-use crate::world::capabilities::Capabilities;
 
 #[derive(Clone, Copy, Debug)]
 enum Kind {
@@ -26,55 +24,25 @@ enum Kind {
     BlackHole,
 }
 
-struct Links(&'static str, Kind);
-
-impl Nemesis for Links {
-    fn name(&self) -> &'static str {
-        self.0
+async fn degrade(cx: &FaultContext, rng: &mut Rng, kind: Kind) -> Result<Slowed, InjectionError> {
+    let claim = cx.fault_claims.claim(&[NETWORK])?;
+    let ways = ways(cx, rng);
+    let link = kind.link(rng);
+    let network = network(cx)?;
+    let before = counts(network, &ways);
+    let mut longest_delay = Duration::ZERO;
+    for (from, to) in &ways {
+        cx.world.set_link(*from, *to, link);
+        longest_delay = longest_delay.max(link.delay + cx.world.zone_delay(*from, *to));
     }
-
-    fn class(&self) -> Class {
-        Class::Links
-    }
-
-    fn length_ms(&self) -> (u64, u64) {
-        (3_000, 12_000)
-    }
-
-    fn is_possible(&self, capabilities: &Capabilities, nodes: usize) -> Result<(), String> {
-        capabilities.network.clone()?;
-        if nodes < 2 {
-            return Err("needs two nodes".into());
-        }
-        Ok(())
-    }
-
-    fn install<'a>(
-        &'a self,
-        cx: &'a FaultContext,
-        rng: &'a mut Rng,
-    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
-        Box::pin(async move {
-            let claim = cx.fault_claims.claim(&[NETWORK])?;
-            let ways = ways(cx, rng);
-            let link = self.1.link(rng);
-            let network = network(cx)?;
-            let before = counts(network, &ways);
-            let mut longest_delay = Duration::ZERO;
-            for (from, to) in &ways {
-                cx.world.set_link(*from, *to, link);
-                longest_delay = longest_delay.max(link.delay + cx.world.zone_delay(*from, *to));
-            }
-            Ok(Box::new(Slowed {
-                kind: self.1,
-                link,
-                round_trip: longest_delay * 2,
-                ways,
-                before,
-                _claim: claim,
-            }) as Box<dyn Fault>)
-        })
-    }
+    Ok(Slowed {
+        kind,
+        link,
+        round_trip: longest_delay * 2,
+        ways,
+        before,
+        _claim: claim,
+    })
 }
 
 /// All links between nodes, or all of one node, including those to clients.
@@ -206,17 +174,21 @@ impl Fault for Slowed {
     }
 }
 
-pub(super) fn all() -> Vec<Arc<dyn Nemesis>> {
-    let all = [
-        Links("links-delay", Kind::Delay),
-        Links("links-loss", Kind::Loss),
-        Links("links-long-lossy", Kind::LongLossy),
-        Links("links-duplicate", Kind::Duplicate),
-        Links("links-reorder", Kind::Reorder),
-        Links("links-slow", Kind::Slow),
-        Links("links-black-hole", Kind::BlackHole),
-    ];
-    all.into_iter()
-        .map(|one| Arc::new(one) as Arc<dyn Nemesis>)
-        .collect()
+pub(super) fn all() -> Vec<Nemesis> {
+    let links = |name, kind| {
+        Nemesis::new(name, Class::Links, move |cx, rng| {
+            Box::pin(degrade(cx, rng, kind))
+        })
+        .lasting_ms(3_000, 12_000)
+        .requiring(has_links)
+    };
+    vec![
+        links("links-delay", Kind::Delay),
+        links("links-loss", Kind::Loss),
+        links("links-long-lossy", Kind::LongLossy),
+        links("links-duplicate", Kind::Duplicate),
+        links("links-reorder", Kind::Reorder),
+        links("links-slow", Kind::Slow),
+        links("links-black-hole", Kind::BlackHole),
+    ]
 }

@@ -10,9 +10,8 @@ use harness::rng::Rng;
 use harness::wait;
 
 use super::fault_claims::{Claim, DATA};
-use super::{Class, Fault, FaultContext, InjectionError, Nemesis};
+use super::{Class, Fault, FaultContext, InjectionError, Nemesis, require};
 use crate::world::admin;
-use crate::world::capabilities::Capabilities;
 use crate::world::node::Node;
 
 /// Limit on the nodes that one run adds, because memory and processors are limited.
@@ -24,13 +23,6 @@ const READY_TIMEOUT: Duration = Duration::from_secs(90);
 /// Another node must lead within this time.
 const HANDED_OVER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A new node joins. Or an added node is wiped and joins again, if there are enough of them or
-/// `prefers_replacing` is set.
-struct Join {
-    name: &'static str,
-    prefers_replacing: bool,
-}
-
 struct Joining {
     node: Arc<Node>,
     is_replaced: bool,
@@ -39,58 +31,40 @@ struct Joining {
     _claim: Claim,
 }
 
-impl Nemesis for Join {
-    fn name(&self) -> &'static str {
-        self.name
-    }
-
-    fn class(&self) -> Class {
-        Class::Membership
-    }
-
-    fn length_ms(&self) -> (u64, u64) {
-        (2_000, 5_000)
-    }
-
-    fn is_possible(&self, _: &Capabilities, _: usize) -> Result<(), String> {
-        Ok(())
-    }
-
-    fn install<'a>(
-        &'a self,
-        cx: &'a FaultContext,
-        rng: &'a mut Rng,
-    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
-        Box::pin(async move {
-            let world = &cx.world;
-            let added: Vec<Arc<Node>> = world.nodes().split_off(world.options.nodes);
-            let prefers_replacing = self.prefers_replacing || world.nodes().len() >= LARGE_CLUSTER;
-            let is_replaced = added.len() >= ADDED_MAX || prefers_replacing && !added.is_empty();
-            let token = token(cx, rng).await?;
-            let (node, claim) = if is_replaced {
-                let node = added[rng.index(added.len())].clone();
-                let claim = cx.fault_claims.claim(&[&node.name, DATA])?;
-                holds_no_vote(cx, &node).await?;
-                if node.is_running() {
-                    node.kill().await?;
-                }
-                std::fs::remove_dir_all(&node.data).context("wiping the node")?;
-                (node, claim)
-            } else {
-                let name = format!("n{}", world.nodes().len() + 1);
-                let claim = cx.fault_claims.claim(&[&name])?;
-                (world.add_node().await?, claim)
-            };
-            node.give_token(token);
-            node.start(world)?;
-            Ok(Box::new(Joining {
-                node,
-                is_replaced,
-                id: None,
-                _claim: claim,
-            }) as Box<dyn Fault>)
-        })
-    }
+/// A new node joins. Or an added node is wiped and joins again, if there are enough of them or
+/// `prefers_replacing` is set.
+async fn join(
+    cx: &FaultContext,
+    rng: &mut Rng,
+    prefers_replacing: bool,
+) -> Result<Joining, InjectionError> {
+    let world = &cx.world;
+    let added: Vec<Arc<Node>> = world.nodes().split_off(world.options.nodes);
+    let prefers_replacing = prefers_replacing || world.nodes().len() >= LARGE_CLUSTER;
+    let is_replaced = added.len() >= ADDED_MAX || prefers_replacing && !added.is_empty();
+    let token = token(cx, rng).await?;
+    let (node, claim) = if is_replaced {
+        let node = added[rng.index(added.len())].clone();
+        let claim = cx.fault_claims.claim(&[&node.name, DATA])?;
+        holds_no_vote(cx, &node).await?;
+        if node.is_running() {
+            node.kill().await?;
+        }
+        std::fs::remove_dir_all(&node.data).context("wiping the node")?;
+        (node, claim)
+    } else {
+        let name = format!("n{}", world.nodes().len() + 1);
+        let claim = cx.fault_claims.claim(&[&name])?;
+        (world.add_node().await?, claim)
+    };
+    node.give_token(token);
+    node.start(world)?;
+    Ok(Joining {
+        node,
+        is_replaced,
+        id: None,
+        _claim: claim,
+    })
 }
 
 /// Refuses to wipe a node that is or may be a voter. Only faults of [`Class::Operator`] wipe
@@ -174,61 +148,32 @@ impl Fault for Joining {
     }
 }
 
-/// The leader hands over leadership.
-struct Transfer;
-
 struct Transferred {
     from: Arc<Node>,
     to: u64,
     term: u64,
 }
 
-impl Nemesis for Transfer {
-    fn name(&self) -> &'static str {
-        "membership-transfer"
+/// The leader hands over leadership.
+async fn transfer(cx: &FaultContext, rng: &mut Rng) -> Result<Transferred, InjectionError> {
+    let from = cx.world.leader().await;
+    let from = from.ok_or_else(|| InjectionError::Skip("there is no leader".into()))?;
+    let status = from.status().await;
+    let status = status.map_err(|error| InjectionError::Skip(format!("{error:#}")))?;
+    let others = status.voters.iter().copied();
+    let others: Vec<u64> = others.filter(|voter| *voter != status.node).collect();
+    if others.is_empty() {
+        return Err(InjectionError::Skip("no other node votes".into()));
     }
-
-    fn class(&self) -> Class {
-        Class::Membership
-    }
-
-    fn length_ms(&self) -> (u64, u64) {
-        (500, 2_000)
-    }
-
-    fn is_possible(&self, _: &Capabilities, nodes: usize) -> Result<(), String> {
-        if nodes < 2 {
-            return Err("needs two nodes".into());
-        }
-        Ok(())
-    }
-
-    fn install<'a>(
-        &'a self,
-        cx: &'a FaultContext,
-        rng: &'a mut Rng,
-    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
-        Box::pin(async move {
-            let from = cx.world.leader().await;
-            let from = from.ok_or_else(|| InjectionError::Skip("there is no leader".into()))?;
-            let status = from.status().await;
-            let status = status.map_err(|error| InjectionError::Skip(format!("{error:#}")))?;
-            let others = status.voters.iter().copied();
-            let others: Vec<u64> = others.filter(|voter| *voter != status.node).collect();
-            if others.is_empty() {
-                return Err(InjectionError::Skip("no other node votes".into()));
-            }
-            let to = others[rng.index(others.len())];
-            let requested = admin::transfer(&cx.world.options.yin, &from.data, to).await;
-            // A target that is down or behind is rejected, and that is correct.
-            requested.map_err(|error| InjectionError::Skip(format!("{error:#}")))?;
-            Ok(Box::new(Transferred {
-                from,
-                to,
-                term: status.term,
-            }) as Box<dyn Fault>)
-        })
-    }
+    let to = others[rng.index(others.len())];
+    let requested = admin::transfer(&cx.world.options.yin, &from.data, to).await;
+    // A target that is down or behind is rejected, and that is correct.
+    requested.map_err(|error| InjectionError::Skip(format!("{error:#}")))?;
+    Ok(Transferred {
+        from,
+        to,
+        term: status.term,
+    })
 }
 
 impl Fault for Transferred {
@@ -263,16 +208,20 @@ impl Fault for Transferred {
     }
 }
 
-pub(super) fn all() -> Vec<Arc<dyn Nemesis>> {
+pub(super) fn all() -> Vec<Nemesis> {
+    let joining = |name, prefers_replacing| {
+        Nemesis::new(name, Class::Membership, move |cx, rng| {
+            Box::pin(join(cx, rng, prefers_replacing))
+        })
+        .lasting_ms(2_000, 5_000)
+    };
     vec![
-        Arc::new(Join {
-            name: "membership-join",
-            prefers_replacing: false,
-        }),
-        Arc::new(Join {
-            name: "membership-replace",
-            prefers_replacing: true,
-        }),
-        Arc::new(Transfer),
+        joining("membership-join", false),
+        joining("membership-replace", true),
+        Nemesis::new("membership-transfer", Class::Membership, |cx, rng| {
+            Box::pin(transfer(cx, rng))
+        })
+        .lasting_ms(500, 2_000)
+        .requiring(|_, nodes| require(nodes >= 2, "needs two nodes")),
     ]
 }

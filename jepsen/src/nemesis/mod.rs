@@ -142,25 +142,77 @@ impl From<anyhow::Error> for InjectionError {
 }
 
 /// A kind of fault.
-pub(crate) trait Nemesis: Send + Sync {
-    fn name(&self) -> &'static str;
-
-    fn class(&self) -> Class;
-
+pub(crate) struct Nemesis {
+    pub(crate) name: &'static str,
+    pub(crate) class: Class,
     /// Shortest and longest time in effect, in milliseconds.
-    fn length_ms(&self) -> (u64, u64) {
-        (1_000, 8_000)
+    pub(crate) length_ms: (u64, u64),
+    requirement: Box<Requirement>,
+    install: Box<Install>,
+}
+
+type Requirement = dyn Fn(&Capabilities, usize) -> Result<(), String> + Send + Sync;
+type Install =
+    dyn for<'a> Fn(&'a FaultContext, &'a mut Rng) -> Installing<'a, Box<dyn Fault>> + Send + Sync;
+type Installing<'a, F> = BoxFuture<'a, Result<F, InjectionError>>;
+
+impl Nemesis {
+    /// Returns a kind of fault that is always possible, and lasts 1 to 8 seconds.
+    fn new<F: Fault + 'static>(
+        name: &'static str,
+        class: Class,
+        install: impl for<'a> Fn(&'a FaultContext, &'a mut Rng) -> Installing<'a, F>
+        + Send
+        + Sync
+        + 'static,
+    ) -> Self {
+        Self {
+            name,
+            class,
+            length_ms: (1_000, 8_000),
+            requirement: Box::new(|_, _| Ok(())),
+            install: Box::new(move |cx, rng| {
+                let installing = install(cx, rng);
+                Box::pin(async { Ok(Box::new(installing.await?) as Box<dyn Fault>) })
+            }),
+        }
+    }
+
+    fn lasting_ms(mut self, shortest: u64, longest: u64) -> Self {
+        self.length_ms = (shortest, longest);
+        self
+    }
+
+    /// Sets the check of [`Nemesis::is_possible`].
+    fn requiring(
+        mut self,
+        check: impl Fn(&Capabilities, usize) -> Result<(), String> + Send + Sync + 'static,
+    ) -> Self {
+        self.requirement = Box::new(check);
+        self
     }
 
     /// Checks whether it is possible on this machine and with this number of nodes.
-    fn is_possible(&self, capabilities: &Capabilities, nodes: usize) -> Result<(), String>;
+    pub(crate) fn is_possible(
+        &self,
+        capabilities: &Capabilities,
+        nodes: usize,
+    ) -> Result<(), String> {
+        (self.requirement)(capabilities, nodes)
+    }
 
     /// Starts the fault. Its choices follow from the random numbers and the state of the cluster.
     fn install<'a>(
-        &'a self,
+        &self,
         cx: &'a FaultContext,
         rng: &'a mut Rng,
-    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>>;
+    ) -> Installing<'a, Box<dyn Fault>> {
+        (self.install)(cx, rng)
+    }
+}
+
+fn require(is_met: bool, reason: &str) -> Result<(), String> {
+    is_met.then_some(()).ok_or_else(|| reason.to_owned())
 }
 
 /// A fault that is in effect.
@@ -183,8 +235,8 @@ pub(crate) trait Fault: Send {
     fn heal<'a>(&'a mut self, cx: &'a FaultContext) -> BoxFuture<'a, anyhow::Result<String>>;
 }
 
-pub(crate) fn all() -> Vec<Arc<dyn Nemesis>> {
-    let mut all: Vec<Arc<dyn Nemesis>> = Vec::new();
+pub(crate) fn all() -> Vec<Nemesis> {
+    let mut all = Vec::new();
     all.extend(process::all());
     all.extend(partition::all());
     all.extend(links::all());
@@ -201,11 +253,11 @@ pub(crate) fn all() -> Vec<Arc<dyn Nemesis>> {
     all
 }
 
-pub(crate) fn named(name: &str) -> Option<Arc<dyn Nemesis>> {
+pub(crate) fn named(name: &str) -> Option<Nemesis> {
     all()
         .into_iter()
         .chain([process::upgrade()])
-        .find(|nemesis| nemesis.name() == name)
+        .find(|nemesis| nemesis.name == name)
 }
 
 /// Returns the classes of a profile.
@@ -257,10 +309,10 @@ const PROFILES: [&str; 14] = [
 ];
 
 /// Includes those that are not possible here.
-pub(crate) fn of_profile(profile: &str) -> anyhow::Result<Vec<Arc<dyn Nemesis>>> {
+pub(crate) fn of_profile(profile: &str) -> anyhow::Result<Vec<Nemesis>> {
     let classes = classes(profile)?;
     let all = all().into_iter();
-    Ok(all.filter(|one| classes.contains(&one.class())).collect())
+    Ok(all.filter(|one| classes.contains(&one.class)).collect())
 }
 
 #[cfg(test)]
@@ -275,11 +327,11 @@ mod tests {
         }
         assert!(super::of_profile("nonsense").is_err());
         let all = super::all();
-        let names: BTreeSet<_> = all.iter().map(|one| one.name()).collect();
+        let names: BTreeSet<_> = all.iter().map(|one| one.name).collect();
         assert_eq!(names.len(), all.len());
         for one in &all {
-            let (low, high) = one.length_ms();
-            assert!(low <= high, "{}", one.name());
+            let (low, high) = one.length_ms;
+            assert!(low <= high, "{}", one.name);
         }
     }
 }

@@ -2,7 +2,6 @@
 //!
 //! The rules are in the learner's namespace and apply only to UDP, so clients still reach it, as those at its site would.
 use std::process::{Command, Stdio};
-use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -14,7 +13,6 @@ use tokio::task::JoinHandle;
 
 use super::fault_claims::{Claim, NETWORK};
 use super::{Class, Fault, FaultContext, InjectionError, Nemesis};
-use crate::world::capabilities::Capabilities;
 use crate::world::{World, tool};
 
 /// Longer than the budget for a gap, which the change would otherwise extend.
@@ -39,56 +37,32 @@ struct Translated {
     _claim: Claim,
 }
 
-impl Nemesis for Nat {
-    fn name(&self) -> &'static str {
-        match self {
-            Self::Address => "nat-address",
-            Self::Port => "nat-port",
-        }
-    }
-
-    fn class(&self) -> Class {
-        Class::Nat
-    }
-
-    fn length_ms(&self) -> (u64, u64) {
-        (10_000, 12_000)
-    }
-
-    fn is_possible(&self, capabilities: &Capabilities, _: usize) -> Result<(), String> {
-        capabilities.network.clone()?;
-        tool("nft").map(drop)
-    }
-
-    fn install<'a>(
-        &'a self,
-        cx: &'a FaultContext,
-        rng: &'a mut Rng,
-    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
-        Box::pin(async move {
-            let learner = first_learner(&cx.world).await?;
-            let claim = cx.fault_claims.claim(&[NETWORK])?;
-            let zone = rng.between(1, 60_000);
-            nft(&cx.world, learner, &rules(learner, 1, zone)).await?;
-            let alias = match self {
-                Self::Address => 2,
-                Self::Port => 1,
-            };
-            let world = cx.world.clone();
-            let change = tokio::spawn(async move {
-                tokio::time::sleep(CHANGE_AFTER).await;
-                let changed_ms = world.begun.elapsed_ms();
-                let changed = nft(&world, learner, &rules(learner, alias, zone + 1)).await;
-                changed.map(|_| changed_ms)
-            });
-            Ok(Box::new(Translated {
-                learner,
-                change,
-                changed_ms: None,
-                _claim: claim,
-            }) as Box<dyn Fault>)
-        })
-    }
+async fn translate(
+    cx: &FaultContext,
+    rng: &mut Rng,
+    nat: Nat,
+) -> Result<Translated, InjectionError> {
+    let learner = first_learner(&cx.world).await?;
+    let claim = cx.fault_claims.claim(&[NETWORK])?;
+    let zone = rng.between(1, 60_000);
+    nft(&cx.world, learner, &rules(learner, 1, zone)).await?;
+    let alias = match nat {
+        Nat::Address => 2,
+        Nat::Port => 1,
+    };
+    let world = cx.world.clone();
+    let change = tokio::spawn(async move {
+        tokio::time::sleep(CHANGE_AFTER).await;
+        let changed_ms = world.begun.elapsed_ms();
+        let changed = nft(&world, learner, &rules(learner, alias, zone + 1)).await;
+        changed.map(|_| changed_ms)
+    });
+    Ok(Translated {
+        learner,
+        change,
+        changed_ms: None,
+        _claim: claim,
+    })
 }
 
 impl Fault for Translated {
@@ -131,8 +105,18 @@ impl Fault for Translated {
     }
 }
 
-pub(super) fn all() -> Vec<Arc<dyn Nemesis>> {
-    vec![Arc::new(Nat::Address), Arc::new(Nat::Port)]
+pub(super) fn all() -> Vec<Nemesis> {
+    let nat = |name, nat| {
+        Nemesis::new(name, Class::Nat, move |cx, rng| {
+            Box::pin(translate(cx, rng, nat))
+        })
+        .lasting_ms(10_000, 12_000)
+        .requiring(|capabilities, _| {
+            capabilities.network.clone()?;
+            tool("nft").map(drop)
+        })
+    };
+    vec![nat("nat-address", Nat::Address), nat("nat-port", Nat::Port)]
 }
 
 /// Takes the first, because nodes that join during the run receive no probes.

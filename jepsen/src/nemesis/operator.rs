@@ -17,7 +17,6 @@ use super::fault_claims::Claim;
 use super::process::{Targets, choose, names};
 use super::{Class, Fault, FaultContext, InjectionError, Nemesis};
 use crate::world::admin;
-use crate::world::capabilities::Capabilities;
 use crate::world::net::ending_with_us;
 use crate::world::node::Node;
 
@@ -28,50 +27,28 @@ const LEADS_TIMEOUT: Duration = Duration::from_secs(30);
 /// How many more files a node may open.
 const FILES_LEFT: u64 = 3;
 
-/// Nodes are killed and come back at other addresses, as containers do.
-struct Move(&'static str, Targets);
-
 struct Moved {
     nodes: Vec<Arc<Node>>,
     _claim: Claim,
 }
 
-impl Nemesis for Move {
-    fn name(&self) -> &'static str {
-        self.0
+/// Nodes are killed and come back at other addresses, as containers do.
+async fn relocate(cx: &FaultContext, rng: &mut Rng, who: Targets) -> Result<Moved, InjectionError> {
+    let (nodes, claim) = choose(cx, who, rng).await?;
+    for node in &nodes {
+        node.kill().await?;
     }
-
-    fn class(&self) -> Class {
-        Class::Operator
+    // First all addresses change, because each node is told the others' addresses.
+    for node in &nodes {
+        node.set_cluster(cx.world.net.another(node.cluster())?);
     }
-
-    fn is_possible(&self, _: &Capabilities, _: usize) -> Result<(), String> {
-        Ok(())
+    for node in &nodes {
+        node.start(&cx.world)?;
     }
-
-    fn install<'a>(
-        &'a self,
-        cx: &'a FaultContext,
-        rng: &'a mut Rng,
-    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
-        Box::pin(async move {
-            let (nodes, claim) = choose(cx, self.1, rng).await?;
-            for node in &nodes {
-                node.kill().await?;
-            }
-            // First all addresses change, because each node is told the others' addresses.
-            for node in &nodes {
-                node.set_cluster(cx.world.net.another(node.cluster())?);
-            }
-            for node in &nodes {
-                node.start(&cx.world)?;
-            }
-            Ok(Box::new(Moved {
-                nodes,
-                _claim: claim,
-            }) as Box<dyn Fault>)
-        })
-    }
+    Ok(Moved {
+        nodes,
+        _claim: claim,
+    })
 }
 
 impl Fault for Moved {
@@ -119,9 +96,6 @@ impl Fault for Moved {
     }
 }
 
-/// A node that may open only a few more files.
-struct Files;
-
 struct UsedUp {
     node: Arc<Node>,
     pid: Pid,
@@ -129,45 +103,25 @@ struct UsedUp {
     _claim: Claim,
 }
 
-impl Nemesis for Files {
-    fn name(&self) -> &'static str {
-        "operator-files"
-    }
-
-    fn class(&self) -> Class {
-        Class::Operator
-    }
-
-    fn is_possible(&self, _: &Capabilities, _: usize) -> Result<(), String> {
-        Ok(())
-    }
-
-    fn install<'a>(
-        &'a self,
-        cx: &'a FaultContext,
-        rng: &'a mut Rng,
-    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
-        Box::pin(async move {
-            let who = [Targets::One, Targets::Leader][rng.index(2)];
-            let (mut nodes, claim) = choose(cx, who, rng).await?;
-            let node = nodes.remove(0);
-            let pid = node.pid().context("it runs")?;
-            // A node has the same hard limit as this process.
-            let before = getrlimit(Resource::Nofile);
-            let low = Rlimit {
-                current: Some(open_files(pid)? + FILES_LEFT),
-                maximum: before.maximum,
-            };
-            let before =
-                prlimit(Some(pid), Resource::Nofile, low).context("limiting open files")?;
-            Ok(Box::new(UsedUp {
-                node,
-                pid,
-                before,
-                _claim: claim,
-            }) as Box<dyn Fault>)
-        })
-    }
+/// A node that may open only a few more files.
+async fn limit_files(cx: &FaultContext, rng: &mut Rng) -> Result<UsedUp, InjectionError> {
+    let who = [Targets::One, Targets::Leader][rng.index(2)];
+    let (mut nodes, claim) = choose(cx, who, rng).await?;
+    let node = nodes.remove(0);
+    let pid = node.pid().context("it runs")?;
+    // A node has the same hard limit as this process.
+    let before = getrlimit(Resource::Nofile);
+    let low = Rlimit {
+        current: Some(open_files(pid)? + FILES_LEFT),
+        maximum: before.maximum,
+    };
+    let before = prlimit(Some(pid), Resource::Nofile, low).context("limiting open files")?;
+    Ok(UsedUp {
+        node,
+        pid,
+        before,
+        _claim: claim,
+    })
 }
 
 fn open_files(pid: Pid) -> Result<u64> {
@@ -212,53 +166,34 @@ impl Fault for UsedUp {
     }
 }
 
-/// A second cluster, of one node, keeps its videos in the same bucket. It sweeps there at once, and
-/// every file is old enough for it.
-struct SecondCluster;
-
 struct RunningSecondCluster {
     /// `None` after healing.
     process: Option<Process>,
     data: std::path::PathBuf,
 }
 
-impl Nemesis for SecondCluster {
-    fn name(&self) -> &'static str {
-        "operator-second-cluster"
-    }
-
-    fn class(&self) -> Class {
-        Class::Operator
-    }
-
-    fn is_possible(&self, _: &Capabilities, _: usize) -> Result<(), String> {
-        Ok(())
-    }
-
-    fn install<'a>(
-        &'a self,
-        cx: &'a FaultContext,
-        rng: &'a mut Rng,
-    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
-        Box::pin(async move {
-            let world = &cx.world;
-            let data = world.place(&format!("guest-{:x}", rng.next_u64()));
-            let config = data.with_extension("toml");
-            std::fs::write(&config, "[api.upload]\norphan_age_s = 0\n")
-                .context("writing the second cluster's configuration")?;
-            admin::init(&world.options.yin, &data).await?;
-            let free = || free_address().context("finding a free port");
-            let http = free()?;
-            let cluster = free()?.to_string();
-            let mut command = ending_with_us();
-            command.arg(&world.options.yin);
-            command.args(serve(&data, http, &cluster, world.s3.address));
-            command.arg("--config").arg(config).envs(KEYS);
-            let log = world.options.out.join("logs/second-cluster.log");
-            let process = Some(world.net.start(Member::Clients, command, &log)?);
-            Ok(Box::new(RunningSecondCluster { process, data }) as Box<dyn Fault>)
-        })
-    }
+/// A second cluster, of one node, keeps its videos in the same bucket. It sweeps there at once, and
+/// every file is old enough for it.
+async fn start_second_cluster(
+    cx: &FaultContext,
+    rng: &mut Rng,
+) -> Result<RunningSecondCluster, InjectionError> {
+    let world = &cx.world;
+    let data = world.place(&format!("guest-{:x}", rng.next_u64()));
+    let config = data.with_extension("toml");
+    std::fs::write(&config, "[api.upload]\norphan_age_s = 0\n")
+        .context("writing the second cluster's configuration")?;
+    admin::init(&world.options.yin, &data).await?;
+    let free = || free_address().context("finding a free port");
+    let http = free()?;
+    let cluster = free()?.to_string();
+    let mut command = ending_with_us();
+    command.arg(&world.options.yin);
+    command.args(serve(&data, http, &cluster, world.s3.address));
+    command.arg("--config").arg(config).envs(KEYS);
+    let log = world.options.out.join("logs/second-cluster.log");
+    let process = Some(world.net.start(Member::Clients, command, &log)?);
+    Ok(RunningSecondCluster { process, data })
 }
 
 impl Fault for RunningSecondCluster {
@@ -294,11 +229,20 @@ impl Fault for RunningSecondCluster {
     }
 }
 
-pub(super) fn all() -> Vec<Arc<dyn Nemesis>> {
+pub(super) fn all() -> Vec<Nemesis> {
+    let moving = |name, who| {
+        Nemesis::new(name, Class::Operator, move |cx, rng| {
+            Box::pin(relocate(cx, rng, who))
+        })
+    };
     vec![
-        Arc::new(Move("operator-move", Targets::One)),
-        Arc::new(Move("operator-move-all", Targets::All)),
-        Arc::new(Files),
-        Arc::new(SecondCluster),
+        moving("operator-move", Targets::One),
+        moving("operator-move-all", Targets::All),
+        Nemesis::new("operator-files", Class::Operator, |cx, rng| {
+            Box::pin(limit_files(cx, rng))
+        }),
+        Nemesis::new("operator-second-cluster", Class::Operator, |cx, rng| {
+            Box::pin(start_second_cluster(cx, rng))
+        }),
     ]
 }

@@ -9,7 +9,7 @@ use harness::rng::Rng;
 use router::{Link, Member, Network};
 
 use super::fault_claims::{Claim, NETWORK};
-use super::{Class, Fault, FaultContext, InjectionError, Nemesis};
+use super::{Class, Fault, FaultContext, InjectionError, Nemesis, require};
 use crate::world::World;
 use crate::world::capabilities::Capabilities;
 
@@ -46,55 +46,34 @@ enum Shape {
     Flapping,
 }
 
-struct Partition(&'static str, Shape);
-
-impl Nemesis for Partition {
-    fn name(&self) -> &'static str {
-        self.0
+async fn split(
+    cx: &FaultContext,
+    rng: &mut Rng,
+    shape: Shape,
+) -> Result<Partitioned, InjectionError> {
+    let claim = cx.fault_claims.claim(&[NETWORK])?;
+    let ways = ways(&cx.world, shape, rng).await?;
+    if ways.is_empty() {
+        return Err(InjectionError::Skip("there is no node to cut off".into()));
     }
-
-    fn class(&self) -> Class {
-        Class::Partition
+    let network = network(cx)?;
+    let before = cut_count(network, &ways);
+    for (from, to) in &ways {
+        cx.world.set_link(*from, *to, cut());
     }
+    let is_flapping = matches!(shape, Shape::Flapping);
+    let flapping = is_flapping.then(|| tokio::spawn(flap(cx.world.clone(), ways.clone())));
+    Ok(Partitioned {
+        ways,
+        before,
+        flapping,
+        _claim: claim,
+    })
+}
 
-    fn length_ms(&self) -> (u64, u64) {
-        (1_000, 12_000)
-    }
-
-    fn is_possible(&self, capabilities: &Capabilities, nodes: usize) -> Result<(), String> {
-        capabilities.network.clone()?;
-        if nodes < 2 {
-            return Err("needs two nodes".into());
-        }
-        Ok(())
-    }
-
-    fn install<'a>(
-        &'a self,
-        cx: &'a FaultContext,
-        rng: &'a mut Rng,
-    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
-        Box::pin(async move {
-            let claim = cx.fault_claims.claim(&[NETWORK])?;
-            let ways = ways(&cx.world, self.1, rng).await?;
-            if ways.is_empty() {
-                return Err(InjectionError::Skip("there is no node to cut off".into()));
-            }
-            let network = network(cx)?;
-            let before = cut_count(network, &ways);
-            for (from, to) in &ways {
-                cx.world.set_link(*from, *to, cut());
-            }
-            let is_flapping = matches!(self.1, Shape::Flapping);
-            let flapping = is_flapping.then(|| tokio::spawn(flap(cx.world.clone(), ways.clone())));
-            Ok(Box::new(Partitioned {
-                ways,
-                before,
-                flapping,
-                _claim: claim,
-            }) as Box<dyn Fault>)
-        })
-    }
+pub(super) fn has_links(capabilities: &Capabilities, nodes: usize) -> Result<(), String> {
+    capabilities.network.clone()?;
+    require(nodes >= 2, "needs two nodes")
 }
 
 pub(super) fn network(cx: &FaultContext) -> Result<&Network> {
@@ -255,23 +234,27 @@ pub(super) fn way_names(ways: &[DirectedLink]) -> Vec<String> {
     ways.map(|(from, to)| format!("{from}>{to}")).collect()
 }
 
-pub(super) fn all() -> Vec<Arc<dyn Nemesis>> {
-    let all = [
-        Partition("partition-one", Shape::One),
-        Partition("partition-leader", Shape::Leader),
-        Partition("partition-gone", Shape::Gone),
-        Partition("partition-halves", Shape::Halves),
-        Partition("partition-ring", Shape::Ring),
-        Partition("partition-bridge", Shape::Bridge),
-        Partition("partition-leader-mute", Shape::OneWayOut),
-        Partition("partition-leader-deaf", Shape::OneWayIn),
-        Partition("partition-leader-follower", Shape::LeaderFollower),
-        Partition("partition-clients", Shape::Clients),
-        Partition("partition-flapping", Shape::Flapping),
-    ];
-    all.into_iter()
-        .map(|one| Arc::new(one) as Arc<dyn Nemesis>)
-        .collect()
+pub(super) fn all() -> Vec<Nemesis> {
+    let partition = |name, shape| {
+        Nemesis::new(name, Class::Partition, move |cx, rng| {
+            Box::pin(split(cx, rng, shape))
+        })
+        .lasting_ms(1_000, 12_000)
+        .requiring(has_links)
+    };
+    vec![
+        partition("partition-one", Shape::One),
+        partition("partition-leader", Shape::Leader),
+        partition("partition-gone", Shape::Gone),
+        partition("partition-halves", Shape::Halves),
+        partition("partition-ring", Shape::Ring),
+        partition("partition-bridge", Shape::Bridge),
+        partition("partition-leader-mute", Shape::OneWayOut),
+        partition("partition-leader-deaf", Shape::OneWayIn),
+        partition("partition-leader-follower", Shape::LeaderFollower),
+        partition("partition-clients", Shape::Clients),
+        partition("partition-flapping", Shape::Flapping),
+    ]
 }
 
 #[cfg(test)]

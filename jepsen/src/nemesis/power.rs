@@ -10,13 +10,8 @@ use rustix::process::Signal;
 use super::fault_claims::Claim;
 use super::process::{Targets, choose, names};
 use super::{Class, Fault, FaultContext, InjectionError, Nemesis};
-use crate::world::capabilities::Capabilities;
 use crate::world::disk::Disk;
 use crate::world::node::Node;
-
-/// Cuts off the disks, and kills the processes a moment later. Meanwhile, a node that ignores disk
-/// errors would acknowledge writes.
-struct PowerCut(&'static str, Targets);
 
 struct Cut {
     nodes: Vec<Arc<Node>>,
@@ -27,48 +22,26 @@ struct Cut {
     _claim: Claim,
 }
 
-impl Nemesis for PowerCut {
-    fn name(&self) -> &'static str {
-        self.0
+/// Cuts off the disks, and kills the processes a moment later. Meanwhile, a node that ignores disk
+/// errors would acknowledge writes.
+async fn cut(cx: &FaultContext, rng: &mut Rng, who: Targets) -> Result<Cut, InjectionError> {
+    let (nodes, claim) = choose(cx, who, rng).await?;
+    for node in &nodes {
+        disk(node)?.cut_power()?;
     }
-
-    fn class(&self) -> Class {
-        Class::Power
+    tokio::time::sleep(Duration::from_millis(rng.below(150))).await;
+    for node in &nodes {
+        // A node that noticed the cut may have ended by itself.
+        if node.is_running() {
+            node.signal(Signal::KILL)?;
+        }
     }
-
-    fn length_ms(&self) -> (u64, u64) {
-        (500, 5_000)
-    }
-
-    fn is_possible(&self, capabilities: &Capabilities, _: usize) -> Result<(), String> {
-        capabilities.mounts.clone()
-    }
-
-    fn install<'a>(
-        &'a self,
-        cx: &'a FaultContext,
-        rng: &'a mut Rng,
-    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
-        Box::pin(async move {
-            let (nodes, claim) = choose(cx, self.1, rng).await?;
-            for node in &nodes {
-                disk(node)?.cut_power()?;
-            }
-            tokio::time::sleep(Duration::from_millis(rng.below(150))).await;
-            for node in &nodes {
-                // A node that noticed the cut may have ended by itself.
-                if node.is_running() {
-                    node.signal(Signal::KILL)?;
-                }
-            }
-            Ok(Box::new(Cut {
-                nodes,
-                mounted: 0,
-                lost: 0,
-                _claim: claim,
-            }) as Box<dyn Fault>)
-        })
-    }
+    Ok(Cut {
+        nodes,
+        mounted: 0,
+        lost: 0,
+        _claim: claim,
+    })
 }
 
 fn disk(node: &Node) -> Result<&Disk> {
@@ -120,11 +93,18 @@ impl Fault for Cut {
     }
 }
 
-pub(super) fn all() -> Vec<Arc<dyn Nemesis>> {
+pub(super) fn all() -> Vec<Nemesis> {
+    let power = |name, who| {
+        Nemesis::new(name, Class::Power, move |cx, rng| {
+            Box::pin(cut(cx, rng, who))
+        })
+        .lasting_ms(500, 5_000)
+        .requiring(|capabilities, _| capabilities.mounts.clone())
+    };
     vec![
-        Arc::new(PowerCut("power-one", Targets::One)),
-        Arc::new(PowerCut("power-leader", Targets::Leader)),
-        Arc::new(PowerCut("power-majority", Targets::Majority)),
-        Arc::new(PowerCut("power-all", Targets::All)),
+        power("power-one", Targets::One),
+        power("power-leader", Targets::Leader),
+        power("power-majority", Targets::Majority),
+        power("power-all", Targets::All),
     ]
 }

@@ -11,13 +11,10 @@ use super::fault_claims::{Claim, LOAD};
 use super::journal::HarnessViolation;
 use super::process::{Targets, choose};
 use super::{Class, Fault, FaultContext, InjectionError, Nemesis};
-use crate::world::capabilities::Capabilities;
 use crate::world::node::Node;
 
 /// The request rate is multiplied by this.
 const TIMES: f64 = 10.0;
-
-struct Overload;
 
 struct Overloaded {
     rate: f64,
@@ -26,47 +23,23 @@ struct Overloaded {
     _claim: Claim,
 }
 
-impl Nemesis for Overload {
-    fn name(&self) -> &'static str {
-        "overload"
+async fn overload(cx: &FaultContext) -> Result<Overloaded, InjectionError> {
+    let claim = cx.fault_claims.claim(&[LOAD])?;
+    let load = cx.load.as_ref();
+    let load = load.ok_or_else(|| InjectionError::Skip("there is no load".into()))?;
+    let rate = load.rate_now();
+    if rate <= 0.0 {
+        return Err(InjectionError::Skip(
+            "the request rate is already unlimited".into(),
+        ));
     }
-
-    fn class(&self) -> Class {
-        Class::Overload
-    }
-
-    fn length_ms(&self) -> (u64, u64) {
-        (3_000, 8_000)
-    }
-
-    fn is_possible(&self, _: &Capabilities, _: usize) -> Result<(), String> {
-        Ok(())
-    }
-
-    fn install<'a>(
-        &'a self,
-        cx: &'a FaultContext,
-        _: &'a mut Rng,
-    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
-        Box::pin(async move {
-            let claim = cx.fault_claims.claim(&[LOAD])?;
-            let load = cx.load.as_ref();
-            let load = load.ok_or_else(|| InjectionError::Skip("there is no load".into()))?;
-            let rate = load.rate_now();
-            if rate <= 0.0 {
-                return Err(InjectionError::Skip(
-                    "the request rate is already unlimited".into(),
-                ));
-            }
-            load.set_rate(rate * TIMES);
-            Ok(Box::new(Overloaded {
-                rate,
-                ok_before: load.ok_count(),
-                begun: Instant::now(),
-                _claim: claim,
-            }) as Box<dyn Fault>)
-        })
-    }
+    load.set_rate(rate * TIMES);
+    Ok(Overloaded {
+        rate,
+        ok_before: load.ok_count(),
+        begun: Instant::now(),
+        _claim: claim,
+    })
 }
 
 impl Fault for Overloaded {
@@ -110,47 +83,21 @@ impl Fault for Overloaded {
 /// after 6 s).
 const HANGS: Duration = Duration::from_secs(30);
 
-/// A node that logs a lot into a full pipe.
-struct BlockedStderr;
-
 struct Blocked {
     node: Arc<Node>,
     _claim: Claim,
 }
 
-impl Nemesis for BlockedStderr {
-    fn name(&self) -> &'static str {
-        "stderr-blocked"
-    }
-
-    fn class(&self) -> Class {
-        Class::Stderr
-    }
-
-    fn length_ms(&self) -> (u64, u64) {
-        (5_000, 12_000)
-    }
-
-    fn is_possible(&self, _: &Capabilities, _: usize) -> Result<(), String> {
-        Ok(())
-    }
-
-    fn install<'a>(
-        &'a self,
-        cx: &'a FaultContext,
-        rng: &'a mut Rng,
-    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
-        Box::pin(async move {
-            let (mut nodes, claim) = choose(cx, Targets::One, rng).await?;
-            let node = nodes.remove(0);
-            node.kill().await?;
-            node.start_unread(&cx.world)?;
-            Ok(Box::new(Blocked {
-                node,
-                _claim: claim,
-            }) as Box<dyn Fault>)
-        })
-    }
+/// A node that logs a lot into a full pipe.
+async fn block_stderr(cx: &FaultContext, rng: &mut Rng) -> Result<Blocked, InjectionError> {
+    let (mut nodes, claim) = choose(cx, Targets::One, rng).await?;
+    let node = nodes.remove(0);
+    node.kill().await?;
+    node.start_unread(&cx.world)?;
+    Ok(Blocked {
+        node,
+        _claim: claim,
+    })
 }
 
 impl Fault for Blocked {
@@ -196,6 +143,13 @@ impl Fault for Blocked {
     }
 }
 
-pub(super) fn all() -> Vec<Arc<dyn Nemesis>> {
-    vec![Arc::new(Overload), Arc::new(BlockedStderr)]
+pub(super) fn all() -> Vec<Nemesis> {
+    vec![
+        Nemesis::new("overload", Class::Overload, |cx, _| Box::pin(overload(cx)))
+            .lasting_ms(3_000, 8_000),
+        Nemesis::new("stderr-blocked", Class::Stderr, |cx, rng| {
+            Box::pin(block_stderr(cx, rng))
+        })
+        .lasting_ms(5_000, 12_000),
+    ]
 }

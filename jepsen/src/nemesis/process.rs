@@ -11,7 +11,6 @@ use rustix::process::Signal;
 
 use super::fault_claims::Claim;
 use super::{Class, Fault, FaultContext, InjectionError, Nemesis};
-use crate::world::capabilities::Capabilities;
 use crate::world::node::Node;
 
 /// The node itself stops waiting for requests after 30 s.
@@ -104,44 +103,22 @@ pub(super) fn names(nodes: &[Arc<Node>]) -> Vec<String> {
     nodes.iter().map(|node| node.name.clone()).collect()
 }
 
-/// `kill -9`, and a start some time later.
-struct Kill(&'static str, Targets);
-
 struct Killed {
     nodes: Vec<Arc<Node>>,
     _claim: Claim,
 }
 
-impl Nemesis for Kill {
-    fn name(&self) -> &'static str {
-        self.0
+/// `kill -9`, and a start some time later.
+async fn kill(cx: &FaultContext, rng: &mut Rng, who: Targets) -> Result<Killed, InjectionError> {
+    let (nodes, claim) = choose(cx, who, rng).await?;
+    // All at once. `effect` waits for the ends.
+    for node in &nodes {
+        node.signal(Signal::KILL)?;
     }
-
-    fn class(&self) -> Class {
-        Class::Kill
-    }
-
-    fn is_possible(&self, _: &Capabilities, _: usize) -> Result<(), String> {
-        Ok(())
-    }
-
-    fn install<'a>(
-        &'a self,
-        cx: &'a FaultContext,
-        rng: &'a mut Rng,
-    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
-        Box::pin(async move {
-            let (nodes, claim) = choose(cx, self.1, rng).await?;
-            // All at once. `effect` waits for the ends.
-            for node in &nodes {
-                node.signal(Signal::KILL)?;
-            }
-            Ok(Box::new(Killed {
-                nodes,
-                _claim: claim,
-            }) as Box<dyn Fault>)
-        })
-    }
+    Ok(Killed {
+        nodes,
+        _claim: claim,
+    })
 }
 
 impl Fault for Killed {
@@ -176,47 +153,21 @@ impl Fault for Killed {
     }
 }
 
-/// SIGSTOP, and SIGCONT later: the easiest way to a stale read.
-struct Pause(&'static str, Targets);
-
 struct Paused {
     nodes: Vec<Arc<Node>>,
     _claim: Claim,
 }
 
-impl Nemesis for Pause {
-    fn name(&self) -> &'static str {
-        self.0
+/// SIGSTOP, and SIGCONT later: the easiest way to a stale read.
+async fn pause(cx: &FaultContext, rng: &mut Rng, who: Targets) -> Result<Paused, InjectionError> {
+    let (nodes, claim) = choose(cx, who, rng).await?;
+    for node in &nodes {
+        node.signal(Signal::STOP)?;
     }
-
-    fn class(&self) -> Class {
-        Class::Pause
-    }
-
-    fn length_ms(&self) -> (u64, u64) {
-        (200, 15_000)
-    }
-
-    fn is_possible(&self, _: &Capabilities, _: usize) -> Result<(), String> {
-        Ok(())
-    }
-
-    fn install<'a>(
-        &'a self,
-        cx: &'a FaultContext,
-        rng: &'a mut Rng,
-    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
-        Box::pin(async move {
-            let (nodes, claim) = choose(cx, self.1, rng).await?;
-            for node in &nodes {
-                node.signal(Signal::STOP)?;
-            }
-            Ok(Box::new(Paused {
-                nodes,
-                _claim: claim,
-            }) as Box<dyn Fault>)
-        })
-    }
+    Ok(Paused {
+        nodes,
+        _claim: claim,
+    })
 }
 
 impl Fault for Paused {
@@ -254,9 +205,6 @@ impl Fault for Paused {
     }
 }
 
-/// Restarts one node, all in turn, or one again and again while it starts.
-struct Restart(&'static str, Round);
-
 #[derive(Clone, Copy)]
 enum Round {
     Once,
@@ -276,63 +224,48 @@ struct Restarting {
     _claim: Claim,
 }
 
-impl Nemesis for Restart {
-    fn name(&self) -> &'static str {
-        self.0
-    }
-
-    fn class(&self) -> Class {
-        Class::Restart
-    }
-
-    fn is_possible(&self, _: &Capabilities, _: usize) -> Result<(), String> {
-        Ok(())
-    }
-
-    fn install<'a>(
-        &'a self,
-        cx: &'a FaultContext,
-        rng: &'a mut Rng,
-    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
-        Box::pin(async move {
-            let who = match self.1 {
-                Round::Once | Round::Storm => [Targets::One, Targets::Leader][rng.index(2)],
-                Round::Rolling => Targets::All,
-                Round::Upgrade => Targets::Old,
-            };
-            let (nodes, claim) = choose(cx, who, rng).await?;
-            let its = nodes.clone();
-            let cx = cx.clone();
-            let (detail, work) = match self.1 {
-                Round::Once => ("SIGTERM and restart", tokio::spawn(restart(its, cx))),
-                Round::Upgrade => {
-                    nodes[0].set_old(false);
-                    (
-                        "SIGTERM and restart with the new binary",
-                        tokio::spawn(restart(its, cx)),
-                    )
-                }
-                Round::Rolling => (
-                    "rolling restart with SIGTERM",
-                    tokio::spawn(restart(its, cx)),
-                ),
-                Round::Storm => {
-                    let rounds = rng.between(3, 6);
-                    (
-                        "repeatedly started and killed",
-                        tokio::spawn(storm(its, cx, rounds, Rng::new(rng.next_u64()))),
-                    )
-                }
-            };
-            Ok(Box::new(Restarting {
-                nodes,
-                detail,
-                work,
-                done: None,
-                _claim: claim,
-            }) as Box<dyn Fault>)
-        })
-    }
+/// Restarts one node, all in turn, or one again and again while it starts.
+async fn begin_restarts(
+    cx: &FaultContext,
+    rng: &mut Rng,
+    round: Round,
+) -> Result<Restarting, InjectionError> {
+    let who = match round {
+        Round::Once | Round::Storm => [Targets::One, Targets::Leader][rng.index(2)],
+        Round::Rolling => Targets::All,
+        Round::Upgrade => Targets::Old,
+    };
+    let (nodes, claim) = choose(cx, who, rng).await?;
+    let its = nodes.clone();
+    let cx = cx.clone();
+    let (detail, work) = match round {
+        Round::Once => ("SIGTERM and restart", tokio::spawn(restart(its, cx))),
+        Round::Upgrade => {
+            nodes[0].set_old(false);
+            (
+                "SIGTERM and restart with the new binary",
+                tokio::spawn(restart(its, cx)),
+            )
+        }
+        Round::Rolling => (
+            "rolling restart with SIGTERM",
+            tokio::spawn(restart(its, cx)),
+        ),
+        Round::Storm => {
+            let rounds = rng.between(3, 6);
+            (
+                "repeatedly started and killed",
+                tokio::spawn(storm(its, cx, rounds, Rng::new(rng.next_u64()))),
+            )
+        }
+    };
+    Ok(Restarting {
+        nodes,
+        detail,
+        work,
+        done: None,
+        _claim: claim,
+    })
 }
 
 /// Restarts one node after the other. Of several, each must be ready before the next one stops.
@@ -415,21 +348,38 @@ impl Fault for Restarting {
     }
 }
 
-pub(super) fn upgrade() -> Arc<dyn Nemesis> {
-    Arc::new(Restart(super::UPGRADE, Round::Upgrade))
+fn restarts(name: &'static str, round: Round) -> Nemesis {
+    Nemesis::new(name, Class::Restart, move |cx, rng| {
+        Box::pin(begin_restarts(cx, rng, round))
+    })
 }
 
-pub(super) fn all() -> Vec<Arc<dyn Nemesis>> {
+pub(super) fn upgrade() -> Nemesis {
+    restarts(super::UPGRADE, Round::Upgrade)
+}
+
+pub(super) fn all() -> Vec<Nemesis> {
+    let kills = |name, who| {
+        Nemesis::new(name, Class::Kill, move |cx, rng| {
+            Box::pin(kill(cx, rng, who))
+        })
+    };
+    let pauses = |name, who| {
+        Nemesis::new(name, Class::Pause, move |cx, rng| {
+            Box::pin(pause(cx, rng, who))
+        })
+        .lasting_ms(200, 15_000)
+    };
     vec![
-        Arc::new(Kill("kill-one", Targets::One)),
-        Arc::new(Kill("kill-leader", Targets::Leader)),
-        Arc::new(Kill("kill-majority", Targets::Majority)),
-        Arc::new(Kill("kill-all", Targets::All)),
-        Arc::new(Pause("pause-one", Targets::One)),
-        Arc::new(Pause("pause-leader", Targets::Leader)),
-        Arc::new(Pause("pause-majority", Targets::Majority)),
-        Arc::new(Restart("restart", Round::Once)),
-        Arc::new(Restart("restart-rolling", Round::Rolling)),
-        Arc::new(Restart("restart-storm", Round::Storm)),
+        kills("kill-one", Targets::One),
+        kills("kill-leader", Targets::Leader),
+        kills("kill-majority", Targets::Majority),
+        kills("kill-all", Targets::All),
+        pauses("pause-one", Targets::One),
+        pauses("pause-leader", Targets::Leader),
+        pauses("pause-majority", Targets::Majority),
+        restarts("restart", Round::Once),
+        restarts("restart-rolling", Round::Rolling),
+        restarts("restart-storm", Round::Storm),
     ]
 }

@@ -62,12 +62,12 @@ impl Steps<'_> {
 impl Runner {
     /// Installs the fault, waits, checks that it had an effect, and heals it. Then measures how
     /// long the cluster needs until a write succeeds.
-    pub(crate) async fn run(mut self, id: usize, nemesis: &dyn Nemesis, planned: &Planned) {
+    pub(crate) async fn run(mut self, id: usize, nemesis: &Nemesis, planned: &Planned) {
         let journal = self.cx.journal.clone();
         let mut steps = Steps {
             journal: &journal,
             id,
-            fault: nemesis.name(),
+            fault: nemesis.name,
             targets: Vec::new(),
         };
         let (mut fault, from_ms) = match self.install(nemesis, planned).await {
@@ -76,7 +76,7 @@ impl Runner {
                 return steps.note(journal.now_ns(), FaultStep::Skipped, reason);
             }
             Err(InjectionError::Failed(error)) => {
-                journal.failure(format!("installing {}: {error:#}", nemesis.name()));
+                journal.failure(format!("installing {}: {error:#}", nemesis.name));
                 return steps.note(journal.now_ns(), FaultStep::Skipped, format!("{error:#}"));
             }
         };
@@ -90,15 +90,15 @@ impl Runner {
         let healed_ns = journal.now_ns();
         let detail = match healed {
             Ok(Ok(detail)) => detail,
-            Ok(Err(error)) => steps.not_healed(nemesis.class(), &error),
+            Ok(Err(error)) => steps.not_healed(nemesis.class, &error),
             Err(_) => {
                 let error = anyhow::anyhow!("timed out");
-                steps.not_healed(nemesis.class(), &error)
+                steps.not_healed(nemesis.class, &error)
             }
         };
         let span = Span::new(from_ms, self.cx.world.begun.elapsed_ms());
         let whole = nemesis
-            .class()
+            .class
             .disruption(id, steps.fault, span, &steps.targets);
         journal.disrupted(fault.disruptions(whole));
         drop(fault);
@@ -113,7 +113,7 @@ impl Runner {
     /// is at the same node. An upgrade waits as long as necessary. Also returns when the last attempt began.
     async fn install(
         &mut self,
-        nemesis: &dyn Nemesis,
+        nemesis: &Nemesis,
         planned: &Planned,
     ) -> Result<(Box<dyn Fault>, u64), InjectionError> {
         let until = tokio::time::Instant::now() + INSTALL_TIMEOUT;
@@ -125,7 +125,7 @@ impl Runner {
                 Err(InjectionError::Skip(reason)) => InjectionError::Skip(reason),
                 installed_or_failed => return Ok((installed_or_failed?, from_ms)),
             };
-            let is_late = tokio::time::Instant::now() >= until && nemesis.name() != super::UPGRADE;
+            let is_late = tokio::time::Instant::now() >= until && nemesis.name != super::UPGRADE;
             if is_late || *self.is_ending.borrow() {
                 return Err(rejection);
             }
@@ -169,14 +169,14 @@ impl Runner {
 }
 
 /// Runs one fault alone. It must have an effect, and heal.
-pub(crate) async fn prove(cx: &FaultContext, nemesis: &dyn Nemesis, seed: u64) -> Result<Proof> {
-    let mut rng = Rng::named(seed, nemesis.name());
+pub(crate) async fn prove(cx: &FaultContext, nemesis: &Nemesis, seed: u64) -> Result<Proof> {
+    let mut rng = Rng::named(seed, nemesis.name);
     let mut fault = match nemesis.install(cx, &mut rng).await {
         Ok(fault) => fault,
         Err(InjectionError::Skip(reason)) => anyhow::bail!("not installed: {reason}"),
         Err(InjectionError::Failed(error)) => return Err(error.context("installing")),
     };
-    let (shortest, _) = nemesis.length_ms();
+    let (shortest, _) = nemesis.length_ms;
     tokio::time::sleep(Duration::from_millis(shortest.max(2_000))).await;
     let targets = fault.targets().join(",");
     let detail = fault.detail();

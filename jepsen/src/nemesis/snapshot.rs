@@ -14,8 +14,7 @@ use harness::wait;
 use super::corruption::all_are_well;
 use super::fault_claims::{Claim, DATA};
 use super::process::leader_and_followers;
-use super::{Class, Fault, FaultContext, InjectionError, Nemesis};
-use crate::world::capabilities::Capabilities;
+use super::{Class, Fault, FaultContext, InjectionError, Nemesis, require};
 use crate::world::disk::flip_bit;
 use crate::world::node::Node;
 
@@ -23,8 +22,6 @@ use crate::world::node::Node;
 const LAG_ENTRIES: u64 = 200;
 /// The time limit for the follower to lag that far, and again for the corruption to be reported.
 const TIMEOUT: Duration = Duration::from_secs(40);
-
-pub(super) struct CorruptSnapshot;
 
 struct Lagging {
     leader: Arc<Node>,
@@ -34,46 +31,30 @@ struct Lagging {
     _claim: Claim,
 }
 
-impl Nemesis for CorruptSnapshot {
-    fn name(&self) -> &'static str {
-        "corrupt-snapshot"
-    }
+pub(super) fn corrupt_snapshot() -> Nemesis {
+    Nemesis::new("corrupt-snapshot", Class::Grey, |cx, rng| {
+        Box::pin(kill_follower(cx, rng))
+    })
+    .lasting_ms(10_000, 14_000)
+    .requiring(|_, nodes| require(nodes >= 3, "needs three nodes"))
+}
 
-    fn class(&self) -> Class {
-        Class::Grey
-    }
-
-    fn length_ms(&self) -> (u64, u64) {
-        (10_000, 14_000)
-    }
-
-    fn is_possible(&self, _: &Capabilities, nodes: usize) -> Result<(), String> {
-        (nodes >= 3).then_some(()).ok_or("needs three nodes".into())
-    }
-
-    fn install<'a>(
-        &'a self,
-        cx: &'a FaultContext,
-        rng: &'a mut Rng,
-    ) -> BoxFuture<'a, Result<Box<dyn Fault>, InjectionError>> {
-        Box::pin(async move {
-            let (leader, mut followers) = leader_and_followers(cx, rng).await?;
-            let follower = followers.remove(0);
-            let claim = cx
-                .fault_claims
-                .claim(&[DATA, &leader.name, &follower.name])?;
-            all_are_well(cx, &follower).await?;
-            let status = follower.status().await;
-            let status = status.map_err(|error| InjectionError::Skip(format!("{error:#}")))?;
-            follower.kill().await?;
-            Ok(Box::new(Lagging {
-                leader,
-                follower,
-                index: status.committed_index,
-                _claim: claim,
-            }) as Box<dyn Fault>)
-        })
-    }
+async fn kill_follower(cx: &FaultContext, rng: &mut Rng) -> Result<Lagging, InjectionError> {
+    let (leader, mut followers) = leader_and_followers(cx, rng).await?;
+    let follower = followers.remove(0);
+    let claim = cx
+        .fault_claims
+        .claim(&[DATA, &leader.name, &follower.name])?;
+    all_are_well(cx, &follower).await?;
+    let status = follower.status().await;
+    let status = status.map_err(|error| InjectionError::Skip(format!("{error:#}")))?;
+    follower.kill().await?;
+    Ok(Lagging {
+        leader,
+        follower,
+        index: status.committed_index,
+        _claim: claim,
+    })
 }
 
 impl Fault for Lagging {
