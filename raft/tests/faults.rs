@@ -12,6 +12,7 @@ use transport::memory::{Link, LinkFault};
 use transport::network::PeerId;
 
 use crate::interface::{Consistency, Error, Role};
+use crate::message::service;
 use crate::options::{Limits, Options};
 use crate::tests::support::cluster::{Cluster, TIMEOUT};
 use crate::tests::support::commands;
@@ -113,7 +114,7 @@ async fn without_a_quorum_nothing_is_certainly_done() {
 async fn slow_lost_responses_never_double_a_write() {
     let cluster = Cluster::of(3).await;
     for node in cluster.nodes.values() {
-        node.network.lose(60);
+        node.network.faults().response_loss = Some((service::WRITES, 60));
     }
     let texts: Vec<String> = (0..300).map(|number| format!("number {number}")).collect();
     // Only a few at once, because waiting writes share a request.
@@ -125,9 +126,7 @@ async fn slow_lost_responses_never_double_a_write() {
         }
     }
     let nodes = cluster.nodes.values();
-    let lost: u64 = nodes
-        .map(|it| it.network.lost.load(Ordering::Relaxed))
-        .sum();
+    let lost: u64 = nodes.map(|it| it.network.faults().lost_responses).sum();
     assert!(lost > 100, "only {lost} answers were lost");
     let output = cluster.settled().await;
     assert_eq!(output.len(), texts.len());

@@ -6,7 +6,7 @@ use model::id::NodeId;
 use storage::breaker::BreakerStatus;
 use tokio::time::sleep;
 use transport::memory::{Link, LinkFault};
-use transport::network::PeerId;
+use transport::network::{PeerId, TrafficClass};
 
 use crate::interface::Consistency;
 use crate::options::{BREAKER_RULES, Limits, Options, Timing, WAN_ROUND_TRIP_MS};
@@ -46,7 +46,7 @@ async fn spread(voters: u64, profile: Profile, round_trip_ms: u64) -> Cluster {
 fn delay_leader(cluster: &Cluster, ms: u64) {
     for node in cluster.nodes.values() {
         node.network
-            .delay_forwarding(PeerId(1), Duration::from_millis(ms));
+            .delay(PeerId(1), TrafficClass::Forward, Duration::from_millis(ms));
     }
 }
 
@@ -138,7 +138,7 @@ async fn a_leader_whose_log_arrives_late_is_replaced() {
     let cluster = Cluster::of(3).await;
     for other in cluster.others(1) {
         let network = &cluster.node(1).network;
-        network.delay_log(PeerId(other), Duration::from_millis(700));
+        network.delay(PeerId(other), TrafficClass::Log, Duration::from_millis(700));
     }
     let write = async {
         for _ in 0..10 {
@@ -166,7 +166,7 @@ async fn a_leader_may_be_as_far_away_as_the_profile_allows() {
 async fn one_follower_alone_does_not_reject_the_leader() {
     let cluster = Cluster::of(3).await;
     let network = &cluster.node(2).network;
-    network.delay_forwarding(PeerId(1), Duration::from_secs(1));
+    network.delay(PeerId(1), TrafficClass::Forward, Duration::from_secs(1));
     for count in 1..=10 {
         cluster.send_message(1, "replicated").await.unwrap();
         sleep(Duration::from_millis(400)).await;

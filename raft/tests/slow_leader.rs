@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use storage::breaker::BreakerStatus;
 use tokio::time::Instant;
-use transport::network::PeerId;
+use transport::network::{PeerId, TrafficClass};
 
 use crate::interface::{Consistency, Error};
 use crate::options::BREAKER_RULES;
@@ -54,8 +54,11 @@ async fn clients_do_not_wait_for_a_leader_that_is_too_slow() {
     let node = cluster.node(id);
     let clients = node.replica.for_clients();
     // Heartbeats are urgent, and take no longer than before.
-    node.network
-        .delay_forwarding(PeerId(leader), Duration::from_millis(1_050));
+    node.network.delay(
+        PeerId(leader),
+        TrafficClass::Forward,
+        Duration::from_millis(1_050),
+    );
     let responded = crowd(&clients, TIMEOUT).await;
     assert_eq!(responded, 20, "slow answers are answers");
     fails_at_once(&cluster, &clients).await;
@@ -65,7 +68,7 @@ async fn clients_do_not_wait_for_a_leader_that_is_too_slow() {
     let checked = check.read(Consistency::Linearizable, TIMEOUT).await;
     checked.unwrap();
     node.network
-        .delay_forwarding(PeerId(leader), Duration::ZERO);
+        .delay(PeerId(leader), TrafficClass::Forward, Duration::ZERO);
     recovers(&clients).await;
 }
 

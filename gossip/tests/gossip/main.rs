@@ -1,26 +1,23 @@
-//! Gossip over real QUIC on loopback: nodes find each other, report, die and come back. No node can
-//! use the id of another.
+//! Gossip over real QUIC on loopback, or in memory where a test injects faults: nodes find each other, report, die and
+//! come back. No node can use the id of another.
 #![allow(
     clippy::unwrap_used,
     reason = "helpers outside of test functions may fail the test too"
 )]
-mod faulty_network;
 mod nat;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use crate::faulty_network::FaultyNetwork;
 use bytes::Bytes;
 use gossip::members::{MemberList, MemberView, NodeReport};
 use gossip::{Error, Gossip, Options};
 use tokio::time::{Instant, timeout};
 use transport::endpoint::{self, Endpoint};
 use transport::identity::{Authority, CertificateRequest, NodeIdentity};
-use transport::memory::Hub;
+use transport::memory::{Hub, address_of};
 use transport::network::{Network, PeerId};
 
 const CLUSTER: &str = "demo";
@@ -327,41 +324,34 @@ async fn stopping_ends_everything() {
 
 #[tokio::test]
 async fn nobody_passes_for_another() {
-    let cluster = Cluster::new();
-    let one = cluster.node(1, &[]).await;
-    let two = cluster.node(2, &[&one]).await;
-    two.gossip.report(report(1));
-    until(&one.gossip, "two", |members| living(members) == [1, 2]).await;
-    let liar = |peer, claims| {
-        let endpoint = cluster.endpoint(peer);
-        let claims = PeerId(claims);
-        Arc::new(FaultyNetwork {
-            endpoint,
-            claims,
-            fails_once: false.into(),
-        })
-    };
+    let hub = Hub::new();
+    let seeds = [1, 2].map(|peer| address_of(PeerId(peer)));
+    let one = start(hub.join(PeerId(1)), Vec::new(), 1).await;
+    let two = start(hub.join(PeerId(2)), vec![seeds[0]], 1).await;
+    two.report(report(1));
+    until(&one, "two", |members| living(members) == [1, 2]).await;
     // One impostor claims the id of a living node with a newer generation, one the id of an unknown
     // node.
-    let seeds = vec![one.endpoint.local_addr(), two.endpoint.local_addr()];
     let mut liars = Vec::new();
-    for network in [liar(3, 2), liar(4, 77)] {
-        let gossip = start(network, seeds.clone(), 1_000_000).await;
+    for (peer, claimed) in [(3, 2), (4, 77)] {
+        let network = hub.join(PeerId(peer));
+        network.faults().claimed_id = Some(PeerId(claimed));
+        let gossip = start(network, seeds.to_vec(), 1_000_000).await;
         gossip.report(report(666));
         liars.push(gossip);
     }
     // In this time the true reports spread ten times.
     let members = Arc::new(parking_lot::Mutex::new(Vec::new()));
     let seen = members.clone();
-    let mut watch = one.gossip.members();
+    let mut watch = one.members();
     let watching = tokio::spawn(async move {
         while watch.changed().await.is_ok() {
             seen.lock().push(watch.borrow_and_update().clone());
         }
     });
     for applied in 2..12 {
-        two.gossip.report(report(applied));
-        until(&one.gossip, "the truth", |members| {
+        two.report(report(applied));
+        until(&one, "the truth", |members| {
             member(members, 2).report == report(applied)
         })
         .await;
@@ -372,7 +362,7 @@ async fn nobody_passes_for_another() {
     for members in members.iter() {
         assert_eq!(members.len(), 2, "{members:#?}");
         let two_seen = member(members, 2);
-        assert_eq!(two_seen.address, two.endpoint.local_addr());
+        assert_eq!(two_seen.address, seeds[1]);
         assert_ne!(two_seen.report.applied, 666);
     }
 }
@@ -423,29 +413,24 @@ async fn junk_messages_are_ignored() {
 
 #[tokio::test]
 async fn gossip_restarts_after_a_failure_and_keeps_its_report() {
-    let cluster = Cluster::new();
-    let endpoint = cluster.endpoint(1);
-    let network = Arc::new(FaultyNetwork {
-        endpoint: endpoint.clone(),
-        claims: PeerId(1),
-        fails_once: true.into(),
-    });
-    let gossip = start(network.clone(), Vec::new(), 1).await;
-    let one = Node { endpoint, gossip };
-    one.gossip.report(report(5));
-    until(&one.gossip, "its own report", |members| {
+    let hub = Hub::new();
+    let network = hub.join(PeerId(1));
+    network.faults().panics_once = true;
+    let one = start(network.clone(), Vec::new(), 1).await;
+    one.report(report(5));
+    until(&one, "its own report", |members| {
         living(members) == [1] && member(members, 1).report == report(5)
     })
     .await;
     // The first response fails, so node 2 can learn of node 1 only after the restart.
-    let two = cluster.node(2, &[&one]).await;
+    let two = start(hub.join(PeerId(2)), vec![network.local_addr()], 1).await;
     for node in [&one, &two] {
-        until(&node.gossip, "both nodes and the report", |members| {
+        until(node, "both nodes and the report", |members| {
             living(members) == [1, 2] && member(members, 1).report == report(5)
         })
         .await;
     }
-    assert!(!network.fails_once.load(Ordering::SeqCst));
+    assert!(!network.faults().panics_once);
 }
 
 #[tokio::test]
@@ -454,7 +439,7 @@ async fn it_runs_in_memory_too_and_heals_after_a_cut() {
     let mut nodes = Vec::new();
     for peer in 1..=3 {
         let network = hub.join(PeerId(peer));
-        let seeds = vec![transport::memory::address_of(PeerId(1))];
+        let seeds = vec![address_of(PeerId(1))];
         nodes.push(start(network, seeds, 1).await);
     }
     for gossip in &nodes {
@@ -479,7 +464,7 @@ async fn slow_a_large_cluster_skips_rounds_and_still_tells_the_living_from_the_d
     let networks = Vec::from_iter((1..=24).map(|peer| hub.join(PeerId(peer))));
     let mut nodes = Vec::new();
     for network in &networks {
-        let seeds = vec![transport::memory::address_of(PeerId(1))];
+        let seeds = vec![address_of(PeerId(1))];
         nodes.push(start(network.clone(), seeds, 1).await);
     }
     for gossip in &nodes {

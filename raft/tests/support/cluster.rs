@@ -10,13 +10,12 @@ use storage::log::memory::{MemoryLog, Syncing};
 use storage::metadata::MemoryMetadata;
 use storage::state::memory::MemoryState;
 use tokio::time::Instant;
-use transport::memory::{Hub, Link, LinkFault, address_of};
+use transport::memory::{Hub, Link, LinkFault, MemoryNetwork, address_of};
 use transport::network::{Network, PeerId};
 
 use super::clock::TestClock;
 use super::commands;
 use super::flaky::{Builds, FlakyState};
-use super::lossy::Lossy;
 use super::wait::{eventually, until};
 use crate::interface::{Consistency, Error, Reading, Role, Written};
 use crate::options::{DiskProbe, DiskSpace, Options, Parts};
@@ -35,7 +34,7 @@ pub(crate) struct Node {
     pub(crate) builds: Arc<Builds>,
     pub(crate) clock: Arc<TestClock>,
     pub(crate) is_low: Arc<AtomicBool>,
-    pub(crate) network: Arc<Lossy>,
+    pub(crate) network: Arc<MemoryNetwork>,
     pub(crate) metadata: MemoryMetadata,
     pub(crate) replica: Replica,
 }
@@ -253,7 +252,7 @@ static STARTS: AtomicU64 = AtomicU64::new(1);
 
 async fn start(hub: &Hub, options: Options, log: MemoryLog, place: Place) -> Node {
     let id = options.node;
-    let network = Arc::new(Lossy::new(hub.join(PeerId(id.0))));
+    let network = hub.join(PeerId(id.0));
     for other in 1..=9 {
         network.set_address(PeerId(other), address_of(PeerId(other)));
     }

@@ -3,6 +3,5 @@ pub(crate) mod clock;
 pub(crate) mod cluster;
 pub(crate) mod commands;
 pub(crate) mod flaky;
-pub(crate) mod lossy;
 pub(crate) mod standing;
 pub(crate) mod wait;

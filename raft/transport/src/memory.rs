@@ -1,8 +1,10 @@
-//! An in-memory [`Network`] for tests and simulations, without sockets, certificates or packet loss. With
+//! An in-memory [`Network`] for tests and simulations, without sockets or certificates. With
 //! tokio's paused clock it takes no real time.
 //!
 //! A [`Hub`] connects the nodes. Each direction between two nodes has a [`Link`], which a test can delay or cut
-//! at any time.
+//! at any time. Each node also has [`Faults`] of its own.
+mod faults;
+
 use std::collections::HashMap;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::sync::Arc;
@@ -10,13 +12,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
+pub use self::faults::Faults;
 use crate::counters::Counters;
 use crate::network::{
-    Error, HandlerError, Handlers, Network, PeerId, PeerMessage, SentCounts, Service, TrafficClass,
+    Error, HandlerError, Handlers, Network, PacketCounts, PeerId, PeerMessage, SentCounts, Service,
+    TrafficClass,
 };
 use crate::order::begin;
 
@@ -85,6 +89,7 @@ impl Hub {
             addresses: Mutex::default(),
             messages: Mutex::new(Some(messages)),
             counters: Counters::new(),
+            faults: Mutex::default(),
         })
     }
 
@@ -173,9 +178,14 @@ pub struct MemoryNetwork {
     addresses: Mutex<HashMap<PeerId, SocketAddr>>,
     messages: Mutex<Option<mpsc::Receiver<PeerMessage>>>,
     counters: Counters,
+    faults: Mutex<Faults>,
 }
 
 impl MemoryNetwork {
+    pub fn faults(&self) -> MutexGuard<'_, Faults> {
+        self.faults.lock()
+    }
+
     /// Returns the peer, unless this node would notice that it is unreachable.
     fn dial(&self, peer: PeerId) -> Result<Arc<HubNode>, Error> {
         let fault = self.hub.link(self.node.peer, peer).fault;
@@ -190,7 +200,7 @@ impl MemoryNetwork {
 
 impl Network for MemoryNetwork {
     fn me(&self) -> PeerId {
-        self.node.peer
+        self.faults().claimed_id.unwrap_or(self.node.peer)
     }
 
     fn local_addr(&self) -> SocketAddr {
@@ -213,6 +223,9 @@ impl Network for MemoryNetwork {
         timeout: Duration,
     ) -> BoxFuture<'_, Result<Bytes, Error>> {
         Box::pin(async move {
+            let timeout = self
+                .depart(peer, service.class, body.len(), timeout)
+                .await?;
             self.counters.count_request(service.class);
             let until = Instant::now() + timeout;
             let node = self.dial(peer)?;
@@ -226,6 +239,9 @@ impl Network for MemoryNetwork {
                 if let Ok(Some(response)) = tokio::spawn(handling).await
                     && self.hub.cross(&node, &self.node, 0, until).await
                 {
+                    if response.is_ok() && self.loses_response(service) {
+                        return Err(lost(peer));
+                    }
                     return response
                         .map_err(|HandlerError(reason)| Error::Rejected { peer, reason });
                 }
@@ -284,6 +300,8 @@ impl Network for MemoryNetwork {
     }
 
     fn message(&self, address: SocketAddr, body: Bytes) {
+        let panics = std::mem::take(&mut self.faults().panics_once);
+        assert!(!panics, "injected failure");
         self.counters.count_message();
         let hub = self.hub.clone();
         let from = self.node.clone();
@@ -322,6 +340,10 @@ impl Network for MemoryNetwork {
         let there = self.hub.link(self.node.peer, peer).delay;
         let back = self.hub.link(peer, self.node.peer).delay;
         Some(there + back)
+    }
+
+    fn packets(&self, peer: PeerId) -> PacketCounts {
+        self.faults().packets(peer)
     }
 
     fn sent(&self) -> SentCounts {
