@@ -17,25 +17,61 @@ use crate::runtime::GivenUp;
 
 /// Defines [`Code`] from one row per error: number, name, HTTP status for `/douyin`, HTTP status for `/v1`, and
 /// default message.
+///
+/// `Rejection` before the message makes it the code of the [`Rejection`] with the same name. Such a row may omit its
+/// message, and then has that of the rejection.
 macro_rules! codes {
-    ($($number:literal $name:ident $douyin:literal $status:literal $message:literal;)*) => {
+    ($($number:literal $name:ident $douyin:literal $status:literal $($rejection:ident)? $($message:literal)?;)*) => {
         /// A stable error code.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         #[repr(u16)]
         pub enum Code {
-            $(#[doc = $message] $name = $number,)*
+            $($(#[doc = $message])? $name = $number,)*
         }
 
         impl Code {
             /// All codes, in ascending order.
             pub const ALL: &[Self] = &[$(Self::$name),*];
 
-            const fn row(self) -> (StatusCode, StatusCode, &'static str) {
+            /// Returns the default message. A response may contain a more specific one.
+            #[must_use]
+            pub fn message(self) -> String {
                 match self {
-                    $(Self::$name => const { (status($douyin), status($status), $message) },)*
+                    $(Self::$name => message!($name $($rejection)? $($message)?),)*
+                }
+            }
+
+            const fn statuses(self) -> (StatusCode, StatusCode) {
+                match self {
+                    $(Self::$name => const { (status($douyin), status($status)) },)*
+                }
+            }
+
+            fn of(rejection: &Rejection) -> Self {
+                match rejection {
+                    $($($rejection::$name { .. } => Self::$name,)?)*
+                    Rejection::InvalidToken => Self::TokenInvalid,
+                    Rejection::KeyReused => Self::IdempotencyKeyReused,
+                    Rejection::LevelTooLow { .. } => Self::UpgradeInProgress,
+                    Rejection::InvalidJoinToken
+                    | Rejection::NodeNotFound
+                    | Rejection::AlreadyBootstrapped
+                    | Rejection::JobTaken
+                    | Rejection::InvalidSetting(_)
+                    | Rejection::LeapTooLong => Self::Administration,
                 }
             }
         }
+    };
+}
+
+/// Returns the message of a row, or else that of its rejection.
+macro_rules! message {
+    ($name:ident $rejection:ident) => {
+        $rejection::$name.to_string()
+    };
+    ($name:ident $($rejection:ident)? $message:literal) => {
+        $message.to_owned()
     };
 }
 
@@ -57,98 +93,98 @@ codes! {
     2001 TokenMissing          200 401 "authentication is required: log in and send the token";
     2002 TokenInvalid          200 401 "the token is not valid: log in again";
     2003 CredentialsWrong      200 401 "wrong user name or password";
-    2004 NameTaken             200 409 "this user name is taken: choose another";
-    2005 PasswordChanged       200 409 "the password was changed concurrently: log in again";
+    2004 NameTaken             200 409 Rejection "this user name is taken: choose another";
+    2005 PasswordChanged       200 409 Rejection "the password was changed concurrently: log in again";
     2006 PositionForged        200 400 "X-Yin-Session was not issued by this cluster: retry without it";
     2007 PositionOldEpoch      200 400 "X-Yin-Session predates a restore or recovery of this cluster: discard it and log in again";
     2008 PositionFuture        200 400 "X-Yin-Session is ahead of this cluster's log: retry without it";
-    2009 InvalidCode           200 403 "the code is wrong, expired or already used";
-    2010 TooManyCodes          200 429 "too many codes were requested for this account: use the latest one, or retry later";
-    2011 SessionNotFound       200 404 "no such session";
+    2009 InvalidCode           200 403 Rejection;
+    2010 TooManyCodes          200 429 Rejection "too many codes were requested for this account: use the latest one, or retry later";
+    2011 SessionNotFound       200 404 Rejection;
     2012 PasswordWrong         200 403 "the password is wrong";
     2013 MailDisabled          200 403 "this site does not send mail: use a recovery code, or ask the operator";
-    2014 SecondFactorRequired  200 401 "this account needs a second factor: use a passkey, or send a code from its authenticator app or a recovery code; an app without a field for it takes the six digits after the password";
+    2014 SecondFactorRequired  200 401 Rejection "this account needs a second factor: use a passkey, or send a code from its authenticator app or a recovery code; an app without a field for it takes the six digits after the password";
     2015 LoginTooOld           200 403 "this change needs a login within the last 10 minutes: log in again";
     2016 ScopeMissing          200 403 "this API token lacks the scope for this request";
-    2017 ChallengeExpired      200 403 "this attempt has expired or was already used: begin again";
-    2018 TooManyCredentials    200 409 "this account has too many passkeys or API tokens: remove one first";
-    2020 Suspended             200 403 "your account is suspended: see the reason in your account, where you can also appeal";
+    2017 ChallengeExpired      200 403 Rejection;
+    2018 TooManyCredentials    200 409 Rejection;
+    2020 Suspended             200 403 Rejection "your account is suspended: see the reason in your account, where you can also appeal";
     2030 PasskeysUnavailable   200 400 "passkeys need a domain name, not an IP address: use an authenticator app";
     2031 PasskeyUnknown        200 404 "no account on this site has this passkey: log in another way";
     2032 PasskeyRejected       200 403 "the passkey could not be verified: try again, or log in another way";
     2033 ProviderDisabled      200 403 "this site has no OpenID provider";
     2034 ProviderRejected      200 403 "the OpenID provider did not confirm the login: begin again, or ask the operator to check the log";
     2035 IdentityUnknown       200 404 "no account is linked to this identity: create one, or log in and link it";
-    2036 IdentityTaken         200 409 "this identity is linked to another account";
-    2037 LastLoginMethod       200 409 "this account has no password: set one first";
-    2040 RoleRequired          200 403 "your role does not allow this: ask an admin";
+    2036 IdentityTaken         200 409 Rejection;
+    2037 LastLoginMethod       200 409 Rejection;
+    2040 RoleRequired          200 403 Rejection "your role does not allow this: ask an admin";
     2041 StaffSecondFactor     200 403 "this site requires a second factor of its staff: add a passkey or an authenticator app in your settings";
-    2050 ProviderRequired      200 403 "this site requires a login with its OpenID provider: use the web app";
+    2050 ProviderRequired      200 403 Rejection "this site requires a login with its OpenID provider: use the web app";
     2051 NotMember             200 403 "the OpenID provider does not list you as a member of this site: use another identity, or ask the operator";
-    2052 IdentityHeld          200 403 "an earlier account holds this identity: log in to that account, or ask the operator";
+    2052 IdentityHeld          200 403 Rejection "an earlier account holds this identity: log in to that account, or ask the operator";
     2053 ProviderLoginOld      200 403 "the OpenID provider did not confirm a new login: log out there and begin again, or ask the operator";
-    2060 RegistrationClosed    200 403 "registration is closed on this site";
-    2061 InvitationRequired    200 403 "this site requires an invitation: open its link, or enter its code in the web app";
-    2062 InvitationNotFound    200 404 "the invitation is unknown, used up or expired: ask for a new one";
-    2063 TooManyInvitations    200 409 "there are too many valid invitations: withdraw some first";
+    2060 RegistrationClosed    200 403 Rejection;
+    2061 InvitationRequired    200 403 Rejection;
+    2062 InvitationNotFound    200 404 Rejection;
+    2063 TooManyInvitations    200 409 Rejection;
     2064 NameReserved          200 409 "this user name is reserved: choose another";
-    2065 NameConfusable        200 409 "this user name looks too much like an existing one: choose another";
-    2066 NameChangedRecently   200 429 "a user name can be changed once in 30 days";
+    2065 NameConfusable        200 409 Rejection;
+    2066 NameChangedRecently   200 429 Rejection "a user name can be changed once in 30 days";
     2095 SignatureInvalid      401 401 "the request has no valid HTTP signature of the activity's actor";
     2096 ActivityForbidden     403 403 "this site does not federate with the actor's server, or the activity claims an object of another actor";
-    3001 UserNotFound          200 404 "no such user";
-    3002 VideoNotFound         200 404 "no such video";
-    3003 CommentNotFound       200 404 "no such comment on this video";
-    3004 NotTheAuthor          200 403 "only the author may do this; a comment is pinned by the author of its video";
-    3005 CannotFollowSelf      200 400 "you cannot follow yourself";
-    3006 CannotMessageSelf     200 400 "you cannot send a message to yourself";
-    3007 FriendsOnly           200 403 "messages can only be sent to friends: follow each other first";
+    3001 UserNotFound          200 404 Rejection;
+    3002 VideoNotFound         200 404 Rejection;
+    3003 CommentNotFound       200 404 Rejection "no such comment on this video";
+    3004 NotTheAuthor          200 403 Rejection "only the author may do this; a comment is pinned by the author of its video";
+    3005 CannotFollowSelf      200 400 Rejection;
+    3006 CannotMessageSelf     200 400 Rejection;
+    3007 FriendsOnly           200 403 Rejection "messages can only be sent to friends: follow each other first";
     3008 NotAVideo             200 400 "the file is not a playable video: send MP4, MOV or WebM";
-    3009 BlobRetired           200 409 "the upload took too long and was deleted: upload the video again";
-    3010 RequestExpired        200 409 "the request expired before it was processed: send it again";
+    3009 BlobRetired           200 409 Rejection "the upload took too long and was deleted: upload the video again";
+    3010 RequestExpired        200 409 Rejection "the request expired before it was processed: send it again";
     3011 Administration        200 403 "this operation is reserved for the cluster's administrators";
-    3012 ThreadFull            200 409 "this comment has the maximum number of replies: post a new comment instead";
+    3012 ThreadFull            200 409 Rejection;
     3013 NotAnImage            200 400 "the file is not a supported image: send JPEG, PNG, WebP or GIF";
     3014 VideoTooLong          200 400 "the video is too long: shorten it and upload it again";
     3015 CaptionsInvalid       200 400 "the file is not a valid caption file: correct the line that the message names";
-    3016 TooManyCaptions       200 409 "this video has captions in the maximum number of languages: remove some first";
-    3017 CannotRepost          200 409 "only public videos of other users can be reposted";
-    3018 CannotPinReply        200 409 "a reply cannot be pinned: pin the comment that begins its thread";
-    3019 AlreadyPublished      200 409 "only a private video can be scheduled";
-    3020 Blocked               200 403 "you have blocked this user: unblock them first";
-    3021 CommentsOff           200 403 "comments are turned off for this video";
-    3022 MessagesRestricted    200 403 "this user does not accept messages from you";
-    3023 CannotBlockSelf       200 400 "you cannot block or mute yourself";
+    3016 TooManyCaptions       200 409 Rejection;
+    3017 CannotRepost          200 409 Rejection;
+    3018 CannotPinReply        200 409 Rejection;
+    3019 AlreadyPublished      200 409 Rejection;
+    3020 Blocked               200 403 Rejection;
+    3021 CommentsOff           200 403 Rejection;
+    3022 MessagesRestricted    200 403 Rejection;
+    3023 CannotBlockSelf       200 400 Rejection;
     3024 HiddenContent         200 400 "the file still contains trimmed or transparent parts, which this site cannot remove: export the video again with re-encoding, and upload that file";
-    3025 OwnMessagesRestricted 200 403 "this user could not answer you: change your privacy setting `messages_from`, or follow them if it is `following`";
-    3030 GroupNotFound         200 404 "no such group";
-    3031 NotTheOwner           200 403 "only the group's owner may do this";
-    3032 GroupFull             200 409 "a group has at most 32 members: remove one first";
-    3033 TooManyGroups         200 409 "a user is in at most 100 groups, and one friend can add them to at most 40 of these: they must leave one first";
-    3034 RemixNotAllowed       200 403 "this video cannot be remixed: it and each video in it must be ready and public, and allow remixes";
-    3035 TooManySources        200 403 "a remix contains at most 4 other videos: choose an earlier video of this chain";
-    3039 TooManyPins           200 409 "at most 3 videos can be pinned: unpin one first";
-    3040 MessageNotFound       200 404 "no such message";
+    3025 OwnMessagesRestricted 200 403 Rejection;
+    3030 GroupNotFound         200 404 Rejection;
+    3031 NotTheOwner           200 403 Rejection;
+    3032 GroupFull             200 409 Rejection "a group has at most 32 members: remove one first";
+    3033 TooManyGroups         200 409 Rejection "a user is in at most 100 groups, and one friend can add them to at most 40 of these: they must leave one first";
+    3034 RemixNotAllowed       200 403 Rejection;
+    3035 TooManySources        200 403 Rejection;
+    3039 TooManyPins           200 409 Rejection;
+    3040 MessageNotFound       200 404 Rejection;
     3041 ReportNotFound        200 404 "no such report";
-    3042 ActionNotFound        200 404 "no such action";
-    3043 ActionNotApplicable   200 409 "this action does not apply to the target in its current state: reload it";
-    3044 CannotAppeal          200 409 "this decision cannot be appealed, or already has an appeal";
-    3045 FileBarred            200 403 "a moderator has taken down this file: it cannot be uploaded again";
-    3046 LastAdmin             200 409 "the site must keep an active admin: make another user an admin first";
-    3047 OwnCase               200 403 "you cannot decide about yourself: leave it to another admin or to the operator";
-    3048 SubjectChanged        200 409 "the content or its reports have changed since you loaded them: review them again";
-    3049 LongerSuspension      200 409 "the user is already suspended for longer: lift that suspension first";
+    3042 ActionNotFound        200 404 Rejection;
+    3043 ActionNotApplicable   200 409 Rejection "this action does not apply to the target in its current state: reload it";
+    3044 CannotAppeal          200 409 Rejection "this decision cannot be appealed, or already has an appeal";
+    3045 FileBarred            200 403 Rejection "a moderator has taken down this file: it cannot be uploaded again";
+    3046 LastAdmin             200 409 Rejection;
+    3047 OwnCase               200 403 Rejection;
+    3048 SubjectChanged        200 409 Rejection;
+    3049 LongerSuspension      200 409 Rejection;
     3050 SettingNotFound       200 404 "no such community setting: the others are changed with `yin config set`";
     3051 SettingChanged        200 409 "the setting has changed since you loaded it: load it again";
-    3060 StorageQuota          200 403 "this video would exceed your storage quota: delete videos or upload a smaller one";
-    3061 DailyQuota            200 429 "you have reached a daily quota: retry after 00:00 UTC";
-    3062 RepeatedComment       200 429 "identical comments count as spam: write another text, or retry after 00:00 UTC";
-    3063 NewAccountLimit       200 429 "a new account has a lower daily limit: retry after 00:00 UTC";
-    3070 FederationOff         200 409 "federation is off on this site: ask an admin to turn it on";
-    3071 HandlePermanent       200 409 "a handle cannot be changed: send the one that you chose first";
-    3093 UploadNotFound        200 404 "no such upload, or it has expired or was published: start a new one";
-    3094 UploadOffset          200 409 "Upload-Offset is not the upload's offset: get it with HEAD, and continue there";
-    3095 UploadLength          200 413 "the length of an upload cannot be changed or exceeded: start a new one";
+    3060 StorageQuota          200 403 Rejection "this video would exceed your storage quota: delete videos or upload a smaller one";
+    3061 DailyQuota            200 429 Rejection "you have reached a daily quota: retry after 00:00 UTC";
+    3062 RepeatedComment       200 429 Rejection "identical comments count as spam: write another text, or retry after 00:00 UTC";
+    3063 NewAccountLimit       200 429 Rejection "a new account has a lower daily limit: retry after 00:00 UTC";
+    3070 FederationOff         200 409 Rejection "federation is off on this site: ask an admin to turn it on";
+    3071 HandlePermanent       200 409 Rejection "a handle cannot be changed: send the one that you chose first";
+    3093 UploadNotFound        200 404 Rejection "no such upload, or it has expired or was published: start a new one";
+    3094 UploadOffset          200 409 Rejection "Upload-Offset is not the upload's offset: get it with HEAD, and continue there";
+    3095 UploadLength          200 413 Rejection "the length of an upload cannot be changed or exceeded: start a new one";
     3096 UploadIncomplete      200 409 "the upload is incomplete: send its length and its remaining bytes first";
     4001 PathUnknown           404 404 "no such path";
     4002 MethodUnknown         405 405 "this path does not support this method";
@@ -197,19 +233,13 @@ impl Code {
     /// Returns the HTTP status of the Douyin API: 200 if the request or the stored data caused the error.
     #[must_use]
     pub const fn douyin_status(self) -> StatusCode {
-        self.row().0
+        self.statuses().0
     }
 
     /// Returns the HTTP status that describes the error.
     #[must_use]
     pub const fn status(self) -> StatusCode {
-        self.row().1
-    }
-
-    /// Returns the default message. A response may contain a more specific one.
-    #[must_use]
-    pub const fn message(self) -> &'static str {
-        self.row().2
+        self.statuses().1
     }
 }
 
@@ -297,96 +327,20 @@ impl From<Code> for ApiError {
 }
 
 impl From<Rejection> for ApiError {
-    #[expect(clippy::too_many_lines, reason = "one line for each rejection")]
+    /// Uses the message of the rejection only if it states a limit.
     fn from(rejection: Rejection) -> Self {
-        let until = |code, retry_ms| Self {
-            message: rejection.to_string(),
-            ..Self::after(code, Duration::from_millis(retry_ms))
-        };
-        let code = match rejection {
-            Rejection::InvalidToken => Code::TokenInvalid,
-            Rejection::NameTaken => Code::NameTaken,
-            Rejection::UserNotFound => Code::UserNotFound,
-            Rejection::VideoNotFound => Code::VideoNotFound,
-            Rejection::CommentNotFound => Code::CommentNotFound,
-            Rejection::NotTheAuthor => Code::NotTheAuthor,
-            Rejection::CannotFollowSelf => Code::CannotFollowSelf,
-            Rejection::CannotMessageSelf => Code::CannotMessageSelf,
-            Rejection::FriendsOnly => Code::FriendsOnly,
-            Rejection::PasswordChanged => Code::PasswordChanged,
-            Rejection::BlobRetired => Code::BlobRetired,
-            Rejection::UploadNotFound => Code::UploadNotFound,
-            Rejection::UploadOffset { .. } => Code::UploadOffset,
-            Rejection::UploadLength => Code::UploadLength,
-            Rejection::RequestExpired => Code::RequestExpired,
-            Rejection::KeyReused => Code::IdempotencyKeyReused,
-            Rejection::InvalidCode => Code::InvalidCode,
-            Rejection::TooManyCodes => Code::TooManyCodes,
-            Rejection::SessionNotFound => Code::SessionNotFound,
-            Rejection::ThreadFull => Code::ThreadFull,
-            Rejection::Suspended => Code::Suspended,
-            Rejection::Blocked => Code::Blocked,
-            Rejection::CommentsOff => Code::CommentsOff,
-            Rejection::MessagesRestricted => Code::MessagesRestricted,
-            Rejection::OwnMessagesRestricted => Code::OwnMessagesRestricted,
-            Rejection::GroupNotFound => Code::GroupNotFound,
-            Rejection::NotTheOwner => Code::NotTheOwner,
-            Rejection::GroupFull => Code::GroupFull,
-            Rejection::TooManyGroups => Code::TooManyGroups,
-            Rejection::CannotBlockSelf => Code::CannotBlockSelf,
-            Rejection::LevelTooLow { .. } => Code::UpgradeInProgress,
-            Rejection::RoleRequired => Code::RoleRequired,
-            Rejection::MessageNotFound => Code::MessageNotFound,
-            Rejection::ActionNotFound => Code::ActionNotFound,
-            Rejection::ActionNotApplicable => Code::ActionNotApplicable,
-            Rejection::CannotAppeal => Code::CannotAppeal,
-            Rejection::FileBarred => Code::FileBarred,
-            Rejection::InvalidJoinToken
-            | Rejection::NodeNotFound
-            | Rejection::AlreadyBootstrapped
-            | Rejection::JobTaken
-            | Rejection::InvalidSetting(_)
-            | Rejection::LeapTooLong => Code::Administration,
-            Rejection::RegistrationClosed => Code::RegistrationClosed,
-            Rejection::InvitationRequired => Code::InvitationRequired,
-            Rejection::InvitationNotFound => Code::InvitationNotFound,
-            Rejection::TooManyInvitations => Code::TooManyInvitations,
-            Rejection::NameConfusable => Code::NameConfusable,
-            Rejection::FederationOff => Code::FederationOff,
-            Rejection::HandlePermanent => Code::HandlePermanent,
-            Rejection::TooManyCaptions => Code::TooManyCaptions,
-            Rejection::SecondFactorRequired => Code::SecondFactorRequired,
-            Rejection::ChallengeExpired => Code::ChallengeExpired,
-            Rejection::ProviderRequired => Code::ProviderRequired,
-            Rejection::IdentityHeld => Code::IdentityHeld,
-            Rejection::IdentityTaken => Code::IdentityTaken,
-            Rejection::LastLoginMethod => Code::LastLoginMethod,
-            Rejection::TooManyCredentials => Code::TooManyCredentials,
-            Rejection::CannotRepost => Code::CannotRepost,
-            Rejection::CannotPinReply => Code::CannotPinReply,
-            Rejection::RemixNotAllowed => Code::RemixNotAllowed,
-            Rejection::TooManySources => Code::TooManySources,
-            Rejection::TooManyPins => Code::TooManyPins,
-            Rejection::AlreadyPublished => Code::AlreadyPublished,
-            Rejection::LastAdmin => Code::LastAdmin,
-            Rejection::OwnCase => Code::OwnCase,
-            Rejection::SubjectChanged => Code::SubjectChanged,
-            Rejection::LongerSuspension => Code::LongerSuspension,
-            Rejection::NewAccountLimit { retry_ms, .. } => {
-                return until(Code::NewAccountLimit, retry_ms);
-            }
-            Rejection::StorageQuota { .. } => {
-                return Self::new(Code::StorageQuota, rejection.to_string());
-            }
-            Rejection::DailyQuota { retry_ms, .. } => return until(Code::DailyQuota, retry_ms),
-            Rejection::NameChangedRecently { retry_ms } => {
-                return until(Code::NameChangedRecently, retry_ms);
-            }
-            Rejection::RepeatedComment { retry_ms, .. } => {
-                return until(Code::RepeatedComment, retry_ms);
-            }
-        };
-        code.into()
+        let code = Code::of(&rejection);
+        match rejection {
+            Rejection::StorageQuota { .. } => Self::new(code, rejection.to_string()),
+            Rejection::DailyQuota { retry_ms, .. }
+            | Rejection::NameChangedRecently { retry_ms }
+            | Rejection::NewAccountLimit { retry_ms, .. }
+            | Rejection::RepeatedComment { retry_ms, .. } => Self {
+                message: rejection.to_string(),
+                ..Self::after(code, Duration::from_millis(retry_ms))
+            },
+            _ => code.into(),
+        }
     }
 }
 
