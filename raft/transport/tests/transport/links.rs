@@ -20,21 +20,12 @@ const BYTES_PER_MBIT: f64 = 125_000.0;
 const STEP_MIN: Duration = Duration::from_micros(250);
 
 #[test]
-fn the_basic_links_meet_their_limits() {
-    check_section("basic");
-}
-
-#[test]
-#[ignore = "long: sends several gigabytes through QUIC"]
-fn all_other_links_meet_their_limits() {
-    check_section("long");
-}
-
-fn check_section(name: &str) {
-    let (_, rest) = TABLE.split_once(&format!("\n[{name}]\n")).unwrap();
-    let lines = rest.lines().take_while(|line| !line.starts_with('['));
+fn slow_all_links_meet_their_limits() {
     let mut failures = Vec::new();
-    for row in lines.filter(|line| !line.is_empty() && !line.starts_with('#')) {
+    for row in TABLE
+        .lines()
+        .filter(|line| !line.is_empty() && !line.starts_with('#'))
+    {
         if let Err(reason) = check_row(row) {
             failures.push(format!("{row}: {reason}"));
         }
