@@ -75,12 +75,9 @@ async function videoSteps({ ben, page, client, secret, newest, out, step }) {
   await step("Back shows the only liked video after its like was removed", async () => {
     await client.call("PUT", `videos/${newest.id}/like`);
     await ben.open(`#/user/${client.id}/liked/${newest.id}`);
-    await ben.button("Like").click();
+    await Promise.all([page.waitForResponse("**/like"), ben.button("Like").click()]);
     await page.locator("article[tabindex='0'] .author").click();
     await page.locator(".grid").waitFor();
-    await page.waitForFunction(() =>
-      performance.getEntriesByType("resource").some(({ name }) => name.endsWith("/like")),
-    );
     await page.goBack();
     await ben.video.getByText("The lake festival").waitFor();
   });
