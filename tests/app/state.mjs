@@ -66,7 +66,7 @@ export async function leavingStory({ browser, home, sample, step }) {
       }
       await una.page.getByRole("textbox").fill("hush draft");
       await leave();
-      await una.page.locator("nav a[href='#/me']").waitFor();
+      await una.page.locator("nav .to-person[href='#/me']").waitFor();
       await until(
         async () => {
           assert.deepEqual(await una.page.evaluate(traces), []);

@@ -79,6 +79,7 @@ async function videoSteps({ ben, page, client, secret, newest, out, step }) {
     await page.locator("article[tabindex='0'] .author").click();
     await page.locator(".grid").waitFor();
     await page.goBack();
+    await page.waitForURL(`**/#/video/${newest.id}`);
     await ben.video.getByText("The lake festival").waitFor();
   });
 }
