@@ -1,6 +1,7 @@
 //! The `/v1` API: one story per resource, and checks of all operations in the OpenAPI document.
 mod accounts;
 mod admin;
+mod appeals;
 mod captions;
 mod chat;
 mod comments;
@@ -13,6 +14,7 @@ mod deliveries;
 mod discovery;
 mod disorder;
 mod downloads;
+mod edits;
 mod export;
 mod federation;
 mod fediverse;
@@ -28,6 +30,7 @@ mod pins;
 mod push;
 mod ranking;
 mod reach;
+mod relations;
 mod remixes;
 mod renaming;
 mod renditions;
