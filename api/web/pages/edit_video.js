@@ -1,5 +1,5 @@
 // The dialog that changes the texts, audience, labels or cover of one's own video, and shows its processing.
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 
 import { AccessFields, accessOf } from "./access.js";
 import { DescriptionField, LanguageFields, TITLE_MAX } from "./details.js";
@@ -27,10 +27,14 @@ export function EditVideo({ video }) {
   const seen = useRef({});
   useProcessing(video);
   const values = { ...valuesOf(video), ...changes };
-  // If the video is published while the form is open, the field for the time goes.
-  useEffect(() => {
-    if (video.audience !== "private") setChanges(({ publish_at, ...others }) => others);
-  }, [video.audience]);
+  // An audience that was chosen for a later time must not apply at once.
+  const [wasPrivate] = useState(video.audience === "private");
+  const isPublished = wasPrivate && video.audience !== "private";
+  useLayoutEffect(() => {
+    if (!isPublished) return;
+    setChanges(({ audience, publish_at, ...others }) => others);
+    delete seen.current.audience;
+  }, [isPublished]);
   const edit = (field) => {
     const next = withVideoChange(video, changes, field);
     for (const name in next) if (!(name in seen.current)) seen.current[name] = valuesOf(video)[name];
@@ -58,6 +62,7 @@ export function EditVideo({ video }) {
         <${LanguageFields} values=${values} onChange=${edit} />
         <${AccessFields} access=${values} savedLabels=${video.labels} canSchedule=${video.audience === "private"}
           onChange=${edit} />
+        ${isPublished && html`<p class="note" role="status">${t("publishedMeanwhile")}</p>`}
         ${isWithdrawn && html`<${HiddenRemixes} videos=${[video]} />`}
       <//>
       <div class="stack processing"><${Processing} video=${video} /></div>

@@ -1,7 +1,8 @@
 // The dialogs of a group: creating it, its members, and its name. `details` is the list of `groupWith`.
 import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
 
-import { account } from "../lib/account.js";
+import { account, read } from "../lib/account.js";
+import { checkUnchanged } from "../lib/edits.js";
 import {
   MEMBERS_MAX,
   NAME_MAX,
@@ -123,10 +124,17 @@ export function AddMembers({ details }) {
 export function Rename({ details }) {
   const group = useGroup(details);
   const initial = useMemo(() => group?.name, []);
+  const seen = useMemo(() => ({ name: initial }), []);
   if (!group) return null;
+  const save = async (fields) => {
+    const name = fields.name.trim();
+    if (name === seen.name) return;
+    checkUnchanged({ name }, seen, await read(`groups/${group.id}`));
+    if (await renameGroup(group.id, name)) seen.name = name;
+  };
   return html`
     <${Dialog} title=${t("group.rename")} isSheet>
-      <${Form} action=${t("save")} onSubmit=${({ name }) => renameGroup(group.id, name.trim())} onDone=${closeModal}>
+      <${Form} action=${t("save")} onSubmit=${save} onDone=${closeModal} isEditor>
         <${NameField} defaultValue=${initial} autofocus />
       <//>
     <//>

@@ -1,9 +1,10 @@
 // Shares a video: in a message, or as a link.
-import { useState } from "preact/hooks";
+import { useLayoutEffect, useState } from "preact/hooks";
 
 import { Recipients } from "./recipients.js";
 import { linkKeys } from "../lib/account.js";
-import { idOf } from "../lib/inbox.js";
+import { onChanges } from "../lib/changes.js";
+import { idOf, inbox } from "../lib/inbox.js";
 import { enqueue, explainRejection, outbox, retry } from "../lib/outbox.js";
 import { repost } from "../lib/reactions.js";
 import { nameOf } from "../lib/records.js";
@@ -46,14 +47,22 @@ function Recipient({ user, group, video }) {
   const [key, setKey] = useState(null);
   const entry = useStore(outbox).find((it) => it.key === key);
   const isPending = entry?.state === "pending";
-  const isSent = key && !entry;
+  const peer = idOf({ user, group });
+  const path = `conversations/${peer}/messages`;
+  // An entry also leaves the outbox if it is deleted in another tab.
+  const [wasPosted, setPosted] = useState(false);
+  useLayoutEffect(() => {
+    if (key) return onChanges([`POST ${path}`], ({ isUncertain }) => isUncertain || setPosted(true));
+  }, [key]);
+  const isSent = wasPosted && !entry;
   const canSend = !isSent && !isPending;
   const send = () => {
     if (!canSend) return;
     if (entry) return retry(entry);
-    const path = `conversations/${idOf({ user, group })}/messages`;
+    const after = Number(inbox.items.find((row) => idOf(row) === peer)?.last_message?.id ?? 0);
+    const text = `${t("sharedVideo")}: ${video.title}`;
     const body = { video_id: video.id, key: linkKeys.get(video.id) };
-    attempt(() => setKey(enqueue({ path, title: user ? nameOf(user) : group.name, text: video.title, body })));
+    attempt(() => setKey(enqueue({ path, title: user ? nameOf(user) : group.name, text, body, after })));
   };
   const status = entry && statusOf(entry);
   const label = t(isSent ? "sent" : isPending ? "outbox.sending" : "send");

@@ -1,4 +1,4 @@
-// Keeps the second half of a double tap from acting. After a tap, this watches what lies under the finger; after Enter,
+// Keeps the second half of a double tap from acting. After a tap, this watches what lies under the finger; after a key,
 // what has the focus. Another press there is ignored while that has only just appeared, moved there or changed its
 // name, and while it would repeat the write of the first.
 import { lastClick } from "./modal.js";
@@ -28,7 +28,7 @@ class Press {
   /** The time of the last write of the pressed control, or `Infinity` while that is on its way. */
   #wroteAt = -Infinity;
 
-  /** @param {Point | null} point `null` for Enter. */
+  /** @param {Point | null} point `null` for a key. */
   constructor(point) {
     this.point = point;
     this.time = performance.now();
@@ -36,6 +36,10 @@ class Press {
     this.#name = nameOf(this.#control);
     // A write that begins in this task belongs to the press.
     setTimeout(lastWrite.subscribe((write) => this.#noteWrite(write)));
+  }
+
+  get isOver() {
+    return performance.now() - Math.max(this.time, this.#wroteAt) > WATCH_MS;
   }
 
   get hasChanged() {
@@ -126,7 +130,7 @@ function watch(press) {
 /** Notes a change. A control that would ignore the mouse does not react to its hovering either. */
 function refresh() {
   if (!last) return;
-  if (performance.now() - last.time > WATCH_MS) return watch(null);
+  if (last.isOver) return watch(null);
   unmark();
   last.look();
   if (!mouse || down || !isNearLast(mouse, MOUSE_PX) || !last.blocks(mouse, performance.now())) return;
@@ -158,8 +162,8 @@ function onPointerDown(event) {
 
 /** @param {MouseEvent} event */
 function onClick(event) {
-  // A key, a screen reader or a script has caused it.
-  if (!down || event.detail === 0) return;
+  if (event.detail === 0) return onKeyClick(event);
+  if (!down) return;
   const { point, control, isSecond, isIgnored } = down;
   down = null;
   // The system may allow a double click more time than `SETTLE_MS`.
@@ -168,8 +172,21 @@ function onClick(event) {
   else watch(new Press(point));
 }
 
+/**
+ * Handles a click that a key or a screen reader has caused.
+ * @param {MouseEvent} event
+ */
+function onKeyClick(event) {
+  // A tapped label passes its click on to its input.
+  if (!event.isTrusted || (last?.point && event.target instanceof HTMLInputElement)) return;
+  if (last && !last.point && last.blocks(null, event.timeStamp)) ignore(event);
+  else watch(new Press(null));
+}
+
 /** @param {KeyboardEvent} event */
 function onKeyDown(event) {
+  // It presses a button only when it is released.
+  if (event.key === " " && !last?.point) return;
   if (event.key !== "Enter" || event.isComposing || event.shiftKey) return watch(null);
   const control = controlAt(null);
   const isHeld = event.repeat && !control.matches("textarea");
