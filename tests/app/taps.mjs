@@ -3,6 +3,7 @@
 import { strict as assert } from "node:assert";
 
 import { NO_DELAY } from "./delays.mjs";
+import { operate } from "./community.mjs";
 import { PHONE, Person, loggedIn } from "./people.mjs";
 import { register, until } from "./sample.mjs";
 
@@ -236,6 +237,25 @@ export async function tapsStory({ browser, home, sample, step }) {
       () => client.call("GET", `users/${client.id}/videos`),
       ({ items }) => items.length === 1,
     );
+  });
+
+  await step("each button of Your posts and of the moderators' queue writes at most once", async () => {
+    await ida.open("#/videos");
+    assert.deepEqual(await tapEach(".video-rows", at("#/videos")), []);
+    await page.getByLabel("Select all").check();
+    assert.deepEqual(await tapEach(".dock", at("#/videos")), []);
+    await ida.button("Delete").click();
+    const deletions = await doubleTap(page.getByRole("dialog").getByRole("button", { name: "Delete" }));
+    assert.equal(deletions.length, 1);
+
+    const { items } = await noa.call("GET", `users/${lin.id}/videos`);
+    for (const { id } of items) await noa.call("POST", "reports", { video_id: id, category: "spam" });
+    await operate("user", "role", "ida", "moderator");
+    await ida.open("#/moderation");
+    await page.reload();
+    await page.locator(".case").nth(2).waitFor();
+    const sent = await tapEach(".cards .buttons", at("#/moderation"));
+    assert.ok(sent.length > 0, "no decision was sent");
   });
   ida.hasNoErrors();
   await ida.context.close();
