@@ -6,7 +6,7 @@ use axum::response::IntoResponse;
 use http::StatusCode;
 use model::engine::idempotency::fingerprint;
 use model::id::VideoId;
-use model::video::details::{Captions, Cues, SetCaptions, Version};
+use model::video::details::{Captions, Cues, SetCaptions, Track, Version};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -25,6 +25,17 @@ pub(super) struct CaptionTrack {
     pub(super) automatic: bool,
     /// It changes with the cues. Pass it as `replaces` to save or remove them without losing a later change.
     pub(super) version: String,
+}
+
+impl CaptionTrack {
+    pub(super) fn new(track: &Track, url: String) -> Self {
+        Self {
+            language: track.language.clone(),
+            url,
+            automatic: track.is_automatic,
+            version: format!("{:016x}", track.tag),
+        }
+    }
 }
 
 /// The cue in which a search has found its words.

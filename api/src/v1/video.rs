@@ -247,12 +247,7 @@ impl Video {
             .filter(|it| it.width > 0);
         let thumbnail = item.media.as_ref().and_then(|it| it.thumbnail.as_ref());
         let (status, failure_reason) = status(view, &item)?;
-        let track = |it: &Track| CaptionTrack {
-            language: it.language.clone(),
-            url: urls.captions(call.site(), &item, it),
-            automatic: it.is_automatic,
-            version: format!("{:016x}", it.tag),
-        };
+        let track = |it: &Track| CaptionTrack::new(it, urls.captions(call.site(), &item, it));
         let schedule = item.schedule.filter(|_| is_own);
         let import_key = item.origin.import_key().filter(|_| is_own);
         let may_save = is_own || (details.allows_downloads && item.has_clean_file());

@@ -285,6 +285,15 @@ impl Steps {
         }
     }
 
+    /// Removes the avatar, or sets one whose hash consists of `byte`.
+    fn avatar(&mut self, rng: &mut Rng, byte: u8) -> SetAvatar {
+        let image = rng.in_thousand(600).then(|| BlobRef {
+            sha256: [byte; 32],
+            ..self.blob(rng)
+        });
+        SetAvatar { image }
+    }
+
     /// `me` is the actor. There are so few codes, addresses and images that they often match.
     fn account_operation(&mut self, rng: &mut Rng, oracle: &Oracle, me: UserId) -> Operation {
         let user = user(rng, oracle);
@@ -317,21 +326,10 @@ impl Steps {
             5 => EditProfile {
                 display_name: optional,
                 bio: address,
-                avatar: rng.in_thousand(400).then(|| SetAvatar {
-                    image: rng.in_thousand(600).then(|| BlobRef {
-                        sha256: [byte; 32],
-                        ..self.blob(rng)
-                    }),
-                }),
+                avatar: rng.in_thousand(400).then(|| self.avatar(rng, byte)),
             }
             .into(),
-            6 => SetAvatar {
-                image: optional.map(|_| BlobRef {
-                    sha256: [byte; 32],
-                    ..self.blob(rng)
-                }),
-            }
-            .into(),
+            6 => self.avatar(rng, byte).into(),
             7 => ChangePassword {
                 verified_hash,
                 password_hash,

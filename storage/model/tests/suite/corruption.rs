@@ -100,7 +100,6 @@ fn world() -> World {
     crate::federation::add_data(&mut world);
     crate::remote::add_data(&mut world, users[2], videos[5]);
     add_examination(&mut world, videos[5]);
-    crate::approvals::add_data(&mut world, users[1], videos[0]);
     crate::chat::add_data(&mut world);
     crate::remix::add_data(&mut world);
     world
@@ -182,6 +181,7 @@ fn add_interactions(world: &mut World, video: VideoId, carol: UserId) {
     world.run("bob", crate::viewing::mute_words());
     world.run("bob", crate::admin::set_language("de"));
     crate::viewing::add_plays(world, video, carol);
+    crate::approvals::add_data(world, carol, video);
 }
 
 /// Adds a thread with two replies, an avatar, and a session and recovery codes for a new user.

@@ -4,7 +4,7 @@ use model::engine::level;
 use model::error::Rejection;
 use model::id::{UserId, VideoId};
 use model::privacy::visibility::{Access, Audience, Labels, Role, Standing, UserState, VideoState};
-use model::privacy::{SetPrivacy, Sharing};
+use model::privacy::{SetPrivacy, Sharing, WithLink};
 use model::social::comment::AddComment;
 use model::social::favorite::Like;
 use model::video::media::Need;
@@ -50,14 +50,8 @@ impl Oracle {
                 self.link = Some(it.link);
                 let reply = run(self, Operation::clone(&it.operation));
                 self.link = None;
-                if let (
-                    Ok(me),
-                    Ok(_),
-                    Operation::Like(Like { video })
-                    | Operation::AddComment(AddComment { video, .. }),
-                ) = (actor, &reply, &*it.operation)
-                {
-                    self.remember_link(me, *video, it.link);
+                if let (Ok(me), Ok(_)) = (actor, &reply) {
+                    self.remember_link(me, it);
                 }
                 return Some(reply);
             }
@@ -104,7 +98,13 @@ impl Oracle {
         Some(done.map(|()| Reply::Done))
     }
 
-    fn remember_link(&mut self, me: UserId, video: VideoId, link: u64) {
+    fn remember_link(&mut self, me: UserId, it: &WithLink) {
+        let link = it.link;
+        let (Operation::Like(Like { video }) | Operation::AddComment(AddComment { video, .. })) =
+            *it.operation
+        else {
+            return;
+        };
         let mut videos = self.videos.iter();
         let is_current = videos.any(|it| (it.id, it.access.link) == (video, link));
         if is_current && link != 0 && self.level >= level::V0_14 {
