@@ -26,7 +26,13 @@ export function People({ user, kind, obstacle }) {
 function Rows({ user, kind }) {
   const people = usePages(`users/${user.id}/${kind === "following" ? "following" : "followers"}`, {
     keep: cacheUser,
-    staleAfter: ["* users/*/follow", "* users/*/block", "DELETE me/followers/*", "PUT me/follow-requests/*", "notification"],
+    staleAfter: [
+      "* users/*/follow",
+      "* users/*/block",
+      "DELETE me/followers/*",
+      "PUT me/follow-requests/*",
+      "notification",
+    ],
     concerns: ({ notification }) => !notification || ["follow", "follow_accepted"].includes(notification.kind),
   });
   const own = account.value?.id;
