@@ -4,12 +4,16 @@ use api_video::captions;
 use axum::extract::{Request, State};
 use axum::response::IntoResponse;
 use http::StatusCode;
+use model::engine::command::Operation;
 use model::engine::idempotency::fingerprint;
+use model::engine::level;
 use model::id::VideoId;
+use model::video;
 use model::video::details::{Captions, Cues, SetCaptions, Track, Version};
 use serde::Serialize;
 use utoipa::ToSchema;
 
+use crate::service::call::session::Caller;
 use crate::service::video::details;
 use crate::v1::V1;
 use crate::v1::call::{Replaces, V1Call};
@@ -69,7 +73,7 @@ pub(super) async fn set_captions(State(api): State<V1>, request: Request) -> Han
     let replaces = replaces(&call)?;
     let cues = call.app.pictures.parse_captions(call.body.clone()).await?;
     let found = call.find(Code::VideoNotFound, |view, viewer| {
-        model::video::item(view, viewer, video)
+        video::item(view, viewer, video)
     });
     let duration_ms = found.await?.1.media.map_or(0, |it| it.original.duration_ms);
     // Files for broadcasting count from 01:00:00 or 10:00:00.
@@ -79,16 +83,29 @@ pub(super) async fn set_captions(State(api): State<V1>, request: Request) -> Han
         return Err(ApiError::invalid(Code::CaptionsInvalid, "body", message));
     }
     let captions = Captions { language, cues };
-    let operation = |captions| {
-        SetCaptions {
+    let sent = fingerprint(
+        &SetCaptions {
             video,
-            captions,
+            captions: captions.clone(),
             replaces,
         }
-        .into()
+        .into(),
+    );
+    let checked = match details::filtered(&call.app, captions) {
+        Ok(captions) => {
+            for_level(
+                &call,
+                caller,
+                SetCaptions {
+                    video,
+                    captions,
+                    replaces,
+                },
+            )
+            .await
+        }
+        Err(error) => Err(error),
     };
-    let sent = fingerprint(&operation(captions.clone()));
-    let checked = details::filtered(&call.app, captions).map(operation);
     call.write_checked(caller, sent, checked).await?;
     Ok(StatusCode::NO_CONTENT.into_response())
 }
@@ -104,7 +121,8 @@ pub(super) async fn delete_captions(call: V1Call) -> HandlerResult {
     let replaces = replaces(&call)?;
     let cues = Cues::default();
     let captions = Captions { language, cues };
-    call.write_and_respond(
+    let removal = for_level(
+        &call,
         caller,
         SetCaptions {
             video,
@@ -112,7 +130,27 @@ pub(super) async fn delete_captions(call: V1Call) -> HandlerResult {
             replaces,
         },
     )
-    .await
+    .await?;
+    call.write_and_respond(caller, removal).await
+}
+
+/// The log has no `replaces` below level 15. During that upgrade, this node checks it in the latest state.
+async fn for_level(
+    call: &V1Call,
+    caller: Caller,
+    mut change: SetCaptions,
+) -> Result<Operation, ApiError> {
+    if let Some(edited) = change.replaces
+        && level::of(&call.read_locally().await?.view)? < level::V0_14
+    {
+        let view = call.read_behind_barrier().await?.view;
+        // The command rejects other users, who must not learn whether a hidden video has captions.
+        if video::record(&view, change.video)?.is_some_and(|it| it.author == caller.user) {
+            video::details::get(&view, change.video)?.check_version(edited, &change.captions)?;
+        }
+        change.replaces = None;
+    }
+    Ok(change.into())
 }
 
 fn target(call: &V1Call) -> Result<(VideoId, String), ApiError> {

@@ -85,7 +85,7 @@ pub(super) struct Unread {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     message_requests: Option<u64>,
-    /// The number of follow requests that await your decision, up to 200. Absent if there are none.
+    /// The number of follow requests that await your decision, up to 100. Absent if there are none.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub(super) follow_requests: Option<u64>,

@@ -58,6 +58,7 @@ model::named! {
         Conversion = "conversion",
         Remixes = "remixes",
         Reach = "reach",
+        ProfileEdits = "profile_edits": "an avatar and the texts of a profile can be changed in one request",
     }
 }
 
@@ -208,6 +209,7 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
     let identity = Identity::read(&view)?;
     let federation = Urls::of(&view)?;
     let timeline = timeline::current(&view)?;
+    let is_upgraded = model::engine::level::of(&view)? >= model::engine::level::V0_14;
     let is_restored = matches!(timeline.cause, Cause::Restore | Cause::Recover);
     Ok(ok(&Site {
         icon_url: identity
@@ -243,6 +245,7 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
             .chain(federation.map(|_| Capability::Federation.name()))
             .chain(can_convert.then_some(Capability::Conversion.name()))
             .chain(can_convert.then_some(Capability::Remixes.name()))
+            .chain(is_upgraded.then_some(Capability::ProfileEdits.name()))
             .chain(model::privacy::reach::of_site(&view)?.then_some(Capability::Reach.name()))
             .collect(),
     }))

@@ -74,7 +74,8 @@ pub(super) struct User {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     follows_you: Option<bool>,
-    /// Present if this user accepts no messages from the viewer. Only in `/v1/users/{id}`.
+    /// Present if this user accepts no messages from the viewer, or the site allows them only between friends.
+    /// Only in `/v1/users/{id}`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     messages_restricted: Option<bool>,
@@ -210,7 +211,9 @@ pub(super) async fn get_user(call: V1Call) -> HandlerResult {
         MessagesFrom::Following => user.follows_you == Some(false),
         MessagesFrom::Nobody => true,
     };
-    user.messages_restricted = is_restricted.then_some(true);
+    let is_stranger = [user.followed, user.follows_you].contains(&Some(false));
+    let needs_friendship = is_stranger && model::cluster::chat_friends_only(&reader.view)?;
+    user.messages_restricted = (is_restricted || needs_friendship).then_some(true);
     Ok(ok(&user))
 }
 

@@ -87,6 +87,10 @@ pub(super) struct Video {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     height: Option<u64>,
+    /// Present if the upload was an AVI file, as those of the web app's photo posts are.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    photo_post: Option<bool>,
     /// Known values: `{VideoStatus}`. Lists show a video to other users only if it is `ready`.
     status: &'static str,
     /// Known values: `{Audience}`.
@@ -261,6 +265,7 @@ impl Video {
             duration_ms: original.map(|it| it.duration_ms),
             width: original.map(|it| it.width.into()),
             height: original.map(|it| it.height.into()),
+            photo_post: (item.video.content_type == "video/x-msvideo").then_some(true),
             status: status.name(),
             progress_percent: None,
             failure_reason,

@@ -6,7 +6,7 @@ import { cacheUser, cacheVideo } from "./records.js";
 /** Returns the notifications, the one with the latest action first. */
 export function activity() {
   const byTime = (one, other) => Date.parse(other.created_at) - Date.parse(one.created_at);
-  return new List(async () => ({ items: (await readAll()).sort(byTime) }), {
+  return new List(async () => ({ items: (await readAll()).sort(byTime).filter(isDistinct) }), {
     keep: (item) => ({
       ...item,
       actor: item.actor && cacheUser(item.actor),
@@ -24,6 +24,15 @@ export function activity() {
       "* me/follow-requests/*",
     ],
   });
+}
+
+/**
+ * The notifications about an upload all show its present status, so one is enough.
+ * @type {(item: Schemas["Notification"], at: number, all: Schemas["Notification"][]) => boolean}
+ */
+function isDistinct(item, at, all) {
+  const isSame = (other) => other.kind === "upload" && other.video?.id === item.video?.id;
+  return item.kind !== "upload" || all.findIndex(isSame) === at;
 }
 
 export function routeOf({ kind, role, alert, actor, actor_count, video, comment }) {

@@ -6,6 +6,7 @@ import { checkUnchanged } from "../lib/edits.js";
 import { newKey } from "../lib/keys.js";
 import { cacheMe } from "../lib/me.js";
 import { goBack } from "../lib/route.js";
+import { hasFeature } from "../lib/site.js";
 import { t } from "../lib/texts.js";
 import { moment } from "../lib/times.js";
 import { Avatar, hasPhoto } from "../ui/avatar.js";
@@ -61,13 +62,24 @@ export function EditProfile({ me }) {
  * Saves the changes in one request, so that all or none take effect. Returns the profile.
  * @param {{ display_name?: string, bio?: string }} texts
  * @param {{ blob: Blob } | typeof REMOVED | null} avatar
+ * @returns {Promise<Schemas["Me"]>}
  */
-function send(texts, avatar) {
+async function send(texts, avatar) {
+  const hasTexts = Object.keys(texts).length > 0;
+  if (avatar && hasTexts && !hasFeature("profile_edits")) {
+    // During an upgrade, the texts go first: they are the part that the site may reject.
+    await send(texts, null);
+    return send({}, avatar);
+  }
+  if (avatar === REMOVED && !hasTexts) {
+    await call("DELETE", "me/avatar", { key: newKey() });
+    return call("GET", "me");
+  }
   if (avatar === REMOVED) return call("PATCH", "me", { body: { ...texts, remove_avatar: true }, key: newKey() });
   // An empty parameter would be omitted. The server trims the space.
   const query = Object.fromEntries(Object.entries(texts).map(([name, text]) => [name, text || " "]));
   if (avatar) return call("PUT", "me/avatar", { query, body: avatar.blob, key: newKey(), ...SLOW });
-  return Object.keys(texts).length > 0 ? call("PATCH", "me", { body: texts, key: newKey() }) : call("GET", "me");
+  return hasTexts ? call("PATCH", "me", { body: texts, key: newKey() }) : call("GET", "me");
 }
 
 /** @param {Props} props */

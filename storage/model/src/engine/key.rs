@@ -441,7 +441,7 @@ keys! {
     /// The next key of an unfinished review of remixes; a part that is 0 does not restrict it.
     0xfe5b QueuedRemixReview { source: VideoId, source_author: UserId, author: UserId } => Vec<u8> [Custom, Temporary, Bookkeeping];
     /// The secret of the link with which the user has liked, commented on or bookmarked an unlisted video.
-    0xfe5c KnownLink { user: UserId, video: VideoId } => u64 [User, Secret, Undone];
+    0xfe5c KnownLink { user: UserId, video: VideoId } => u64 [User, File("unlisted.json"), Undone];
     /// An account that has become public, and whose follow requests are not all accepted yet.
     0xfe5d QueuedApproval { user: UserId } => () [Custom, Temporary, Bookkeeping];
 

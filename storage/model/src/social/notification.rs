@@ -33,6 +33,8 @@ use crate::video::media::Status;
 pub const STORED_MAX: u64 = 128;
 /// The difference to [`STORED_MAX`] spreads the cost of finding the oldest over many notifications.
 pub const KEPT: usize = 100;
+/// The [`Topic::detail`] of an upload that reports an unavailable remix. It is shown only while that lasts.
+const HIDDEN_REMIX: u64 = 1;
 /// While an alert is unread, it is repeated at most this often.
 const ALERT_INTERVAL_MS: u64 = 10 * 60 * 1000;
 /// A group names its latest actors, and only counts earlier ones.
@@ -65,7 +67,8 @@ crate::named! {
 pub struct Topic {
     pub kind: Kind,
     pub video: Option<VideoId>,
-    /// The thread of a reply, a moderator's action, an alert, the accepting user, or 1 for mentions in comments; otherwise zero.
+    /// The thread of a reply, a moderator's action, an alert, the accepting user, or 1 for mentions in comments and for
+    /// a hidden remix; otherwise zero.
     pub detail: u64,
 }
 
@@ -251,6 +254,20 @@ pub(crate) fn shown(
         }
     }
     Ok(())
+}
+
+/// A remix of `author` has become unavailable. It notifies once, so that the author of a source cannot repeat that at will.
+pub(crate) fn remix_hidden(
+    tx: &mut Transaction<'_, impl View>,
+    author: UserId,
+    video: VideoId,
+) -> Result<(), Fault> {
+    let topic = Kind::Upload.about(Some(video), HIDDEN_REMIX);
+    let stored = query::stored(&tx.db, author)?;
+    if stored.iter().any(|(it, _)| it.topic == topic) {
+        return Ok(());
+    }
+    add(tx, author, topic, None)
 }
 
 /// Returns whether the running rule notifies nobody.

@@ -25,7 +25,7 @@ use crate::social::conversation::{self, Folder};
 use crate::social::notification::{self, Kind};
 
 /// The maximum of [`request_count`].
-pub const REQUESTS_COUNTED_MAX: usize = 200;
+pub const REQUESTS_COUNTED_MAX: usize = 100;
 
 /// The actor follows `user`, or requests it if that account is private. Following twice changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -113,9 +113,18 @@ pub fn requests(
     })
 }
 
-/// Returns the number of users in [`requests`], up to [`REQUESTS_COUNTED_MAX`].
+/// Returns the number of users in [`requests`], up to [`REQUESTS_COUNTED_MAX`]. It reads no profiles.
 pub fn request_count(view: &impl View, followee: UserId) -> Result<u64, Fault> {
-    Ok(requests(view, followee, None, REQUESTS_COUNTED_MAX)?.len() as u64)
+    let filter = Filter {
+        viewer: Some(followee),
+        rule: Rule::Users,
+        unchecked: 0,
+    };
+    let listed = filter
+        .scan::<key::FollowRequest>(view, followee, None, |key, _| Subject::User(key.follower));
+    listed
+        .take(REQUESTS_COUNTED_MAX)
+        .try_fold(0, |count, entry| entry.map(|_| count + 1))
 }
 
 /// Returns the sequence number that positions a follow in both users' lists, even if the follow has

@@ -129,6 +129,20 @@ impl Details {
         !(self.is_opted_out || self.is_transcribed || is_covered)
     }
 
+    /// Checks that `captions` may replace those in their language: see [`SetCaptions::replaces`].
+    ///
+    /// # Errors
+    /// `CaptionsChanged` if these are neither the `edited` version nor equal to `captions`.
+    pub fn check_version(&self, edited: Version, captions: &Captions) -> Result<(), Rejection> {
+        let Captions { language, cues } = captions;
+        let track = self.tracks.iter().find(|it| it.language == *language);
+        let saved = Version((!cues.0.is_empty()).then(|| cues.tag()));
+        match [edited, saved].contains(&Version(track.map(|it| it.tag))) {
+            true => Ok(()),
+            false => Err(Rejection::CaptionsChanged),
+        }
+    }
+
     fn has_language(&self, language: &str) -> bool {
         let mut tracks = self.tracks.iter();
         tracks.any(|it| primary(&it.language) == primary(language))
@@ -415,14 +429,7 @@ impl SetCaptions {
 
         let has_text = !captions.cues.0.is_empty();
         if let Some(edited) = replaces {
-            let track = details
-                .tracks
-                .iter()
-                .find(|it| it.language == captions.language);
-            let current = Version(track.map(|it| it.tag));
-            if current != edited && current != Version(has_text.then(|| captions.cues.tag())) {
-                return Err(Rejection::CaptionsChanged.into());
-            }
+            details.check_version(edited, &captions)?;
         }
         if has_text {
             let language = primary(&captions.language);

@@ -7,7 +7,7 @@ use model::id::{UserId, VideoId};
 use model::privacy::SetPrivacy;
 use model::privacy::deletion::ForceDelete;
 use model::social::relation::approval::{self, ApproveRequests, STEP_MAX};
-use model::social::relation::{self, Follow};
+use model::social::relation::{self, Follow, REQUESTS_COUNTED_MAX};
 
 use crate::world::World;
 
@@ -32,8 +32,8 @@ fn set_private(world: &mut World, is_on: bool) {
 }
 
 /// Returns a private account with two steps of requests and three more, and the first user who has asked.
-fn start() -> (World, UserId, UserId) {
-    let mut world = World::at_level(1000, level::LATEST);
+fn start(level: u32) -> (World, UserId, UserId) {
+    let mut world = World::at_level(1000, level);
     let ann = world.register("ann");
     set_private(&mut world, true);
     let fans = (0..2 * STEP + 3).map(|number| {
@@ -61,8 +61,11 @@ fn progress(world: &World, ann: UserId) -> (u64, u64, bool) {
 
 #[test]
 fn each_step_accepts_a_bounded_number_of_requests_and_none_of_a_deleted_user() {
-    let (mut world, ann, first) = start();
-    assert_eq!(progress(&world, ann), (0, 2 * STEP + 3, false));
+    let (mut world, ann, first) = start(level::LATEST);
+    assert_eq!(
+        progress(&world, ann),
+        (0, REQUESTS_COUNTED_MAX as u64, false)
+    );
     world.run("", ForceDelete::Account(first).into());
     set_private(&mut world, false);
     assert_eq!(progress(&world, ann), (STEP - 1, STEP + 3, true));
@@ -74,7 +77,7 @@ fn each_step_accepts_a_bounded_number_of_requests_and_none_of_a_deleted_user() {
 
 #[test]
 fn nobody_is_accepted_once_the_account_is_private_again() {
-    let (mut world, ann, _) = start();
+    let (mut world, ann, _) = start(level::LATEST);
     set_private(&mut world, false);
     set_private(&mut world, true);
     world.run("", ApproveRequests {}.into());
@@ -83,10 +86,25 @@ fn nobody_is_accepted_once_the_account_is_private_again() {
 
 #[test]
 fn the_deletion_of_the_account_ends_its_approvals() {
-    let (mut world, ann, _) = start();
+    let (mut world, ann, _) = start(level::LATEST);
     set_private(&mut world, false);
     world.run("", ForceDelete::Account(ann).into());
     world.run("", ApproveRequests {}.into());
     assert_eq!(world.recount().follows, STEP);
     assert_eq!(approval::is_due(&world.memory), Ok(false));
+}
+
+#[test]
+fn the_upgrade_queues_the_requests_of_public_accounts_only() {
+    for is_private in [false, true] {
+        let (mut world, ann, _) = start(level::V0_13);
+        set_private(&mut world, is_private);
+        world.run("", level::raise(level::LATEST));
+        assert_eq!(progress(&world, ann).2, !is_private);
+        for _ in 0..3 {
+            world.run("", ApproveRequests {}.into());
+        }
+        let followers = if is_private { 0 } else { 2 * STEP + 3 };
+        assert_eq!(progress(&world, ann).0, followers);
+    }
 }

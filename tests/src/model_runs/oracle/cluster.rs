@@ -41,6 +41,9 @@ impl Oracle {
                 if self.level == 14 && it.to >= 15 {
                     self.set("backup.with_blobs", Some("local"));
                 }
+                if self.level < 15 && it.to >= 15 {
+                    self.queue_approvals();
+                }
                 self.level = self.level.max(it.to);
                 Ok(Reply::Done)
             }

@@ -1,4 +1,6 @@
 //! The oracle's rules for audiences, privacy settings, blocks and follow requests.
+use std::collections::BTreeSet;
+
 use model::engine::command::{Command, Operation, Reply};
 use model::engine::level;
 use model::error::Rejection;
@@ -17,6 +19,8 @@ pub(in super::super) struct Relations {
     pub(in super::super) blocks: Vec<(UserId, UserId)>,
     pub(in super::super) mutes: Vec<(UserId, UserId)>,
     pub(in super::super) requests: Vec<(UserId, UserId)>,
+    /// The public accounts that had requests at the upgrade to level 15, and still await their approval.
+    pub(super) approvals: BTreeSet<UserId>,
     /// The links that users have shown.
     links: Vec<(UserId, VideoId, u64)>,
 }
@@ -56,8 +60,7 @@ impl Oracle {
                 return Some(reply);
             }
             Operation::SetPrivacy(it) => actor.map(|me| self.set_privacy(me, it)),
-            // No history has enough users for a second step.
-            Operation::ApproveRequests(_) => Ok(()),
+            Operation::ApproveRequests(_) => return Some(Ok(self.approve_next())),
             Operation::SetBlock(it) => actor.and_then(|me| {
                 self.check_barrier(me, it.user)?;
                 set(&mut self.relations.blocks, (me, it.user), it.is_on);
@@ -115,7 +118,26 @@ impl Oracle {
         }
     }
 
+    pub(super) fn queue_approvals(&mut self) {
+        let owners = self.relations.requests.iter().map(|it| it.1);
+        self.relations.approvals = owners
+            .filter(|it| !self.standing(*it).privacy.is_private)
+            .collect();
+    }
+
+    /// No history has enough users for a second step of one account.
+    fn approve_next(&mut self) -> Reply {
+        if let Some(user) = self.relations.approvals.pop_first() {
+            let standing = self.standing(user);
+            if !standing.privacy.is_private && standing.state != UserState::Deleted {
+                self.accept_requests(user);
+            }
+        }
+        Reply::Done
+    }
+
     fn accept_requests(&mut self, me: UserId) {
+        self.relations.approvals.remove(&me);
         let mut edges = Vec::from_iter(self.relations.requests.extract_if(.., |it| it.1 == me));
         edges.sort_unstable();
         edges.retain(|it| self.standing(it.0).state != UserState::Deleted);

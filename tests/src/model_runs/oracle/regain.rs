@@ -15,6 +15,7 @@ impl Oracle {
         self.uploads
             .retain(|key, it| key.0 != user || it.published.is_some() || it.expires <= now);
         self.relations.requests.retain(|it| it.0 != user);
+        self.relations.approvals.remove(&user);
         let is_exhausted = QUOTAS.iter().any(|name| {
             let action = (user, now / DAY_MS, (*name).to_owned());
             let count = self.site.actions.iter().filter(|it| **it == action).count() as u64;
@@ -43,13 +44,12 @@ impl Oracle {
                 continue;
             }
             let mut media = video.media.iter();
+            let is_unfinished = video.access.is_source_unavailable
+                || media.any(|it| it.status != Status::Ready || it.is_unavailable());
             let waits = match video.access.state {
-                VideoState::Live => {
-                    video.access.is_source_unavailable
-                        || media.any(|it| it.status != Status::Ready || it.is_unavailable())
-                }
-                VideoState::Held => true,
-                VideoState::TakenDown => is_appealed,
+                VideoState::Live => is_unfinished,
+                VideoState::Held => is_unfinished || !is_appealed,
+                VideoState::TakenDown => is_unfinished && is_appealed,
                 VideoState::Deleted => false,
             };
             video.schedule = None;
@@ -64,10 +64,8 @@ impl Oracle {
     fn allow_appeals_again(&mut self, user: UserId) {
         let moderation = &mut self.moderation;
         for action in &mut moderation.actions {
-            let is_open = action.is_appeal_open && !action.is_lifted;
-            if action.user == user && (action.is_upheld || is_open) {
+            if action.user == user && (action.is_upheld || action.is_appeal_open) {
                 action.is_upheld = false;
-                action.is_appeal_open = false;
                 action.can_appeal = !action.is_lifted;
                 moderation.appealed.retain(|it| *it != action.id);
             }

@@ -1,7 +1,7 @@
 //! Notifications as their user sees them. A query reads at most [`super::STORED_MAX`] records.
 use std::cmp::Reverse;
 
-use super::{Actor, Kind, Notification, Summary, Topic};
+use super::{Actor, HIDDEN_REMIX, Kind, Notification, Summary, Topic};
 use crate::account::alert::Alert;
 use crate::account::rename;
 use crate::account::user::{self, Profile};
@@ -155,6 +155,11 @@ pub(super) fn visible_actors(
         }
     }
     let is_shown = match group.topic.kind {
+        Kind::Upload if group.topic.detail == HIDDEN_REMIX => {
+            let record = video::named(view, group.topic.video.unwrap_or(VideoId(0)))?;
+            // A purge has its own notification.
+            record.access.is_source_unavailable && !record.is_purged_remix()
+        }
         Kind::Upload | Kind::Moderation => true,
         Kind::Alert => match Alert::of(group.topic) {
             Some(Alert::UrgentReport) => role::effective(view, user)? > Role::User,

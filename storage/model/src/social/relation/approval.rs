@@ -3,7 +3,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{add_follow, end_request};
 use crate::engine::command::Reply;
-use crate::engine::key;
+use crate::engine::key::{self, Key as _};
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
@@ -65,6 +65,22 @@ pub(crate) fn begin(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result
     }
     tx.db.put(&key::QueuedApproval { user }, &());
     Ok(())
+}
+
+/// Queues the accounts that became public before that accepted their requests. It reads one request of each account.
+pub(crate) fn upgrade(tx: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
+    let mut from = Vec::new();
+    loop {
+        let first = tx.db.list_from::<key::FollowRequest>((), from).next();
+        let Some((request, _)) = first.transpose()? else {
+            return Ok(());
+        };
+        let user = request.followee;
+        if !visibility::standing(&tx.db, user)?.privacy.is_private {
+            tx.db.put(&key::QueuedApproval { user }, &());
+        }
+        from = key::FollowRequest::prefix(user.0 + 1);
+    }
 }
 
 /// Leaves the remaining requests of `user` undecided.

@@ -4,8 +4,8 @@
 //! counters, the CDN and other servers, and returns it there. It also passes on the labels of its sources.
 use serde::{Deserialize, Serialize};
 
-use super::is_available;
 use super::labels::follow_sources;
+use super::{has_block, is_available};
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
 use crate::engine::key::{self, Key as _};
@@ -16,7 +16,7 @@ use crate::error::{Error, Fault};
 use crate::id::{UserId, VideoId};
 use crate::page::next_keys;
 use crate::privacy::visibility::{Labels, Standing, UserState};
-use crate::social::notification::{self, Kind};
+use crate::social::notification;
 use crate::{moderation, video};
 
 /// The maximum number of remixes that one step visits.
@@ -215,8 +215,10 @@ pub(crate) fn update(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Res
     new.labels = follow_sources(tx, video, &mut record, labels);
     video::set_access(tx, video, &mut record, new)?;
     tx.emit(Event::RemixReviewed { video });
-    if tx.has_v0_14() && new.is_source_unavailable && !old.is_source_unavailable {
-        notification::add(tx, record.author, Kind::Upload.about(Some(video), 0), None)?;
+    let is_hidden_now = new.is_source_unavailable && !old.is_source_unavailable;
+    // Nobody is told of being blocked.
+    if tx.has_v0_14() && is_hidden_now && !has_block(&tx.db, &record)? {
+        notification::remix_hidden(tx, record.author, video)?;
     }
     Ok(old.is_source_unavailable != new.is_source_unavailable)
 }
