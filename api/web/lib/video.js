@@ -21,11 +21,11 @@ const CUT_MAX = 0.16;
 
 /**
  * Returns whether a video is cut to fill the screen. Both shapes are width divided by height. Only videos of at least
- * 16:9 are made for that, and never a photo post, which is an AVI.
+ * 16:9 are made for that, and never a photo post.
  * @type {(video: Props["video"], ratio: number, screen: number) => boolean}
  */
-export function fillsScreen({ sources }, ratio, screen) {
-  const isFilm = Math.max(ratio, 1 / ratio) > 1.7 && sources[0]?.content_type !== "video/x-msvideo";
+export function fillsScreen(video, ratio, screen) {
+  const isFilm = Math.max(ratio, 1 / ratio) > 1.7 && !video.photo_post;
   return isFilm && 1 - Math.min(ratio / screen, screen / ratio) <= CUT_MAX;
 }
 

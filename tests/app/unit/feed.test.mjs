@@ -79,8 +79,8 @@ test("a format is called unsupported only while it plays without a picture", asy
 });
 
 test("a phone cuts an upright video to fill its screen, but no photo post", () => {
-  const fills = (content_type, ratio, height) => app.fillsScreen({ sources: [{ content_type }] }, ratio, 390 / height);
-  assert.ok(fills("video/mp4", 9 / 16, 788));
-  assert.ok(!fills("video/x-msvideo", 9 / 16, 788));
-  assert.ok(!fills("video/mp4", 3 / 4, 608));
+  const fills = (video, ratio, height) => app.fillsScreen(video, ratio, 390 / height);
+  assert.ok(fills({}, 9 / 16, 788));
+  assert.ok(!fills({ photo_post: true }, 9 / 16, 788));
+  assert.ok(!fills({}, 3 / 4, 608));
 });
