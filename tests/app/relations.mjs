@@ -29,18 +29,17 @@ export async function relationsStory({ browser, home, out, sample, step }) {
     await glanceAt(otto, "private-profile", out);
   });
 
-  await step("her open list gains and loses requests, and a double tap accepts one", async () => {
+  await step("her open list gains and loses requests, no row moves, and she follows back", async () => {
     await iris.button("Accept @otto").waitFor();
+    const place = await iris.button("Accept @otto").boundingBox();
     for (const person of [emil, maya]) await person.call("PUT", `${profile}/follow`);
     await iris.button("Accept @maya").waitFor();
     await emil.call("DELETE", `${profile}/follow`);
     await iris.button("Accept @emil").waitFor({ state: "detached" });
-    const button = await iris.button("Accept @maya").boundingBox();
-    // The second tap follows in the page, so that a busy machine cannot delay it.
-    await iris.page.evaluate(tapAgainOnChange, { x: button.x + button.width / 2, y: button.y + button.height / 2 });
     await iris.button("Accept @maya").tap();
-    await iris.page.waitForFunction(() => globalThis.secondTap);
-    assert.deepEqual(await iris.page.evaluate(() => globalThis.secondTap), { name: "Accept @otto", isIgnored: true });
+    await iris.button("Follow").waitFor();
+    assert.deepEqual(await iris.button("Accept @otto").boundingBox(), place);
+    await glanceAt(iris, "follow-requests", out);
     await iris.open("#/inbox");
     await iris.page.getByRole("listitem").filter({ hasText: "maya started following you" }).getByRole("button").click();
     await until(
@@ -72,10 +71,13 @@ export async function relationsStory({ browser, home, out, sample, step }) {
     const photo = await iris.page.screenshot();
     await iris.page.locator("input[type=file]").setInputFiles({ name: "me.png", mimeType: "image/png", buffer: photo });
     await iris.field("Bio").fill("");
+    const rejected = iris.page.waitForResponse(/me\/avatar/);
     await iris.submit({ "Display name": "Iris\u202e" });
-    await iris.page.locator("[aria-invalid=true]").waitFor();
+    assert.equal((await rejected).status(), 400);
+    await iris.page.getByRole("alert").filter({ hasText: /./ }).first().waitFor();
     assert.deepEqual(await owner.call("GET", "me"), before);
-    await iris.submit({ "Display name": "Iris" });
+    await iris.field("Display name").fill("Iris");
+    await iris.button("Save").click();
     await iris.seesNotice("Saved");
     const saved = await owner.call("GET", "me");
     assert.deepEqual([saved.display_name, saved.bio], ["Iris", ""]);
@@ -85,19 +87,4 @@ export async function relationsStory({ browser, home, out, sample, step }) {
   iris.hasNoErrors(400);
   otto.hasNoErrors();
   for (const person of [iris, otto]) await person.context.close();
-}
-
-/** Runs in the page. Taps `point` as soon as another button has moved there, and notes the outcome in `secondTap`. */
-function tapAgainOnChange({ x, y }) {
-  const first = document.elementFromPoint(x, y);
-  const observer = new MutationObserver(() => {
-    const button = document.elementFromPoint(x, y).closest("button");
-    if (!button || button === first) return;
-    observer.disconnect();
-    const init = { bubbles: true, cancelable: true, clientX: x, clientY: y, detail: 1, pointerType: "touch" };
-    button.dispatchEvent(new PointerEvent("pointerdown", init));
-    const isIgnored = !button.dispatchEvent(new PointerEvent("click", init));
-    globalThis.secondTap = { name: button.ariaLabel, isIgnored };
-  });
-  observer.observe(document.body, { subtree: true, childList: true });
 }

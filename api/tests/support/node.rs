@@ -118,6 +118,21 @@ impl Cluster {
         clock: Arc<dyn Clock>,
         oidc: Option<Arc<api::OidcProvider>>,
     ) -> Self {
+        Self::start_at(level::LATEST, count, options, clock, oidc).await
+    }
+
+    /// Starts one node at a feature level.
+    pub(crate) async fn at_level(level: u32) -> Self {
+        Self::start_at(level, 1, options(), Arc::new(SystemClock), None).await
+    }
+
+    async fn start_at(
+        level: u32,
+        count: u64,
+        options: Options,
+        clock: Arc<dyn Clock>,
+        oidc: Option<Arc<api::OidcProvider>>,
+    ) -> Self {
         // For tests that use reqwest directly. Only the first call can install it.
         harness::client::provide_tls();
         let mut cluster = Self {
@@ -133,7 +148,7 @@ impl Cluster {
         let first = &cluster.nodes[0].replica;
         first.bootstrap(address_of(PeerId(1))).await.unwrap();
         cluster.propose(bootstrap()).await;
-        cluster.propose(level::raise(level::LATEST)).await;
+        cluster.propose(level::raise(level)).await;
         for id in 2..=count {
             first
                 .add_learner(NodeId(id), address_of(PeerId(id)))

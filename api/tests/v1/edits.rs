@@ -1,14 +1,23 @@
 //! Edits that change everything or nothing, and that do not overwrite a newer version.
 use api_common::options::{WordAction, WordOptions};
+use model::engine::level;
 use serde_json::json;
 
-use super::{Api, start};
+use super::Api;
 use crate::support::node::{Cluster, options};
 
 #[tokio::test]
 async fn captions_replace_only_the_version_that_was_edited() {
-    let (_cluster, guest) = start(1).await;
-    let anna = guest.register("anna").await;
+    for level in [level::PREVIOUS, level::LATEST] {
+        let cluster = Cluster::at_level(level).await;
+        let anna = Api::new(cluster.client()).register("anna").await;
+        let features = anna.get("/site").await["features"].to_string();
+        assert_eq!(features.contains("profile_edits"), level >= level::V0_14);
+        replace_captions(&anna).await;
+    }
+}
+
+async fn replace_captions(anna: &Api) {
     let video = anna.publish("Dance").await;
     let version = async || {
         let track = anna.get(&video).await["captions"][0].take();

@@ -63,7 +63,7 @@ async fn follow_requests_are_counted_and_both_users_learn_of_an_approval() {
 
 #[tokio::test]
 async fn message_requests_are_counted_once_and_a_profile_says_who_cannot_write() {
-    let (_cluster, guest) = start(1).await;
+    let (cluster, guest) = start(1).await;
     let anna = guest.register("anna").await;
     let bert = guest.register("bert").await;
     let carl = guest.register("carl").await;
@@ -78,6 +78,7 @@ async fn message_requests_are_counted_once_and_a_profile_says_who_cannot_write()
     );
 
     anna.run(format!("PUT /users/{}/follow", bert.id())).await;
+    let profile = format!("/users/{}", anna.id());
     for (senders, expected) in [
         ("everyone", [false, false, false]),
         ("following", [false, true, false]),
@@ -85,7 +86,7 @@ async fn message_requests_are_counted_once_and_a_profile_says_who_cannot_write()
     ] {
         anna.set_privacy_to(json!({"messages_from": senders})).await;
         for (viewer, is_restricted) in [&bert, &carl, &guest].into_iter().zip(expected) {
-            let profile = viewer.get(&format!("/users/{}", anna.id())).await;
+            let profile = viewer.get(&profile).await;
             assert_eq!(
                 profile["messages_restricted"] == true,
                 is_restricted,
@@ -93,6 +94,12 @@ async fn message_requests_are_counted_once_and_a_profile_says_who_cannot_write()
             );
         }
     }
+    anna.set_privacy_to(json!({"messages_from": "everyone"}))
+        .await;
+    super::site::set(&cluster, &[("chat.friends_only", "true")]).await;
+    assert_eq!(bert.get(&profile).await["messages_restricted"], true);
+    bert.run(format!("PUT {profile}/follow")).await;
+    assert_eq!(bert.get(&profile).await.get("messages_restricted"), None);
 }
 
 #[tokio::test]

@@ -1,5 +1,5 @@
 // The privacy settings, and the lists of follow requests, blocked accounts and muted accounts.
-import { useState } from "preact/hooks";
+import { useRef, useState } from "preact/hooks";
 
 import { AudienceSelect } from "./access.js";
 import { block, mute } from "./relations.js";
@@ -10,6 +10,8 @@ import { notices } from "../lib/notices.js";
 import { cacheUser, change, useRecords } from "../lib/records.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
+import { arrange } from "../moderation/rows.js";
+import { FollowButton } from "../ui/follow_button.js";
 import { Select, Switch } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Empty, ListEnd, usePages } from "../ui/lists.js";
@@ -90,8 +92,11 @@ export function FollowRequests() {
       ${t("decline")}
     </button>
   `;
+  const closed = (user) =>
+    user.follows_you ? html`<${FollowButton} user=${user} />` : html`<small>${t("requestClosed")}</small>`;
   return html`
-    <${Accounts} people=${people} icon="people" empty=${t("noRequests")} hint=${t("requestsHint")} buttons=${buttons} />
+    <${Accounts} people=${people} icon="people" empty=${t("noRequests")} hint=${t("requestsHint")} buttons=${buttons}
+      closed=${closed} />
   `;
 }
 
@@ -125,13 +130,19 @@ function undoButton(text, user, run) {
   `;
 }
 
-function Accounts({ people, icon, empty, hint, buttons }) {
+/** No row moves under the user's finger: new ones come last, and one that has left the list gets `closed` in place of `buttons`. */
+function Accounts({ people, icon, empty, hint, buttons, closed = (_) => null }) {
   useRecords();
+  const rows = useRef([]);
+  rows.current = arrange(rows.current, people.items, people.isComplete);
   if (people.isEmpty) return html`<${Empty} icon=${icon} title=${empty} hint=${hint} />`;
   return html`
     <p class="hint">${hint}</p>
     <ul class="rows flush">
-      ${people.items.map((user) => html`<${PersonRow} key=${user.id} user=${user}>${buttons(user)}<//>`)}
+      ${rows.current.map(
+        ({ item: user, isClosed }) =>
+          html`<${PersonRow} key=${user.id} user=${user}>${(isClosed ? closed : buttons)(user)}<//>`,
+      )}
     </ul>
     <${ListEnd} ...${people} />
   `;

@@ -232,7 +232,7 @@ pub fn join_tokens(view: &impl View) -> Result<Vec<ValidJoinToken>, Fault> {
 }
 
 /// Returns only `chat.friends_only`, which each message needs.
-pub(crate) fn chat_friends_only(view: &impl View) -> Result<bool, Fault> {
+pub fn chat_friends_only(view: &impl View) -> Result<bool, Fault> {
     setting::applied(view, &CHAT_FRIENDS_ONLY)
 }
 

@@ -61,6 +61,11 @@ pub(super) const LISTS: &[(&str, List)] = &[
             Ok(Some(json!({"video_id": Id(video.0)})))
         })
     }),
+    ("unlisted.json", |view, user, from| {
+        page::<key::KnownLink, _>(view, user, from, |key, _| {
+            Ok(Some(json!({"video_id": Id(key.video.0)})))
+        })
+    }),
     ("bookmarks.json", saved::<key::BookmarkBy>),
     ("reposts.json", saved::<key::RepostBy>),
     ("comment-likes.json", |view, user, from| {

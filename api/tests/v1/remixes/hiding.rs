@@ -71,3 +71,26 @@ async fn the_author_of_a_hidden_remix_is_notified_and_douyin_omits_it() {
     assert!(!latest.to_string().contains("anna"));
     assert!(!bert.douyin(&own).await.contains("own title"));
 }
+
+#[tokio::test]
+async fn a_hidden_remix_notifies_once_while_it_lasts_and_never_of_a_block() {
+    let site = Site::start().await;
+    let bert = &site.bert;
+    site.duet().await;
+    bert.run("PUT /notifications/read".to_owned()).await;
+    let unread = async || bert.get("/me/unread").await["notifications"].take();
+    let block = format!("/users/{}/block", bert.id());
+    site.anna.run(format!("PUT {block}")).await;
+    assert_eq!(unread().await, 0);
+    site.anna.run(format!("DELETE {block}")).await;
+
+    for (audience, expected) in [("private", 1), ("public", 0), ("private", 1)] {
+        site.edit_source(json!({"audience": audience})).await;
+        assert_eq!(unread().await, expected);
+    }
+    bert.run("PUT /notifications/read".to_owned()).await;
+    for audience in ["public", "private"] {
+        site.edit_source(json!({"audience": audience})).await;
+        assert_eq!(unread().await, 0);
+    }
+}

@@ -149,7 +149,7 @@ pub(super) fn barrier<V: View>(
     Ok(())
 }
 
-/// A later recovery has stopped the covers that were chosen before the backup.
+/// A later recovery has stopped the covers and the approvals that were queued before the backup.
 pub(super) fn recovery<V: View>(
     tx: &mut Transaction<'_, V>,
     latest: &V,
@@ -157,6 +157,7 @@ pub(super) fn recovery<V: View>(
 ) -> Result<(), Error> {
     if has_user(tx, latest, key.user)? {
         regain::cancel_covers(tx, key.user)?;
+        relation::approval::cancel(tx, key.user)?;
         copy(tx, latest, key)?;
     }
     Ok(())

@@ -15,6 +15,7 @@ impl Oracle {
         self.uploads
             .retain(|key, it| key.0 != user || it.published.is_some() || it.expires <= now);
         self.relations.requests.retain(|it| it.0 != user);
+        self.relations.approvals.remove(&user);
         let is_exhausted = QUOTAS.iter().any(|name| {
             let action = (user, now / DAY_MS, (*name).to_owned());
             let count = self.site.actions.iter().filter(|it| **it == action).count() as u64;
