@@ -16,6 +16,7 @@ use model::social::notification::{self, Kind};
 use serde::Serialize;
 use utoipa::ToSchema;
 
+use super::queues::QueueWatch;
 use crate::service::call::Call;
 use crate::service::call::session::Reader;
 use crate::service::listeners::Changes;
@@ -39,11 +40,12 @@ model::named! {
         Notification = "notification": "new, or a group that has grown",
         Unread = "unread": "at the start, and when a count changes",
         Read = "read": "a user has read your messages",
-        Video = "video": "its processing has ended",
+        Video = "video": "its processing has ended, or it is a remix that has become unavailable",
         MessageDeleted = "message_deleted": "only while you are connected, and not for each of many at once",
         Folder = "folder": "a conversation has moved; sent like `message_deleted`",
         MessageChanged = "message_changed": "its reactions have changed; sent like `message_deleted`",
         ConversationChanged = "conversation_changed": "it was muted or cleared, its group has changed, or you are no longer a member; sent like `message_deleted`",
+        Queues = "queues": "for staff: a moderation queue has changed in the last seconds",
         Reset = "reset": "events were lost: load your lists again",
         Ping = "ping": "at the start, and after 3 s of silence",
     }
@@ -111,6 +113,7 @@ pub(super) struct Cursor {
     moved: Vec<UserId>,
     reacted: Vec<(UserId, MessageId, UserId)>,
     edited: Vec<UserId>,
+    queues: QueueWatch,
     /// The events that the next batch begins with.
     batch: Vec<u8>,
     /// The size of all earlier batches.
@@ -179,6 +182,7 @@ impl Cursor {
             moved: Vec::new(),
             reacted: Vec::new(),
             edited: Vec::new(),
+            queues: QueueWatch::begin(view, user, known.is_some())?,
             batch: Vec::new(),
             sent_bytes: 0,
         };
@@ -210,7 +214,7 @@ impl Cursor {
     pub(super) fn recount(&mut self) {
         let unread = self.unread.unwrap_or_default();
         self.awaits_messages |= unread.messages > 0;
-        self.awaits_notifications |= unread.notifications > 0;
+        self.awaits_notifications |= unread.notifications > 0 || unread.follow_requests.is_some();
     }
 
     /// Returns the next events, encoded. Without `may_scan`, notifications wait. With `may_ping`, the batch is not
@@ -235,11 +239,14 @@ impl Cursor {
         }
         if self.awaits_notifications && may_scan {
             self.notifications(call, reader)?;
-            unread.notifications = notification::unread_count(view, user)?;
+            unread.count_notifications(view, user)?;
         }
         self.read_marks(view)?;
         self.changed_messages(call, reader)?;
         self.changed_conversations(view)?;
+        if self.queues.has_changed(view, user)? {
+            self.push(EventKind::Queues, |_| {});
+        }
         if self.unread.replace(unread) != Some(unread) {
             self.push(EventKind::Unread, |it| it.unread = Some(unread));
         }
