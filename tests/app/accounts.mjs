@@ -47,6 +47,7 @@ export async function accountStory({ browser, home, out, sample, step }) {
     await look("login");
     await fay.button("Sign up").click();
     await fay.page.getByRole("alert").waitFor({ state: "detached" });
+    await fay.field("User name").fill(NAME);
     await fay.button("Show password").click();
     await fay.field("Password").and(fay.page.locator("[type=text]")).waitFor();
     await look("sign-up");
@@ -156,6 +157,8 @@ export async function accountStory({ browser, home, out, sample, step }) {
   await step("a reset by mail in another browser ends her session here", async () => {
     const away = await Person.arrive(browser, `${home.url}/#/reset-password`, { ...PHONE, isStill: true });
     await away.button("Email me a code").click();
+    await away.submit({ "User name": "fay@example.org" });
+    await away.reads("not your email address");
     await away.field("User name").fill(NAME);
     await lookAt(away, "mail-code", out);
     await away.button("Send code").click();

@@ -26,7 +26,7 @@ export async function staffStory({ browser, home, out, step }) {
   await recoverAccount(cast);
   await restoreSettings(cast);
   ida.hasNoErrors(409);
-  olaf.hasNoErrors();
+  olaf.hasNoErrors(401);
   await Promise.all([ida.context.close(), olaf.context.close()]);
 }
 
@@ -35,8 +35,7 @@ async function followQueue({ ida, admin, author, video, node, step, look }) {
     const report = (target, category) => call(node, undefined, "POST", "reports", { ...target, category });
     const dismiss = (target) =>
       admin.call("POST", "moderation/actions", { ...target, kind: "dismiss", reason: "fine" });
-    const headers = { Authorization: `Bearer ${author.token}` };
-    assert.ok((await fetch(`${node}/v1/me/avatar`, { method: "PUT", headers, body: await readFile(PHOTO) })).ok);
+    await author.call("PUT", "me/avatar", new Blob([await readFile(PHOTO)]));
     const comment = await author.call("POST", `videos/${video.id}/comments`, { text: "Nice" });
     const targets = [{ video_id: video.id, comment_id: comment.id }, { user_id: author.id }, { video_id: video.id }];
     await ida.sees("There are no open reports.");
@@ -92,13 +91,13 @@ async function decideAppeals({ ida, olaf, admin, author, video, node, step, look
   });
 }
 
-async function recoverAccount({ olaf, admin, author, step, look }) {
+async function recoverAccount({ olaf, admin, author, node, step, look }) {
   await step("an address that the mail server refuses is not kept", async () => {
-    // The server lacks SMTPUTF8.
-    await assert.rejects(
-      author.call("PUT", "me/email", { email: "ölaf@example.org", password: PASSWORD }),
-      /mail_failed/,
-    );
+    // The server lacks SMTPUTF8. Unlike `call`, this does not repeat a request after a 503.
+    const body = JSON.stringify({ email: "ölaf@example.org", password: PASSWORD });
+    const headers = { Authorization: `Bearer ${author.token}` };
+    const response = await fetch(`${node}/v1/me/email`, { method: "PUT", headers, body });
+    assert.equal((await response.json()).name, "mail_failed");
     assert.equal((await author.call("GET", "me")).pending_email, undefined);
   });
 

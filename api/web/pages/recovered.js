@@ -55,7 +55,7 @@ export function Recovered({ me }) {
 function Removed({ me }) {
   const sendsMail = useStore(site)?.features?.includes("email");
   const missing = [
-    me.recovery_code_count === 0 && ["settings/recovery-codes", "key", "newCodes"],
+    me.recovery_code_count === 0 && ["settings/recovery-codes", "key", "recoveryCodes"],
     sendsMail && !me.email && ["settings/email", "mail", "recovered.addEmail"],
     !me.has_totp && me.passkey_count === 0 && ["settings/login", "shield", "step.factor"],
   ].filter(Boolean);
