@@ -115,7 +115,7 @@ async function recoverAccount({ olaf, admin, author, node, step, look }) {
   await step("his new recovery codes outlast their dialog", async () => {
     await olaf.open("#/settings/secure");
     await olaf.submit({ "Current password": "another horse", "New password": "another horse" });
-    await olaf.reads("differs from your current one");
+    await olaf.page.getByRole("alert").getByText("current password").waitFor();
     await olaf.submit({ "New password": PASSWORD });
     const shown = olaf.page.locator(".codes code");
     await shown.first().waitFor();

@@ -50,9 +50,6 @@ export function SecureAccount({ me }) {
     modal.value = html`<${Dialog} title=${t("secured")} icon="key" onClose=${closeUnsaved} isSticky><${Codes} name=${me.name} codes=${codes} onDone=${done} /><//>`;
   };
   const save = ({ old_password, new_password }) => {
-    if (!usesProvider && old_password === new_password) {
-      throw Object.assign(new Error("the same password"), { text: "samePassword", field: "new_password" });
-    }
     const keep_email = keepsEmail ? me.email : undefined;
     return usesProvider
       ? secureProviderAccount(keep_email, show)

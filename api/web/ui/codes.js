@@ -22,7 +22,7 @@ const postponed = accountStore(null);
 
 /** Lets a new member continue, and save `codes` later. */
 export function postponeCodes(codes) {
-  remember(account.value.name, codes);
+  remember(account.value?.name, codes);
   showNotice(t("codesLater"));
 }
 
