@@ -5,6 +5,7 @@
 pub(crate) mod alerts;
 pub(crate) mod texts;
 
+use std::collections::HashSet;
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -20,6 +21,8 @@ use lettre::message::header::ContentType;
 use lettre::transport::smtp::authentication::Credentials;
 use lettre::{Address, AsyncSmtpTransport, AsyncTransport, Message, Tokio1Executor};
 use model::account::alert::Mail;
+use model::id::UserId;
+use parking_lot::Mutex;
 use serde::Deserialize;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -77,6 +80,20 @@ pub struct Mailer {
     slots: Arc<Semaphore>,
     clients: Arc<KeyedLimit<IpAddr>>,
     recipients: Arc<KeyedLimit<String>>,
+    /// The users who have a [`Turn`].
+    verifying: Arc<Mutex<HashSet<UserId>>>,
+}
+
+/// The right to mail a user's next verification code from this node.
+pub(crate) struct Turn<'a> {
+    mailer: &'a Mailer,
+    user: UserId,
+}
+
+impl Drop for Turn<'_> {
+    fn drop(&mut self) {
+        self.mailer.verifying.lock().remove(&self.user);
+    }
 }
 
 impl Mailer {
@@ -137,6 +154,7 @@ impl Mailer {
             public_url: public_url.to_owned(),
             slots: Arc::new(Semaphore::new(SENDING_MAX)),
             clients: Arc::new(KeyedLimit::new(MAILS, PER_CLIENT)),
+            verifying: Arc::default(),
             recipients: Arc::new(KeyedLimit::new(MAILS, PER_RECIPIENT)),
         }))
     }
@@ -170,6 +188,17 @@ impl Mailer {
             return Err(Code::MailFailed.into());
         }
         self.recipients.count(&mailbox(to))
+    }
+
+    /// A code counts against its account's limit only once it is mailed and stored, so an account gets one at a time.
+    ///
+    /// # Errors
+    /// [`Code::RateLimited`] while `user` has another turn.
+    pub(crate) fn take_turn(&self, user: UserId) -> Result<Turn<'_>, ApiError> {
+        if !self.verifying.lock().insert(user) {
+            return Err(ApiError::from(Code::RateLimited).by(MAILS));
+        }
+        Ok(Turn { mailer: self, user })
     }
 
     /// Mails `code` for the account `name` on the site named `site`, and returns whether the server accepted the mail.
@@ -365,6 +394,15 @@ mod tests {
             Err(Code::RateLimited)
         );
         assert_eq!(admit(&mailer, 2, "anna@x.org").await, Ok(()));
+    }
+
+    #[tokio::test]
+    async fn an_account_has_one_turn_at_a_time() {
+        let mailer = mailer(0).await;
+        let turn = mailer.take_turn(UserId(1)).unwrap();
+        assert!(mailer.take_turn(UserId(1)).is_err() && mailer.take_turn(UserId(2)).is_ok());
+        drop(turn);
+        assert!(mailer.take_turn(UserId(1)).is_ok());
     }
 
     #[test]

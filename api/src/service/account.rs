@@ -189,6 +189,7 @@ pub(crate) async fn set_email(
         })?;
     let mailer = mailer(&call.app)?;
     let verified_hash = confirm_password(call, caller, password).await?;
+    let _turn = mailer.take_turn(caller.user)?;
     let _slot = mailer.reserve().ok_or(Code::Overloaded)?;
     mailer
         .admit_verification(call.origin.address, &address)

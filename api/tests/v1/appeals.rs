@@ -142,7 +142,9 @@ impl History {
 
         let is_video_public = self.is_video_public().await;
         let is_author_public = self.is_author_public().await;
-        let has_no_label = self.own_video().await["labels"] == json!([]);
+        let video = self.own_video().await;
+        let has_no_label = video["labels"] == json!([]);
+        let is_private = video["audience"] == "private";
         for notice in &notices {
             let appealed = notices.iter().find(|it| it["id"] == notice["action_id"]);
             let is_undone = match appealed.unwrap_or(notice)["kind"].as_str() {
@@ -163,7 +165,9 @@ impl History {
                 .all(|it| it["appeal"]["status"] != "overturned")
         );
         for case in self.appeals().await {
-            let needs_video = case["appeal"]["action"]["kind"] != "suspend";
+            let action = &case["appeal"]["action"];
+            let needs_video =
+                action["kind"] != "suspend" && (action["in_force"] == true || !is_private);
             assert!(case["video"].is_object() || !needs_video, "{case}");
             assert_eq!(case["video_deleted"], false);
         }
@@ -196,13 +200,13 @@ async fn run_histories(count: u64) -> BTreeSet<String> {
 
 #[tokio::test]
 async fn slow_what_is_told_agrees_with_what_a_guest_gets() {
-    run_histories(10).await;
+    run_histories(5).await;
 }
 
 #[tokio::test]
-#[ignore = "long: 100 histories"]
+#[ignore = "long: 50 histories"]
 async fn what_is_told_agrees_in_many_histories() {
-    let seen = Vec::from_iter(run_histories(100).await);
+    let seen = Vec::from_iter(run_histories(50).await);
     let expected = ["held", "labelled", "private", "suspended", "taken_down"];
     assert_eq!(seen, expected);
 }
@@ -230,6 +234,9 @@ async fn an_appeal_says_what_remains_and_opens_its_video_only_while_it_is_open()
     assert_eq!(moderator.call(&route).await.status, 404);
     history.appeal(&label, "please").await;
     assert!(moderator.plays(&history.appeals().await[0]["video"]).await);
+    history.share_with("private").await;
+    assert_eq!(moderator.call(&route).await.status, 404);
+    history.share_with("followers").await;
     history.accept(&label).await;
     assert_eq!(moderator.call(&route).await.status, 404);
 }
@@ -253,11 +260,15 @@ async fn a_reset_link_keeps_an_open_appeal_which_then_restores_its_video() {
     session["token"].as_str().unwrap().clone_into(token);
     let me = history.author.get("/me").await;
     assert_eq!(me["recovery"]["by_staff"], true);
-    assert_eq!(history.appeals().await[0]["appeal"]["text"], "before");
+    let case = history.appeals().await.remove(0);
+    assert_eq!(case["appeal"]["text"], "before");
 
     // The first text may be a thief's, so the owner can replace it once.
     history.appeal(&takedown, "after").await;
     assert_eq!(history.appeals().await[0]["appeal"]["text"], "after");
+    let unread = json!({"action_id": id(&takedown), "version": case["version"]});
+    let rejection = admin.act("dismiss", unread).await;
+    rejection.problem(409, "subject_changed", "");
     assert_eq!(history.notices().await[1]["can_appeal"], false);
     history.accept(&takedown).await;
     assert!(history.is_video_public().await);

@@ -166,7 +166,7 @@ async function save(name, value, revision) {
 
 /**
  * Returns to an earlier `value`, unless the setting has changed since it was shown. Asks first if that opens the site.
- * @param {Props} setting
+ * @param {import("./values.js").Setting} setting
  * @param {{ value: string, action: string, onChange: () => void }} change An empty `value` is the default.
  */
 function restore(setting, { value, action, onChange }) {
@@ -186,7 +186,7 @@ function restore(setting, { value, action, onChange }) {
   return attemptOnce(setting.name, () => run().then(() => isHere() && closeModal()));
 }
 
-/** @param {Props} setting */
+/** @param {import("./values.js").Setting} setting */
 function excerpt(setting, value) {
   const characters = [...summary(setting, value)];
   return characters.length > EXCERPT_MAX ? `${characters.slice(0, EXCERPT_MAX).join("")}…` : characters.join("");

@@ -4,6 +4,7 @@ import { useMemo, useState } from "preact/hooks";
 import {
   DAY_MS,
   POST_CATEGORIES,
+  SUBJECT_CHANGED,
   accountKinds,
   decide,
   removalIn,
@@ -23,7 +24,6 @@ import { Icon } from "../ui/icon.js";
 import { confirmFirst } from "../ui/menu.js";
 import { showNotice } from "../ui/notice.js";
 
-const SUBJECT_CHANGED = 3048;
 const SUSPENSION = { kind: "suspend", duration_ms: 7 * DAY_MS, text: "suspendForWeek" };
 
 /**
@@ -104,7 +104,6 @@ function Buttons({ item, version, isClosed, queue, category }) {
       if (failure.code !== SUBJECT_CHANGED) return setState({ failure });
       showNotice(explain(failure));
       setState({});
-      announce({ kind: "case_changed" });
     }
   };
   const choose = (choice) => {

@@ -5,7 +5,7 @@ import { call } from "../lib/account.js";
 import { announce } from "../lib/changes.js";
 import { newKey } from "../lib/keys.js";
 import { nameOf } from "../lib/records.js";
-import { t, term } from "../lib/texts.js";
+import { explain, t, term } from "../lib/texts.js";
 import { reloadVideo } from "../lib/video.js";
 import { outcomeOf, restrictionOf } from "../pages/outcomes.js";
 import { CATEGORIES, TEXT_MAX } from "../pages/report.js";
@@ -16,6 +16,7 @@ import { Icon } from "../ui/icon.js";
 import { closeModal, modal } from "../ui/modal.js";
 import { showNotice } from "../ui/notice.js";
 
+export const SUBJECT_CHANGED = 3048;
 export const DAY_MS = 24 * 3_600_000;
 /** The decisions that find no violation or lift a measure. Their suggested reason does not depend on a category. */
 const LENIENT = ["dismiss", "restore", "approve", "unsuspend", "release_hold", "lift_bar"];
@@ -50,7 +51,10 @@ export function removalIn(group) {
 
 /** Records a decision. `body` is that of POST /v1/moderation/actions; `video` is the loaded target, if any. */
 export async function decide(body, key, video) {
-  const action = await call("POST", "moderation/actions", { body, key });
+  const action = await call("POST", "moderation/actions", { body, key }).catch((failure) => {
+    if (failure.code === SUBJECT_CHANGED) announce({ kind: "case_changed" });
+    throw failure;
+  });
   if (body.kind === "take_down" && body.comment_id) {
     announce({ kind: `DELETE videos/${body.video_id}/comments/${body.comment_id}`, isOwn: true });
   }
@@ -85,7 +89,11 @@ export function Decision({ target, user, video, group, kinds = videoKinds(video)
   const send = async () => {
     const duration_ms = kind === "suspend" && days ? Number(days) * DAY_MS : undefined;
     const body = { ...target, kind, reason: reason.trim(), duration_ms, labels: kind === "label" ? labels : undefined };
-    await decide({ ...body, scope: hasScope && !bars ? "post" : undefined }, key, video);
+    await decide({ ...body, scope: hasScope && !bars ? "post" : undefined }, key, video).catch((failure) => {
+      // The dialog closes, so that the moderator sees the changed case.
+      if (failure.code !== SUBJECT_CHANGED) throw failure;
+      showNotice(explain(failure));
+    });
   };
   const durations = [...SUSPENSION_DAYS.map((count) => [`${count}`, t("days", { count })]), ["", t("indefinitely")]];
   const label = (name) => html`

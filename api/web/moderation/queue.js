@@ -58,7 +58,7 @@ function Cases({ queue, query }) {
     },
     query,
   );
-  const [rows, sort] = useRows(cases);
+  const { rows, sort } = useRows(cases);
   useRecords();
   if (cases.isEmpty && (query.user_id || query.category)) return html`<p class="hint">${t("noCases")}</p>`;
   if (cases.isEmpty) return html`<${Empty} icon="check" title=${t("queueEmpty")} hint=${t(`queueEmpty.${queue}`)} />`;
@@ -97,7 +97,7 @@ function useRows(cases) {
   }, [state]);
   state.rows = arrange(state.isSorting ? [] : state.rows, cases.items, cases.isComplete);
   state.isSorting &&= cases.isLoading;
-  return [state.rows, sort];
+  return { rows: state.rows, sort };
 }
 
 function keepCase(item) {

@@ -21,7 +21,8 @@ export function arrange(rows, listed, isComplete) {
     if (item) return [{ ...row, item, isClosed: false }];
     return isComplete || (last && precedes(row.item, last)) ? [{ ...row, isClosed: true }] : [];
   });
-  const stay = kept.some((row) => !row.isClosed) ? kept : [];
+  // An empty queue shows no cards.
+  const stay = listed.length > 0 ? kept : [];
   const known = new Set(stay.map((row) => row.item.id));
   const added = listed.filter((item) => !known.has(item.id)).map((item) => ({ item, version: item.version }));
   const all = [...stay, ...added];

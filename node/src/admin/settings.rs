@@ -102,7 +102,7 @@ pub(crate) struct EditRequest {
     pub(crate) value: String,
     /// The revision that the author saw, to detect concurrent changes. `None`: the current one.
     pub(crate) seen: Option<u64>,
-    /// The value was stored before, so doubts about it do not reject it.
+    /// The value is meant exactly as it is stored: doubts do not reject it, and an empty one removes the cluster value.
     #[serde(default)]
     pub(crate) is_rollback: bool,
 }

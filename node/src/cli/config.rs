@@ -107,11 +107,14 @@ pub(crate) struct ConfigSetArgs {
     /// The setting, for example `api.upload.bytes_max`.
     pub(crate) name: String,
     /// The new value.
-    #[arg(required_unless_present = "default", allow_hyphen_values = true)]
+    #[arg(required_unless_present_any = ["default", "unset"], allow_hyphen_values = true)]
     pub(crate) value: Option<String>,
     /// Restores the default that `yin config get` shows: the value from `yin up` or a preset, or else no cluster value.
     #[arg(long, conflicts_with = "value")]
     pub(crate) default: bool,
+    /// Removes the cluster value, even one from `yin up` or a preset, so that each node's own or built-in one applies.
+    #[arg(long, conflicts_with_all = ["value", "default"])]
+    pub(crate) unset: bool,
     /// Applies the value to this node only, until the setting is next changed for all nodes.
     #[arg(long, value_name = "NODE")]
     pub(crate) canary: Option<u64>,
@@ -215,7 +218,7 @@ async fn as_of(data: &Path, revision: u64) -> Result<BTreeMap<String, String>> {
 
 async fn set(flags: &ConfigSetArgs) -> Result<()> {
     let value = stored_form(&flags.name, flags.value.as_deref().unwrap_or_default())?;
-    if !flags.default && value.trim().is_empty() {
+    if !flags.default && !flags.unset && value.trim().is_empty() {
         bail!("specify a value, or `--default` to restore the default");
     }
     let name = match flags.canary {
@@ -226,7 +229,7 @@ async fn set(flags: &ConfigSetArgs) -> Result<()> {
         name,
         value,
         seen: None,
-        is_rollback: false,
+        is_rollback: flags.unset,
     };
     change(&flags.admin, &flags.note, vec![edit]).await
 }

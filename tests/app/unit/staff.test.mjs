@@ -57,7 +57,8 @@ test("no card of a queue moves when others change it", () => {
   assert.deepEqual(drawn(changed), ["8", "9 closed", "10", "12 late", "11"]);
   assert.equal(changed[0].version, "8 9 10");
   assert.deepEqual(drawn(app.arrange(rows, listed("12! 9"), false)), ["8 closed", "9", "12 late"]);
-  assert.deepEqual(drawn(app.arrange(rows, listed("12!"), true)), ["12"]);
+  assert.deepEqual(drawn(app.arrange(rows, listed("12!"), true)), ["8 closed", "9 closed", "10 closed", "12 late"]);
+  assert.deepEqual(app.arrange(rows, [], true), []);
 });
 
 test("a change opens the site if it lifts a limit or a requirement", () => {

@@ -18,7 +18,7 @@ use crate::error::{Error, Fault};
 use crate::federation::member;
 use crate::id::{UserId, VideoId};
 use crate::moderation::queue::Queue;
-use crate::moderation::{Subject, action};
+use crate::moderation::{Subject, action, reversal};
 use crate::privacy::visibility::{Access, Audience, VideoState};
 use crate::social::relation;
 use crate::time::Timestamp;
@@ -204,7 +204,7 @@ impl Stopped {
 
 /// Returns whether a video can reach an audience without another command of its author.
 ///
-/// From level 15 on, the success of an appeal does not count: a moderator decides it, and it must restore the video.
+/// From level 15 on, a published video whose takedown is appealed does not count: the appeal must be able to restore it.
 fn appears_later(view: &impl View, id: VideoId, record: &Video) -> Result<bool, Fault> {
     if record.access.audience == Audience::Private {
         return Ok(record.schedule.is_some());
@@ -214,24 +214,20 @@ fn appears_later(view: &impl View, id: VideoId, record: &Video) -> Result<bool, 
         .media
         .as_ref()
         .is_some_and(|it| it.status != Status::Ready || it.is_unavailable());
-    let is_appealed = match view.read(&Subject::Video(id).in_force())? {
-        Some(action) => view.has(&Queue::Appeals.key(action))?,
-        None => false,
+    let is_unfinished = || {
+        Ok::<_, Fault>(awaits_file || remix::current_access(view, record)?.is_source_unavailable)
     };
-    let state = match record.access.state {
-        VideoState::Held | VideoState::TakenDown
-            if is_appealed && level::of(view)? >= level::V0_14 =>
-        {
-            VideoState::Live
-        }
-        state => state,
-    };
-    Ok(match state {
-        VideoState::Live => {
-            awaits_file || remix::current_access(view, record)?.is_source_unavailable
-        }
+    Ok(match record.access.state {
+        VideoState::Live => is_unfinished()?,
         VideoState::Held => true,
-        VideoState::TakenDown => is_appealed,
+        VideoState::TakenDown => match view.read(&Subject::Video(id).in_force())? {
+            Some(takedown) if view.has(&Queue::Appeals.key(takedown))? => {
+                level::of(view)? < level::V0_14
+                    || reversal::was_held(view, takedown)?
+                    || is_unfinished()?
+            }
+            _ => false,
+        },
         VideoState::Deleted => false,
     })
 }

@@ -5,17 +5,21 @@ use serde::{Deserialize, Serialize};
 
 use super::outcome::{self, Restriction};
 use super::queue::Queue;
-use super::{Subject, Target, below, named, set};
+use super::{Subject, Target, below, case, named, set};
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
 use crate::engine::key::{self, Newest};
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
+use crate::engine::{level, slot};
 use crate::error::{Fault, Rejection};
 use crate::id::{UserId, VideoId};
 use crate::privacy::visibility::{Labels, Role};
 use crate::time::Timestamp;
+
+/// How many of an author's notices are searched for an appeal about a video.
+const SEARCHED_NOTICES_MAX: usize = 100;
 
 crate::named! {
     /// What a decision does. Measures about an account apply to the user who is responsible for the subject.
@@ -297,14 +301,32 @@ pub fn notices(
     listed.map(|entry| get(view, entry?.0.action.0))
 }
 
-/// Returns whether `author` has an open appeal against a decision about `video`. Reads all notices of the author.
+/// Returns the [`case::version`] of `target`. From level 15 on, it covers the text of the appeal against `appealed`,
+/// which can be replaced.
+pub(super) fn version(
+    view: &impl View,
+    target: Target,
+    appealed: Option<u64>,
+) -> Result<u64, Fault> {
+    let appeal = match appealed {
+        Some(action) if level::of(view)? >= level::V0_14 => view.read(&key::AppealOf { action })?,
+        _ => None,
+    };
+    Ok(case::version(view, target)? ^ appeal.map_or(0, |it| slot::fnv1a(it.text.as_bytes())))
+}
+
+/// Returns whether `author` has an open appeal against a decision about `video`. Older notices than the latest
+/// [`SEARCHED_NOTICES_MAX`] do not count.
 pub(crate) fn is_video_appealed(
     view: &impl View,
     author: UserId,
     video: VideoId,
 ) -> Result<bool, Fault> {
     use Measure::{Hold, Label, TakeDown, TakeDownPost, Warn};
-    for entry in view.list::<key::Notice>(author, None) {
+    for entry in view
+        .list::<key::Notice>(author, None)
+        .take(SEARCHED_NOTICES_MAX)
+    {
         let action = entry?.0.action;
         if view.has(&Queue::Appeals.key(action.0))? {
             let it = named(view, &key::ActionById { action })?;

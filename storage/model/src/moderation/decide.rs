@@ -2,7 +2,6 @@
 use serde::{Deserialize, Serialize};
 
 use super::action::{self, Action, AppealStatus, Measure};
-use super::case;
 use super::enforce::{close_appeal, close_case, enforce, lift, record};
 use super::queue::Queue;
 use super::reversal::{self, Prior};
@@ -36,7 +35,7 @@ pub struct Decide {
     pub reason: String,
     /// The command came through a node's admin socket, and has no actor.
     pub is_operator: bool,
-    /// The [`case::version`] that the moderator saw, which the subject must still have. Measures that hide the subject
+    /// The [`super::case::version`] that the moderator saw, which the subject must still have. Measures that hide the subject
     /// apply in any case, so that constant edits cannot prevent them.
     #[serde(skip)]
     pub version: Option<u64>,
@@ -125,10 +124,17 @@ impl Decide {
         use Measure::{Hold, LegalHold, Suspend};
         let hides =
             self.measure.is_takedown() || matches!(self.measure, Hold | Suspend(_) | LegalHold);
-        if !hides && self.version.is_some() && self.version != Some(case::version(view, target)?) {
-            return Err(Rejection::SubjectChanged.into());
+        let Some(seen) = self.version.filter(|_| !hides) else {
+            return Ok(());
+        };
+        // A moderator who has read an appeal may also decide on its subject directly.
+        let in_force = view.read(&target.subject.in_force())?;
+        for appealed in [self.appeal, self.appeal.or(in_force)] {
+            if seen == action::version(view, target, appealed)? {
+                return Ok(());
+            }
         }
-        Ok(())
+        Err(Rejection::SubjectChanged.into())
     }
 
     /// Returns the actor, and whether it is a service account.

@@ -3,7 +3,7 @@ use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use super::action::{self, ActionItem};
-use super::case::{self, CaseSummary, Evidence};
+use super::case::{CaseSummary, Evidence};
 use super::group::{self, ReportedGroup};
 use super::report::{Category, Report};
 use super::{Subject, Target, first, named, reversal, role};
@@ -76,7 +76,7 @@ pub struct QueueItem {
     /// The reported versions, oldest first, up to [`EVIDENCE_SHOWN_MAX`].
     pub evidence: Vec<Evidence>,
     pub summary: CaseSummary,
-    /// See [`case::version`].
+    /// See [`super::case::version`].
     pub version: u64,
     pub report_count: u64,
     /// The earliest ones, and the earliest of each category, except those of hidden remote accounts.
@@ -246,7 +246,7 @@ impl Queue {
             current_text: None,
             evidence: Vec::new(),
             summary: CaseSummary::default(),
-            version: case::version(view, target)?,
+            version: action::version(view, target, (self == Self::Appeals).then_some(id))?,
             report_count: 0,
             reports: Vec::new(),
             appealed,
@@ -293,7 +293,7 @@ impl QueueItem {
     }
 }
 
-/// Returns a number that changes with the entries that `viewer` is shown, and with their reports. Compare it only
+/// Returns a number that changes with the entries that `viewer` is shown, their reports and appeals. Compare it only
 /// within one process.
 pub fn digest(view: &impl View, viewer: UserId) -> Result<u64, Fault> {
     let mut hasher = DefaultHasher::new();
@@ -312,6 +312,10 @@ pub fn digest(view: &impl View, viewer: UserId) -> Result<u64, Fault> {
             if queue == Queue::Reports {
                 let case = named(view, &key::CaseById { case: id })?;
                 case.report_count.hash(&mut hasher);
+            } else if queue == Queue::Appeals {
+                named(view, &key::AppealOf { action: id })?
+                    .text
+                    .hash(&mut hasher);
             }
         }
     }

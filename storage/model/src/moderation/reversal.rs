@@ -69,6 +69,11 @@ impl Prior {
     }
 }
 
+/// Returns whether the takedown `id` hid a video that awaited review.
+pub(crate) fn was_held(view: &impl View, id: u64) -> Result<bool, Fault> {
+    Ok(Prior::of(view, Some(id))?.was_held)
+}
+
 /// Returns the chosen labels of `video` without the changes of the action `id`, which chose `set`.
 pub(super) fn labels_without(
     view: &impl View,

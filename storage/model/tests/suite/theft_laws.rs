@@ -271,12 +271,17 @@ impl History {
         }
     }
 
-    /// Returns the subjects of the open appeals. A moderator who accepts one restores its video.
+    /// Returns the published videos whose takedown is appealed. A moderator who accepts that restores them.
     fn appealed(&self) -> Vec<Subject> {
         let view = &self.world.memory;
         let actions = Queue::Appeals.ids(view, None);
         let items = actions.map(|id| action::get(view, id.unwrap()).unwrap());
-        let in_force = items.filter(|it| it.is_in_force);
+        let in_force = items.filter(|it| {
+            let before = view.read(&key::BeforeAction { action: it.id }).unwrap();
+            it.is_in_force
+                && it.action.measure.is_takedown()
+                && !before.unwrap_or_default().was_held
+        });
         in_force.map(|it| it.action.target.subject).collect()
     }
 

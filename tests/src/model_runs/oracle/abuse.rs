@@ -37,8 +37,10 @@ impl Oracle {
             && self.has_public_sources(video)
             || audience != Audience::Private && video.access.state == VideoState::Held
             || self.is_reported(subject)
+            || self.is_appealed(subject)
             || self.moderation.actions.iter().any(|it| {
                 it.is_appeal_open
+                    && audience != Audience::Private
                     && it.subject == subject
                     && matches!(
                         it.measure,

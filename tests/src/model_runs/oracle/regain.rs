@@ -37,7 +37,9 @@ impl Oracle {
 
     fn stop_videos(&mut self, user: UserId) {
         for index in 0..self.videos.len() {
-            let is_appealed = self.is_appealed(Subject::Video(self.videos[index].id));
+            let subject = Subject::Video(self.videos[index].id);
+            let is_appealed = self.is_appealed(subject);
+            let was_held = self.in_force(subject).is_some_and(|it| it.prior.1);
             let video = &mut self.videos[index];
             if video.author != user {
                 continue;
@@ -47,8 +49,8 @@ impl Oracle {
                 || media.any(|it| it.status != Status::Ready || it.is_unavailable());
             let waits = match video.access.state {
                 VideoState::Live => is_unfinished,
-                VideoState::Held => is_unfinished || !is_appealed,
-                VideoState::TakenDown => is_unfinished && is_appealed,
+                VideoState::Held => true,
+                VideoState::TakenDown => is_appealed && (is_unfinished || was_held),
                 VideoState::Deleted => false,
             };
             video.schedule = None;

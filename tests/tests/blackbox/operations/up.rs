@@ -177,6 +177,7 @@ async fn without_a_data_directory_a_local_site_is_kept_in_the_home_directory() {
     for (words, printed) in [
         ("config set registration open", "anybody can register"),
         ("config set registration --default", "open -> invite"),
+        ("config set registration --unset", "invite -> default"),
     ] {
         let output = String::from_utf8(bare(words).output().unwrap().stdout).unwrap();
         assert!(output.contains(printed), "{words}: {output}");

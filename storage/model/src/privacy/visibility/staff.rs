@@ -42,7 +42,8 @@ pub(crate) fn is_reviewable(
             || view
                 .read(&subject.in_force())?
                 .map_or(Ok(false), is_appealed)?
-            || (level::of(view)? >= level::V0_14
+            || (audience != Audience::Private
+                && level::of(view)? >= level::V0_14
                 && action::is_video_appealed(view, record.author, video)?),
     )
 }
