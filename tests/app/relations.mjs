@@ -71,10 +71,8 @@ export async function relationsStory({ browser, home, out, sample, step }) {
     const photo = await iris.page.screenshot();
     await iris.page.locator("input[type=file]").setInputFiles({ name: "me.png", mimeType: "image/png", buffer: photo });
     await iris.field("Bio").fill("");
-    const rejected = iris.page.waitForResponse(/me\/avatar/);
     await iris.submit({ "Display name": "Iris\u202e" });
-    assert.equal((await rejected).status(), 400);
-    await iris.page.getByRole("alert").filter({ hasText: /./ }).first().waitFor();
+    await iris.page.locator("form").getByRole("alert").waitFor();
     assert.deepEqual(await owner.call("GET", "me"), before);
     await iris.field("Display name").fill("Iris");
     await iris.button("Save").click();

@@ -75,6 +75,8 @@ pub(crate) struct Cluster {
     pub(crate) blobs: MemoryBlobs,
     pub(crate) internet: Arc<Internet>,
     pub(crate) nodes: Vec<Node>,
+    /// The highest feature level that its nodes report.
+    level: u32,
 }
 
 /// One node with its HTTP server.
@@ -140,6 +142,7 @@ impl Cluster {
             blobs: MemoryBlobs::new(1 << 30),
             internet: Arc::default(),
             nodes: Vec::new(),
+            level,
         };
         for id in 1..=count {
             let node = Node::start(id, &cluster, options.clone(), &clock, oidc.clone()).await;
@@ -236,7 +239,7 @@ impl Node {
         let network = cluster.hub.join(PeerId(id));
         let log = MemoryLog::new(Syncing::AtOnce);
         let state = MemoryState::new();
-        let replica = start_replica(id, &network, &log, &state, clock).await;
+        let replica = start_replica(id, cluster.level, &network, &log, &state, clock).await;
         let spool = tempfile::tempdir().unwrap();
         let (draining, is_draining) = watch::channel(false);
         let has_capacity = Arc::new(AtomicBool::new(true));
@@ -330,6 +333,7 @@ impl Node {
 
 async fn start_replica(
     id: u64,
+    level: u32,
     network: &Arc<MemoryNetwork>,
     log: &MemoryLog,
     state: &MemoryState,
@@ -351,6 +355,7 @@ async fn start_replica(
             election_max_ms: 3_000,
             ..Timing::lan()
         },
+        level,
         ..raft::options::Options::new(NodeId(id))
     };
     let (replica, handlers) = Replica::start(options, parts).await.unwrap();
