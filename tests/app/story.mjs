@@ -30,18 +30,22 @@ import { openBrowser, traceFailures } from "./people.mjs";
 import { playbackStory } from "./playback.mjs";
 import { consentStory, processingStory } from "./processing.mjs";
 import { readingStory } from "./reading.mjs";
+import { relationsStory } from "./relations.mjs";
 import { reloadStory } from "./reload.mjs";
 import { remixesStory } from "./remixes.mjs";
 import { addSample } from "./sample.mjs";
 import { composeReadmeImages, screensStory } from "./screens.mjs";
+import { staffStory } from "./staff.mjs";
 import { failingCodeStory, leavingStory } from "./state.mjs";
+import { statementsStory } from "./statements.mjs";
 import { tabsStory } from "./tabs.mjs";
+import { tapsStory } from "./taps.mjs";
 import { viewersStory } from "./viewers.mjs";
 import { watchingStory } from "./watching.mjs";
 
 const STORIES = {
   abuse: [abuseStory],
-  accounts: [accountStory],
+  accounts: [accountStory, staffStory],
   captions: [captionsStory],
   chat: [chatStory],
   community: [communityStory],
@@ -54,7 +58,7 @@ const STORIES = {
   home: [homeStory],
   imports: [importsStory],
   inbox: [inboxStory, groupsStory],
-  live: [liveStory],
+  live: [liveStory, relationsStory],
   meeting: [meetingStory],
   messages: [conversationsStory],
   outage: [outageStory],
@@ -66,6 +70,7 @@ const STORIES = {
   screens: [screensStory],
   sessions: [tabsStory, leavingStory],
   state: [leavingStory, failingCodeStory],
+  taps: [statementsStory, tapsStory],
   upgrade: [upgradeStory],
   viewers: [viewersStory, formsStory],
   watching: [watchingStory],

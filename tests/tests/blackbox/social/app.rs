@@ -90,6 +90,12 @@ async fn a_duet_of_ten_takes_ends_in_step_with_its_source() {
     play("long-duet.mjs", "duet", 1, "chromium").await;
 }
 
+/// Only in Chromium, whose protocol sends taps with exact times.
+#[tokio::test]
+async fn slow_taps() {
+    play("story.mjs", "taps", 1, "chromium").await;
+}
+
 /// Only in Chromium, which Playwright can take offline.
 #[tokio::test]
 async fn slow_chat() {
