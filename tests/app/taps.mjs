@@ -248,12 +248,15 @@ export async function tapsStory({ browser, home, sample, step }) {
     const deletions = await doubleTap(page.getByRole("dialog").getByRole("button", { name: "Delete" }));
     assert.equal(deletions.length, 1);
 
+    // Four buttons close a case each, and the last needs one too.
+    for (const title of ["Fourth", "Fifth"])
+      await lin.publish(title, new URL("../fixtures/clip1.mp4", import.meta.url));
     const { items } = await noa.call("GET", `users/${lin.id}/videos`);
-    for (const { id } of items) await noa.call("POST", "reports", { video_id: id, category: "spam" });
+    for (const { id } of items.toReversed()) await noa.call("POST", "reports", { video_id: id, category: "spam" });
     await operate("user", "role", "ida", "moderator");
     await ida.open("#/moderation");
     await page.reload();
-    await page.locator(".case").nth(2).waitFor();
+    await page.locator(".case").nth(4).waitFor();
     const sent = await tapEach(".cards .buttons", at("#/moderation"));
     assert.ok(sent.length > 0, "no decision was sent");
   });
