@@ -20,6 +20,8 @@ const HARMLESS = [
   /sha256-YjaKGiklmzC6wjXA513HAMmzus8VE61XCOT/,
   // WebKitGTK lacks these features.
   /directive 'manifest-src'|key "interactive-widget"/,
+  // WebKit says this of a request from a page that is being left. For a real fault, it also logs the reason.
+  /Fetch API cannot load \S+ due to access control checks/,
 ];
 
 /** Chromium asks its maker's servers at every start, unless told not to. */
