@@ -43,5 +43,5 @@ fn digest(view: &impl View, user: UserId) -> Result<Option<u64>, Fault> {
     if role::effective(view, user)? == Role::User || role::lacks_second_factor(view, user)? {
         return Ok(None);
     }
-    queue::digest(view, user).map(Some)
+    queue::digest(view, user, std::hash::DefaultHasher::new()).map(Some)
 }

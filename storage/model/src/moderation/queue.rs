@@ -1,6 +1,6 @@
 //! What awaits a moderator: open cases, held videos and open appeals.
 use std::collections::BTreeSet;
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::hash::{Hash as _, Hasher};
 
 use super::action::{self, ActionItem};
 use super::case::{CaseSummary, Evidence};
@@ -295,8 +295,7 @@ impl QueueItem {
 
 /// Returns a number that changes with the entries that `viewer` is shown, their reports and appeals. Compare it only
 /// within one process.
-pub fn digest(view: &impl View, viewer: UserId) -> Result<u64, Fault> {
-    let mut hasher = DefaultHasher::new();
+pub fn digest(view: &impl View, viewer: UserId, mut hasher: impl Hasher) -> Result<u64, Fault> {
     for queue in Queue::ALL {
         let ids = first(queue.ids(view, None), DIGESTED_MAX)?;
         if ids.len() == DIGESTED_MAX {
