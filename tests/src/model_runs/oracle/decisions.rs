@@ -12,6 +12,14 @@ use super::{Expected, Oracle};
 
 use super::moderation::Action;
 
+/// Whether the measure sends no notice, unless it decides an appeal.
+fn is_silent(measure: M) -> bool {
+    matches!(
+        measure,
+        M::Dismiss | M::LiftBar | M::LegalHold | M::ReleaseHold
+    )
+}
+
 impl Oracle {
     /// Returns the subject and the user of a decision that `by` may make, and the appealed action.
     pub(super) fn authorize(
@@ -305,11 +313,7 @@ impl Oracle {
         if it.measure == M::ResetName {
             self.reset_name(user, id, stamp);
         }
-        let is_silent = matches!(
-            it.measure,
-            M::Dismiss | M::LiftBar | M::LegalHold | M::ReleaseHold
-        );
-        let has_notice = !is_silent || appealed.is_some();
+        let has_notice = !is_silent(it.measure) || appealed.is_some();
         let can_appeal = is_adverse && appealed.is_none();
         self.moderation.actions.push(Action {
             id,
