@@ -127,6 +127,8 @@ video_to_repost = chief.call("POST", "/videos", data={"title": "a clip"}, files=
 message = peer.call("POST", f"/conversations/{owner.id}/messages", json={"text": "hello"})["id"]
 for admin in [owner, chief]:
     subprocess.run([os.environ["YIN"], "user", "role", admin.name, "admin", "--data", os.environ["YIN_DATA"]], check=True)
+# Without allowed domains, the node contacts no other server.
+subprocess.run([os.environ["YIN"], "config", "set", "federation.mode", "allowlist", "--data", os.environ["YIN_DATA"]], check=True)
 report = peer.call("POST", "/reports", json={"video_id": video, "category": "spam"})
 
 
@@ -169,12 +171,14 @@ def before_call(_context, case, _kwargs):
     method = case.operation.method
     # These requests can end a session, change a password, delay later logins, hide the owner or reach the limit of
     # groups, so each gets a new account.
-    is_risky = re.search("session|security|password|recovery|email|deletion|privacy|block|follow-requests|totp|tokens|passkey|oidc|identity|me/name|groups", path)
+    is_risky = re.search("session|security|password|recovery|email|deletion|privacy|block|follow-requests|totp|tokens|passkey|oidc|identity|me/name|me/federation|groups", path)
     account = Account() if is_risky else owner
     if (method, path) == ("delete", "/v1/me/totp"):
         account.call("PUT", "/me/totp", json={"code": account.totp_code()})
     if (method, path) == ("delete", "/v1/me/identity"):
         account.linked_ticket()
+    if (method, path) == ("put", "/v1/me/federation/searchable"):
+        account.call("PUT", "/me/federation", json={"handle": account.name})
     case.headers.update(account.headers)
     valid = {
         "id": lambda: {"users": peer.id, "videos": video, "me": "current", "moderation": peer.id, "reports": report["id"]}[path.split("/")[2]],
@@ -198,6 +202,7 @@ def before_call(_context, case, _kwargs):
         "emoji": lambda: "👍",
         "message_id": lambda: message,
         "name": lambda: account.name,
+        "handle": lambda: account.name,
         "password": lambda: PASSWORD,
         "old_password": lambda: PASSWORD,
         "code": lambda: account.mailed_code() if "email" in path else account.recovery_code,
