@@ -21,7 +21,8 @@ patient=("${curl[@]}" --retry 90 --retry-delay 1 --retry-all-errors --no-show-er
 finish() {
     local status=$?
     # With the builtin, because a minimal Debian has no program `kill`.
-    for job in $(jobs -p); do kill "$job"; done
+    # A job that has failed is gone already, and its log must still be printed.
+    for job in $(jobs -p); do kill "$job" || true; done
     wait
     [ "$status" -eq 0 ] || tail -n 20 "$work"/*.log >&2
 }
