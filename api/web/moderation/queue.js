@@ -3,7 +3,7 @@ import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
 
 import { Choices, canRestore } from "./choices.js";
 import { History } from "./log.js";
-import { arrange } from "./rows.js";
+import { arrange } from "../lib/rows.js";
 import { Captions } from "../feed/captions.js";
 import { showMetadata } from "../feed/session.js";
 import { Badges } from "../feed/slide.js";

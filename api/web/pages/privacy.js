@@ -10,7 +10,7 @@ import { notices } from "../lib/notices.js";
 import { cacheUser, change, useRecords } from "../lib/records.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
-import { arrange } from "../moderation/rows.js";
+import { arrange } from "../lib/rows.js";
 import { FollowButton } from "../ui/follow_button.js";
 import { Select, Switch } from "../ui/form.js";
 import { html } from "../ui/html.js";

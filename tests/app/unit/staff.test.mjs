@@ -5,7 +5,7 @@ import { test } from "node:test";
 
 import { load } from "./browser.mjs";
 
-const app = await load("admin/values", "lib/texts", "moderation/rows", "pages/outcomes");
+const app = await load("admin/values", "lib/texts", "lib/rows", "pages/outcomes");
 await app.textsLoaded;
 
 const { schemas } = JSON.parse(

@@ -1,4 +1,4 @@
-// Keeps the cards of a queue in their places while others change it.
+// Keeps the rows of a queue, such as reports or follow requests, in their places while others change it.
 
 /**
  * @typedef {{ id: string, urgent: boolean, version: string }} Listed
