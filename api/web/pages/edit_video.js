@@ -24,7 +24,7 @@ const EDITED = ["title", "description", "audience", "comments_enabled", "remixes
 export function EditVideo({ video }) {
   const [changes, setChanges] = useState(/** @type {Props} */ ({}));
   const [coverMs, setCoverMs] = useState(null);
-  const seen = useRef({});
+  const seen = useRef(/** @type {Props} */ ({}));
   useProcessing(video);
   const values = { ...valuesOf(video), ...changes };
   // An audience that was chosen for a later time must not apply at once.
