@@ -239,6 +239,16 @@ export async function tapsStory({ browser, home, sample, step }) {
     );
   });
 
+  await step("a button that stays in place while it removes things removes one", async () => {
+    const { items } = await client.call("GET", `users/${client.id}/videos`);
+    const cues = ["one", "two", "three"].map((text, at) => `00:00.${at}00 --> 00:00.${at + 1}00\n${text}`);
+    await client.call("PUT", `videos/${items[0].id}/captions/en`, new Blob([`WEBVTT\n\n${cues.join("\n\n")}`]));
+    await ida.open(`#/captions/${items[0].id}`);
+    await doubleTap(ida.button("Remove line 1"));
+    const lines = await page.locator(".cue textarea").evaluateAll((all) => all.map((it) => it.value));
+    assert.deepEqual(lines, ["two", "three"]);
+  });
+
   await step("each button of Your posts and of the moderators' queue writes at most once", async () => {
     await ida.open("#/videos");
     assert.deepEqual(await tapEach(".video-rows", at("#/videos")), []);
