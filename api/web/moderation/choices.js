@@ -59,7 +59,7 @@ function choicesOf({ target, user, video, group, appeal, reports }, queue) {
 }
 
 /**
- * Shows the buttons, or who can decide instead. `category` is that of most reports.
+ * Shows the buttons, or who can decide instead. `category` is the case's main one.
  * @param {Props} props
  */
 export function Choices({ item, ...others }) {

@@ -30,6 +30,7 @@ import { UserLine, UserText } from "../ui/text.js";
 const OWN_CHANGES = ["POST moderation/*", "case_changed"];
 /** The kinds of appealed decisions that have a title of their own. */
 const APPEALED = ["take_down", "hold", "label", "suspend", "warn"];
+const URGENT = ["child_safety", "intimate_image", "self_harm"];
 
 /** `queue` is reports, review or appeals. `user` limits it to one user. */
 export function Queue({ queue, user }) {
@@ -69,7 +70,7 @@ function Cases({ queue, query }) {
   };
   return html`
     <div class="late" role="status">
-      ${count > 0 && html`<button class="button main" onClick=${showUrgent}><${Icon} name="warning" />${t("showUrgent", { count })}</button>`}
+      ${count > 0 && html`<button class="button" onClick=${showUrgent}><${Icon} name="warning" />${t("showUrgent", { count })}</button>`}
     </div>
     <ul class="cards">
       ${rows.map(
@@ -152,7 +153,7 @@ function Case({ item, ...choices }) {
         ${hasHistory && html`<${History} user=${user.id} />`}
         <${Reports} ...${item} />
         ${appeal && html`<${Appeal} appeal=${appeal} video=${video} />`}
-        <${Choices} item=${item} category=${byCategory(item.reports)[0]?.[0]} ...${choices} />
+        <${Choices} item=${item} category=${mainCategory(item)} ...${choices} />
       </div>
     </li>
   `;
@@ -235,6 +236,14 @@ function Reports({ reports, categories = [] }) {
     </ul>
   `
   );
+}
+
+/**
+ * Returns the category whose reason is proposed: an urgent one, or else that of most reports.
+ * @param {Pick<Schemas["Case"], "categories" | "reports">} item
+ */
+function mainCategory({ categories = [], reports }) {
+  return categories.find(({ category }) => URGENT.includes(category))?.category ?? byCategory(reports)[0]?.[0];
 }
 
 /** Returns pairs of a category and its reports, the most frequent first. */

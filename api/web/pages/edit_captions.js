@@ -175,7 +175,8 @@ function CueFields({ cue, number, language, durationS, onFocus, onChange }) {
   return html`
     <div class="cue input">
       ${time("start")}<span aria-hidden="true">–</span>${time("end")}<small>${t("captions.seconds")}</small>
-      <button type="button" class="plain" aria-label=${t("captions.removeLine", { number })} onClick=${() => onChange()}>
+      <button type="button" class="plain" data-removes aria-label=${t("captions.removeLine", { number })}
+        onClick=${() => onChange()}>
         <${Icon} name="trash" />
       </button>
       <textarea rows="2" required ref=${field} lang=${language} dir="auto" value=${cue.text} onFocus=${onFocus}

@@ -87,7 +87,7 @@ export function PhotoList({ photos, disabled, onSelect }) {
   const shown = drag ? moved(photos, drag.from, drag.to) : photos;
   const tool = (icon, text, onClick, isPossible = true) => html`
     <button class="plain" aria-label=${t(text)} title=${t(text)} aria-disabled=${disabled || !isPossible}
-      onClick=${() => disabled || onClick()}><${Icon} name=${icon} /></button>
+      data-removes=${onClick === remove ? "" : undefined} onClick=${() => disabled || onClick()}><${Icon} name=${icon} /></button>
   `;
   return html`
     <div class="photos" role="group" aria-label=${t("photos")}>

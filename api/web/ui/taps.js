@@ -34,6 +34,8 @@ class Press {
     this.time = performance.now();
     this.#control = controlAt(point);
     this.#name = nameOf(this.#control);
+    // Such a button stays the same, but its next press would remove something else.
+    if (this.#control.matches("[data-removes]")) this.#changedAt = this.time;
     // A write that begins in this task belongs to the press.
     setTimeout(lastWrite.subscribe((write) => this.#noteWrite(write)));
   }
