@@ -36,7 +36,7 @@ export async function relationsStory({ browser, home, out, sample, step }) {
     await iris.button("Accept @maya").waitFor();
     await emil.call("DELETE", `${profile}/follow`);
     await iris.button("Accept @emil").waitFor({ state: "detached" });
-    await iris.button("Accept @maya").tap();
+    await iris.button("Accept @maya").click();
     await iris.button("Follow").waitFor();
     assert.deepEqual(await iris.button("Accept @otto").boundingBox(), place);
     await glanceAt(iris, "follow-requests", out);
