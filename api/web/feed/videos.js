@@ -228,9 +228,12 @@ function unlessCutOff(promise) {
  */
 function applyMute(list, change) {
   const { items, place } = list;
+  // A reload would forget who reposted or why it recommended a muted video.
+  const entries = [...list.entries];
   list.apply(change);
   const next = list.items[list.place];
   return () => {
+    list.entries = new Map([...entries, ...list.entries]);
     const shown = list.items[list.place];
     const restored = [...new Set([...items, ...list.items])];
     list.place = shown === next ? place : [...restored, undefined].indexOf(shown);

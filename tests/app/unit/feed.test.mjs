@@ -40,6 +40,15 @@ for (const name of ["forYou", "newest"]) {
     }
   });
 
+  test(`undoing a mute restores why a video is in ${name}, also after a reload of the list`, async () => {
+    const stop = await muteIn(list);
+    const entry = list.entries.get("4");
+    list.entries.delete("4");
+    await write("DELETE", "users/2/mute");
+    assert.equal(list.entries.get("4"), entry);
+    stop();
+  });
+
   test(`undoing a mute does not bring a deleted video back to ${name}`, async () => {
     const stop = await muteIn(list);
     await write("DELETE", "videos/4");
