@@ -180,8 +180,12 @@ impl History {
         };
         let undoes_deletions = self.rng.in_thousand(400);
         let before = self.everything();
+        let stored = self.world.memory.list::<key::MessageIn>((), None);
+        let stored = stored.map(|it| it.unwrap().1);
+        let intact = Vec::from_iter(stored.filter(|it| it.has_content()).map(|it| it.id));
         self.world.restore_with(undoes_deletions);
         let old = restored.clone();
+        restored.withdraw_reactions(&self.known, &intact);
         restored.restore(&self.known, undoes_deletions);
         let latest = std::mem::replace(&mut self.known, restored);
         self.count_restore(&old, &latest);

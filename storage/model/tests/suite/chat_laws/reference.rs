@@ -356,6 +356,21 @@ impl Reference {
         }
     }
 
+    /// Keeps only the reactions that `latest` has too, with their latest emoji. `intact` are its messages that are
+    /// neither deleted nor purged; the others have lost their reactions for that reason.
+    pub(super) fn withdraw_reactions(&mut self, latest: &Self, intact: &[MessageId]) {
+        let pairs = self.messages.iter_mut().zip(&latest.messages);
+        for (old, new) in pairs.filter(|(old, _)| intact.contains(&old.id)) {
+            let kept = old.reactions.iter().filter_map(|reaction| {
+                if latest.deleted.contains(&reaction.user) {
+                    return Some(reaction);
+                }
+                new.reactions.iter().find(|it| it.user == reaction.user)
+            });
+            old.reactions = kept.copied().collect();
+        }
+    }
+
     fn restore_name(&mut self, id: UserId, latest: &Group) {
         let group = &self.groups[&id];
         if group.name == latest.name {
