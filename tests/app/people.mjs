@@ -255,6 +255,8 @@ export class Person {
   /** Chooses an item from the menu of the first message that contains `text`. */
   async chooseForMessage(text, item) {
     const line = this.page.locator(".line:not(:has(.is-unsent))", { hasText: text }).first();
+    // The button shows while the line has the focus, which in Firefox needs the active window.
+    await this.page.bringToFront();
     await line.locator(".bubble").click();
     await line.getByRole("button", { name: "Message options" }).click();
     await this.press(item);

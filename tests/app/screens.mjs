@@ -114,7 +114,9 @@ async function settled(page) {
     const images = [...document.images].every(
       (image) => image.complete || image.getBoundingClientRect().top > innerHeight,
     );
-    const movements = document.getAnimations().filter((one) => !one.effect.target.matches(".timeline"));
+    // Firefox does not advance the transitions inside closed details.
+    const isShown = ({ effect: { target } }) => target.checkVisibility() && !target.matches(".timeline");
+    const movements = document.getAnimations().filter(isShown);
     const isOver = (one) => one.playState === "finished" || one.effect.getTiming().iterations === Infinity;
     return images && movements.every(isOver);
   });

@@ -48,7 +48,8 @@ export function ActionCard({ action, title, byline, children }) {
 
 export function VideoLink({ id, isComment }) {
   const video = useLoaded(`videos/${id}`, () => knownVideo(id), cacheVideo);
-  if (!video) return html`<small>${t("videoNumber", { id })}</small>`;
+  // As high as the link, so that its arrival moves no button.
+  if (!video) return html`<p class="video-link"><i class="no-cover"></i><small>${t("videoNumber", { id })}</small></p>`;
   return html`
     <a class="video-link" href="#/video/${id}">
       <${Cover} video=${video} loading="lazy" />
