@@ -63,6 +63,7 @@ async function replyAndReact({ lin, emil, noa, out }) {
   await noa.chooseForMessage("I have six", "❤️");
   await lin.chooseForMessage("I have six", "👍");
   for (const person of [lin, emil, noa]) await person.page.getByRole("button", { name: /❤️ .*; 👍 / }).waitFor();
+  await noa.page.bringToFront();
   await logOf(noa).getByRole("button", { name: QUESTION }).click();
   await noa.page.locator(".line:focus .bubble", { hasText: QUESTION }).waitFor();
   await lookAt(noa, "group", out);

@@ -69,9 +69,13 @@ export async function readingStory({ browser, home, out, sample, step }) {
     await page.setViewportSize({ width: 390, height: 500 });
     await noa.menu("Search").click();
     await page.locator(".grid li").nth(3).waitFor();
+    // The page gets shorter when its list is complete.
+    await scrollToEnd(".page");
+    await page.locator(".search .spinner").waitFor({ state: "detached" });
     const top = await scrollToEnd(".page");
     assert.ok(top > 100);
-    await page.locator(".grid a").last().click();
+    // A real click may scroll first.
+    await page.locator(".grid a").last().dispatchEvent("click");
     await noa.button("Back").click();
     await isAt(".search", top);
     await page.reload();
