@@ -138,7 +138,8 @@ async function defend(browser, nodes, admin, out) {
   // If a node is slow, the app repeats a write at another, with the same key.
   const writes = new Map();
   mira.page.on("request", (request) => {
-    if (request.method() !== "GET") writes.set(request.headers()["idempotency-key"] ?? request, request.url());
+    if (["GET", "HEAD"].includes(request.method())) return;
+    writes.set(request.headers()["idempotency-key"] ?? request, request.url());
   });
   await mira.open("#/moderation/accounts");
   await mira.page.getByRole("link", { name: "bot31" }).click();
