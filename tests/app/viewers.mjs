@@ -52,7 +52,7 @@ export async function viewersStory({ browser, home, out, sample, step }) {
     await ivo.link("emil reposted").click();
     await ivo.link("Liked").waitFor();
     await ivo.choose("Mute @emil");
-    await ivo.seesNotice("videos by @emil");
+    await ivo.seesNotice("see @emil in your feed");
     await ivo.page.goBack();
     await ivo.page.getByRole("group", { name: "Feeds" }).waitFor();
     assert.equal(await ivo.page.getByText("emil reposted").count(), 0);

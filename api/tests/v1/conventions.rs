@@ -114,7 +114,8 @@ async fn send_invalid_parameters(api: &Api, operation: &Operation) {
         let is_credential = ["/sessions/", "/tokens/", "/passkeys/"]
             .iter()
             .any(|it| route.contains(it));
-        if !["name", "key", "q", "tag", "endpoint"].contains(&name) && !is_credential {
+        let texts = ["name", "key", "q", "tag", "endpoint", "display_name", "bio"];
+        if !texts.contains(&name) && !is_credential {
             values.extend([
                 "-1",
                 "1.5",
@@ -124,6 +125,8 @@ async fn send_invalid_parameters(api: &Api, operation: &Operation) {
                 "99999999999999999999",
             ]);
         }
+        // Any 16 digits are a version of captions.
+        values.retain(|value| name != "replaces" || value.len() != 16);
         values.extend(if name == "limit" {
             &["0", "101", ""][..]
         } else {
