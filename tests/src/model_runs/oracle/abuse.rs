@@ -40,6 +40,7 @@ impl Oracle {
             || self.is_appealed(subject)
             || self.moderation.actions.iter().any(|it| {
                 it.is_appeal_open
+                    && self.level >= model::engine::level::V0_14
                     && audience != Audience::Private
                     && it.subject == subject
                     && matches!(
