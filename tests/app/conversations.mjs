@@ -63,6 +63,16 @@ export async function conversationsStory({ browser, home, out, sample, step }) {
     await emil.sees("Seen");
   });
 
+  await step("the layout follows each turn of lin's phone", async () => {
+    const { width, height } = PHONE.viewport;
+    for (let turn = 0; turn < 3; turn++) {
+      await lin.page.setViewportSize({ width: height, height: width });
+      await lin.page.locator(".inbox").waitFor();
+      await lin.page.setViewportSize({ width, height });
+      await lin.page.locator(".inbox").waitFor({ state: "hidden" });
+    }
+  });
+
   await step("each deletes a message, and it disappears for both", async () => {
     await lin.write("Message…", "Behind my house, at 12 Pier Road.");
     await emil.page.getByRole("log").getByText("12 Pier Road").waitFor();
