@@ -55,6 +55,21 @@ async function followQueue({ ida, admin, author, video, node, step, look }) {
     for (const target of targets.slice(1)) await dismiss(target);
     await ida.sees("There are no open reports.");
   });
+
+  await step("her open dialog keeps its reason, and suspends nobody after a colleague's decision", async () => {
+    const target = { user_id: author.id };
+    const dialog = ida.page.getByRole("dialog");
+    await call(node, undefined, "POST", "reports", { ...target, category: "spam" });
+    await ida.page.locator(".case textarea").fill("Links in every post");
+    await ida.button("More actions").click();
+    await admin.call("POST", "moderation/actions", { ...target, kind: "dismiss", reason: "fine" });
+    await ida.press("Suspend");
+    await dialog.getByText("This case was closed in the meantime").waitFor();
+    await look(ida, "closed-case");
+    assert.equal(await dialog.locator("textarea").inputValue(), "Links in every post");
+    assert.ok(!(await admin.call("GET", `users/${author.id}`)).suspended);
+    await ida.press("Close");
+  });
 }
 
 async function decideAppeals({ ida, olaf, admin, author, video, node, step, look }) {
@@ -78,6 +93,15 @@ async function decideAppeals({ ida, olaf, admin, author, video, node, step, look
     await appeal(first);
     await ida.button("Accept appeal").click();
     await olaf.sees("Your suspension ended");
+  });
+
+  await step("the card of another appeal says that a suspension keeps the video hidden", async () => {
+    await decide("suspend", { duration_ms: DAY_MS });
+    await appeal(await decide("label", { labels: ["sensitive"] }));
+    await ida.page.locator(".case").getByText("suspended by another decision").waitFor();
+    await ida.button("Reject appeal").click();
+    await ida.page.locator(".case").waitFor({ state: "detached" });
+    await decide("unsuspend");
   });
 
   await step("Restore ends both takedowns of his video", async () => {

@@ -7,7 +7,7 @@ import { announce } from "../lib/changes.js";
 import { newKey } from "../lib/keys.js";
 import { cacheUser, hostOf } from "../lib/records.js";
 import { useFeature } from "../lib/site.js";
-import { short, t } from "../lib/texts.js";
+import { explain, short, t } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
 import { useKeptState } from "../lib/visits.js";
 import { TEXT_MAX } from "../pages/report.js";
@@ -132,9 +132,13 @@ function List({ invite, domain, keep }) {
 function Removal({ body, counts, invite, onDone }) {
   const [revokes, setRevokes] = useState(Boolean(invite));
   const remove = async ({ reason }) => {
+    // First, so that no new account can join with it after the removal.
     if (revokes)
       await call("DELETE", `invites/${invite}`).catch((failure) => failure.isNotFound || Promise.reject(failure));
-    await call("POST", "moderation/bulk-actions", { body: { ...body, reason }, key: newKey() });
+    await call("POST", "moderation/bulk-actions", { body: { ...body, reason }, key: newKey() }).catch((failure) => {
+      if (revokes) failure.explanation = t("onlyRevoked", { reason: explain(failure) });
+      throw failure;
+    });
     announce({ kind: `users_suspended ${body.user_ids}`, isOwn: true });
     showNotice(t("spamRemoved", { count: counts.users }));
     onDone();

@@ -7,6 +7,7 @@ import {
   SUBJECT_CHANGED,
   accountKinds,
   decide,
+  isTooLate,
   removalIn,
   showDecision,
   suggestReason,
@@ -79,6 +80,7 @@ function Buttons({ item, version, isClosed, queue, category }) {
     appeal,
   } = item;
   const target = { user_id, video_id, comment_id, message_id, version };
+  const listed = { id: item.id, user_id: user.id, queue };
   const choices = choicesOf(item, queue).filter(Boolean);
   const suggest = (kind) => {
     return appeal
@@ -94,6 +96,10 @@ function Buttons({ item, version, isClosed, queue, category }) {
     const reason = edited?.trim() || suggest(kind);
     setState({ isWaiting: true });
     try {
+      if (await isTooLate(kind, listed)) {
+        showNotice(t("caseClosed"));
+        return setState({});
+      }
       await decide(
         { ...ids, kind, labels, duration_ms, scope, reason },
         `${key}-${isDirect ? "direct" : (scope ?? kind)}`,
@@ -119,7 +125,18 @@ function Buttons({ item, version, isClosed, queue, category }) {
   const kinds = [...accountKinds(user), ...(video ? videoKinds(video) : []), "legal_hold"];
   if (group) kinds.push("take_down");
   if (queue === "reports") kinds.push("warn");
-  const more = () => showDecision({ target, user, video, group, kinds, category });
+  const more = () =>
+    showDecision({
+      target,
+      user,
+      video,
+      group,
+      kinds,
+      category,
+      listed,
+      reason: edited ?? undefined,
+      onReason: setEdited,
+    });
   return html`
     <${Field} label=${t("reasonShown")} rows="2" maxlength=${TEXT_MAX} value=${edited ?? suggest(choices[0].kind)}
       onInput=${(event) => setEdited(event.target.value)} />

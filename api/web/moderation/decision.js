@@ -1,10 +1,11 @@
 // A moderator's decision: the request, and the dialog for decisions that need more than one tap.
-import { useMemo, useState } from "preact/hooks";
+import { useMemo, useRef, useState } from "preact/hooks";
 
-import { call } from "../lib/account.js";
+import { call, readPage } from "../lib/account.js";
 import { announce } from "../lib/changes.js";
 import { newKey } from "../lib/keys.js";
 import { nameOf } from "../lib/records.js";
+import { Failure } from "../lib/server.js";
 import { explain, t, term } from "../lib/texts.js";
 import { reloadVideo } from "../lib/video.js";
 import { outcomeOf, restrictionOf } from "../pages/outcomes.js";
@@ -23,6 +24,8 @@ const LENIENT = ["dismiss", "restore", "approve", "unsuspend", "release_hold", "
 const IRREVERSIBLE = ["remove_comments", "reset_avatar", "reset_bio", "reset_display_name", "reset_name"];
 /** In these categories, the file may belong to somebody who has done nothing wrong. */
 export const POST_CATEGORIES = ["spam", "copyright"];
+/** The API accepts these whatever the case's `version`, so that an author cannot evade them by editing. */
+const UNCONDITIONAL = ["take_down", "hold", "suspend"];
 const SUSPENSION_DAYS = [1, 7, 30];
 
 /** Returns the kinds of decisions that apply to a video in its current status. */
@@ -49,6 +52,20 @@ export function removalIn(group) {
   return group.is_name ? "case.resetName" : "case.deleteMessage";
 }
 
+/**
+ * Returns whether the API would accept a decision of this `kind`, although somebody has closed its case.
+ * @param {string} kind
+ * @param {{ id: string, user_id: string, queue: string }} listed The case, and where it was listed.
+ * @returns {Promise<boolean>}
+ */
+export async function isTooLate(kind, { id, ...query }) {
+  if (!UNCONDITIONAL.includes(kind)) return false;
+  const { items, next_cursor } = await readPage("moderation/reports", undefined, query);
+  const isClosed = !next_cursor && items.every((item) => item.id !== id);
+  if (isClosed) announce({ kind: "case_changed" });
+  return isClosed;
+}
+
 /** Records a decision. `body` is that of POST /v1/moderation/actions; `video` is the loaded target, if any. */
 export async function decide(body, key, video) {
   const action = await call("POST", "moderation/actions", { body, key }).catch((failure) => {
@@ -69,29 +86,36 @@ export async function decide(body, key, video) {
 
 /**
  * Opens the dialog. `target` has the ids for the API, and `kinds` are the choices. Without the affected `user`, the
- * title names the video. Optional: the `video`, the case's `group`, and the `category` of the report.
+ * title names the video. Optional: the `video`, and of a case its `group`, its `category`, how it is `listed`, the
+ * `reason` that was typed on its card, and `onReason`, which returns the reason there if the case has changed.
  */
 export function showDecision(properties) {
   modal.value = html`<${Decision} ...${properties} />`;
 }
 
 /** @param {Props} props */
-export function Decision({ target, user, video, group, kinds = videoKinds(video), category: reported = "other" }) {
+export function Decision({ target, user, video, group, kinds = videoKinds(video), listed, onReason, ...initial }) {
   const [form, setForm] = useState(
-    /** @type {Props} */ ({ kind: kinds[0], category: reported, days: "7", labels: video?.labels ?? [] }),
+    /** @type {Props} */ ({ kind: kinds[0], days: "7", labels: video?.labels ?? [], ...initial }),
   );
+  const isWarned = useRef(false);
   const set = (changes) => setForm({ ...form, ...changes });
-  const { kind, category, days, labels, reason = suggestReason(kind, category) } = form;
+  const { kind, category = "other", days, labels, reason = suggestReason(kind, category) } = form;
   const hasScope = kind === "take_down" && !target.comment_id && !group;
   const labelOf = (kind) => t(kind === "take_down" && group ? removalIn(group) : `kind.${kind}`);
   const { bars = !POST_CATEGORIES.includes(category) } = form;
   const key = useMemo(newKey, [form]);
   const send = async () => {
+    if (listed && !isWarned.current && (await isTooLate(kind, listed))) {
+      isWarned.current = true;
+      throw Object.assign(new Failure({}), { text: "caseClosedDecideAgain" });
+    }
     const duration_ms = kind === "suspend" && days ? Number(days) * DAY_MS : undefined;
     const body = { ...target, kind, reason: reason.trim(), duration_ms, labels: kind === "label" ? labels : undefined };
     await decide({ ...body, scope: hasScope && !bars ? "post" : undefined }, key, video).catch((failure) => {
       // The dialog closes, so that the moderator sees the changed case.
       if (failure.code !== SUBJECT_CHANGED) throw failure;
+      if (form.reason) onReason?.(form.reason);
       showNotice(explain(failure));
     });
   };

@@ -152,7 +152,7 @@ function Case({ item, ...choices }) {
         </ul>
         ${hasHistory && html`<${History} user=${user.id} />`}
         <${Reports} ...${item} />
-        ${appeal && html`<${Appeal} appeal=${appeal} video=${video} />`}
+        ${appeal && html`<${Appeal} appeal=${appeal} user=${user} video=${video} />`}
         <${Choices} item=${item} category=${mainCategory(item)} ...${choices} />
       </div>
     </li>
@@ -253,10 +253,11 @@ function byCategory(reports) {
   return groups.sort(([, one], [, other]) => other.length - one.length);
 }
 
-function Appeal({ appeal, video }) {
+function Appeal({ appeal, user, video }) {
   const { action, text, leaves_another } = appeal;
   const other = canRestore({ video, appeal }) ? "earlierTakedown" : "leavesAnother";
   const remark = leaves_another ? other : hasEnded(action) && "appealedHasEnded";
+  const staysHidden = user.suspended && action.kind !== "suspend";
   const until = action.expires_at && t("until", { time: moment(action.expires_at) });
   const facts = [
     outcomeOf(action),
@@ -268,5 +269,6 @@ function Appeal({ appeal, video }) {
     <p class="quoted"><small>${facts.filter(Boolean).join(" · ")}</small><${UserText} as="span" text=${reasonOf(action)} /></p>
     <blockquote class="evidence"><small>${t("appealOf")}</small><${UserText} as="span" text=${text} /></blockquote>
     ${remark && html`<p class="note"><${Icon} name="info" />${t(remark)}</p>`}
+    ${staysHidden && html`<p class="note"><${Icon} name="info" />${t("restriction.suspended")}</p>`}
   `;
 }
