@@ -111,8 +111,12 @@ export async function processingStory({ browser, home, out, sample, step }) {
     await ada.button("Edit video: From my new phone").click();
     await ada.button("Choose a cover").click();
     await ada.field("Frame for the cover").fill("700");
+    await ada.field("Description").fill("With a new cover");
+    const writes = new Set();
+    ada.page.on("request", (it) => it.method() !== "GET" && it.url().includes("/videos/") && writes.add(it.url()));
     await ada.press("Save");
     await until(coverOf, (it) => it !== before);
+    assert.equal(writes.size, 1, "the form saves all or nothing");
   });
 
   await step("the fine stripes of a photo become an even grey", async () => {

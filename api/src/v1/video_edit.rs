@@ -20,6 +20,7 @@ use model::video::schedule::PublishAt;
 use serde::{Deserialize, Deserializer};
 use utoipa::ToSchema;
 
+use crate::service::call::session::Caller;
 use crate::service::video::dates::{self, Dates};
 use crate::service::video::details::checked;
 use crate::service::video::{checked_title, new_link};
@@ -65,6 +66,9 @@ struct VideoUpdate {
     #[serde(default, deserialize_with = "null_as_empty")]
     #[schema(nullable = false)]
     publish_at: Option<String>,
+    /// Also chooses the cover, like `time_ms` in `PUT /v1/videos/{id}/cover`.
+    #[schema(nullable = false)]
+    cover_time_ms: Option<u64>,
 }
 
 /// The frame to use as a video's cover.
@@ -117,6 +121,7 @@ pub(super) async fn update_video(call: V1Call) -> HandlerResult {
             labels,
             details: (changes != Changes::default()).then_some(changes),
             publish_at: choice,
+            cover_ms: update.cover_time_ms,
         })
     };
     let title = update.title.as_deref().map(str::trim);
@@ -130,11 +135,15 @@ pub(super) async fn update_video(call: V1Call) -> HandlerResult {
         import: None,
         publish_at,
     };
-    let checked = dates
-        .check(&call, caller, Some(video), sharing)
-        .await
-        .and(checked);
-    let written = call.write_checked(caller, sent, checked).await?;
+    let checked = async {
+        dates.check(&call, caller, Some(video), sharing).await?;
+        let operation = checked?;
+        if let Some(time_ms) = update.cover_time_ms {
+            admit_cover(&call, caller, video, "cover_time_ms", time_ms).await?;
+        }
+        Ok(operation)
+    };
+    let written = call.write_checked(caller, sent, checked.await).await?;
     Ok(ok(&Video::written(&call, caller, &written, video).await?))
 }
 
@@ -185,29 +194,38 @@ pub(super) async fn choose_cover(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_writer().await?;
     let video = call.id("id", VideoId)?;
     let CoverChoice { time_ms } = call.json()?;
+    admit_cover(&call, caller, video, "time_ms", time_ms).await?;
+    call.write(Some(caller.token), ChooseCover { video, time_ms }.into())
+        .await?;
+    Ok(StatusCode::ACCEPTED.into_response())
+}
+
+/// Checks that the video has a frame at `time_ms`, which is the value of `field`, and charges the caller for the cover.
+async fn admit_cover(
+    call: &V1Call,
+    caller: Caller,
+    video: VideoId,
+    field: &'static str,
+    time_ms: u64,
+) -> Result<(), ApiError> {
+    call.check_write_limit()?;
     let found = call.find(Code::VideoNotFound, |view, viewer| {
         visibility::video(view, viewer, video, Context::Direct)
     });
     let (_, record) = found.await?;
     let media = record.media;
     if media.as_ref().is_some_and(|it| it.is_unavailable()) {
-        return Err(ApiError::invalid(
-            Code::NumberInvalid,
-            "time_ms",
-            "the video has no frames yet: choose its cover once it is ready",
-        ));
+        let message = "the video has no frames yet: choose its cover once it is ready";
+        return Err(ApiError::invalid(Code::NumberInvalid, field, message));
     }
     if let Some(media) = media
         && time_ms > media.original.duration_ms
     {
-        let message = format!("time_ms must be at most {}", media.original.duration_ms);
-        return Err(ApiError::invalid(Code::NumberInvalid, "time_ms", message));
+        let message = format!("{field} must be at most {}", media.original.duration_ms);
+        return Err(ApiError::invalid(Code::NumberInvalid, field, message));
     }
     // The job stores a file of about this size, which no quota counts.
-    call.charge(caller.user, Cost::Bytes(record.cover.bytes))?;
-    call.write(Some(caller.token), ChooseCover { video, time_ms }.into())
-        .await?;
-    Ok(StatusCode::ACCEPTED.into_response())
+    call.charge(caller.user, Cost::Bytes(record.cover.bytes))
 }
 
 /// Publish one of your videos with its hidden parts

@@ -179,6 +179,25 @@ async fn only_its_author_sees_a_failed_video_in_lists() {
 }
 
 #[tokio::test]
+async fn an_edit_and_its_cover_are_saved_together_or_not_at_all() {
+    let (cluster, anonymous) = start(1).await;
+    let anna = anonymous.register("anna").await;
+    let video = anna.upload(form(H264)).await.is(201);
+    let path = format!("/videos/{}", id(&video));
+    let end = video["duration_ms"].as_u64().unwrap();
+    let edit = async |time_ms: u64| {
+        let body = json!({"title": "New", "cover_time_ms": time_ms});
+        anna.send(&format!("PATCH {path}"), body).await
+    };
+    edit(end + 1)
+        .await
+        .problem(400, "number_invalid", "cover_time_ms");
+    assert_eq!(anna.get(&path).await["title"], video["title"]);
+    assert_eq!(edit(end).await.is(200)["title"], "New");
+    claim(&cluster, &video, Task::Cover).await;
+}
+
+#[tokio::test]
 async fn the_author_chooses_a_cover_and_the_old_url_leads_to_it() {
     let (cluster, anonymous) = start(1).await;
     let anna = anonymous.register("anna").await;

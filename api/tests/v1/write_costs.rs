@@ -706,6 +706,10 @@ async fn files_without_a_quota_count_by_their_size() {
         assert_eq!(bert.put(&cover, r#"{"time_ms": 0}"#).await.status, status);
     }
 
+    let edit = format!("PATCH /videos/{}", bert.video);
+    let body = json!({"cover_time_ms": 0});
+    bert.api.send(&edit, body).await.is(429);
+
     let cleo = Member::new(&cluster, &guest, "cleo").await;
     let chunk = &H264[..13_000];
     guest

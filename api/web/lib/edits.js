@@ -28,3 +28,13 @@ export function withVideoChange(video, changes, field) {
   const isUnscheduled = video.audience === "private" && "publish_at" in field && !field.publish_at;
   return { ...changes, ...field, ...(isUnscheduled && { audience: "private" }) };
 }
+
+/**
+ * Returns the `changes` of a video that was published while it was edited. An audience that was chosen for a later time
+ * must not apply at once, but a withdrawal still does.
+ * @param {Props} changes
+ * @returns {Props}
+ */
+export function withoutSchedule({ audience, publish_at, ...others }) {
+  return audience === "private" ? { ...others, audience } : others;
+}

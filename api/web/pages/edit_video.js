@@ -7,10 +7,10 @@ import { HiddenRemixes } from "./hidden_remixes.js";
 import { CoverChooser, Processing, saveCover, useProcessing } from "./processing.js";
 import { asUser, call, read } from "../lib/account.js";
 import { announce } from "../lib/changes.js";
-import { checkUnchanged, withVideoChange } from "../lib/edits.js";
+import { checkUnchanged, withVideoChange, withoutSchedule } from "../lib/edits.js";
 import { newKey } from "../lib/keys.js";
 import { cacheVideo, change } from "../lib/records.js";
-import { explain, t } from "../lib/texts.js";
+import { t } from "../lib/texts.js";
 import { CompletingArea } from "../ui/completion.js";
 import { Dialog } from "../ui/dialog.js";
 import { Field, Form } from "../ui/form.js";
@@ -28,11 +28,11 @@ export function EditVideo({ video }) {
   useProcessing(video);
   const values = { ...valuesOf(video), ...changes };
   // An audience that was chosen for a later time must not apply at once.
-  const [wasPrivate] = useState(video.audience === "private");
+  const [wasPrivate, setWasPrivate] = useState(video.audience === "private");
   const isPublished = wasPrivate && video.audience !== "private";
   useLayoutEffect(() => {
     if (!isPublished) return;
-    setChanges(({ audience, publish_at, ...others }) => others);
+    setChanges(withoutSchedule);
     delete seen.current.audience;
   }, [isPublished]);
   const edit = (field) => {
@@ -41,15 +41,10 @@ export function EditVideo({ video }) {
     setChanges(next);
   };
   const save = async () => {
-    const hasChanges = Object.keys(changes).length > 0;
-    if (hasChanges && !(await asUser(() => saveChanges(video, changes, seen.current)))) return;
-    if (coverMs === null) return hasChanges && showNotice(t("saved"));
-    // Last, because no rule rejects a cover.
-    const isSaved = await saveCover(video, coverMs).catch((failure) => {
-      if (hasChanges) failure.explanation = t("coverNotSaved", { reason: explain(failure) });
-      throw failure;
-    });
-    if (isSaved) showNotice(t("coverChosen"));
+    if (Object.keys(changes).length === 0 && coverMs === null) return;
+    if (!(await asUser(() => saveChanges(video, changes, coverMs, seen.current)))) return;
+    setWasPrivate(video.audience === "private");
+    showNotice(t(coverMs === null ? "saved" : "coverChosen"));
   };
   const isWithdrawn = video.audience === "public" && values.audience !== "public";
   return html`
@@ -76,13 +71,15 @@ function valuesOf(video) {
   return { ...accessOf(video), title, description, language, automatic_captions };
 }
 
-/** Saves `changes` in one request, unless that would replace what another device has saved. Returns the video. */
-async function saveChanges(video, changes, seen) {
+/** Saves all in one request, unless that would replace what another device has saved. Resolves to a true value. */
+async function saveChanges(video, changes, coverMs, seen) {
+  if (Object.keys(changes).length === 0) return saveCover(video, coverMs);
   const body = { ...changes, ...("title" in changes && { title: changes.title.replace(/\n/g, " ").trim() }) };
   const stored = valuesOf(cacheVideo(await read(`videos/${video.id}`)));
   checkUnchanged(body, seen, stored);
   // Without the time, a new audience would apply at once.
   if (body.audience && !("publish_at" in body)) body.publish_at = stored.publish_at ?? undefined;
+  if (coverMs !== null) body.cover_time_ms = coverMs;
   const saved = await call("PATCH", `videos/${video.id}`, { body, key: newKey() });
   const edited = EDITED.filter((name) => name in saved);
   change(cacheVideo(saved), Object.fromEntries(edited.map((name) => [name, saved[name]])));

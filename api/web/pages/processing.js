@@ -68,7 +68,7 @@ export function Processing({ video, onDeleted }) {
 }
 
 /**
- * Lets the author choose a frame as the cover, and save it. Within a form that calls `saveCover` itself, pass
+ * Lets the author choose a frame as the cover, and save it. Within a form that saves the cover itself, pass
  * `onChange`, which gets the frame's time in milliseconds.
  * @param {Props} props
  */

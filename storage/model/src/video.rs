@@ -105,6 +105,9 @@ pub struct EditVideo {
     /// With a time, `sharing` has the later audience. An audience without a time ends the schedule.
     #[serde(skip)]
     pub publish_at: Option<PublishAt>,
+    /// See [`media::ChooseCover`].
+    #[serde(skip)]
+    pub cover_ms: Option<u64>,
 }
 
 /// A video as one viewer sees it.

@@ -20,6 +20,12 @@ test("turning a schedule off leaves a private video private, saved or not", () =
   }
 });
 
+test("a video that is published while it is edited keeps only a withdrawal", () => {
+  const later = { title: "New", audience: "public", publish_at: "2030-01-01T00:00:00Z" };
+  assert.deepEqual(app.withoutSchedule(later), { title: "New" });
+  assert.deepEqual(app.withoutSchedule({ audience: "private", publish_at: undefined }), { audience: "private" });
+});
+
 test("a newer value is replaced only by a second save, and other fields do not conflict", () => {
   const seen = { title: "old" };
   const stored = { title: "theirs", description: "theirs" };

@@ -224,7 +224,7 @@ commands! {
 
     // Privacy.
     53 Publish in video: Ordinary,
-    54 EditVideo in video: Essential,
+    54 EditVideo in video: EssentialIf(|it| it.cover_ms.is_none()),
     55 WithLink in privacy: EssentialIf(|it| it.operation.is_essential()),
     56 SetPrivacy in privacy: Essential,
     57 SetBlock in privacy::block: Essential,
@@ -364,6 +364,7 @@ commands! {
     145 EditSchedule of EditVideo,
     175 PublishExtended of Publish [since V0_13],
     176 EditPermissions of EditVideo [since V0_13],
+    191 EditWithCover of EditVideo [since V0_14],
     189 ReplaceCaptions of SetCaptions [since V0_14],
     190 EditWithAvatar of EditProfile [since V0_14],
     163 ReceiveSuspended of Receive [since V0_12],

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 pub(super) use self::chat::{ReportInGroup, SendKeepingUnread, SendReply, SendVideo};
 pub(super) use self::profile::EditWithAvatar;
-pub(super) use self::video::{EditPermissions, PublishExtended, ReplaceCaptions};
+pub(super) use self::video::{EditPermissions, EditWithCover, PublishExtended, ReplaceCaptions};
 use crate::account::login::{Challenge, Proof, SecondFactor};
 use crate::account::methods::ExternalIdentity;
 use crate::account::registration::Register;

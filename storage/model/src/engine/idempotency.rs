@@ -142,6 +142,7 @@ pub fn fingerprint(operation: &Operation) -> u64 {
             let comments_off = it.sharing.comments_off;
             let edit = hash(&(it.video, &it.title, audience, comments_off, it.labels));
             let edit = it.publish_at.map_or(edit, |at| hash(&(at, edit)));
+            let edit = it.cover_ms.map_or(edit, |ms| hash(&(edit, ms)));
             match &it.details {
                 None => edit,
                 // The encoding of `changes` omits the permissions.

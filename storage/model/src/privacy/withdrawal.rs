@@ -157,6 +157,7 @@ fn only_restricts(view: &impl View, user: UserId, change: &SetPrivacy) -> Result
 fn only_narrows(view: &impl View, edit: &EditVideo) -> Result<bool, Fault> {
     let details = edit.details.clone().unwrap_or_default();
     let adds_content = edit.title.is_some()
+        || edit.cover_ms.is_some()
         || edit.sharing.comments_off == Some(false)
         || !is_blank(details.description.as_deref())
         || details.language.is_some()

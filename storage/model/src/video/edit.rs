@@ -1,4 +1,5 @@
 //! The rule of [`EditVideo`].
+use super::media::ChooseCover;
 use super::{EditVideo, details, own, remix, schedule, set_access};
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
@@ -21,6 +22,7 @@ impl EditVideo {
             labels: Labels::default(),
             details: None,
             publish_at: None,
+            cover_ms: None,
         }
     }
 
@@ -32,6 +34,7 @@ impl EditVideo {
             labels,
             details,
             publish_at,
+            cover_ms,
         } = self;
         tx.active_actor()?;
         let mut record = own(tx, video)?;
@@ -53,6 +56,9 @@ impl EditVideo {
         set_access(tx, video, &mut record, access)?;
         remix::labels::set_chosen(tx, video, &mut record, chosen);
         moderation::bar::check_audience(tx, video, &record, old_audience)?;
+        if let Some(time_ms) = cover_ms {
+            ChooseCover { video, time_ms }.apply(tx)?;
+        }
         details.map_or(Ok(Reply::Done), |changes| details::edit(tx, video, changes))
     }
 }

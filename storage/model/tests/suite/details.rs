@@ -79,10 +79,18 @@ pub(crate) fn permission_operations(video: VideoId) -> [Operation; 2] {
     [publish.into(), edit.into()]
 }
 
+pub(crate) fn edit_with_cover(video: VideoId) -> Operation {
+    let [_, Operation::EditVideo(edit)] = permission_operations(video) else {
+        panic!("the second sample is an edit");
+    };
+    let cover_ms = Some(300);
+    EditVideo { cover_ms, ..edit }.into()
+}
+
 pub(crate) fn operation(word: &str, args: &Args, video: VideoId) -> Option<Operation> {
     let text = |name| args.option(name).map(str::to_owned);
     Some(match word {
-        "edit_details" | "edit_permissions" => {
+        "edit_details" | "edit_permissions" | "edit_with_cover" => {
             let changes = Changes {
                 description: text("description"),
                 language: text("language"),
@@ -91,6 +99,7 @@ pub(crate) fn operation(word: &str, args: &Args, video: VideoId) -> Option<Opera
             };
             EditVideo {
                 details: Some(changes),
+                cover_ms: args.number("time"),
                 ..EditVideo::title(video, None)
             }
             .into()

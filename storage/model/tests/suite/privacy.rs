@@ -65,6 +65,7 @@ pub(crate) fn operations() -> Vec<Operation> {
             labels,
             details: None,
             publish_at: None,
+            cover_ms: None,
         }
         .into(),
         WithLink { link, operation }.into(),
@@ -134,6 +135,7 @@ pub(crate) fn add_data(world: &mut World, bob: UserId, video: VideoId) {
             labels: Labels::default(),
             details: None,
             publish_at: None,
+            cover_ms: None,
         }
         .into(),
     );

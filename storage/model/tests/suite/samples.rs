@@ -247,6 +247,7 @@ pub(crate) fn operations() -> Vec<Operation> {
         }
         .into(),
     );
+    operations.push(crate::details::edit_with_cover(VideoId(2)));
     operations
 }
 

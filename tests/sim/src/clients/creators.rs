@@ -236,6 +236,7 @@ impl Creator {
                 labels: Labels::default(),
                 details: None,
                 publish_at: None,
+                cover_ms: None,
             })
         };
         if let Reply::Published { video, .. } = self.commit(operation).await? {

@@ -140,6 +140,7 @@ impl Client {
                     labels: Labels::default(),
                     details: None,
                     publish_at: None,
+                    cover_ms: None,
                 };
                 (story.clips[number].author, edit.into())
             }

@@ -68,17 +68,7 @@ impl Oracle {
             Operation::SettleJobs(_) => return Some(self.settle(time)),
             Operation::QueueJobs(it) => return Some(self.queue_jobs(it)),
             Operation::RecordCleaning(it) => self.record_cleaning(it, now),
-            Operation::ChooseCover(it) => actor.and_then(|actor| {
-                self.owns(actor, it.video)?;
-                let video = self.video(it.video)?;
-                if video.remix.is_some() && video.has_file_with(Need::Withheld) {
-                    return Ok(());
-                }
-                self.enqueue(Task::Cover, it.video)?;
-                let job = Task::Cover.of(actor, it.video);
-                self.processing.chosen_covers.push(job);
-                Ok(())
-            }),
+            Operation::ChooseCover(it) => actor.and_then(|me| self.choose_cover(me, it.video)),
             Operation::GiveConsent(it) => {
                 actor.and_then(|actor| self.consent(actor, it.video, time))
             }
@@ -201,6 +191,18 @@ impl Oracle {
     pub(super) fn take_blob(&mut self, key: &str) -> Result<(), Rejection> {
         let is_new = !self.retired.contains(key) && self.used.insert(key.to_owned());
         is_new.then_some(()).ok_or(Rejection::BlobRetired)
+    }
+
+    pub(super) fn choose_cover(&mut self, actor: UserId, id: VideoId) -> Result<(), Rejection> {
+        self.owns(actor, id)?;
+        let video = self.video(id)?;
+        if video.remix.is_some() && video.has_file_with(Need::Withheld) {
+            return Ok(());
+        }
+        self.enqueue(Task::Cover, id)?;
+        let job = Task::Cover.of(actor, id);
+        self.processing.chosen_covers.push(job);
+        Ok(())
     }
 
     fn record_cleaning(&mut self, it: &RecordCleaning, now: u64) -> Result<(), Rejection> {

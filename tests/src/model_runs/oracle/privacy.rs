@@ -47,6 +47,9 @@ impl Oracle {
             Operation::PublishDue(_) => return Some(Ok(self.publish_due(command.stamp))),
             Operation::EditVideo(it) => actor.and_then(|me| {
                 self.edit_and_share(me, it.clone())?;
+                if it.cover_ms.is_some() {
+                    self.choose_cover(me, it.video)?;
+                }
                 let details = it.details.clone();
                 details.map_or(Ok(()), |changes| self.edit_details(me, it.video, changes))
             }),

@@ -249,6 +249,7 @@ fn details_operation(rng: &mut Rng, video: VideoId, node: NodeId) -> Operation {
     match rng.below(3) {
         0 => EditVideo {
             details: Some(changes),
+            cover_ms: rng.in_thousand(300).then_some(1),
             ..edit
         }
         .into(),

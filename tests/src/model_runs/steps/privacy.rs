@@ -63,6 +63,7 @@ impl Steps {
                     labels,
                     details: None,
                     publish_at: None,
+                    cover_ms: None,
                 }
                 .into()
             }

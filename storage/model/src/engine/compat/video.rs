@@ -1,4 +1,4 @@
-//! The forms that carry a remix, the permissions in [`Changes`], or the version of captions.
+//! The forms that carry a remix, the permissions in [`Changes`], a chosen cover, or the version of captions.
 use serde::{Deserialize, Serialize};
 
 use super::{Form, PublishDated, PublishVideo};
@@ -47,6 +47,33 @@ impl Form for EditPermissions {
         EditVideo {
             details: Some(details),
             publish_at,
+            ..base
+        }
+    }
+}
+
+#[derive(Deserialize)]
+pub(in crate::engine) struct EditWithCover(
+    EditVideo,
+    Option<(Changes, Permissions)>,
+    Option<PublishAt>,
+    u64,
+);
+
+impl Form for EditWithCover {
+    type Command = EditVideo;
+
+    fn encode(it: &EditVideo) -> Option<impl Serialize> {
+        let details = it.details.as_ref().map(|all| (all, all.permissions));
+        Some((it, details, it.publish_at, it.cover_ms?))
+    }
+
+    fn decode(self) -> EditVideo {
+        let Self(base, details, publish_at, cover_ms) = self;
+        EditVideo {
+            details: details.map(|(all, permissions)| Changes { permissions, ..all }),
+            publish_at,
+            cover_ms: Some(cover_ms),
             ..base
         }
     }
