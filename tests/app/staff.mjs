@@ -68,7 +68,10 @@ async function followQueue({ ida, admin, author, video, node, step, look }) {
     await look(ida, "closed-case");
     assert.equal(await dialog.locator("textarea").inputValue(), "Links in every post");
     assert.ok(!(await admin.call("GET", `users/${author.id}`)).suspended);
-    await ida.press("Close");
+    await dialog.getByRole("switch", { name: "Apply my decision anyway" }).check();
+    await ida.press("Suspend");
+    await dialog.waitFor({ state: "detached" });
+    await admin.call("POST", "moderation/actions", { ...target, kind: "unsuspend", reason: "fine" });
   });
 }
 

@@ -1,5 +1,5 @@
 // A moderator's decision: the request, and the dialog for decisions that need more than one tap.
-import { useMemo, useRef, useState } from "preact/hooks";
+import { useMemo, useState } from "preact/hooks";
 
 import { call, readPage } from "../lib/account.js";
 import { announce } from "../lib/changes.js";
@@ -98,7 +98,8 @@ export function Decision({ target, user, video, group, kinds = videoKinds(video)
   const [form, setForm] = useState(
     /** @type {Props} */ ({ kind: kinds[0], days: "7", labels: video?.labels ?? [], ...initial }),
   );
-  const isWarned = useRef(false);
+  const [isLate, setLate] = useState(false);
+  const [insists, setInsists] = useState(false);
   const set = (changes) => setForm({ ...form, ...changes });
   const { kind, category = "other", days, labels, reason = suggestReason(kind, category) } = form;
   const hasScope = kind === "take_down" && !target.comment_id && !group;
@@ -106,9 +107,9 @@ export function Decision({ target, user, video, group, kinds = videoKinds(video)
   const { bars = !POST_CATEGORIES.includes(category) } = form;
   const key = useMemo(newKey, [form]);
   const send = async () => {
-    if (listed && !isWarned.current && (await isTooLate(kind, listed))) {
-      isWarned.current = true;
-      throw Object.assign(new Failure({}), { text: "caseClosedDecideAgain" });
+    if (listed && !insists && (await isTooLate(kind, listed))) {
+      setLate(true);
+      throw Object.assign(new Failure({}), { text: "caseClosed" });
     }
     const duration_ms = kind === "suspend" && days ? Number(days) * DAY_MS : undefined;
     const body = { ...target, kind, reason: reason.trim(), duration_ms, labels: kind === "label" ? labels : undefined };
@@ -133,7 +134,7 @@ export function Decision({ target, user, video, group, kinds = videoKinds(video)
           kinds.length > 1 &&
           html`
           <${Select} label=${t("decision")} value=${kind} options=${kinds.map((kind) => [kind, labelOf(kind)])}
-            onChange=${(kind) => set({ kind, reason: undefined })} />
+            onChange=${(kind) => set({ kind })} />
         `
         }
         ${
@@ -148,7 +149,7 @@ export function Decision({ target, user, video, group, kinds = videoKinds(video)
           html`
           <${Select} label=${t("violation")} value=${category}
             options=${CATEGORIES.map((name) => [name, t(`category.${name}`)])}
-            onChange=${(category) => set({ category, reason: undefined })} />
+            onChange=${(category) => set({ category })} />
         `
         }
         ${
@@ -166,6 +167,7 @@ export function Decision({ target, user, video, group, kinds = videoKinds(video)
           hint=${t(kind.endsWith("_hold") ? "legalHoldHint" : kind === "lift_bar" ? "logOnlyHint" : "reasonHint")}
           onInput=${(event) => set({ reason: event.target.value })} />
         ${isFinal && html`<div class="warning"><${Icon} name="warning" /><p>${t("cannotUndo")}</p></div>`}
+        ${isLate && html`<div class="switches"><${Switch} label=${t("decideAnyway")} isOn=${insists} onChange=${setInsists} /></div>`}
       <//>
     <//>
   `;
