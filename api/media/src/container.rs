@@ -33,6 +33,11 @@ impl Container {
         content_type: "video/x-msvideo",
         extension: "avi",
     };
+    /// An AVI file that shows each frame for three seconds, as the web app writes it for a photo post.
+    pub const PHOTOS: Container = Container {
+        content_type: "video/x-msvideo;profile=photos",
+        extension: "avi",
+    };
     pub(crate) const GIF: Container = Container {
         content_type: "image/gif",
         extension: "gif",
@@ -52,7 +57,7 @@ impl Container {
     /// Returns ffmpeg's name for it. ffmpeg never chooses a demuxer by itself.
     pub(crate) fn demuxer(self) -> &'static str {
         match self {
-            Self::AVI => "avi",
+            Self::AVI | Self::PHOTOS => "avi",
             Self::GIF => "gif",
             Self::TRANSPORT_STREAM => "mpegts",
             Self::WEBM | Self::MATROSKA => "matroska",

@@ -144,7 +144,9 @@ fn metadata_parts(
     };
     match kind {
         Container::TRANSPORT_STREAM => {}
-        Container::AVI => visit_avi_chunks(file, limits, add).or_else(allow_truncation)?,
+        Container::AVI | Container::PHOTOS => {
+            visit_avi_chunks(file, limits, add).or_else(allow_truncation)?
+        }
         Container::GIF => visit_gif_extensions(file, limits, add).or_else(allow_truncation)?,
         Container::WEBM | Container::MATROSKA => webm::visit_tags(file, limits, add)?,
         _ => mp4::visit_boxes(file, limits, |name, body| {

@@ -16,6 +16,9 @@ impl Container {
         let is_recording =
             |kind: &Self| kind.is_matroska() || first.windows(4).any(|it| it == b"mvex");
         match reason {
+            InvalidVideo::Container { what } if what == AVI && shows_photos(first) => {
+                Some(Self::PHOTOS)
+            }
             InvalidVideo::Container { what } if what == AVI => Some(Self::AVI),
             InvalidVideo::Container { what } if what == GIF => Some(Self::GIF),
             InvalidVideo::Container { what } if what == TRANSPORT_STREAM => {
@@ -30,6 +33,12 @@ impl Container {
             _ => None,
         }
     }
+}
+
+/// Returns whether the main header of an AVI file gives each frame three seconds.
+fn shows_photos(first: &[u8]) -> bool {
+    const FRAME_MICROSECONDS: [u8; 4] = 3_000_000_u32.to_le_bytes();
+    first.get(32..36) == Some(&FRAME_MICROSECONDS)
 }
 
 /// Brands of `ftyp` that mean "a picture": HEIF and AVIF with their codecs, the JPEG 2000 family, Canon's
@@ -309,6 +318,16 @@ mod tests {
             Err(InvalidVideo::NotVideo),
             "cut"
         );
+    }
+
+    #[test]
+    fn only_an_avi_with_three_seconds_a_frame_has_photos() {
+        for (microseconds, kind) in [(3_000_000_u32, Container::PHOTOS), (40_000, Container::AVI)] {
+            let header = b"RIFF\0\0\0\0AVI LIST\0\0\0\0hdrlavih\x38\0\0\0";
+            let first = [&header[..], &microseconds.to_le_bytes()].concat();
+            let reason = sniff(&first).unwrap_err();
+            assert_eq!(Container::convertible(&first, &reason), Some(kind));
+        }
     }
 
     #[test]

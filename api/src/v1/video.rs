@@ -87,7 +87,7 @@ pub(super) struct Video {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     height: Option<u64>,
-    /// Present if the upload was an AVI file, as those of the web app's photo posts are.
+    /// Present if the upload was an AVI file that shows each frame for 3 seconds, like the web app's photo posts.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     photo_post: Option<bool>,
@@ -265,7 +265,8 @@ impl Video {
             duration_ms: original.map(|it| it.duration_ms),
             width: original.map(|it| it.width.into()),
             height: original.map(|it| it.height.into()),
-            photo_post: (item.video.content_type == "video/x-msvideo").then_some(true),
+            photo_post: (item.video.content_type == media::Container::PHOTOS.content_type)
+                .then_some(true),
             status: status.name(),
             progress_percent: None,
             failure_reason,

@@ -97,7 +97,7 @@ pub fn extension(content_type: &str) -> &'static str {
         "video/quicktime" => "mov",
         "video/webm" => "webm",
         "video/x-matroska" => "mkv",
-        "video/x-msvideo" => "avi",
+        "video/x-msvideo" | "video/x-msvideo;profile=photos" => "avi",
         "video/mp2t" => "mts",
         "image/gif" => "gif",
         "image/jpeg" => "jpg",
