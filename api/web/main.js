@@ -11,7 +11,7 @@ import { importModule } from "./lib/code.js";
 import { isolated } from "./lib/direction.js";
 import { isCutOff } from "./lib/outage.js";
 import { knownUser, knownVideo, nameOf, useRecords } from "./lib/records.js";
-import { decoded, query, route, shownRoute } from "./lib/route.js";
+import { decoded, leaveRequest, query, route, shownRoute } from "./lib/route.js";
 import { siteName } from "./lib/site.js";
 import { useStore } from "./lib/store.js";
 import { language, locale, t, textsLoaded } from "./lib/texts.js";
@@ -85,6 +85,7 @@ function App() {
     ${useStore(account) && html`<${Background} />`}
     ${isLoggingIn && html`<${Later} page="pages/login#Login" onClose=${loginRequest.value} />`}
     ${isConfirming && html`<${Later} page="pages/login#ConfirmLogin" onClose=${() => confirmationRequest.value(false)} />`}
+    ${useStore(leaveRequest) && html`<${Later} page="ui/leaving#LeaveQuestion" onClose=${() => leaveRequest.value?.(false)} />`}
   `;
 }
 

@@ -1,4 +1,4 @@
-// The story about forms whose texts are too long, or whose responses are late.
+// The story about forms whose texts are too long, whose responses are late, or that are left unsaved.
 import { strict as assert } from "node:assert";
 
 import { PHONE, arrivePaused } from "./people.mjs";
@@ -29,6 +29,29 @@ export async function formsStory({ browser, home, out, sample, step }) {
     await lin.page.getByRole("heading", { name: "Xiaoyu" }).waitFor();
   });
 
+  await step("every way out of an unsaved form asks first, and she can continue", async () => {
+    const { page } = lin;
+    await lin.link("Edit profile").click();
+    await name.fill("Unsaved");
+    const ways = [
+      () => page.evaluate(() => history.back()),
+      () => lin.button("Back").click(),
+      () => lin.open("#/about"),
+    ];
+    for (const leave of ways) {
+      await leave();
+      await lin.press("Keep editing");
+      await page.waitForURL("**/#/settings/profile");
+      assert.equal(await name.inputValue(), "Unsaved");
+    }
+    assert.ok(await page.evaluate(() => !dispatchEvent(new Event("beforeunload", { cancelable: true }))));
+    await lin.button("Back").click();
+    await lin.sees("Discard your changes?");
+    await glanceAt(lin, "leaving", out);
+    await lin.press("Discard");
+    await page.getByRole("heading", { name: "Xiaoyu" }).waitFor();
+  });
+
   await step("a late response closes no other dialog, and a late rejection is reported", async () => {
     await lin.open("#/videos");
     const edit = async (title) => {
@@ -46,7 +69,8 @@ export async function formsStory({ browser, home, out, sample, step }) {
       // Nor does a tap beside it.
       await lin.page.mouse.click(2, 2);
       assert.equal(await lin.field("Title").inputValue(), "Four friends again");
-      await lin.press("Close");
+      await (problem ? lin.page.keyboard.press("Escape") : lin.press("Close"));
+      await lin.press("Discard");
     }
   });
   lin.hasNoErrors(403);

@@ -21,6 +21,8 @@ export const pageVisit = new Store(null);
 export const query = new Store(readQuery());
 /** What is open beside the page, such as `"comments"`. Back closes it. */
 export const panel = new Store(null);
+/** @type {Store<((isLeaving: boolean) => void) | null>} Takes the answer while ui/leaving.js asks its question. */
+export const leaveRequest = new Store(null);
 
 /** How many pages of the app lie before this one in the browser's history. */
 let depth = 0;
@@ -60,9 +62,32 @@ export function canGoBack() {
 
 /** Goes back within the app, or to `fallback` if this was its first page. */
 export function goBack(fallback) {
-  if (depth === 0) return go(fallback, { isReplacing: true });
+  if (depth === 0) return leaveSafely(document, () => go(fallback, { isReplacing: true }));
   if (!isGoingBack) history.back();
   isGoingBack = true;
+}
+
+/**
+ * Returns whether `part` has an element that is marked with `data-unsaved`, as `Form` does.
+ * @param {ParentNode} part
+ */
+export function hasUnsavedWork(part) {
+  return part.querySelector("[data-unsaved]") !== null;
+}
+
+/**
+ * Calls `leave`, but asks first if `part` has unsaved work. Calls `stay` if the user keeps it.
+ * @param {ParentNode} part
+ * @param {() => void} leave
+ * @param {() => void} [stay]
+ */
+export function leaveSafely(part, leave, stay) {
+  if (!hasUnsavedWork(part)) return leave();
+  leaveRequest.value = (isLeaving) => {
+    leaveRequest.value = null;
+    if (isLeaving) leave();
+    else stay?.();
+  };
 }
 
 export function openPanel(name) {
@@ -111,16 +136,28 @@ function enterEntry() {
   pageVisit.value = history.state.page ?? history.state.visit;
 }
 
+/** A link makes an entry without a state. */
+function numberEntry() {
+  if (history.state?.depth !== undefined) return;
+  history.replaceState({ ...history.state, depth: depth + 1, owner: ownerId() }, "");
+}
+
+/** A page cannot keep the browser from moving in its history. It can stay on the screen, and move back. */
+function onMove() {
+  numberEntry();
+  const steps = depth - history.state.depth;
+  if (steps === 0 || (location.hash === address && !isOnPanel)) update();
+  else leaveSafely(document, update, () => history.go(steps));
+}
+
 function update() {
   isGoingBack = false;
+  leaveRequest.value = null;
   // Back from a panel, the same page continues. It may have got another address meanwhile.
   if (isOnPanel && history.state?.depth === depth - 1 && location.hash !== address) {
     history.replaceState(history.state, "", address);
   }
-  // A link makes an entry without a state.
-  if (history.state?.depth === undefined) {
-    history.replaceState({ ...history.state, depth: depth + 1, owner: ownerId() }, "");
-  }
+  numberEntry();
   hideForeignRoute();
   depth = history.state.depth;
   enterEntry();
@@ -137,6 +174,6 @@ function update() {
 history.replaceState({ ...history.state, depth: history.state?.depth ?? 0, panel: undefined, page: undefined }, "");
 enterEntry();
 depth = history.state.depth;
-addEventListener("popstate", update);
-addEventListener("hashchange", update);
+addEventListener("popstate", onMove);
+addEventListener("hashchange", onMove);
 onChanges(["left"], update);

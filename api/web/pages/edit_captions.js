@@ -129,7 +129,7 @@ function Editor({ video, language, track, draft }) {
           : html`<${Spinner} />`
         : html`
       ${cues.length === 0 && html`<p class="hint">${t("captions.none")}</p>`}
-      <${Form} action=${t("save")} onSubmit=${() => (cues.length > 0 || track) && save()}>
+      <${Form} action=${t("save")} onSubmit=${() => (cues.length > 0 || track) && save()} asksToLeave=${false}>
         ${cues.map(
           (cue, at) => html`
           <${CueFields} cue=${cue} number=${at + 1} language=${language} durationS=${durationS} onFocus=${() => {

@@ -139,7 +139,9 @@ function PhotoEditor({ me, onChange }) {
     setAvatar(prepared);
     setRejected(!prepared);
   };
-  const remove = () => {
+  const remove = ({ target }) => {
+    // The form then marks the change as unsaved.
+    target.dispatchEvent(new Event("input", { bubbles: true }));
     onChange(REMOVED);
     setAvatar(REMOVED);
     setRejected(false);

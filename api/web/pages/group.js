@@ -52,7 +52,7 @@ export function NewGroup() {
   };
   return html`
     <${Dialog} title=${t("group.new")} isSheet isSticky>
-      <${Form} action=${t("group.create")} onSubmit=${create} onDone=${open}>
+      <${Form} action=${t("group.create")} onSubmit=${create} onDone=${open} asksToLeave>
         ${earlier && html`<p class="note"><${Icon} name="info" />${t("group.unconfirmed")}</p>`}
         <${NameField} defaultValue=${earlier?.name} />
         <${Friends} chosen=${chosen} onChange=${setChosen} max=${MEMBERS_MAX - 1} />
@@ -113,7 +113,7 @@ export function AddMembers({ details }) {
   };
   return html`
     <${Dialog} title=${t("group.add")} isSheet isSticky>
-      <${Form} action=${t("add")} onSubmit=${add} onDone=${closeModal}>
+      <${Form} action=${t("add")} onSubmit=${add} onDone=${closeModal} asksToLeave>
         <p class="hint">${t("group.historyHint")}</p>
         <${Friends} chosen=${chosen} onChange=${setPicked} max=${MEMBERS_MAX - members.length} excluded=${members} />
       <//>

@@ -7,7 +7,10 @@ import { Icon } from "./icon.js";
 import { markPlace } from "./modal.js";
 import { showNotice } from "./notice.js";
 import "./keyboard.js";
+// It must be there when the network is not.
+import "./leaving.js";
 import { me } from "../lib/me.js";
+import { hasUnsavedWork } from "../lib/route.js";
 import { site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { explain, t } from "../lib/texts.js";
@@ -21,8 +24,10 @@ const PASSWORD_MAX = 128;
  *
  * `onDone(result, form)` closes or leaves the form after a success, unless the user has gone elsewhere. `isEditor`: the
  * form can be saved repeatedly, so it marks unsaved changes, and stays if it was edited during the request.
+ *
+ * The app asks before it leaves an edited editor, or a text area with unsent text. `asksToLeave` replaces that rule.
  */
-export function Form({ action, onSubmit, onDone, isEditor, isSecondary, children }) {
+export function Form({ action, onSubmit, onDone, isEditor, isSecondary, asksToLeave, children }) {
   const [isWaiting, setWaiting] = useState(false);
   const [failure, setFailure] = useState(null);
   const [isUnsaved, setUnsaved] = useState(false);
@@ -34,14 +39,22 @@ export function Form({ action, onSubmit, onDone, isEditor, isSecondary, children
   useEffect(() => {
     if (failure && !failure.field && !isEdited.current) button.current.scrollIntoView({ block: "nearest" });
   }, [failure]);
-  const onInput = () => {
+  const onInput = ({ target, currentTarget: form }) => {
     isEdited.current = true;
     setUnsaved(true);
+    // Browsers fill in passwords by themselves.
+    if (target.type === "password") return;
+    if (asksToLeave ?? isEditor) form.toggleAttribute("data-unsaved", true);
+    else if (asksToLeave !== false && target.matches("textarea"))
+      form.toggleAttribute("data-unsaved", target.value !== "");
   };
   const submit = async (event) => {
     event.preventDefault();
     const form = event.currentTarget;
     const isHere = markPlace();
+    const hadWork = form.hasAttribute("data-unsaved");
+    // The user need not wait for the response.
+    form.removeAttribute("data-unsaved");
     isEdited.current = false;
     setWaiting(true);
     setFailure(null);
@@ -49,9 +62,13 @@ export function Form({ action, onSubmit, onDone, isEditor, isSecondary, children
       const result = await onSubmit(Object.fromEntries(new FormData(form)), form);
       setUnsaved(isEdited.current);
       if (isEditor && isEdited.current) setFailure({ text: "editedWhileSaving" });
-      else if (isHere()) onDone?.(result, form);
+      else if (isHere()) {
+        form.removeAttribute("data-unsaved");
+        onDone?.(result, form);
+      }
     } catch (error) {
       setFailure(error);
+      if (hadWork) form.toggleAttribute("data-unsaved", true);
       // The end of a session has a notice of its own.
       if (!isHere() && error.status !== 401) showNotice(explain(error));
       if (error.field && !isEdited.current) form.elements.namedItem(error.field)?.focus();
@@ -183,3 +200,5 @@ export function OwnPassword({ label = t("password"), name = "password" }) {
   if (useStore(me)?.has_password === false) return html`<input type="hidden" name=${name} value="" />`;
   return html`<${PasswordField} label=${label} name=${name} />`;
 }
+
+addEventListener("beforeunload", (event) => hasUnsavedWork(document) && event.preventDefault());
