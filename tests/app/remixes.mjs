@@ -57,7 +57,7 @@ async function postPhotos(person, { maya, source, ffmpeg, out, step }) {
     );
   });
 
-  await step("the draft that she had before follows, and she is told why her post cannot be saved", async () => {
+  await step("the draft that she had before follows, her post counts its photos, and cannot be saved", async () => {
     await person.button("Post another one").click();
     await person.sees("source.mp4");
     await person.button("Discard draft").click();
@@ -65,6 +65,9 @@ async function postPhotos(person, { maya, source, ffmpeg, out, step }) {
     await person.reads("A video can be up to 10:00 long");
     await glanceAt(person, "limits", out);
     await person.open(`#/video/${(await newestOf(maya)).id}`);
+    await person.button("Photo 1 of 2").click();
+    await person.button("Photo 2 of 2").waitFor();
+    await glanceAt(person, "photo-post", out);
     await person.choose("Save video");
     await person.reads("someone else’s video, which doesn’t allow saving");
     await glanceAt(person, "not-savable", out);

@@ -22,6 +22,7 @@ import {
   isUnplayable,
   isVeiled,
   isWithheld,
+  photoCountOf,
   reloadVideo,
   statusOf,
   viewsOf,
@@ -98,7 +99,7 @@ export function Slide({ video, player, screen, isCurrent, reason, reposted_by })
             : html`<${State} name=${isCurrent ? state : "playing"} video=${video} player=${player} />`
         }
         <${Caption} video=${video} reason=${reason} reposter=${reposted_by}>
-          ${!hasVeil && html`<${Playback} video=${video} reason=${reason} element=${isCurrent ? player.element : null} />`}
+          ${!hasVeil && html`<${Playback} video=${video} reason=${reason} player=${isCurrent ? player : null} />`}
         <//>
         <${Actions} video=${video} reason=${reason} />
         ${isCurrent && !hasVeil && html`<${Timeline} player=${player} />`}
@@ -347,10 +348,13 @@ function Actions({ video, reason }) {
 }
 
 /**
- * Shows captions and their button, offers full screen for a wide video, and shows a speed other than the normal one.
+ * Shows captions and their button, counts photos, offers full screen for a wide video, and shows an unusual speed.
  * @param {Props} props
  */
-function Playback({ video, reason, element }) {
+function Playback({ video, reason, player }) {
+  const element = player?.element ?? null;
+  const total = photoCountOf(video);
+  const photos = useModule("feed/photos.js", total > 1, element);
   const captions = useModule("feed/captions.js", video.captions.length > 0, element);
   useModule("feed/decoder.js", video.sources.at(-1)?.kind === "av1", element);
   const chosen = useStore(speed);
@@ -361,6 +365,7 @@ function Playback({ video, reason, element }) {
   return html`
     ${captions && html`<${captions.FeedCaptions} video=${video} element=${element} />`}
     <div class="playback">
+      ${photos && html`<${photos.PhotoCounter} total=${total} player=${player} />`}
       ${captions && html`<${captions.CaptionsButton} />`}
       ${canExpand && button("expand", t("fullscreen"), () => toggleFullscreen(video))}
       ${chosen !== 1 && button("speed", t("speed.value", { speed: chosen }), openMenu)}

@@ -4,15 +4,14 @@ import { AVI_TYPE, readAvi, readAviSize, writeAvi } from "./avi.js";
 import { accountStore } from "./changes.js";
 import { site } from "./site.js";
 import { choosePhotos, removeVideo, upload } from "./uploads.js";
+import { PHOTOS_MAX, PHOTO_MS } from "./video.js";
 
 /** @typedef {{ width: number, height: number }} Size */
 
-export const PHOTO_MS = 3_000;
 const SHORT_SIDE_PX = 720;
 const LONG_SIDE_PX = 1280;
 /** A phone fills its screen with a narrower video, and cuts off its sides. */
 const UNCUT_RATIO = 3 / 4;
-const PHOTOS_MAX = 20;
 const JPEG_QUALITY = 0.9;
 const IDLE = { left: 0, unreadable: [], excess: 0 };
 

@@ -2,9 +2,10 @@
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 
 import { isolated } from "../lib/direction.js";
-import { PHOTO_MS, addPhotos, adding, loadPhotos, moved, photosMax, photosOf, setPhotos } from "../lib/photos.js";
+import { addPhotos, adding, loadPhotos, moved, photosMax, photosOf, setPhotos } from "../lib/photos.js";
 import { useStore } from "../lib/store.js";
 import { language, t } from "../lib/texts.js";
+import { PHOTO_MS } from "../lib/video.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 

@@ -15,7 +15,7 @@ import { account } from "../lib/account.js";
 import { onChanges } from "../lib/changes.js";
 import { importModule } from "../lib/code.js";
 import { useMe } from "../lib/me.js";
-import { PHOTO_MS, addPhotos, adding, frameOf, hasChosenPhotos, photosMax, stopAdding } from "../lib/photos.js";
+import { addPhotos, adding, frameOf, hasChosenPhotos, photosMax, stopAdding } from "../lib/photos.js";
 import { useRemixSource } from "../lib/remix_source.js";
 import { recipeOf } from "../lib/remixes.js";
 import { go } from "../lib/route.js";
@@ -41,6 +41,7 @@ import {
   upload,
   withdraw,
 } from "../lib/uploads.js";
+import { PHOTO_MS } from "../lib/video.js";
 import { CompletingArea } from "../ui/completion.js";
 import { Excess, useLimit } from "../ui/excess.js";
 import { html } from "../ui/html.js";
@@ -276,13 +277,13 @@ function DraftState(draft) {
   return html`<small>${t(isKept ? "draft.kept" : "draft.keeping")}</small>`;
 }
 
-function Progress({ file, source, step, sent, isMoving, isWaiting, failure }) {
+function Progress({ file, source, step, sent, isMoving, isWaiting, waitsFor, failure }) {
   const bytes = file?.size ?? source.size ?? sent;
   const percent = Math.floor((100 * sent) / bytes) || 0;
   const size = sizeOf(bytes);
   const part = t("upload.part", { sent: sizeOf(Math.max(sent, 1)), size });
   let state = [t("upload.paused", { percent }), part, "is-waiting"];
-  if (isWaiting) state = [t("upload.waiting"), t("upload.waitingHint"), "is-waiting"];
+  if (isWaiting) state = [t(`outbox.${waitsFor}`), t("upload.waitingHint"), "is-waiting"];
   else if (step === "checking") state = [t("checking"), size];
   else if (isMoving || step === "sending") state = [t("sending", { percent }), part];
   else if (failure || sent === 0) return html`<small>${size}</small>`;
