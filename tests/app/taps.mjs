@@ -4,7 +4,7 @@ import { strict as assert } from "node:assert";
 
 import { NO_DELAY } from "./delays.mjs";
 import { operate } from "./community.mjs";
-import { PHONE, Person, loggedIn } from "./people.mjs";
+import { DESKTOP, PHONE, Person, loggedIn } from "./people.mjs";
 import { register, until } from "./sample.mjs";
 
 const GAP_MS = 220;
@@ -73,7 +73,7 @@ async function handsOf({ context, page }) {
   };
 }
 
-export async function tapsStory({ browser, home, sample, step }) {
+export async function tapsStory({ browser, home, out, sample, step }) {
   const { emil, maya, noa, lin } = sample;
   const client = await register(home.url, "ida");
   const prepare = async (context) => {
@@ -269,6 +269,51 @@ export async function tapsStory({ browser, home, sample, step }) {
     await page.locator(".case").nth(4).waitFor();
     const sent = await tapEach(".cards .buttons", at("#/moderation"));
     assert.ok(sent.length > 0, "no decision was sent");
+  });
+
+  const inDialog = (name) => page.getByRole("dialog").getByRole("button", { name });
+  const tapOnce = async (button, write) => {
+    const sent = await doubleTap(button);
+    assert.deepEqual(
+      sent.map((it) => it.replace(/\d+/g, "*")),
+      write ? [write] : [],
+    );
+  };
+
+  await step("so do the site's settings, their history, invitations and roles", async () => {
+    await operate("user", "role", "ida", "admin");
+    await ida.open("#/admin/settings");
+    await page.reload();
+    await tapOnce(ida.field("Messages only between friends"), "PUT admin/settings/chat.friends_only");
+    for (const name of ["Harbour", "Wanderfreunde"]) {
+      await tapOnce(page.getByRole("button", { name: /^Site name/ }));
+      await ida.field("Site name").fill(name);
+      await tapOnce(inDialog("Save"), "PUT admin/settings/site.name");
+    }
+    await tapOnce(page.getByRole("button", { name: /^Site name/ }));
+    await tapOnce(inDialog("Use the default"), "PUT admin/settings/site.name");
+    await ida.open("#/admin/history");
+    await tapOnce(ida.button("Undo"), "PUT admin/settings/site.name");
+
+    await ida.open("#/moderation/invites");
+    await tapOnce(ida.button("New invitation"));
+    await tapOnce(inDialog("Create"), "POST invites");
+    await ida.press("Done");
+    await tapOnce(ida.button("Revoke"));
+    await tapOnce(inDialog("Revoke"), "DELETE invites/*");
+
+    await ida.open(`#/moderation/user/${noa.id}`);
+    await tapOnce(ida.button("Change role"));
+    await tapOnce(inDialog("Moderator"));
+    await tapOnce(inDialog("Change role"), "PUT users/*/role");
+  });
+
+  await step("the sidebar shows the site's whole name", async () => {
+    await page.setViewportSize(DESKTOP.viewport);
+    const name = page.getByRole("navigation").getByText("Wanderfreunde");
+    await name.waitFor();
+    await page.getByRole("navigation").screenshot({ path: `${out}/sidebar.jpg` });
+    assert.ok(await name.evaluate((it) => it.scrollWidth <= it.clientWidth));
   });
   ida.hasNoErrors();
   await ida.context.close();

@@ -9,6 +9,9 @@ import { siteName } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 
+/** The sidebar shows a longer site name in smaller letters. */
+const SHORT_NAME_MAX = 10;
+
 /** The numbers of unread `messages`, `requests` and `notifications`, and the badge's `total`: see lib/unread.js. */
 export const unread = accountStore({ messages: 0, requests: 0, notifications: 0, total: 0 });
 /** Whether the account may use the moderation console: see lib/me.js. */
@@ -25,7 +28,7 @@ export function Navigation() {
   return html`
     ${hasMark && html`<header class="site-mark brand ${isHome ? "is-over" : ""}"><${Icon} name="logo" /><span>${name}</span></header>`}
     <nav aria-label=${t("mainMenu")}>
-      <a class="brand" href="#/" aria-label=${name} tabindex="-1"><${Icon} name="logo" /><b>${name}</b></a>
+      <a class="brand" href="#/" aria-label=${name} tabindex="-1"><${Icon} name="logo" /><b class=${name.length > SHORT_NAME_MAX ? "is-long" : ""}>${name}</b></a>
       <${Entry} icon="home" to="" isHere=${isHome} onClick=${() => !page && forYou.restart()}>
         ${t("home")}
       <//>
