@@ -82,6 +82,19 @@ export async function relationsStory({ browser, home, out, sample, step }) {
     assert.notEqual(saved.avatar_url, before.avatar_url);
   });
 
+  await step("a profile that is open shows that her own request was approved", async () => {
+    await fan.call("PATCH", "me/privacy", { private: true });
+    await iris.open(`#/user/${fan.id}`);
+    await iris.button("Follow").click();
+    await until(
+      () => fan.call("GET", "me/follow-requests"),
+      ({ items }) => items.length > 0,
+    );
+    await iris.button("Requested").waitFor();
+    await fan.call("PUT", `me/follow-requests/${owner.id}`);
+    await iris.button("Following").waitFor();
+  });
+
   iris.hasNoErrors(400);
   otto.hasNoErrors();
   for (const person of [iris, otto]) await person.context.close();
