@@ -239,7 +239,12 @@ function failureOf(list) {
     ${list !== newest && isCutOff.value && html`<a class="button main" href="#/latest">${t("watchLatest")}</a>`}
     <button class="button" onClick=${() => (isEmpty ? list.showNewest() : list.more())}>${t("retry")}</button>
   `;
-  return { icon: "warning", title: failure.status ? "videosFailed" : "noConnection", hint: explain(failure), action };
+  return {
+    icon: "warning",
+    title: failure.isUnanswered ? "noConnection" : "videosFailed",
+    hint: explain(failure),
+    action,
+  };
 }
 
 /**

@@ -1,7 +1,7 @@
 // What a slide shows in place of a video that has no file to play. Only its author and moderators get such a video.
 import { useEffect } from "preact/hooks";
 
-import { t } from "../lib/texts.js";
+import { t, translateReason } from "../lib/texts.js";
 import { isOwn, isUnplayable, whyUnavailable } from "../lib/video.js";
 import { html } from "../ui/html.js";
 import { showDialog } from "../ui/later.js";
@@ -24,7 +24,7 @@ export function Unplayable({ video, player }) {
     taken_down: [t("told.take_down"), html`<a class="button" href="#/settings/status">${t("seeWhy")}</a>`],
     needs_consent: [t("consent.waiting"), opening("consent.decide", "pages/consent#ConsentDialog")],
     source_unavailable: [t(whyUnavailable(video)), ownPart],
-    failed: [html`${t("processingFailed")}<br />${video.failure_reason}`, ownPart],
+    failed: [html`${t("processingFailed")}<br />${translateReason(video.failure_reason)}`, ownPart],
     processing: [t("processing")],
   }[video.status];
   return html`<div class="failure"><p>${text}</p>${action}</div>`;

@@ -26,7 +26,7 @@ const BLANK = { step: "choosing", failure: null };
  * `batch` has the items of the last start, and `current` is being sent.
  */
 export const job = accountStore(BLANK);
-/** The bytes of the current item that are `sent`, and whether the job `isWaiting` for the site. */
+/** The bytes of the current item that are `sent`, and whether the job `isWaiting`, and what it `waitsFor`. */
 export const progress = accountStore({});
 let running = new AbortController();
 
@@ -145,7 +145,7 @@ async function withinRateLimit(run, { signal, report }) {
     } catch (failure) {
       if (failure.code !== RATE_LIMITED) throw failure;
       const pause = Math.max(failure.retryAt - Date.now(), 1_000);
-      report({ isWaiting: pause > 3_000 });
+      report({ isWaiting: pause > 3_000, waitsFor: "server" });
       await new Promise((resolve) => setTimeout(resolve, pause));
     }
   }

@@ -173,13 +173,13 @@ function Sending({ batch, current }) {
 }
 
 function Progress({ batch, at }) {
-  const { sent = 0, isWaiting } = useStore(progress);
+  const { sent = 0, isWaiting, waitsFor } = useStore(progress);
   const value = bytesOf(batch.slice(0, at)) + sent;
   const max = bytesOf(batch);
   return html`
     <section class="card">
       <header>
-        <h2 role="status">${isWaiting ? t("upload.waiting") : t("import.sending", { number: at + 1, count: batch.length })}</h2>
+        <h2 role="status">${isWaiting ? t(`outbox.${waitsFor}`) : t("import.sending", { number: at + 1, count: batch.length })}</h2>
         <button class="button small" onClick=${() => review()}>${t("import.pause")}</button>
       </header>
       <progress value=${value} max=${max} aria-label=${t("import")}></progress>

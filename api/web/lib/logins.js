@@ -35,7 +35,7 @@ export async function visitProvider(purpose) {
   const asksAgain = purpose !== "login" || needsReauthentication.value;
   const body = { app_url: home, reauthenticate: asksAgain || undefined };
   const { url, ceremony } = await request("POST", "v1/oidc/authorizations", { body, ...SLOW });
-  if (!/^https?:/.test(url)) throw new Failure({});
+  if (!/^https?:/.test(url)) throw new Failure({ status: 502, detail: "the provider's address is invalid" });
   sessionStorage.setItem(STORED, JSON.stringify({ ceremony, purpose, route: location.hash.slice(1) }));
   location.assign(url);
 }

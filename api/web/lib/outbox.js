@@ -186,7 +186,7 @@ function handleFailure(entry, failure) {
 /** `notBefore` makes every tab honour `Retry-After`. Only a rate limit holds at all nodes, and so for its whole time. */
 function postpone({ key }, failure) {
   const notBefore = failure.code === RATE_LIMITED ? Number(failure.retryAt) : Date.now() + (failure.backoffMs || 0);
-  update(key, { waitsFor: failure.code ? "server" : "network", notBefore });
+  update(key, { waitsFor: failure.isUnanswered ? "network" : "server", notBefore });
   return failure;
 }
 

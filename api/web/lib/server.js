@@ -56,6 +56,8 @@ export class Failure extends Error {
   text = undefined;
   /** A translated text that replaces the usual one, such as one that names a person. */
   explanation = undefined;
+  /** The status of a response without a problem object, as from a proxy. */
+  proxyStatus = 0;
 
   constructor({ status = 0, code = 0, name = "", detail = "", errors = [] }) {
     super(errors[0]?.detail ?? detail);
@@ -65,6 +67,11 @@ export class Failure extends Error {
     this.field = errors[0]?.field;
     /** The feature is unavailable until all nodes are upgraded. */
     this.isUpgrading = name === "upgrade_in_progress";
+  }
+
+  /** Nothing has responded, not even a proxy. */
+  get isUnanswered() {
+    return !this.status && !this.code && !this.proxyStatus;
   }
 
   /** The id in the request is unknown or malformed. */
@@ -204,6 +211,7 @@ export function checked(status, body, retryAfter) {
   if (status < 300 && body) return body;
   // A response without a problem object comes from a proxy.
   const failure = new Failure(body?.code ? { ...body, status } : { detail: `status ${status}` });
+  if (!failure.code) failure.proxyStatus = status;
   failure.backoffMs = Math.min(Number(retryAfter) * 1_000, BACKOFF_MAX_MS);
   if (Number(retryAfter)) failure.retryAt = new Date(Date.now() + retryAfter * 1_000);
   throw failure;

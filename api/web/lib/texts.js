@@ -2,9 +2,13 @@
 import { fetchFile } from "./code.js";
 import { isolated } from "./direction.js";
 import { Store, persistentStore } from "./store.js";
+import { clock } from "./times.js";
 
 const DAILY_QUOTA = 3061;
 const FILE_BARRED = 3045;
+const TOO_LONG = 3014;
+/** The texts for those statuses of a proxy that mean the same as a node's. */
+const PROXY_TEXTS = { 408: "error4005", 413: "error4003", 429: "error4004" };
 /** After a rejection, a longer wait is shown as a time of day. */
 const SHORT_WAIT_MS = 60_000;
 
@@ -71,6 +75,14 @@ export function reasonOf(action) {
   return reason_key in locale.value.texts ? t(reason_key) : reason;
 }
 
+/**
+ * Returns the server's reason for rejecting a video, in the reader's language if the app knows it.
+ * @param {string} reason
+ */
+export function translateReason(reason) {
+  return describeLimit(reason) ?? reason;
+}
+
 /** Reports why a request failed, and what to do. `quota` names the daily quota that applies to the request, if any. */
 export function explain(failure, quota) {
   if (failure.explanation) return failure.explanation;
@@ -90,11 +102,25 @@ function causeOf(failure) {
   if (failure.field === "muted_words") return t("mutedWords.wrong");
   const id = failure.code === FILE_BARRED && failure.message.match(/video (\d+)$/)?.[1];
   if (id) return t("fileBarredBy", { id });
+  if (failure.code === TOO_LONG) return describeLimit(failure.message) ?? t("error3014");
+  const status = failure.proxyStatus;
+  if (status) return t(PROXY_TEXTS[status] ?? (status >= 500 ? "proxyFailed" : "proxyAnswered"), { status });
+  if (failure.isUnanswered) return t("error0");
   const name = `error${failure.code}`;
-  if (name in locale.value.texts) return t(name);
+  if (failure.code && name in locale.value.texts) return t(name);
   if (failure.status >= 500) return t("error5001");
+  if (!failure.status || !failure.code) return t(navigator.onLine === false ? "error0" : "appFailed");
   // The server's text is always English, but it is better than none.
-  return failure.code ? failure.message : t("error0");
+  return failure.message;
+}
+
+/**
+ * Returns the text for a video that is too long, if the server's `message` is about that.
+ * @param {string} [message]
+ */
+function describeLimit(message) {
+  const seconds = message?.match(/shorten it to (\d+) s or less$/)?.[1];
+  return seconds && t("videoTooLong", { time: clock(1_000 * Number(seconds)) });
 }
 
 async function loadLocale() {

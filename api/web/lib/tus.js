@@ -19,12 +19,12 @@ const UPLOAD_NOT_FOUND = 3093;
 
 /**
  * Sends what the upload `id` lacks of `file`, and returns its id. Creates an upload if there is none, or it has expired.
- * `report` gets changes of `id`, `sent` (bytes) and `isWaiting`. Throws only rejections, and when `signal` aborts.
- * `creation` has further headers for a new upload.
+ * `report` gets changes of `id`, `sent` (bytes), `isWaiting` and `waitsFor` ("network" or "server"). Throws only
+ * rejections, and when `signal` aborts. `creation` has further headers for a new upload.
  */
 export async function transfer(file, id, { signal, report, creation = {} }) {
   const sendRequest = (send) => persistently(send, { signal, report });
-  const onSilence = () => report({ isWaiting: true });
+  const onSilence = () => report({ isWaiting: true, waitsFor: "network" });
   /** Unknown after a failure. */
   let offset;
   let chunkBytes = CHUNK_BYTES;
@@ -107,8 +107,8 @@ export async function persistently(send, { signal, report }) {
       if (signal.aborted || failure.isRejection || !(failure instanceof Failure)) throw failure;
       // Every node was tried. Waiting would look like a lost connection.
       if (failure.code === DISK_LOW) throw failure;
+      report({ isWaiting: true, waitsFor: failure.isUnanswered ? "network" : "server" });
     }
-    report({ isWaiting: true });
     await new Promise((resolve) => {
       const over = AbortSignal.any([signal, AbortSignal.timeout(PAUSE_MS)]);
       over.addEventListener("abort", resolve);

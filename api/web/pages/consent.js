@@ -5,7 +5,7 @@ import { confirmDelete } from "./delete_video.js";
 import { asUser, call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { cacheVideo } from "../lib/records.js";
-import { t } from "../lib/texts.js";
+import { t, translateReason } from "../lib/texts.js";
 import { Dialog } from "../ui/dialog.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
@@ -30,7 +30,7 @@ export function Consent({ video, onAgreed, onDeleted }) {
   };
   return html`
     <div class="stack consent">
-      ${video.failure_reason && html`<p class="problem">${t("processingFailed")}<br />${video.failure_reason}</p>`}
+      ${video.failure_reason && html`<p class="problem">${t("processingFailed")}<br />${translateReason(video.failure_reason)}</p>`}
       <div class="warning" role="alert"><${Icon} name="warning" /><p>${t("consent.risk")}</p></div>
       <p class="hint">${t("consent.advice")}</p>
       <button class="button main" disabled=${isWaiting} onClick=${() => confirmDelete(video, onDeleted)}>${t("deleteVideo")}</button>

@@ -10,7 +10,7 @@ import { useRecords } from "../lib/records.js";
 import { useSchedules } from "../lib/schedules.js";
 import { reachable } from "../lib/server.js";
 import { useFeature } from "../lib/site.js";
-import { t } from "../lib/texts.js";
+import { t, translateReason } from "../lib/texts.js";
 import { seconds } from "../lib/times.js";
 import { reloadVideo, whyUnavailable } from "../lib/video.js";
 import { Form } from "../ui/form.js";
@@ -48,7 +48,7 @@ export function Processing({ video, onDeleted }) {
   if (video.status === "needs_consent") return html`<${Consent} video=${video} onDeleted=${onDeleted} />`;
   if (video.status === "failed") {
     return html`
-      <p class="problem" role="alert">${t("processingFailed")}<br />${video.failure_reason}</p>
+      <p class="problem" role="alert">${t("processingFailed")}<br />${translateReason(video.failure_reason)}</p>
       <${OwnPartButton} video=${video} />
     `;
   }

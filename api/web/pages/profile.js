@@ -141,7 +141,11 @@ function Placeholder({ failure, onRetry }) {
   if (!failure) return html`<div class="page empty"><${Spinner} /></div>`;
   const [title, hint, action] = failure.isNotFound
     ? [t("profileGone"), t("goneHint"), html`<a class="button" href="#/">${t("watchOthers")}</a>`]
-    : [t("noConnection"), explain(failure), html`<button class="button" onClick=${onRetry}>${t("retry")}</button>`];
+    : [
+        t(failure.isUnanswered ? "noConnection" : "profileFailed"),
+        explain(failure),
+        html`<button class="button" onClick=${onRetry}>${t("retry")}</button>`,
+      ];
   return html`
     <div class="page profile">
       <div class="bar"><${BackButton} parent="/" /></div>

@@ -1,5 +1,5 @@
 // Menu items for use outside of the site: the code that embeds a video, and RSS feeds.
-import { Failure, home, withFailover } from "../lib/server.js";
+import { Failure, checked, home, withFailover } from "../lib/server.js";
 import { site } from "../lib/site.js";
 import { t } from "../lib/texts.js";
 import { CopyDialog } from "../ui/copy_dialog.js";
@@ -35,7 +35,8 @@ function fetchOwn(path, missing) {
   return withFailover(async (node, signal) => {
     const response = await fetch(node + path, { signal }).catch(() => null);
     if (response?.status === 404) return showNotice(t(missing));
-    if (!response?.ok) throw new Failure({});
+    if (!response) throw new Failure({});
+    if (!response.ok) checked(response.status, await response.json().catch(() => null));
     return response.text();
   });
 }

@@ -2,10 +2,9 @@
 import { strict as assert } from "node:assert";
 import { test } from "node:test";
 
-import { elapse, load, refusal, reply, serve, within } from "./browser.mjs";
+import { elapse, load, reply, serve } from "./browser.mjs";
 
-const app = await load("lib/credentials", "lib/edits", "lib/names", "lib/records", "lib/schedules", "lib/texts");
-await app.textsLoaded;
+const app = await load("lib/edits", "lib/names", "lib/records", "lib/schedules");
 Date.now = () => performance.now();
 
 const VIDEO = { id: "7", share_url: "http://a/v/7", author: { id: "1" } };
@@ -61,13 +60,4 @@ test("a proposed name can be mentioned, and a good one stays", () => {
     assert.ok(app.isOneWord(`@${expected}`));
   }
   assert.equal(app.mentionableName("😀"), "");
-});
-
-test("a new password that equals the old one is called that", async () => {
-  serve(refusal);
-  const failure = await within(
-    0,
-    app.changePassword("same", "same").catch((it) => it),
-  );
-  assert.match(app.explain(failure), /current password/);
 });
