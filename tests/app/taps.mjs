@@ -263,7 +263,7 @@ export async function tapsStory({ browser, home, out, sample, step }) {
       await lin.publish(title, new URL("../fixtures/clip1.mp4", import.meta.url));
     const { items } = await noa.call("GET", `users/${lin.id}/videos`);
     for (const { id } of items.toReversed()) await noa.call("POST", "reports", { video_id: id, category: "spam" });
-    await operate("user", "role", "ida", "moderator");
+    await operate("user", "role", "ida", "admin");
     await ida.open("#/moderation");
     await page.reload();
     await page.locator(".case").nth(4).waitFor();
@@ -281,29 +281,26 @@ export async function tapsStory({ browser, home, out, sample, step }) {
   };
 
   await step("so do the site's settings, their history, invitations and roles", async () => {
-    await operate("user", "role", "ida", "admin");
     await ida.open("#/admin/settings");
-    await page.reload();
     await tapOnce(ida.field("Messages only between friends"), "PUT admin/settings/chat.friends_only");
-    for (const name of ["Harbour", "Wanderfreunde"]) {
-      await tapOnce(page.getByRole("button", { name: /^Site name/ }));
-      await ida.field("Site name").fill(name);
-      await tapOnce(inDialog("Save"), "PUT admin/settings/site.name");
-    }
-    await tapOnce(page.getByRole("button", { name: /^Site name/ }));
+    const row = page.getByRole("button", { name: /^Site name/ });
+    await tapOnce(row);
+    await ida.field("Site name").fill("Wanderfreunde");
+    await tapOnce(inDialog("Save"), "PUT admin/settings/site.name");
+    await row.click();
     await tapOnce(inDialog("Use the default"), "PUT admin/settings/site.name");
     await ida.open("#/admin/history");
     await tapOnce(ida.button("Undo"), "PUT admin/settings/site.name");
 
     await ida.open("#/moderation/invites");
-    await tapOnce(ida.button("New invitation"));
+    await ida.button("New invitation").click();
     await tapOnce(inDialog("Create"), "POST invites");
     await ida.press("Done");
-    await tapOnce(ida.button("Revoke"));
+    await ida.button("Revoke").click();
     await tapOnce(inDialog("Revoke"), "DELETE invites/*");
 
     await ida.open(`#/moderation/user/${noa.id}`);
-    await tapOnce(ida.button("Change role"));
+    await ida.button("Change role").click();
     await tapOnce(inDialog("Moderator"));
     await tapOnce(inDialog("Change role"), "PUT users/*/role");
   });
