@@ -247,6 +247,8 @@ export async function tapsStory({ browser, home, out, sample, step }) {
     await doubleTap(ida.button("Remove line 1"));
     const lines = await page.locator(".cue textarea").evaluateAll((all) => all.map((it) => it.value));
     assert.deepEqual(lines, ["two", "three"]);
+    await ida.button("Remove line 2").press("Enter");
+    await ida.button("Remove line 2").waitFor({ state: "detached" });
   });
 
   await step("each button of Your posts and of the moderators' queue writes at most once", async () => {

@@ -85,6 +85,8 @@ let last = null;
 let down = null;
 /** @type {Point | null} */
 let mouse = null;
+/** @type {string | null} The key that will cause the next click. A screen reader clicks without one. */
+let key = null;
 let timer;
 const mutations = new MutationObserver(refresh);
 
@@ -181,12 +183,19 @@ function onClick(event) {
 function onKeyClick(event) {
   // A tapped label passes its click on to its input.
   if (!event.isTrusted || (last?.point && event.target instanceof HTMLInputElement)) return;
-  if (last && !last.point && last.blocks(null, event.timeStamp)) ignore(event);
+  const cause = key;
+  key = null;
+  // Enter was checked when it went down.
+  const isBlocked = cause !== "Enter" && last && !last.point && last.blocks(null, event.timeStamp);
+  // A screen reader moves the focus itself, so a change of that counts only right after the last press.
+  const isIntended = !cause && last?.hasChanged && event.timeStamp > last.time + SETTLE_MS;
+  if (isBlocked && !isIntended) ignore(event);
   else watch(new Press(null));
 }
 
 /** @param {KeyboardEvent} event */
 function onKeyDown(event) {
+  key = ["Enter", " "].includes(event.key) ? event.key : null;
   // It presses a button only when it is released.
   if (event.key === " " && !last?.point) return;
   if (event.key !== "Enter" || event.isComposing || event.shiftKey) return watch(null);

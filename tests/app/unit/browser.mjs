@@ -185,7 +185,7 @@ const globals = {
   window: globalThis,
   crypto: { getRandomValues: (numbers) => numbers.map(() => Math.random() * 256) },
   performance: { now: () => now, getEntriesByType: () => [] },
-  setTimeout: (run, ms, ...values) => addTimer(() => run(...values), ms),
+  setTimeout: (run, ms = 0, ...values) => addTimer(() => run(...values), ms),
   setInterval: (run, ms) => addTimer(run, ms, ms),
   clearTimeout: (timer) => timers.delete(timer),
   clearInterval: (timer) => timers.delete(timer),
