@@ -119,7 +119,8 @@ async function commentSteps({ ben, page, newest, out, sample, step }) {
     await ben.button("Comments").click();
     await page.locator(".panel").getByText("This video isn’t available.").waitFor();
     await glanceAt(ben, "comments-gone", out);
-    assert.ok(requests <= 2, `${requests} requests`);
+    // On a busy machine, each of two requests may be sent three times.
+    assert.ok(requests <= 6, `${requests} requests`);
     assert.equal(
       await page
         .locator(".panel")

@@ -21,6 +21,8 @@ let current = null;
 let previous = null;
 let waiting = [];
 let timer = null;
+/** @type {Promise<unknown>} Ends with the reports that are on their way. */
+let sending = Promise.resolve();
 /** Grows when the views are forgotten, so that a failed report does not bring them back. */
 let generation = 0;
 
@@ -79,8 +81,14 @@ export function seekView(element) {
   current.position = element.currentTime;
 }
 
-/** Sends the views that have ended. Never fails. A user counts once per video, but a guest's report must not be repeated. */
-export async function reportViews() {
+/** Sends the views that have ended, and waits for earlier reports too. Never fails. */
+export function reportViews() {
+  sending = Promise.all([sending, sendViews()]).then(() => {});
+  return sending;
+}
+
+/** A user counts once per video, but a guest's report must not be repeated. */
+async function sendViews() {
   clearTimeout(timer);
   timer = null;
   if (isCutOff.value) return queue([]);

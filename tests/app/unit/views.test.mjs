@@ -2,7 +2,7 @@
 import { strict as assert } from "node:assert";
 import { test } from "node:test";
 
-import { elapse, load, network, refusal, reply, serve, within } from "./browser.mjs";
+import { delay, elapse, load, network, refusal, reply, serve, within } from "./browser.mjs";
 
 const app = await load("lib/account", "lib/changes", "feed/views");
 app.account.value = { id: "0", token: "token" };
@@ -78,4 +78,18 @@ reports("a report that fails after the history was cleared is not repeated", [4_
   network.handle = () => reply(202);
   // The others are attempts at other nodes.
   network.requests.splice(1);
+});
+
+test("a report ends only after the one that is already on its way", async () => {
+  serve(() => delay(1_000, reply(202)));
+  const video = { id: "1", duration_ms: 30_000 };
+  app.forgetViews();
+  app.measureView(video, { currentTime: 0, duration: 30, readyState: 4, playbackRate: 1 });
+  await elapse(1_000);
+  app.beginView(null);
+  const ended = [];
+  const reports = ["first", "second"].map((name) => app.reportViews().then(() => ended.push(name)));
+  await elapse(999);
+  assert.deepEqual(ended, []);
+  await within(1, Promise.all(reports));
 });
