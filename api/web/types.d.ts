@@ -144,8 +144,9 @@ declare global {
     sent: number;
     /** More bytes are being sent. */
     isMoving: boolean;
-    /** There is no connection. */
+    /** It cannot continue for now. */
     isWaiting: boolean;
+    waitsFor?: "network" | "server";
     failure: any;
   }
 

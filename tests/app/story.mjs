@@ -10,6 +10,7 @@
 // `tests/tests/blackbox/social/app.rs` starts this.
 import { abuseStory } from "./abuse.mjs";
 import { accountStory, upgradeStory } from "./accounts.mjs";
+import { appealsStory } from "./appeals.mjs";
 import { captionsStory } from "./captions.mjs";
 import { chatStory } from "./chat.mjs";
 import { communityStory } from "./community.mjs";
@@ -58,7 +59,7 @@ const STORIES = {
   home: [homeStory],
   imports: [importsStory],
   inbox: [inboxStory, groupsStory],
-  live: [liveStory, relationsStory],
+  live: [liveStory, relationsStory, appealsStory],
   meeting: [meetingStory],
   messages: [conversationsStory],
   outage: [outageStory],

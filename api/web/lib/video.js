@@ -20,8 +20,6 @@ export const REMIX_ICONS = { sound: "note", duet: "duet", stitch: "stitch" };
 export const PHOTO_MS = 3_000;
 export const PHOTOS_MAX = 20;
 
-/** Sound can make a photo post slightly longer than its pictures. */
-const PHOTO_SLACK_MS = 100;
 /** A video that nearly has the shape of a phone's screen fills it, and loses at most this part. */
 const CUT_MAX = 0.16;
 
@@ -36,12 +34,11 @@ export function fillsScreen(video, ratio, screen) {
 }
 
 /**
- * Returns the number of photos in a photo post, or else 0. Any AVI upload has `photo_post`, so its length must fit too.
+ * Returns the number of photos in a photo post, or else 0.
  * @param {Props["video"]} video
  */
 export function photoCountOf({ photo_post, duration_ms }) {
-  const count = Math.round(duration_ms / PHOTO_MS);
-  return photo_post && count <= PHOTOS_MAX && Math.abs(duration_ms - count * PHOTO_MS) <= PHOTO_SLACK_MS ? count : 0;
+  return photo_post ? Math.round((duration_ms ?? 0) / PHOTO_MS) : 0;
 }
 
 /** Returns the icon and text for the reason why other users cannot see a video yet, if there is one. */

@@ -96,7 +96,7 @@ function EditComment({ comment, video }) {
   };
   return html`
     <${Dialog} title=${t("editComment")} onClose=${close} isSticky>
-      <${Form} action=${t("save")} onSubmit=${save} onDone=${close} isEditor>
+      <${Form} action=${t("save")} onSubmit=${save} onDone=${close} isEditor asksToLeave=${false}>
         <${Field} label=${t("target.comment")} name="text" as=${CompletingArea} rows="4" maxlength=${CHARACTERS_MAX} required autofocus
           defaultValue=${initial} onInput=${onInput}
           hint=${comment.pinned && !isOwn(video) ? t("editUnpins") : undefined} />

@@ -94,11 +94,11 @@ test("a phone cuts an upright video to fill its screen, but no photo post", () =
   assert.ok(!fills({}, 3 / 4, 608));
 });
 
-test("photos are counted only in an AVI file that lasts as long as a photo post", () => {
+test("photos are counted only in a photo post", () => {
   const countOf = (duration_ms, photo_post = true) => app.photoCountOf({ duration_ms, photo_post });
   assert.deepEqual(
     [3_000, 6_023, 8_990, 60_000].map((ms) => countOf(ms)),
     [1, 2, 3, 20],
   );
-  assert.deepEqual([countOf(6_000, false), countOf(7_000), countOf(63_000), countOf(undefined)], [0, 0, 0, 0]);
+  assert.deepEqual([countOf(6_000, false), countOf(undefined)], [0, 0]);
 });
