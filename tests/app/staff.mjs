@@ -95,7 +95,7 @@ async function decideAppeals({ ida, olaf, admin, author, video, node, step, look
     await look(olaf, "remaining-suspension");
     await appeal(first);
     await ida.button("Accept appeal").click();
-    await olaf.sees("Your suspension ended");
+    await olaf.page.getByText("Your suspension ended", { exact: true }).nth(1).waitFor();
   });
 
   await step("the card of another appeal says that a suspension keeps the video hidden", async () => {

@@ -139,7 +139,7 @@ function Buttons({ item, version, isClosed, queue, category }) {
     });
   return html`
     <${Field} label=${t("reasonShown")} rows="2" maxlength=${TEXT_MAX} value=${edited ?? suggest(choices[0].kind)}
-      onInput=${(event) => setEdited(event.target.value)} />
+      data-unsaved=${edited && !isClosed ? "" : undefined} onInput=${(event) => setEdited(event.target.value)} />
     ${failure && html`<p class="problem" role="alert">${explain(failure)}</p>`}
     <div class="buttons choices ${isClosed ? "is-closed" : ""}">
       ${isClosed && html`<p role="status">${t("caseClosed")}</p>`}

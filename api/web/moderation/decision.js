@@ -47,6 +47,14 @@ export function suggestReason(kind, category = "other") {
   return hasOwn ? t(`reasonFor.${kind}`) : term("reason", category);
 }
 
+/**
+ * Returns whether only staff read the reason of a decision. Such a reason must not pass to one that the user reads.
+ * @param {string} kind
+ */
+function isForStaff(kind) {
+  return kind.endsWith("_hold") || kind === "lift_bar";
+}
+
 /** Returns the name of the text for a `take_down` in a case that has this `group`. `{name}Hint` explains it. */
 export function removalIn(group) {
   return group.is_name ? "case.resetName" : "case.deleteMessage";
@@ -116,7 +124,7 @@ export function Decision({ target, user, video, group, kinds = videoKinds(video)
     await decide({ ...body, scope: hasScope && !bars ? "post" : undefined }, key, video).catch((failure) => {
       // The dialog closes, so that the moderator sees the changed case.
       if (failure.code !== SUBJECT_CHANGED) throw failure;
-      if (form.reason) onReason?.(form.reason);
+      if (form.reason && !isForStaff(kind)) onReason?.(form.reason);
       showNotice(explain(failure));
     });
   };
@@ -134,7 +142,7 @@ export function Decision({ target, user, video, group, kinds = videoKinds(video)
           kinds.length > 1 &&
           html`
           <${Select} label=${t("decision")} value=${kind} options=${kinds.map((kind) => [kind, labelOf(kind)])}
-            onChange=${(kind) => set({ kind })} />
+            onChange=${(kind) => set({ kind, reason: isForStaff(kind) === isForStaff(form.kind) ? form.reason : undefined })} />
         `
         }
         ${

@@ -76,12 +76,11 @@ function EditComment({ comment, video }) {
   };
   useLayoutEffect(() => {
     document.querySelector("dialog").querySelector("textarea")?.setSelectionRange(initial.length, initial.length);
+    return () => {
+      keep(draft, null);
+      keep(`${draft}.seen`, null);
+    };
   }, []);
-  const close = () => {
-    keep(draft, null);
-    keep(`${draft}.seen`, null);
-    closeModal();
-  };
   const save = async ({ text }) => {
     const path = /** @type {const} */ (`videos/${video.id}/comments/${comment.id}`);
     const body = { text: text.trim() };
@@ -95,8 +94,8 @@ function EditComment({ comment, video }) {
     change(comment, { text: edited.text, mentions: edited.mentions, edited_at: edited.edited_at });
   };
   return html`
-    <${Dialog} title=${t("editComment")} onClose=${close} isSticky>
-      <${Form} action=${t("save")} onSubmit=${save} onDone=${close} isEditor asksToLeave=${false}>
+    <${Dialog} title=${t("editComment")} isSticky>
+      <${Form} action=${t("save")} onSubmit=${save} onDone=${closeModal} isEditor>
         <${Field} label=${t("target.comment")} name="text" as=${CompletingArea} rows="4" maxlength=${CHARACTERS_MAX} required autofocus
           defaultValue=${initial} onInput=${onInput}
           hint=${comment.pinned && !isOwn(video) ? t("editUnpins") : undefined} />

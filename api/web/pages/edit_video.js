@@ -10,6 +10,7 @@ import { announce } from "../lib/changes.js";
 import { checkUnchanged, withVideoChange, withoutSchedule } from "../lib/edits.js";
 import { newKey } from "../lib/keys.js";
 import { cacheVideo, change } from "../lib/records.js";
+import { useFeature } from "../lib/site.js";
 import { t } from "../lib/texts.js";
 import { CompletingArea } from "../ui/completion.js";
 import { Dialog } from "../ui/dialog.js";
@@ -25,6 +26,8 @@ export function EditVideo({ video }) {
   const [changes, setChanges] = useState(/** @type {Props} */ ({}));
   const [coverMs, setCoverMs] = useState(null);
   const seen = useRef(/** @type {Props} */ ({}));
+  // During an upgrade, the cover has a form of its own.
+  const savesCover = useFeature("profile_edits");
   useProcessing(video);
   const values = { ...valuesOf(video), ...changes };
   // An audience that was chosen for a later time must not apply at once.
@@ -53,14 +56,17 @@ export function EditVideo({ video }) {
         <${Field} label=${t("title")} name="title" as=${CompletingArea} rows="2" maxlength=${TITLE_MAX} required
           value=${values.title} onInput=${({ target }) => edit({ title: target.value })} />
         <${DescriptionField} value=${values.description} onChange=${edit} />
-        <${CoverChooser} video=${video} onChange=${setCoverMs} />
+        ${savesCover && html`<${CoverChooser} video=${video} onChange=${setCoverMs} />`}
         <${LanguageFields} values=${values} onChange=${edit} />
         <${AccessFields} access=${values} savedLabels=${video.labels} canSchedule=${video.audience === "private"}
           onChange=${edit} />
         ${isPublished && html`<p class="note" role="status">${t("publishedMeanwhile")}</p>`}
         ${isWithdrawn && html`<${HiddenRemixes} videos=${[video]} />`}
       <//>
-      <div class="stack processing"><${Processing} video=${video} /></div>
+      <div class="stack processing">
+        ${!savesCover && html`<${CoverChooser} video=${video} />`}
+        <${Processing} video=${video} />
+      </div>
     <//>
   `;
 }

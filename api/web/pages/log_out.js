@@ -2,6 +2,7 @@
 import { logOut } from "../lib/credentials.js";
 import { hasVideoDraft } from "../lib/drafts.js";
 import { outbox } from "../lib/outbox.js";
+import { hasUnsavedWork } from "../lib/route.js";
 import { t } from "../lib/texts.js";
 import { hasUnsavedCodes } from "../ui/codes.js";
 import { confirmFirst } from "../ui/menu.js";
@@ -14,7 +15,8 @@ export function unsentLosses() {
 
 /** The reminder to save the recovery codes ends with the session, so this is its last occasion. */
 export function confirmLogOut() {
-  const losses = [hasUnsavedCodes.value && t("codesPurpose"), ...unsentLosses()].filter(Boolean);
+  const edits = hasUnsavedWork(document) && t("leave.hint");
+  const losses = [hasUnsavedCodes.value && t("codesPurpose"), edits, ...unsentLosses()].filter(Boolean);
   if (losses.length === 0) return logOut();
   const title = t(hasUnsavedCodes.value ? "logOutUnsaved" : "confirmLogOut");
   confirmFirst({ title, text: losses.join(" "), action: t("logOut"), run: logOut });

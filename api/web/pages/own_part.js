@@ -5,7 +5,7 @@ import { t } from "../lib/texts.js";
 import { isOwn, reloadVideo } from "../lib/video.js";
 import { html } from "../ui/html.js";
 import { Confirmation } from "../ui/menu.js";
-import { modal } from "../ui/modal.js";
+import { replaceModal } from "../ui/modal.js";
 import { showNotice } from "../ui/notice.js";
 
 /** In these states, the source of a remix can be removed. */
@@ -14,7 +14,7 @@ const STATUSES = ["ready", "failed", "source_unavailable"];
 /** Returns the item for a video's menu, if it is one's own remix. */
 export function ownPartItem(video) {
   const run = () => {
-    modal.value = html`<${OwnPartDialog} video=${video} />`;
+    replaceModal(html`<${OwnPartDialog} video=${video} />`);
   };
   const isPossible = video.remix && isOwn(video) && STATUSES.includes(video.status);
   return isPossible && { icon: "stitch", text: t("remix.keepOwnPart"), run };

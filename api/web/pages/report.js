@@ -65,9 +65,12 @@ function Report({ kind, target }) {
       <//>
     `;
   }
+  // The text outlasts its form when the category is changed.
+  const mark = text && html`<span hidden data-unsaved></span>`;
   if (category) {
     return html`
       <${Dialog} title=${t(`report.${kind}`)} isSheet key="details">
+        ${mark}
         <${Form} action=${t("sendReport")} onSubmit=${send}>
           <p class="chosen">
             <b>${t(`category.${category}`)}</b>
@@ -88,6 +91,7 @@ function Report({ kind, target }) {
   }
   return html`
     <${Dialog} title=${t(`report.${kind}`)} isSheet key="categories">
+      ${mark}
       <p class="hint">${t("whyReport")}</p>
       <ul class="menu options categories">
         ${CATEGORIES.map(

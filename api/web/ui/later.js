@@ -3,7 +3,7 @@ import { useEffect, useErrorBoundary, useLayoutEffect, useState } from "preact/h
 
 import { html } from "./html.js";
 import { Icon, Spinner } from "./icon.js";
-import { closeModal, modal } from "./modal.js";
+import { closeModal, replaceModal } from "./modal.js";
 import { showNotice } from "./notice.js";
 import { fetchFile, importModule } from "../lib/code.js";
 import { route } from "../lib/route.js";
@@ -32,7 +32,7 @@ export function Later({ page, onClose, ...properties }) {
 
 /** Opens a dialog that is named like the `page` of `Later`. */
 export function showDialog(page, properties) {
-  modal.value = html`<${Later} page=${page} onClose=${closeModal} ...${properties} />`;
+  replaceModal(html`<${Later} page=${page} onClose=${closeModal} ...${properties} />`);
 }
 
 /** Shows an error with a retry in place of `children` if they throw, until the route changes. */

@@ -3,7 +3,7 @@ import { Dialog } from "./dialog.js";
 import { Form } from "./form.js";
 import { html } from "./html.js";
 import { Icon } from "./icon.js";
-import { closeModal, modal } from "./modal.js";
+import { closeModal, modal, replaceModal } from "./modal.js";
 import { showNotice } from "./notice.js";
 import { UserLine } from "./text.js";
 import { explain, t } from "../lib/texts.js";
@@ -63,7 +63,7 @@ export async function attemptOnce(name, run) {
  * stays and reports why.
  */
 export function confirmFirst(question) {
-  modal.value = html`<${Confirmation} key="question" ...${question} />`;
+  replaceModal(html`<${Confirmation} key="question" ...${question} />`);
 }
 
 export function Confirmation({ title, text, action, run, children = null }) {

@@ -26,7 +26,6 @@ fn slow_fixed_seeds_violate_no_invariant() {
         if stats.gaps().is_empty() && stats.untested().join(" ") == operational {
             break;
         }
-        eprintln!("before seed {from}, untested: {:?}", stats.untested());
         stats += run_seeds(from, 20, STEPS).unwrap_or_else(|violation| panic!("{violation}"));
     }
     assert!(stats.gaps().is_empty(), "{stats}");
