@@ -58,7 +58,7 @@ model::named! {
         Conversion = "conversion",
         Remixes = "remixes",
         Reach = "reach",
-        ProfileEdits = "profile_edits": "an avatar and the texts of a profile can be changed in one request",
+        CombinedEdits = "combined_edits": "one request can change a profile with its avatar, or a video with its cover",
     }
 }
 
@@ -245,7 +245,7 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
             .chain(federation.map(|_| Capability::Federation.name()))
             .chain(can_convert.then_some(Capability::Conversion.name()))
             .chain(can_convert.then_some(Capability::Remixes.name()))
-            .chain(is_upgraded.then_some(Capability::ProfileEdits.name()))
+            .chain(is_upgraded.then_some(Capability::CombinedEdits.name()))
             .chain(model::privacy::reach::of_site(&view)?.then_some(Capability::Reach.name()))
             .collect(),
     }))

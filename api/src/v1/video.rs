@@ -88,6 +88,7 @@ pub(super) struct Video {
     #[schema(nullable = false)]
     height: Option<u64>,
     /// Present if the upload was an AVI file that shows each frame for 3 seconds, like the web app's photo posts.
+    /// Uploads from before 0.14 lack it.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     photo_post: Option<bool>,

@@ -66,7 +66,7 @@ struct VideoUpdate {
     #[serde(default, deserialize_with = "null_as_empty")]
     #[schema(nullable = false)]
     publish_at: Option<String>,
-    /// Also chooses the cover, like `time_ms` in `PUT /v1/videos/{id}/cover`.
+    /// Also chooses the cover, like `time_ms` in `PUT /v1/videos/{id}/cover`. Requires the feature `combined_edits`.
     #[schema(nullable = false)]
     cover_time_ms: Option<u64>,
 }

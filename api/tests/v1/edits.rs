@@ -12,7 +12,7 @@ async fn captions_replace_only_the_version_that_was_edited() {
         let cluster = Cluster::at_level(level).await;
         let anna = Api::new(cluster.client()).register("anna").await;
         let features = anna.get("/site").await["features"].to_string();
-        assert_eq!(features.contains("profile_edits"), level >= level::V0_14);
+        assert_eq!(features.contains("combined_edits"), level >= level::V0_14);
         replace_captions(&anna).await;
     }
 }

@@ -66,7 +66,7 @@ export function EditProfile({ me }) {
  */
 async function send(texts, avatar) {
   const hasTexts = Object.keys(texts).length > 0;
-  if (avatar && hasTexts && !hasFeature("profile_edits")) {
+  if (avatar && hasTexts && !hasFeature("combined_edits")) {
     // During an upgrade, the texts go first: they are the part that the site may reject.
     await send(texts, null);
     return send({}, avatar);

@@ -27,7 +27,7 @@ export function EditVideo({ video }) {
   const [coverMs, setCoverMs] = useState(null);
   const seen = useRef(/** @type {Props} */ ({}));
   // During an upgrade, the cover has a form of its own.
-  const savesCover = useFeature("profile_edits");
+  const savesCover = useFeature("combined_edits");
   useProcessing(video);
   const values = { ...valuesOf(video), ...changes };
   // An audience that was chosen for a later time must not apply at once.
