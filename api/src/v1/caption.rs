@@ -83,27 +83,14 @@ pub(super) async fn set_captions(State(api): State<V1>, request: Request) -> Han
         return Err(ApiError::invalid(Code::CaptionsInvalid, "body", message));
     }
     let captions = Captions { language, cues };
-    let sent = fingerprint(
-        &SetCaptions {
-            video,
-            captions: captions.clone(),
-            replaces,
-        }
-        .into(),
-    );
+    let change = |captions| SetCaptions {
+        video,
+        captions,
+        replaces,
+    };
+    let sent = fingerprint(&change(captions.clone()).into());
     let checked = match details::filtered(&call.app, captions) {
-        Ok(captions) => {
-            for_level(
-                &call,
-                caller,
-                SetCaptions {
-                    video,
-                    captions,
-                    replaces,
-                },
-            )
-            .await
-        }
+        Ok(captions) => for_level(&call, caller, change(captions)).await,
         Err(error) => Err(error),
     };
     call.write_checked(caller, sent, checked).await?;
