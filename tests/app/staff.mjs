@@ -175,6 +175,20 @@ async function restoreSettings({ ida, node, out, step, look }) {
     assert.equal(await registration(), "invite");
   });
 
+  await step("Keep editing returns to a setting that a link has opened", async () => {
+    await ida.open("#/admin");
+    await ida.link("Write the rules").click();
+    const rules = ida.page.getByRole("dialog").locator("textarea");
+    await rules.fill("Be kind.");
+    await ida.page.evaluate(() => history.back());
+    await ida.press("Keep editing");
+    await ida.page.waitForURL(/admin\/settings$/);
+    await look(ida, "kept-setting");
+    assert.equal(await rules.inputValue(), "Be kind.");
+    await ida.press("Save");
+    await ida.page.getByRole("dialog").waitFor({ state: "detached" });
+  });
+
   await step("she replaces only a value that she has seen, and previews a wide logo", async () => {
     await edit("Site name");
     await ida.field("Site name").fill("Harbour");

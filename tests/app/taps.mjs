@@ -249,6 +249,7 @@ export async function tapsStory({ browser, home, out, sample, step }) {
     assert.deepEqual(lines, ["two", "three"]);
     await ida.button("Remove line 2").press("Enter");
     await ida.button("Remove line 2").waitFor({ state: "detached" });
+    assert.equal(await page.locator(":focus").textContent(), "Add a line");
   });
 
   await step("each button of Your posts and of the moderators' queue writes at most once", async () => {

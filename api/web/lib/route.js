@@ -146,7 +146,11 @@ function numberEntry() {
 function onMove() {
   numberEntry();
   const steps = depth - history.state.depth;
-  if (steps === 0 || (location.hash === address && !isOnPanel)) update();
+  if (steps === 0 && location.hash === address) {
+    // This page is still shown. Reading its address again would replace one that was renamed.
+    isGoingBack = false;
+    leaveRequest.value = null;
+  } else if (steps === 0 || (location.hash === address && !isOnPanel)) update();
   else leaveSafely(document, update, () => history.go(steps));
 }
 

@@ -91,13 +91,15 @@ function Buttons({ item, version, isClosed, queue, category }) {
   const [edited, setEdited] = useState(null);
   const [{ isWaiting, failure }, setState] = useState(/** @type {Props} */ ({}));
   const key = useMemo(newKey, [edited, version]);
+  const openDialog = (form) =>
+    showDecision({ target, user, video, group, category, listed, onReason: setEdited, ...form });
   const send = async ({ kind, labels = undefined, duration_ms = undefined, scope = undefined, isDirect = false }) => {
     const ids = appeal && !isDirect ? { action_id: appeal.action.id, version } : target;
     const reason = edited?.trim() || suggest(kind);
     setState({ isWaiting: true });
     try {
       if (await isTooLate(kind, listed)) {
-        showNotice(t("caseClosed"));
+        openDialog({ kinds: [kind], reason, bars: scope !== "post", isLate: true });
         return setState({});
       }
       await decide(
@@ -125,18 +127,7 @@ function Buttons({ item, version, isClosed, queue, category }) {
   const kinds = [...accountKinds(user), ...(video ? videoKinds(video) : []), "legal_hold"];
   if (group) kinds.push("take_down");
   if (queue === "reports") kinds.push("warn");
-  const more = () =>
-    showDecision({
-      target,
-      user,
-      video,
-      group,
-      kinds,
-      category,
-      listed,
-      reason: edited ?? undefined,
-      onReason: setEdited,
-    });
+  const more = () => openDialog({ kinds, reason: edited ?? undefined });
   return html`
     <${Field} label=${t("reasonShown")} rows="2" maxlength=${TEXT_MAX} value=${edited ?? suggest(choices[0].kind)}
       data-unsaved=${edited && !isClosed ? "" : undefined} onInput=${(event) => setEdited(event.target.value)} />

@@ -96,6 +96,7 @@ export async function decide(body, key, video) {
  * Opens the dialog. `target` has the ids for the API, and `kinds` are the choices. Without the affected `user`, the
  * title names the video. Optional: the `video`, and of a case its `group`, its `category`, how it is `listed`, the
  * `reason` that was typed on its card, and `onReason`, which returns the reason there if the case has changed.
+ * `isLate`: the case is known to be closed. `bars`: the initial state of that switch.
  */
 export function showDecision(properties) {
   modal.value = html`<${Decision} ...${properties} />`;
@@ -106,7 +107,7 @@ export function Decision({ target, user, video, group, kinds = videoKinds(video)
   const [form, setForm] = useState(
     /** @type {Props} */ ({ kind: kinds[0], days: "7", labels: video?.labels ?? [], ...initial }),
   );
-  const [isLate, setLate] = useState(false);
+  const [isLate, setLate] = useState(Boolean(initial.isLate));
   const [insists, setInsists] = useState(false);
   const set = (changes) => setForm({ ...form, ...changes });
   const { kind, category = "other", days, labels, reason = suggestReason(kind, category) } = form;
@@ -117,7 +118,7 @@ export function Decision({ target, user, video, group, kinds = videoKinds(video)
   const send = async () => {
     if (listed && !insists && (await isTooLate(kind, listed))) {
       setLate(true);
-      throw Object.assign(new Failure({}), { text: "caseClosed" });
+      throw Object.assign(new Failure({}), { text: "notApplied" });
     }
     const duration_ms = kind === "suspend" && days ? Number(days) * DAY_MS : undefined;
     const body = { ...target, kind, reason: reason.trim(), duration_ms, labels: kind === "label" ? labels : undefined };
@@ -175,7 +176,11 @@ export function Decision({ target, user, video, group, kinds = videoKinds(video)
           hint=${t(kind.endsWith("_hold") ? "legalHoldHint" : kind === "lift_bar" ? "logOnlyHint" : "reasonHint")}
           onInput=${(event) => set({ reason: event.target.value })} />
         ${isFinal && html`<div class="warning"><${Icon} name="warning" /><p>${t("cannotUndo")}</p></div>`}
-        ${isLate && html`<div class="switches"><${Switch} label=${t("decideAnyway")} isOn=${insists} onChange=${setInsists} /></div>`}
+        ${
+          isLate &&
+          html`<div class="switches"><${Switch} label=${t("decideAnyway")} hint=${t("caseClosed")}
+          isOn=${insists} onChange=${setInsists} /></div>`
+        }
       <//>
     <//>
   `;

@@ -9,6 +9,7 @@ import { showMetadata } from "../feed/session.js";
 import { Badges } from "../feed/slide.js";
 import { onChanges } from "../lib/changes.js";
 import { cacheUser, cacheVideo, useRecords } from "../lib/records.js";
+import { leaveSafely } from "../lib/route.js";
 import { reachable } from "../lib/server.js";
 import { reasonOf, t, term } from "../lib/texts.js";
 import { ago, moment } from "../lib/times.js";
@@ -35,6 +36,7 @@ const URGENT = ["child_safety", "intimate_image", "self_harm"];
 /** `queue` is reports, review or appeals. `user` limits it to one user. */
 export function Queue({ queue, user }) {
   const [category, setCategory] = useKeptState("category", "");
+  const filter = (name) => leaveSafely(document, () => setCategory(name));
   const hasFilter = queue === "reports" && !user;
   const query = { queue, ...(user && { user_id: user }), ...(hasFilter && category && { category }) };
   const options = [["", t("allCategories")], ...CATEGORIES.map((name) => [name, t(`category.${name}`)])];
@@ -42,7 +44,7 @@ export function Queue({ queue, user }) {
     ${
       hasFilter &&
       html`
-      <div class="filter"><${Select} label=${t("category")} value=${category} options=${options} onChange=${setCategory} /></div>
+      <div class="filter"><${Select} label=${t("category")} value=${category} options=${options} onChange=${filter} /></div>
     `
     }
     <${Cases} queue=${queue} query=${query} />

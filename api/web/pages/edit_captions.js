@@ -172,11 +172,17 @@ function CueFields({ cue, number, language, durationS, onFocus, onChange }) {
     <${Seconds} label=${t(`captions.${name}`, { number })} value=${cue[name]} problem=${name === "start" ? problem : ""}
       onChange=${(value) => onChange({ ...cue, [name]: value })} />
   `;
+  const remove = ({ currentTarget }) => {
+    // The next line takes over this button. After the last one, "Add a line" gets the focus.
+    const next = currentTarget.closest(".cue").nextElementSibling;
+    if (next.matches("button")) next.focus();
+    onChange();
+  };
   return html`
     <div class="cue input">
       ${time("start")}<span aria-hidden="true">–</span>${time("end")}<small>${t("captions.seconds")}</small>
       <button type="button" class="plain" data-removes aria-label=${t("captions.removeLine", { number })}
-        onClick=${() => onChange()}>
+        onClick=${remove}>
         <${Icon} name="trash" />
       </button>
       <textarea rows="2" required ref=${field} lang=${language} dir="auto" value=${cue.text} onFocus=${onFocus}
