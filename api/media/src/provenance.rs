@@ -145,7 +145,7 @@ fn metadata_parts(
     match kind {
         Container::TRANSPORT_STREAM => {}
         Container::AVI | Container::PHOTOS => {
-            visit_avi_chunks(file, limits, add).or_else(allow_truncation)?
+            visit_avi_chunks(file, limits, add).or_else(allow_truncation)?;
         }
         Container::GIF => visit_gif_extensions(file, limits, add).or_else(allow_truncation)?,
         Container::WEBM | Container::MATROSKA => webm::visit_tags(file, limits, add)?,
