@@ -118,8 +118,8 @@ check: check-web rocksdb lint
 test: test-deps rocksdb
 	@$(HUGE_PAGES) tests/scripts/test.sh $(if $(filter 1,$(ALL)),,--quick)
 
-# The load is low, because outages on a starved machine are inconclusive.
-BUDGET_RUN := RATE=50 SEED=$${YIN_SEED:-1} FLAGS=--enforce-budgets
+# The load is low, because outages on a starved machine are inconclusive. At a rate of 50, `outbox` gets too few operations.
+BUDGET_RUN := RATE=80 SEED=$${YIN_SEED:-1} FLAGS=--enforce-budgets
 test-long: long-deps docs release
 	@$(RELEASE_ENV); YIN_LONG=1 YIN_RELEASE="$$CARGO_TARGET_DIR/release/yin" YIN_FEATURES=node/jemalloc \
 		YIN_WHISPER="$$(tests/scripts/whisper.sh)" \

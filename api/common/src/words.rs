@@ -1,6 +1,6 @@
 //! The filter for sensitive words in names, titles, comments and messages.
 //!
-//! A [list](crate::list) has words or phrases. An entry that begins with `+` is an exception: it is allowed although it
+//! A [list] has words or phrases. An entry that begins with `+` is an exception: it is allowed although it
 //! contains a listed word. `#` begins a comment:
 //!
 //! ```text
