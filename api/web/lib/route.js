@@ -21,7 +21,7 @@ export const pageVisit = new Store(null);
 export const query = new Store(readQuery());
 /** What is open beside the page, such as `"comments"`. Back closes it. */
 export const panel = new Store(null);
-/** @type {Store<((isLeaving: boolean) => void) | null>} Takes the answer while ui/leaving.js asks its question. */
+/** @type {Store<((isLeaving: boolean) => void) | null>} Receives the choice while ui/leaving.js shows its dialog. */
 export const leaveRequest = new Store(null);
 
 /** How many pages of the app lie before this one in the browser's history. */
