@@ -18,7 +18,9 @@ make bench NAME=… [OPTION=VALUE …]; see docs/guides/benchmarks.md
   feed          the quality of the ranking, on a log of impressions or with simulated viewers
                   LOG=FILE.tsv[.xz] SET="NAME=VALUE …"
   transcode     CPU time and bytes of renditions against the previous release
-                  CLIPS="FILE …" ONLY=cpu|bytes BINARY=
+                  CLIPS="FILE …" ONLY=cpu,bytes,popular BINARY= BEFORE_BINARY=
+  ready         the time until an upload is ready, and its cost to others, against the previous release
+                  CLIPS="FILE …" ONLY=uploads,kinds,queue,feed,short,long ROUNDS=1 BINARY= BEFORE_BINARY=
   playback      playback on slow and lossy links against the previous release; needs root
                   ONLY=transfer,0.8,2,10,lossy,first,memory TRACES="FILE:RTT_MS …" VISITS= SEED= KEEP=1 BINARY=
                   VIEWERS=phone,desktop CLIPS="FILE …"
@@ -59,10 +61,10 @@ pass_yin() {
     flags+=(--yin "${BINARY:-$CARGO_TARGET_DIR/$1/yin}")
 }
 
-# pass_before [COMMIT]: adds an older build to the flags, by default that of old-yin.sh.
+# pass_before [COMMIT]: adds BEFORE_BINARY to the flags, or else an older build, by default that of old-yin.sh.
 pass_before() {
     local before
-    before=$(tests/scripts/old-yin.sh "$@")
+    before=${BEFORE_BINARY:-$(tests/scripts/old-yin.sh "$@")}
     flags+=(--before "$before")
 }
 
@@ -124,6 +126,13 @@ transcode)
     pass_words "${CLIPS:-}"
     vmaf=$(tests/scripts/vmaf-ffmpeg.sh)
     media node tests/bench/media/transcode.mjs --vmaf "$vmaf"
+    ;;
+ready)
+    pass_yin release release
+    pass_before
+    pass ONLY ROUNDS
+    pass_words "${CLIPS:-}"
+    media node tests/bench/media/ready.mjs
     ;;
 playback)
     pass_yin debug test-deps build

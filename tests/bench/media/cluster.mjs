@@ -1,10 +1,11 @@
 // An S3 server and nodes, for the benchmarks in this folder. The nodes serve HTTPS, and plain HTTP on the same port.
 import { strict as assert } from "node:assert";
-import { execFileSync, spawn, spawnSync } from "node:child_process";
+import { execFile, execFileSync, spawn, spawnSync } from "node:child_process";
 import { X509Certificate, createHash } from "node:crypto";
 import { once } from "node:events";
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
+import { promisify } from "node:util";
 
 import { call, logIn, register, until } from "../../app/sample.mjs";
 import { statusOf } from "./audience/client.mjs";
@@ -14,6 +15,7 @@ const ENV = { PATH: process.env.PATH, YIN_S3_ACCESS_KEY: "bench", YIN_S3_SECRET_
 const COMMAND_TIMEOUT_MS = 60_000;
 const START_TIMEOUT_MS = 300_000;
 const POLL_MS = 200;
+const IDLE_POLL_MS = 500;
 /** The feature level of 0.12.0. */
 const LEVEL_MIN = 13;
 /** The exit status of a command that has succeeded with warnings. */
@@ -54,7 +56,15 @@ export async function startSite(yin, dir, address = "127.0.0.1") {
   const pin = createHash("sha256")
     .update(publicKey.export({ type: "spki", format: "der" }))
     .digest("base64");
-  return { port: node.port, pid: node.pid, pin, isNew, admin, idle: () => poll(isIdle, 1_000), author, viewer };
+  const idle = () => poll(isIdle, IDLE_POLL_MS);
+  return { cluster, url, port: node.port, pid: node.pid, pin, isNew, admin, idle, author, viewer };
+}
+
+/** Returns the CPU seconds of a process: its `own`, and those of its finished `children`. */
+export function cpuSeconds(pid) {
+  const fields = readFileSync(`/proc/${pid}/stat`, "utf8").split(") ").at(-1).split(" ");
+  const [user, system, childUser, childSystem] = fields.slice(11, 15).map((ticks) => ticks / 100);
+  return { own: user + system, children: childUser + childSystem };
 }
 
 /** Returns the first true result of `get`, within an hour. */
@@ -119,6 +129,11 @@ export class Cluster {
     this.#children.add(child);
     child.on("exit", () => this.#children.delete(child));
     return child;
+  }
+
+  /** Runs a command of `yin` that needs no data directory, and returns its output. */
+  async run(...args) {
+    return (await promisify(execFile)(this.yin, args, { cwd: this.dir, env: ENV, timeout: COMMAND_TIMEOUT_MS })).stdout;
   }
 
   async kill() {
