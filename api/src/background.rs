@@ -72,6 +72,7 @@ fn media_jobs(app: &App, jobs_max: usize) -> Vec<Box<dyn Job>> {
         lease: Duration::from_secs(20),
         interval: Duration::from_secs(1),
         cpus: std::thread::available_parallelism().map_or(1, usize::from),
+        published: app.uploads.published.subscribe(),
     };
     jobs.all(workers)
 }
@@ -86,6 +87,8 @@ fn processor(app: App) -> MediaProcessor {
         cover_worker: app.parts.cover_worker.clone(),
         options: app.current(|it| it.upload.clone()),
         is_ready: Arc::new(move || health.has_settings() && is_bucket_usable()),
+        memory: app.parts.memory.process,
+        reserved_bytes: app.parts.memory.media_jobs_bytes,
         faults: app.parts.faults.clone(),
         mask: Box::new(move |captions| details::masked(&app, captions)),
     }

@@ -11,6 +11,7 @@ mod error;
 mod filters;
 mod frames;
 mod jitter;
+mod key_frames;
 mod ladder;
 mod log;
 mod mix;
@@ -27,7 +28,8 @@ mod transcoder;
 mod whisper;
 
 pub use self::error::TranscodeError;
-pub use self::ladder::{Codec, DEFAULT_HEIGHT_MAX, smaller_heights};
+pub use self::key_frames::Groups;
+pub use self::ladder::{Codec, DEFAULT_HEIGHT_MAX, fit, rendition_bytes_max, smaller_heights};
 pub use self::plan::Target;
 pub use self::probe::Dimensions;
 pub use self::remix::{Remix, RemixKind, RemixSource, Remixed};

@@ -20,7 +20,6 @@ mod inspect;
 mod invalid;
 mod movie;
 mod mp4;
-mod pause;
 mod process;
 mod programs;
 mod provenance;
@@ -29,6 +28,7 @@ mod sandbox;
 mod sei;
 mod sniff;
 mod sps;
+mod supervision;
 mod webm;
 pub mod worker;
 
@@ -38,16 +38,17 @@ pub use container::Container;
 pub use cover::cover;
 pub use cover_outcome::CoverError;
 pub use ffmpeg::{
-    Codec, DEFAULT_HEIGHT_MAX, Dimensions, MODEL_FILES, Remix, RemixKind, RemixSource, Remixed,
-    Rendition, Speech, Subtitles, Target, TranscodeError, Transcoder, Whisper, smaller_heights,
+    Codec, DEFAULT_HEIGHT_MAX, Dimensions, Groups, MODEL_FILES, Remix, RemixKind, RemixSource,
+    Remixed, Rendition, Speech, Subtitles, Target, TranscodeError, Transcoder, Whisper, fit,
+    rendition_bytes_max, smaller_heights,
 };
 pub use inspect::{Input, inspect, inspect_file};
 pub use invalid::InvalidVideo;
-pub use mp4::{Segment, segments};
-pub use pause::pausable;
+pub use mp4::{Segment, conforming_initialization, segments};
 pub use pixels::{
     COVER_HEIGHT_MAX, COVER_WIDTH_MAX, InvalidImage, Picture, avatar, background, poster,
 };
 pub use provenance::declares_ai;
 pub use sandbox::{ResourceLimits, limit_process};
 pub use sniff::{SNIFF_BYTES, sniff};
+pub use supervision::{Children, children_bytes};

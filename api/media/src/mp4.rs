@@ -12,6 +12,7 @@ mod box_writer;
 mod boxes;
 mod digest;
 mod fragment;
+mod initialization;
 mod moov;
 mod opening;
 #[cfg(test)]
@@ -27,9 +28,10 @@ mod segments;
 mod track;
 
 pub(crate) use digest::digests;
+pub use initialization::conforming_initialization;
 pub(crate) use moov::pauses_us;
 pub(crate) use outline::visit_boxes;
-pub(crate) use package::{frame_times_us, package};
+pub(crate) use package::{frame_times_us, key_frame_times_us, package};
 pub(crate) use pcm::restate_pcm;
 pub(crate) use remux::remux;
 pub(crate) use scan::read;

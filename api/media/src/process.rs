@@ -14,7 +14,7 @@ use tokio::io::AsyncReadExt;
 use tokio::net::UnixDatagram;
 use tokio::process::{ChildStdout, Command};
 
-use crate::pause;
+use crate::supervision::{Overdue, supervise};
 
 /// The exit code of a child that could not do its work (`EX_OSERR`). It differs from ffmpeg's codes.
 pub(crate) const EXIT_CHILD_FAILED: u8 = 71;
@@ -24,6 +24,8 @@ const WITHOUT: &str = "cover: without ";
 const OUTPUT_BYTES_MAX: usize = 16 << 10;
 /// The rest of a longer write to standard error is lost.
 const WRITE_BYTES_MAX: usize = 64 << 10;
+/// A debugger or a hung disk can keep a killed child from ending.
+const KILL_WAIT: Duration = Duration::from_secs(5);
 
 /// A part of what a child prints.
 #[derive(Clone, Copy)]
@@ -41,6 +43,8 @@ pub enum CoverWorkerError {
     Start { program: String, reason: String },
     #[error("the decoder took longer than {after_ms} ms and was killed")]
     TimedOut { after_ms: u128 },
+    #[error("the decoder made no progress for a minute and was killed")]
+    Hung,
     #[error("the decoder ended with {status}: {stderr}")]
     Crashed { status: String, stderr: String },
     #[error("the decoder's output is invalid: {reason}")]
@@ -109,7 +113,8 @@ pub(crate) fn print_missing(missing: &[String]) {
 }
 
 /// Runs `<program> <args> <input> <output>` with an empty environment, and passes its standard
-/// output and error to `on_output`. The child is killed once it has run for `timeout`, or when the future is dropped.
+/// output and error to `on_output`. The child is killed once it has run for `timeout`, when it hangs, or
+/// when the future is dropped.
 pub(crate) async fn run(
     program: &Path,
     args: &[OsString],
@@ -144,15 +149,23 @@ pub(crate) async fn run(
     let ended = tokio::select! {
         biased;
         // First, so that endless output cannot postpone it.
-        () = pause::supervise(pid, timeout) => None,
-        ended = all => Some(ended),
+        overdue = supervise(pid, timeout) => Err(overdue),
+        ended = all => Ok(ended),
     };
-    let Some((status, stdout, stderr)) = ended else {
-        // Dropping the child kills it too. Waiting for its end here leaves no zombie.
-        child.kill().await.map_err(start)?;
-        return Err(CoverWorkerError::TimedOut {
-            after_ms: timeout.as_millis(),
-        });
+    let (status, stdout, stderr) = match ended {
+        Ok(ended) => ended,
+        Err(overdue) => {
+            // Dropping the child kills it too. Waiting for its end here leaves no zombie.
+            if let Ok(killed) = tokio::time::timeout(KILL_WAIT, child.kill()).await {
+                killed.map_err(start)?;
+            }
+            return Err(match overdue {
+                Overdue::Hung => CoverWorkerError::Hung,
+                Overdue::TimedOut => CoverWorkerError::TimedOut {
+                    after_ms: timeout.as_millis(),
+                },
+            });
+        }
     };
     Ok(ChildOutput {
         status: status.map_err(start)?,

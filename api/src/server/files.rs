@@ -32,7 +32,7 @@ use model::account::profile::{self, AvatarId};
 use model::engine::record;
 use model::id::{ID_MAX, UserId, VideoId};
 use model::privacy::visibility::{self, Context};
-use model::video::BlobRef;
+use model::video::{BlobRef, popular};
 use percent_encoding::{CONTROLS, utf8_percent_encode};
 use raft::interface::Consistency;
 use storage::blob;
@@ -62,7 +62,7 @@ const NO_SCRIPTS: HeaderValue =
 /// With the parameter [`DOWNLOAD`], a video file is an attachment.
 pub(crate) async fn media(
     State(app): State<App>,
-    mut permit: RequestPermit,
+    permit: RequestPermit,
     method: Method,
     uri: Uri,
     headers: HeaderMap,
@@ -77,8 +77,6 @@ pub(crate) async fn media(
         Some(_) => (SIGNED_STALE_MAX, PRIVATE),
         None => (Duration::from_secs(app.options().media_stale_s_max), PUBLIC),
     };
-    // The node itself reads the bytes for a playlist, so it must not get a mapped file.
-    permit.viewer.slot.take_if(|_| file.ends_with(".m3u8"));
     let find = |view: &SharedView| match kind.as_str() {
         "video" if tag == "hls" => hls::locate(view, VideoId(id), &file, grant.as_ref()),
         "video" | "cover" => locate(view, &kind, VideoId(id), tag, grant.as_ref()),
@@ -100,6 +98,7 @@ pub(crate) async fn media(
         let request = FileRequest {
             app: &app,
             permit: &permit,
+            may_map: true,
             method: &method,
             headers: &headers,
             keep: &keep,
@@ -121,13 +120,11 @@ pub(crate) async fn media(
                 }
                 response
             }
-            Some(Located::Playlist(playlist)) => Box::pin(playlist.respond(request)).await?,
-            Some(Located::ReplacedBy(blob)) => {
-                let mut location = url::file_name(VideoId(id), &blob);
-                location.extend(uri.query().into_iter().flat_map(|query| ["?", query]));
-                let location = utf8_percent_encode(&location, CONTROLS).to_string();
-                Some(Redirect::temporary(&location).into_response())
+            Some(Located::Initialization(blob, part)) => {
+                Box::pin(hls::initialization(request, VideoId(id), blob, part)).await?
             }
+            Some(Located::Playlist(playlist)) => Box::pin(playlist.respond(request)).await?,
+            Some(Located::ReplacedBy(blob)) => Some(redirect(VideoId(id), &blob, &uri)),
             // Another tag is either outdated, or newer than this node's view.
             Some(Located::Captions(current, vtt))
                 if u64::from_str_radix(tag, 16).ok() == current || !request.may_be_stale =>
@@ -147,6 +144,8 @@ pub(crate) async fn media(
 enum Located<'a> {
     /// A file, or the part of it that the URL names.
     Current(BlobRef, Option<Range<u64>>),
+    /// The initialization segment of a rendition, for HLS.
+    Initialization(BlobRef, Range<u64>),
     ReplacedBy(BlobRef),
     /// Their tag if their URL has one, and their WebVTT file.
     Captions(Option<u64>, String),
@@ -158,6 +157,8 @@ enum Located<'a> {
 struct FileRequest<'a> {
     app: &'a App,
     permit: &'a RequestPermit,
+    /// Whether the body may be a mapped file, which only the kernel may read.
+    may_map: bool,
     method: &'a Method,
     headers: &'a HeaderMap,
     /// The `Cache-Control` of a file that never changes.
@@ -176,6 +177,14 @@ impl FileRequest<'_> {
             generation: self.generation,
         }
     }
+}
+
+/// Leads from `uri` to the file `blob`, with the same query.
+fn redirect(id: VideoId, blob: &BlobRef, uri: &Uri) -> Response {
+    let mut location = url::file_name(id, blob);
+    location.extend(uri.query().into_iter().flat_map(|query| ["?", query]));
+    let location = utf8_percent_encode(&location, CONTROLS).to_string();
+    Redirect::temporary(&location).into_response()
 }
 
 fn has_download(uri: &Uri) -> bool {
@@ -267,7 +276,11 @@ fn locate(
     Ok(match (found, u64::from_str_radix(tag, 16)) {
         (Some(blob), _) => Some(Located::Current(blob.clone(), None)),
         (None, Ok(tag)) if model::video::media::is_former(view, id, tag)? => {
-            best.cloned().map(Located::ReplacedBy)
+            let superseded = popular::superseded(view, id)?.map(|it| it.file);
+            match superseded.filter(|it| kind == "video" && is_named(&it)) {
+                Some(blob) => Some(Located::Current(blob, None)),
+                None => best.cloned().map(Located::ReplacedBy),
+            }
         }
         (None, _) => None,
     })
@@ -377,7 +390,9 @@ async fn serve(
                 faults.suspect(&key);
             }
         };
-        let player = Player::new(&app.fetcher, file, range, permit.viewer.clone());
+        let mut viewer = permit.viewer.clone();
+        viewer.slot.take_if(|_| !request.may_map);
+        let player = Player::new(&app.fetcher, file, range, viewer);
         let stream = if player.is_cached() {
             player.play().await
         } else {

@@ -117,6 +117,8 @@ pub struct NodeParts {
 pub struct ApiMemory {
     /// The whole budget without that of child processes. Connections may use what is free.
     pub process: MemoryLimit,
+    /// For the child processes of media jobs, which may also use what this process leaves free.
+    pub media_jobs_bytes: usize,
     pub indexes: Coverage,
     /// For request bodies, without uploads. It is raised if necessary, so that a client can send the largest body.
     pub bodies_bytes: usize,
@@ -129,6 +131,7 @@ impl Default for ApiMemory {
     fn default() -> Self {
         Self {
             process: MemoryLimit::NONE,
+            media_jobs_bytes: 0,
             indexes: Coverage::FULL,
             bodies_bytes: 256 << 20,
             fetch_bytes: 512 << 20,

@@ -436,6 +436,7 @@ impl<F: UploadForm> Upload<F> {
         };
         // The command sees only the hash of the cleaned file, and cleaning changes a rendition.
         check_bar(call, video.sha256()).await?;
+        call.announce_transcoder().await?;
         let captions = details::embedded(&call.app, &video, edit, &details).await?;
         let options = call.app.options().upload.clone();
         let stored = video

@@ -3,7 +3,9 @@
 pub mod backlog;
 mod cleaning;
 mod download;
+mod encode;
 mod error;
+mod footprint;
 mod hashes;
 pub mod jobs;
 mod remix;
@@ -14,29 +16,31 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
 use api_common::http::error::ApiError;
+use api_common::limits::memory::MemoryLimit;
 use api_common::options::{Current, UploadOptions};
 use api_common::runtime;
 use api_common::runtime::{BlockingExecutor, LowPriorityThreads};
 use futures_util::future::BoxFuture;
-pub use media::pausable;
+pub use media::Codec;
 use media::worker::CoverWorker;
-use media::{Codec, Container, Input, InvalidVideo, Target, Transcoder};
+use media::{Container, InvalidVideo, Transcoder};
 use model::engine::record::Video;
 use model::moderation::copies::FrameHash;
 use model::video::BlobRef;
 use model::video::details::Captions;
+use model::video::job::Task;
 use model::video::ladder::Transcoded;
-use model::video::media::{Fragments, Media, Need, Properties, Rendition, Status};
+use model::video::media::{Media, Properties, Rendition};
 use raft::replica::Replica;
 
 pub use self::error::ProcessError;
+pub use self::footprint::{Footprint, Room};
 pub use self::hashes::Hashing;
 use crate::captions::{self, speech};
 use crate::delivery::faults::FileFaults;
 use crate::delivery::fetch::Fetcher;
 use crate::upload::Uploads;
 use crate::upload::blob_key::{self, BlobKind};
-use crate::upload::edit::Edit;
 use crate::upload::picture::read_cover;
 use crate::upload::video::{self, properties};
 
@@ -54,6 +58,11 @@ pub enum Capacity {
 /// future cancels its work.
 pub trait Processor: Send + Sync + 'static {
     fn capacity(&self) -> Capacity;
+
+    /// Returns the memory for all jobs together, and the disk space beyond the node's reserves.
+    fn room(&self) -> Room;
+
+    fn footprint(&self, task: Task, video: &Video) -> Footprint;
 
     /// Returns whether the site's bucket is usable, even if the disk is full.
     fn has_bucket(&self) -> bool;
@@ -75,17 +84,22 @@ pub trait Processor: Send + Sync + 'static {
         &'a self,
         video: &'a Video,
         source: Option<&'a Video>,
+        threads: usize,
         percent: &'a AtomicU8,
     ) -> BoxFuture<'a, Result<Transcoded, ProcessError>>;
 
-    /// Returns the smaller renditions, the largest first.
+    /// Returns the smaller renditions that the video lacks, the largest first.
     fn downscale<'a>(
         &'a self,
         video: &'a Video,
     ) -> BoxFuture<'a, Result<Vec<Rendition>, ProcessError>>;
 
-    fn encode_av1<'a>(&'a self, video: &'a Video)
-    -> BoxFuture<'a, Result<Rendition, ProcessError>>;
+    /// Encodes the video in the size of its largest rendition. Returns `None` unless that gives a smaller file.
+    fn refine<'a>(
+        &'a self,
+        video: &'a Video,
+        codec: Codec,
+    ) -> BoxFuture<'a, Result<Option<Rendition>, ProcessError>>;
 
     /// Returns automatic captions, without cues if nobody speaks. `language` is a BCP 47 tag, or empty if it is unknown.
     fn transcribe<'a>(
@@ -127,6 +141,10 @@ pub struct MediaProcessor {
     pub options: Current<UploadOptions>,
     /// Whether the node has read the cluster's settings, and the bucket is usable.
     pub is_ready: Current<bool>,
+    /// The node's own share of the memory budget. Jobs may use what it leaves free.
+    pub memory: MemoryLimit,
+    /// The share that is reserved for jobs.
+    pub reserved_bytes: usize,
     pub faults: Arc<dyn FileFaults>,
     /// Masks the sensitive words in automatic captions.
     pub mask: Box<dyn Fn(Captions) -> Result<Captions, ApiError> + Send + Sync>,
@@ -154,28 +172,6 @@ impl MediaProcessor {
         Ok(video::put_file(&self.uploads, path, kind, self.bucket_wait()).await?)
     }
 
-    async fn store_rendition(
-        &self,
-        path: &Path,
-        made: media::Rendition,
-    ) -> Result<Rendition, ProcessError> {
-        let media::Layout {
-            codecs,
-            init_start,
-            index,
-        } = made.layout;
-        Ok(Rendition {
-            file: self.store(path, Container::MP4).await?,
-            width: made.width,
-            height: made.height,
-            fragments: Some(Fragments {
-                codecs,
-                init_start,
-                index,
-            }),
-        })
-    }
-
     async fn store_picture(&self, path: &Path) -> Result<BlobRef, ProcessError> {
         Ok(video::put(&self.uploads, &read_cover(path).await?, self.bucket_wait()).await?)
     }
@@ -184,33 +180,6 @@ impl MediaProcessor {
         let output = self.uploads.spool.scratch()?;
         self.transcoder()?.cover(input, time_ms, &output).await?;
         self.store_picture(&output).await
-    }
-
-    /// Fails permanently if the video that is made from the upload `input` would exceed the site's limit.
-    async fn check_duration(&self, video: &Video, input: &Path) -> Result<(), ProcessError> {
-        let duration_s_max = (self.options)().duration_s_max;
-        if duration_s_max == 0 {
-            return Ok(());
-        }
-        let duration_ms = self.transcoder()?.examine(input).await?.duration_ms;
-        let edit = Edit {
-            trim: media_of(video)?.trim,
-            remix: remix::recipe_with_source(video),
-        };
-        match edit.published_ms(duration_ms, duration_s_max) {
-            Ok(_) => Ok(()),
-            Err(error) => Err(ProcessError::Permanent(error.message)),
-        }
-    }
-
-    fn target(&self, media: &Media, need: Need, codec: Codec) -> Target {
-        Target {
-            height_max: (self.options)().rendition_height_max,
-            codec,
-            span_ms: media.trim.start_ms..media.trim.end_ms.unwrap_or(u64::MAX),
-            is_alternative: matches!(need, Need::Smaller | Need::Released { .. }),
-            is_background: media.status != Status::Processing,
-        }
     }
 }
 
@@ -238,14 +207,6 @@ fn largest(media: &Media) -> Result<&Rendition, ProcessError> {
         .ok_or_else(|| ProcessError::Permanent("the video has no rendition".to_owned()))
 }
 
-fn smaller_heights(largest: &Rendition, duration_ms: u64) -> Vec<u32> {
-    media::smaller_heights(
-        (largest.width, largest.height),
-        largest.file.bytes,
-        duration_ms,
-    )
-}
-
 impl Processor for MediaProcessor {
     fn capacity(&self) -> Capacity {
         let space = (self.uploads.parts.space)();
@@ -254,6 +215,24 @@ impl Processor for MediaProcessor {
             true if space.is_short => Capacity::Short,
             true => Capacity::Ample,
         }
+    }
+
+    fn room(&self) -> Room {
+        let memory_bytes = self.reserved_bytes.saturating_add(self.memory.free_bytes());
+        Room {
+            memory_bytes: memory_bytes as u64,
+            disk_bytes: (self.uploads.parts.space)().spare_bytes,
+        }
+    }
+
+    fn footprint(&self, task: Task, video: &Video) -> Footprint {
+        let height_max = (self.options)().rendition_height_max;
+        let model_bytes = self
+            .cover_worker
+            .whisper
+            .as_ref()
+            .map_or(0, |it| it.model_bytes);
+        footprint::estimate(task, video, height_max, model_bytes)
     }
 
     fn has_bucket(&self) -> bool {
@@ -294,117 +273,25 @@ impl Processor for MediaProcessor {
         &'a self,
         video: &'a Video,
         source: Option<&'a Video>,
+        threads: usize,
         percent: &'a AtomicU8,
     ) -> BoxFuture<'a, Result<Transcoded, ProcessError>> {
-        Box::pin(async move {
-            let transcoder = self.transcoder()?;
-            let media = media_of(video)?;
-            let input = self.download(&video.video).await?;
-            let options = (self.options)();
-            let path = input.to_path_buf();
-            let found = in_background(move || Input::inspect(&path)).await?;
-            let is_matroska = found.kind().is_matroska();
-            // An earlier release may have examined the file.
-            let need = match found {
-                Input::Parsed(clip) if !media.is_withheld() && !clip.has_hidden_content => {
-                    let properties =
-                        properties(&clip, video.video.bytes, options.rendition_height_max);
-                    if properties.need == Need::Nothing {
-                        return Ok(Transcoded {
-                            properties,
-                            ..Transcoded::default()
-                        });
-                    }
-                    properties.need
-                }
-                _ => Need::Withheld,
-            };
-            // The entry node had no ffmpeg, or has relied on what a header claims.
-            let is_unchecked = media.original.duration_ms == 0 || is_matroska;
-            if media.status == Status::Processing && is_unchecked {
-                self.check_duration(video, &input).await?;
-            }
-            let target = self.target(media, need, Codec::H264);
-            let output = self.uploads.spool.scratch()?;
-            let report = |done| percent.store(done, Ordering::Relaxed);
-            let (made, own_start_ms) = if let Some(remix) = &video.remix {
-                let files = [&*input, &*output];
-                let made = self.render_remix(remix, source, files, &target, &report);
-                made.await.map(|it| (it.rendition, it.own_start_ms))?
-            } else {
-                let made = transcoder.transcode(&input, &target, &output, &report);
-                (made.await?, 0)
-            };
-            let media::Dimensions {
-                width,
-                height,
-                duration_ms,
-            } = made.source;
-            // The cover of a stitch shows its author's part.
-            let cover_ms = (own_start_ms > 0).then_some(own_start_ms);
-            let cover = match media.is_unavailable() {
-                true => Some(self.cover_of(&output, cover_ms).await?),
-                false => None,
-            };
-            let largest = self.store_rendition(&output, made).await?;
-            Ok(Transcoded {
-                properties: Properties {
-                    width,
-                    height,
-                    duration_ms,
-                    need,
-                },
-                needs_smaller: !smaller_heights(&largest, duration_ms).is_empty(),
-                largest: Some(largest),
-                cover,
-            })
-        })
+        Box::pin(self.encode_largest(video, source, threads, percent))
     }
 
     fn downscale<'a>(
         &'a self,
         video: &'a Video,
     ) -> BoxFuture<'a, Result<Vec<Rendition>, ProcessError>> {
-        Box::pin(async move {
-            let transcoder = self.transcoder()?;
-            let media = media_of(video)?;
-            let largest = largest(media)?;
-            let mut renditions = Vec::new();
-            let has_sound = largest
-                .fragments
-                .as_ref()
-                .is_some_and(|it| it.codecs.contains("mp4a"));
-            let mut input = self.download(&largest.file).await?;
-            for height in smaller_heights(largest, media.original.duration_ms) {
-                let output = self.uploads.spool.scratch()?;
-                let made = transcoder
-                    .downscale(&input, has_sound, height, &output)
-                    .await?;
-                renditions.push(self.store_rendition(&output, made).await?);
-                // This one is cheaper to decode and scale, and good enough as a source for the rest.
-                if renditions.len() == 1 {
-                    input = output;
-                }
-            }
-            Ok(renditions)
-        })
+        Box::pin(self.encode_smaller(video))
     }
 
-    fn encode_av1<'a>(
+    fn refine<'a>(
         &'a self,
         video: &'a Video,
-    ) -> BoxFuture<'a, Result<Rendition, ProcessError>> {
-        Box::pin(async move {
-            let transcoder = self.transcoder()?;
-            let media = media_of(video)?;
-            let input = self.download(video.source()).await?;
-            let output = self.uploads.spool.scratch()?;
-            let target = self.target(media, media.original.need, Codec::Av1);
-            let made = transcoder
-                .transcode(&input, &target, &output, &|_| {})
-                .await?;
-            self.store_rendition(&output, made).await
-        })
+        codec: Codec,
+    ) -> BoxFuture<'a, Result<Option<Rendition>, ProcessError>> {
+        Box::pin(self.encode_again(video, codec))
     }
 
     fn transcribe<'a>(

@@ -26,6 +26,7 @@ use model::id::UserId;
 use model::video::BlobRef;
 use raft::clock::Clock;
 use storage::blob::Blobs;
+use tokio::sync::watch;
 
 use self::picture::Pictures;
 use self::piece_cache::PieceCache;
@@ -67,6 +68,8 @@ pub struct Uploads {
     pub(crate) piece_cache: PieceCache,
     /// Whether this node works on media jobs.
     pub transcodes: AtomicBool,
+    /// Wakes the workers for media jobs after a video was published.
+    pub published: watch::Sender<()>,
     by_client: Pool<IpAddr>,
     by_user: Pool<UserId>,
     wait: Duration,
@@ -88,6 +91,7 @@ impl Uploads {
                 reason: format!("{}: {error}", spool.display()),
             })?,
             transcodes: false.into(),
+            published: watch::Sender::default(),
             by_client: Pool::new(options.parallel_max as u64),
             by_user: Pool::new(options.parallel_max as u64),
             wait: Duration::from_millis(options.wait_ms),

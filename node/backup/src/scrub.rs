@@ -2,12 +2,13 @@
 //!
 //! Local files are checked by size at startup and every hour, and by checksum every 30 days, together with their copies
 //! in the backup. A bucket checks itself, so its blobs are examined only after a read has failed, or on request.
-//! [`bucket_contents`] checks that none is missing.
+//! [`bucket_contents`] checks that none is missing, and [`remake`] has derived files made again.
 mod bucket_contents;
 mod bucket_rules;
 pub mod corrupt;
 mod lost;
 mod other_clusters;
+mod remake;
 
 use std::time::Duration;
 
@@ -28,6 +29,7 @@ use self::bucket_contents::CheckContents;
 use self::bucket_rules::ReadRules;
 use self::lost::CheckLost;
 use self::other_clusters::FindOtherClusters;
+use self::remake::RemakeLost;
 use crate::source::BackupSource;
 use crate::store::BackupStore;
 use crate::stored_file::StoredFile;
@@ -51,7 +53,7 @@ pub struct Scrub {
 }
 
 impl Scrub {
-    pub fn jobs(&self, bucket: &MonitoredBucket) -> [Box<dyn Job>; 7] {
+    pub fn jobs(&self, bucket: &MonitoredBucket) -> [Box<dyn Job>; 8] {
         let [suspects, sizes, hashes] = [(); 3].map(|()| self.clone());
         [
             Spec::every_node("check-failed-videos")
@@ -64,6 +66,7 @@ impl Scrub {
                 .every(HOUR)
                 .run(move || hashes.clone().continue_pass()),
             CheckLost::job(self.clone()),
+            RemakeLost::job(self.clone(), bucket.clone()),
             CheckContents::job(self.clone(), bucket.clone()),
             FindOtherClusters::job(self.clone(), bucket.clone()),
             ReadRules::job(self.clone(), bucket.clone()),
@@ -243,11 +246,19 @@ impl Scrub {
             }
             Err(_) => {}
         }
+        // The file that is made again may have the same hash, and would then be served from these slices.
+        self.discard_if_corrupt(key).await?;
         Ok(None)
     }
 
     /// Serves an intact blob again. What was cached while it was corrupt is discarded first.
     async fn end_loss(&self, key: &str) -> Result<()> {
+        self.discard_if_corrupt(key).await?;
+        self.source.integrity.end_loss(key);
+        Ok(())
+    }
+
+    async fn discard_if_corrupt(&self, key: &str) -> Result<()> {
         let integrity = &self.source.integrity;
         if let Some(cache) = self.cache.as_ref().filter(|_| integrity.is_corrupt(key)) {
             match bucket::owner(&self.source.read_local().await?.view, key)? {
@@ -256,7 +267,6 @@ impl Scrub {
                 None => {}
             }
         }
-        integrity.end_loss(key);
         Ok(())
     }
 

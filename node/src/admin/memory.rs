@@ -52,11 +52,13 @@ fn measure(admin: &AdminContext) -> Result<MemoryStatus> {
     ];
     let rest = used_bytes.saturating_sub(users.iter().map(|it| it.bytes).sum());
     users.push(user("indexes, connections and other", rest));
+    let children_bytes = media::children_bytes();
+    users.push(user("ffmpeg and other child processes", children_bytes));
     users.sort_by_key(|it| Reverse(it.bytes));
     let budget = &admin.budget;
     Ok(MemoryStatus {
         budget_bytes: budget.bytes as u64,
-        used_bytes,
+        used_bytes: used_bytes + children_bytes,
         users,
         hashes_max: budget.hashes,
         media_jobs_max: budget.media_jobs,

@@ -79,7 +79,7 @@ pub(crate) struct StatusResponse {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct MemoryStatus {
     pub(crate) budget_bytes: u64,
-    /// The resident anonymous memory of the node, without its child processes.
+    /// The resident anonymous memory of the node and its child processes.
     pub(crate) used_bytes: u64,
     /// What uses it, largest first.
     pub(crate) users: Vec<MemoryUser>,

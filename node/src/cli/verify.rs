@@ -95,6 +95,9 @@ fn blobs(blobs: &BlobsResponse) -> String {
             (None, user) => format!("avatar of user {}", user.unwrap_or_default()),
         };
         text.push_str(&format!("\n  {owner}: {}", missing.key));
+        if missing.is_derived {
+            text.push_str(" (will be made again)");
+        }
     }
     text
 }

@@ -15,7 +15,7 @@ const MIB: usize = 1 << 20;
 const BASE_BYTES: usize = 32 * MIB;
 /// The least for the views and all caches, memtables and buffers together.
 const BUFFERS_BYTES_MIN: usize = 29 * MIB;
-/// One media job. A node that transcoded 4K HEVC peaked at 364 MiB.
+/// One media job with 4K HEVC. Further jobs and threads use what the node leaves free.
 const MEDIA_JOB_BYTES: usize = 384 * MIB;
 /// Media jobs leave at least this much to the node.
 const BESIDE_JOBS_BYTES_MIN: usize = 256 * MIB;
@@ -87,6 +87,7 @@ impl MemoryBudget {
                     bytes: own,
                     measure: memory_limit::needed,
                 },
+                media_jobs_bytes: media_jobs * MEDIA_JOB_BYTES,
                 indexes: indexes.with_views(views_bytes as u64),
                 bodies_bytes: api_max.bodies_bytes.min(10 * percent),
                 fetch_bytes: api_max.fetch_bytes.min(20 * percent),

@@ -330,6 +330,7 @@ impl Boot {
             lease: Duration::from_millis(800),
             interval: Duration::from_millis(250),
             cpus: 1,
+            published: watch::channel(()).1,
         };
         let mut jobs: Vec<Box<dyn Job>> = vec![
             Box::new(ExpirySweep {

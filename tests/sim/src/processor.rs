@@ -6,13 +6,14 @@ use std::sync::atomic::AtomicU8;
 use std::time::Duration;
 
 use api_common::runtime::Random;
-use api_video::transcode::{Capacity, Hashing, ProcessError, Processor};
+use api_video::transcode::{Capacity, Codec, Footprint, Hashing, ProcessError, Processor, Room};
 use futures_util::future::BoxFuture;
 use model::engine::record::Video;
 use model::moderation::copies::FrameHash;
 use model::privacy::visibility::VideoState;
 use model::video::BlobRef;
 use model::video::details::{Captions, Cue, Cues};
+use model::video::job::Task;
 use model::video::ladder::Transcoded;
 use model::video::media::{self, Fragments, Need, Properties, Rendition, Status};
 use storage::blob::Blobs;
@@ -75,6 +76,25 @@ impl Processor for FakeProcessor {
         Capacity::Ample
     }
 
+    /// For three jobs, so that background jobs are sometimes evicted.
+    fn room(&self) -> Room {
+        Room {
+            memory_bytes: 3,
+            disk_bytes: 1,
+        }
+    }
+
+    fn footprint(&self, _: Task, _: &Video) -> Footprint {
+        let least = Room {
+            memory_bytes: 1,
+            disk_bytes: 0,
+        };
+        Footprint {
+            least,
+            thread_bytes: 1,
+        }
+    }
+
     fn has_bucket(&self) -> bool {
         true
     }
@@ -124,6 +144,7 @@ impl Processor for FakeProcessor {
         &'a self,
         video: &'a Video,
         source: Option<&'a Video>,
+        _: usize,
         _: &'a AtomicU8,
     ) -> BoxFuture<'a, Result<Transcoded, ProcessError>> {
         Box::pin(async move {
@@ -160,11 +181,14 @@ impl Processor for FakeProcessor {
         Box::pin(async move { Ok(vec![self.rendition("avc1", played_marks(video), 2).await?]) })
     }
 
-    fn encode_av1<'a>(
+    fn refine<'a>(
         &'a self,
         video: &'a Video,
-    ) -> BoxFuture<'a, Result<Rendition, ProcessError>> {
-        Box::pin(self.rendition("av01", remixes::marks(&video.source().key), 2))
+        codec: Codec,
+    ) -> BoxFuture<'a, Result<Option<Rendition>, ProcessError>> {
+        let codecs = if codec == Codec::Av1 { "av01" } else { "avc1" };
+        let marks = remixes::marks(&video.source().key);
+        Box::pin(async move { Ok(Some(self.rendition(codecs, marks, 2).await?)) })
     }
 
     fn verify<'a>(&'a self, blob: &'a BlobRef) -> BoxFuture<'a, Result<(), ProcessError>> {

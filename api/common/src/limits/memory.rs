@@ -62,8 +62,13 @@ impl MemoryLimit {
     /// Returns the memory for one of `decoders` child processes. Together they get half of what is free.
     #[must_use]
     pub fn decoder_bytes(&self, decoders: usize) -> usize {
-        let free = self.bytes.saturating_sub(self.used());
-        (free / 2 / decoders).max(DECODER_BYTES_MIN)
+        (self.free_bytes() / 2 / decoders).max(DECODER_BYTES_MIN)
+    }
+
+    /// Returns the part of the limit that this process does not use now.
+    #[must_use]
+    pub fn free_bytes(&self) -> usize {
+        self.bytes.saturating_sub(self.used())
     }
 
     /// Returns the whole budget if the measurement fails, which leaves the reserved connections.

@@ -94,9 +94,10 @@ impl Collage {
     /// The first tile is the input of the invocation.
     fn invocation(&self, mix: &Mix, timeline: &Timeline, target: &Target) -> Invocation {
         let [first, second] = &self.tiles;
+        let threads = target.thread_args();
         let mut args = words(&format!(
-            "{} -threads 1 {} -f mov -i",
-            input_args(Container::MP4, &first.seek()),
+            "{} {threads} {} -f mov -i",
+            input_args(Container::MP4, &format!("{threads} {}", first.seek())),
             second.seek()
         ));
         args.push(format!("file:{}", second.path.display()));
@@ -113,7 +114,7 @@ impl Collage {
             first.filters(self.tile_size),
             second.filters(self.tile_size),
             mix.output_args(2, timeline.duration()),
-            encoder(timeline, target.codec, kbps, Purpose::Largest).args(),
+            encoder(timeline, target, kbps, Purpose::Largest).args(),
         )));
         let largest = (
             first.size.0 + second.size.0,

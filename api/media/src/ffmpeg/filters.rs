@@ -70,7 +70,7 @@ impl CoverFilters<'_> {
                 let Some(primaries) = colors.primaries else {
                     return format!("{},{light}", fit(&format!("{input_colors}{JPEG}")));
                 };
-                // `zscale` needs even sides.
+                // `colorspace` needs even sides.
                 let small = format!(
                     "{input_colors}out_color_matrix=bt709:out_range=tv:force_divisible_by=2"
                 );
@@ -94,14 +94,30 @@ impl CoverFilters<'_> {
 /// Browsers ignore a matrix that is declared without primaries and a transfer. That matters only for files that they
 /// play. The decoders of other codecs, such as Motion JPEG and DNxHD, often report just the matrix.
 pub(super) fn source_colors(video: &str, kind: Container, lines: u32) -> String {
-    const BROWSER_CODECS: [&str; 5] = ["h264", "hevc", "vp8", "vp9", "av1"];
-    let plays_in_browsers = matches!(kind.demuxer(), "mov" | "matroska")
-        && BROWSER_CODECS.iter().any(|it| video.starts_with(it));
-    let corrected = (plays_in_browsers || declared_matrix(video).is_none())
+    let corrected = (plays_in_browsers(video, kind) || declared_matrix(video).is_none())
         .then(|| ColorCorrection::better(video, lines).matrix);
     let (matrix, range) = declared(video);
     let matrix = corrected.flatten().unwrap_or(matrix);
     format!("in_color_matrix={matrix}:in_range={range}")
+}
+
+/// Returns the primaries of an SDR stream, if they need [`to_screen`]. Browsers ignore incomplete tags here too.
+pub(super) fn source_primaries(video: &str, kind: Container) -> Option<&'static str> {
+    let is_ignored = plays_in_browsers(video, kind) && color_names(video).contains("unknown");
+    other_primaries(video).filter(|_| !is_ignored)
+}
+
+fn plays_in_browsers(video: &str, kind: Container) -> bool {
+    const CODECS: [&str; 5] = ["h264", "hevc", "vp8", "vp9", "av1"];
+    matches!(kind.demuxer(), "mov" | "matroska") && CODECS.iter().any(|it| video.starts_with(it))
+}
+
+/// Returns the declared primaries by their name in ffmpeg, if Chromium converts them.
+fn other_primaries(video: &str) -> Option<&'static str> {
+    const CONVERTED: [&str; 4] = ["bt470bg", "bt2020", "smpte431", "smpte432"];
+    let colors = color_names(video);
+    let primaries = colors.split('/').nth(1).unwrap_or(colors);
+    CONVERTED.into_iter().find(|it| *it == primaries)
 }
 
 /// Returns matrix, primaries and transfer, separated by slashes, or one name if all three are the same.
@@ -141,13 +157,10 @@ impl ColorCorrection {
     /// Returns the colours that browsers see differently from ffmpeg, by ffmpeg's description of the video.
     fn better(video: &str, lines: u32) -> Self {
         const HD_LINES: u32 = 720;
-        /// Primaries that Chromium converts, by their names in ffmpeg.
-        const OTHERS: [&str; 4] = ["bt470bg", "bt2020", "smpte431", "smpte432"];
         let colors = color_names(video);
-        let (matrix, others) = colors.split_once('/').unwrap_or((colors, colors));
         if colors.contains("unknown") {
             // If the file says nothing, ffmpeg uses the matrix of older television.
-            let was_hd = matrix == "bt709";
+            let was_hd = declared_matrix(video) == Some("bt709");
             let is_hd = lines >= HD_LINES;
             // For these codecs browsers guess nothing.
             let is_guessed = !video.starts_with("vp9") && !video.starts_with("av1");
@@ -157,8 +170,6 @@ impl ColorCorrection {
                 ..Self::default()
             };
         }
-        let primaries = others.split('/').next().unwrap_or(others);
-        let primaries = OTHERS.into_iter().find(|other| *other == primaries);
         // VP8 contains no colours, and ffmpeg's decoder replaces those of the container.
         let is_declared_by_file = video.starts_with("vp8");
         let (matrix, range) = declared(video);
@@ -167,15 +178,18 @@ impl ColorCorrection {
         Self {
             matrix: is_other.then_some(matrix),
             range: is_other.then_some(range),
-            primaries,
+            primaries: other_primaries(video),
         }
     }
 }
 
-/// Browsers use the curve of sRGB for all ordinary videos.
-fn to_screen(primaries: &str) -> String {
-    const CURVE: &str = "iec61966-2-1";
-    format!("zscale=min=709:rin=tv:pin={primaries}:tin={CURVE}:m=709:r=tv:p=709:t={CURVE}")
+/// Returns the filters that convert pictures with these `primaries`, the BT.709 matrix and the limited range to the
+/// primaries of screens. Browsers use the curve of sRGB for all ordinary videos.
+pub(super) fn to_screen(primaries: &str) -> String {
+    format!(
+        "format=yuv420p,colorspace=ispace=bt709:irange=tv:iprimaries={primaries}:itrc=srgb:\
+         space=bt709:range=tv:primaries=bt709:trc=srgb"
+    )
 }
 
 /// Chooses one picture from the first seconds: the first one if it is not dark, otherwise the first light

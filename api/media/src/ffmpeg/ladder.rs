@@ -3,6 +3,7 @@
 //! The *height* of a rendition is its shorter side, as in "720p", for portrait videos too. `make bench NAME=transcode` and
 //! `make bench NAME=playback` measure the numbers in this file.
 
+use super::key_frames::Groups;
 use crate::clip::Clip;
 
 /// The default height of the largest rendition.
@@ -31,6 +32,8 @@ pub enum Codec {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
     Largest,
+    /// It replaces the largest rendition, so size matters more than speed.
+    Refined,
     Smaller,
     /// It is encoded again as a part of a remix, so speed and quality matter more than size.
     Tile,
@@ -46,6 +49,8 @@ pub(super) struct Encoder {
     /// Reordering frames of very different durations leaves holes in a Media Source buffer.
     pub(super) may_reorder: bool,
     pub(super) purpose: Purpose,
+    pub(super) groups: Groups,
+    pub(super) threads: usize,
 }
 
 impl Codec {
@@ -58,32 +63,38 @@ impl Codec {
 }
 
 impl Encoder {
-    /// Returns ffmpeg's options. Key frames are two seconds apart, and never at a scene change.
+    /// Returns ffmpeg's options.
     pub(super) fn args(&self) -> String {
+        const FAST: &str = "-preset veryfast -crf 25 -trellis 1 -rc-lookahead";
         let Self {
-            kbps, frame_rate, ..
+            kbps,
+            frame_rate,
+            threads,
+            ..
         } = self;
         let b_frames = if self.may_reorder { 5 } else { 0 };
-        let h264 = |lookahead: u8, buffer: u64| {
+        let h264 = |effort: &str, buffer: u64| {
             format!(
-                "-preset veryfast -crf 25 -trellis 1 -aq-strength 0.6 -rc-lookahead {lookahead} -bf {b_frames} \
-                 -maxrate {kbps}k -bufsize {buffer}k -keyint_min 4000 -forced-idr 1 -x264-params fps={frame_rate}"
+                "{effort} -aq-strength 0.6 -bf {b_frames} -maxrate {kbps}k -bufsize {buffer}k -keyint_min 4000 \
+                 -forced-idr 1 -x264-params fps={frame_rate}"
             )
         };
         let options = match (self.codec, self.purpose) {
-            (Codec::H264, Purpose::Largest) => h264(30, 2 * kbps),
+            (Codec::H264, Purpose::Largest) => h264(&format!("{FAST} 30"), 2 * kbps),
+            (Codec::H264, Purpose::Refined) => h264("-preset slow -crf 27", 2 * kbps),
             // A small buffer keeps the first fragments of the small sizes small.
-            (Codec::H264, Purpose::Smaller) => h264(10, *kbps),
+            (Codec::H264, Purpose::Smaller) => h264(&format!("{FAST} 10"), *kbps),
             (Codec::H264, Purpose::Tile) => format!(
                 "-preset ultrafast -crf 16 -maxrate {0}k -bufsize {0}k -x264-params fps={frame_rate}",
                 TILE_RATE_FACTOR * kbps
             ),
             (Codec::Av1, _) => format!(
-                "-preset 8 -crf 37 -svtav1-params lp=1:enable-force-key-frames=1:fps-num={frame_rate}:fps-denom=1"
+                "-preset 6 -crf 39 -svtav1-params lp=1:enable-force-key-frames=1:fps-num={frame_rate}:fps-denom=1"
             ),
         };
         let name = self.codec.encoder();
-        format!("-c:v {name} -threads 1 -g 9000 -force_key_frames expr:gte(t,n_forced*2) {options}")
+        let key_frames = self.groups.expression();
+        format!("-c:v {name} -threads {threads} -g 9000 -force_key_frames {key_frames} {options}")
     }
 }
 
@@ -96,7 +107,7 @@ impl Clip {
         !self.plays_everywhere
             || short > height_max
             || long > height_max.saturating_mul(3)
-            || size_bytes > bytes_max(height_max, self.duration_ms).saturating_mul(3) / 2
+            || size_bytes > rendition_bytes_max(height_max, self.duration_ms).saturating_mul(3) / 2
     }
 }
 
@@ -126,12 +137,12 @@ pub(super) fn largest_kbps(height: u32) -> u64 {
 }
 
 /// Returns the size of a rendition at its highest bit rate, including the encoder's buffer of two seconds.
-pub(super) fn bytes_max(height: u32, duration_ms: u64) -> u64 {
+pub fn rendition_bytes_max(height: u32, duration_ms: u64) -> u64 {
     (largest_kbps(height) + AUDIO_KBPS).saturating_mul(duration_ms.saturating_add(2000)) / 8
 }
 
 /// Returns even sides in the proportions of `size`, within `height` and 16/9 of it. A picture is never enlarged.
-pub(super) fn fit(size: (u32, u32), height: u32) -> (u32, u32) {
+pub fn fit(size: (u32, u32), height: u32) -> (u32, u32) {
     let short = f64::from(size.0.min(size.1));
     let long = f64::from(size.0.max(size.1));
     let factor = (f64::from(height) / short)

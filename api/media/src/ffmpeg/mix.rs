@@ -9,8 +9,8 @@ use super::sound::{Loudness, resampler};
 use super::timeline::SECOND;
 use super::transcoder::{ScratchFile, words};
 
-/// ffmpeg's default AAC coder takes several times as long.
-pub(super) const AAC: &str = "-c:a aac -aac_coder fast";
+/// The coder `twoloop` takes several times as long, and is no better at this bit rate.
+const AAC: &str = "-c:a aac -aac_coder fast";
 const SAMPLE_RATE: i64 = 48_000;
 
 /// How loud a sound becomes.

@@ -5,7 +5,8 @@ use std::ops::Range;
 use std::path::Path;
 
 use super::error::TranscodeError;
-use super::filters::{ROUNDED, source_colors};
+use super::filters::{ROUNDED, source_colors, source_primaries, to_screen};
+use super::key_frames::Groups;
 use super::ladder::{self, Codec, DEFAULT_HEIGHT_MAX, Encoder, Purpose};
 use super::mix::Mix;
 use super::part::Part;
@@ -33,6 +34,9 @@ pub struct Target {
     pub is_alternative: bool,
     /// Nobody waits for it, so it runs at the lowest priority.
     pub is_background: bool,
+    pub groups: Groups,
+    /// For each of decoding, filtering and encoding H.264; at least 1.
+    pub threads: usize,
 }
 
 impl Default for Target {
@@ -43,7 +47,16 @@ impl Default for Target {
             span_ms: 0..u64::MAX,
             is_alternative: false,
             is_background: false,
+            groups: Groups::default(),
+            threads: 1,
         }
+    }
+}
+
+impl Target {
+    /// Returns the options that apply its threads to the filters and to the next input.
+    pub(super) fn thread_args(&self) -> String {
+        format!("-filter_threads {0} -threads {0}", self.threads)
     }
 }
 
@@ -61,6 +74,8 @@ pub(super) struct Plan {
     shift: i64,
     /// The source's size, and whether it is interlaced.
     picture: ((u32, u32), bool),
+    /// The size of the result, if another file has determined it.
+    pub(super) fixed_size: Option<(u32, u32)>,
     table: Option<TableFile>,
     kbps: u64,
 }
@@ -103,6 +118,7 @@ impl Plan {
             purpose,
             timeline,
             seek,
+            fixed_size: None,
             table,
             kbps,
         })
@@ -115,7 +131,8 @@ impl Plan {
 
     /// Returns the size of the result in pixels.
     pub(super) fn size(&self) -> (u32, u32) {
-        ladder::fit(self.picture.0, self.target.height_max)
+        let fitted = || ladder::fit(self.picture.0, self.target.height_max);
+        self.fixed_size.unwrap_or_else(fitted)
     }
 
     fn picture_filters(&self) -> String {
@@ -139,9 +156,11 @@ impl Plan {
                 "{to_rgb},lutrgb=negval:negval:negval,premultiply=inplace=1,lutrgb=negval:negval:negval,"
             ),
         };
-        let colors = match &self.table {
-            Some(table) => format!("{},scale={BT709}", table.filters()),
-            None => format!("{input_colors}:{BT709}"),
+        let primaries = source_primaries(&self.source.video, self.source.input.kind());
+        let colors = match (&self.table, primaries) {
+            (Some(table), _) => format!("{},scale={BT709}", table.filters()),
+            (None, Some(primaries)) => format!("{input_colors}:{BT709},{}", to_screen(primaries)),
+            (None, None) => format!("{input_colors}:{BT709}"),
         };
         // A frame of another shape gets bars. `sidedata` drops HDR metadata.
         let wider = format!("(if(between(sar,0.25,4),dar,a)*{}/{})", source.1, source.0);
@@ -162,13 +181,14 @@ impl Plan {
             timeline, target, ..
         } = self;
         let seek = (self.seek > 0).then(|| format!("-noaccurate_seek -ss {}us", self.seek));
-        let mut args = words(&self.source.args(&seek.unwrap_or_default()));
+        let options = format!("{} {}", target.thread_args(), seek.unwrap_or_default());
+        let mut args = words(&self.source.args(&options));
         args.extend(mix.input_args());
         let audio = mix.output_args(1, timeline.duration());
         let trim = timeline.trim_filter(self.shift);
         let mut limits = limits(self.picture.0, timeline, self.seek, target);
         let (moved, timing) = match self.purpose {
-            Purpose::Largest | Purpose::Smaller => timeline.output(self.shift),
+            Purpose::Largest | Purpose::Refined | Purpose::Smaller => timeline.output(self.shift),
             // Filling pauses twice would also round the times of frames twice.
             Purpose::Tile => {
                 limits.file_bytes *= ladder::TILE_RATE_FACTOR;
@@ -179,7 +199,7 @@ impl Plan {
             "-vf".to_owned(),
             format!("{SHOW_FRAMES},{trim},{},{moved}", self.picture_filters()),
         ]);
-        let encoder = encoder(timeline, target.codec, self.kbps, self.purpose).args();
+        let encoder = encoder(timeline, target, self.kbps, self.purpose).args();
         args.extend(words(&format!(
             "-map 0:V:0 {audio} {timing} {encoder} {MUXER} -y {OUTPUT}"
         )));
@@ -263,9 +283,16 @@ impl Transcoder {
     }
 }
 
-pub(super) fn encoder(timeline: &Timeline, codec: Codec, kbps: u64, purpose: Purpose) -> Encoder {
+pub(super) fn encoder(
+    timeline: &Timeline,
+    target: &Target,
+    kbps: u64,
+    purpose: Purpose,
+) -> Encoder {
     Encoder {
-        codec,
+        codec: target.codec,
+        groups: target.groups,
+        threads: target.threads,
         kbps,
         frame_rate: timeline.frame_rate(),
         may_reorder: timeline.is_even(),
@@ -290,16 +317,20 @@ pub(super) fn limits(
     // AV1 is slower, and has no limit on its bit rate.
     let factor = if target.codec == Codec::Av1 { 4 } else { 1 };
     ResourceLimits {
-        // Address space, which is much more than ffmpeg uses. 8K with 10 bits needs it.
-        memory_bytes: factor * (4 << 30),
+        // Address space, which is much more than ffmpeg uses. 8K with 10 bits needs it, and threads reserve their own.
+        memory_bytes: factor * (4 << 30) + ((target.threads as u64 - 1) << 29),
         cpu_s: (60 + 15 * factor * full_hd_frames * seconds).min(CPU_S_MAX),
         file_bytes: 2
             * factor
-            * ladder::bytes_max(
+            * ladder::rendition_bytes_max(
                 target.height_max,
                 timeline.duration().unsigned_abs() / 1_000,
             ),
-        // 10 is a tenth of a core that requests also want.
-        niceness: if target.is_background { 19 } else { 10 },
+        // 10 is a tenth of a core that requests also want. With 17, five threads together get about as much.
+        niceness: match (target.is_background, target.threads) {
+            (true, _) => 19,
+            (false, 1) => 10,
+            (false, _) => 17,
+        },
     }
 }

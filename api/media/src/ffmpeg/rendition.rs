@@ -5,8 +5,9 @@
 use std::path::Path;
 
 use super::error::TranscodeError;
-use super::ladder::{self, AUDIO_KBPS, Codec, DEFAULT_HEIGHT_MAX, Purpose};
-use super::mix::{AAC, Level, Mix};
+use super::key_frames::{Groups, are_aligned};
+use super::ladder::{self, AUDIO_KBPS, DEFAULT_HEIGHT_MAX, Purpose};
+use super::mix::{Level, Mix};
 use super::part::{Extent, micros};
 use super::plan::{MUXER, Plan, Target, encoder, limits};
 use super::probe::{self, Dimensions};
@@ -33,7 +34,7 @@ pub struct Rendition {
 }
 
 impl Transcoder {
-    /// Encodes `input` as a [`Rendition`] at `output`, on one core. Both paths must be absolute.
+    /// Encodes `input` as a [`Rendition`] at `output`. Both paths must be absolute.
     ///
     /// `progress` receives increasing percentages. ffmpeg is killed when the future is dropped or this process
     /// dies. Temporary files have the name of `output` with another extension added.
@@ -48,6 +49,39 @@ impl Transcoder {
         output: &Path,
         progress: &(dyn Fn(u8) + Sync),
     ) -> Result<Rendition, TranscodeError> {
+        let (plan, mix) = self.plan(input, target, Purpose::Largest, output).await?;
+        self.render(plan, &mix, output, progress).await
+    }
+
+    /// Like [`Self::transcode`], but slowly, and with the size and the key frames of `largest`, which is an earlier result
+    /// for the same upload. Returns `None` unless the new file is smaller, and a player can change between the two.
+    pub async fn refine(
+        &self,
+        [input, largest]: [&Path; 2],
+        target: &Target,
+        output: &Path,
+    ) -> Result<Option<Rendition>, TranscodeError> {
+        let clip = inspect_in_background(largest).await?;
+        let (expected, bytes_max) = key_frames_and_bytes(largest).await?;
+        let target = Target {
+            height_max: target.height_max.max(clip.width.min(clip.height)),
+            groups: Groups::of(&expected),
+            ..target.clone()
+        };
+        let (mut plan, mix) = self.plan(input, &target, Purpose::Refined, output).await?;
+        plan.fixed_size = Some((clip.width, clip.height));
+        let made = self.render(plan, &mix, output, &|_| {}).await?;
+        let (found, bytes) = key_frames_and_bytes(output).await?;
+        Ok((bytes < bytes_max && are_aligned(&found, &expected)).then_some(made))
+    }
+
+    async fn plan(
+        &self,
+        input: &Path,
+        target: &Target,
+        purpose: Purpose,
+        output: &Path,
+    ) -> Result<(Plan, Mix), TranscodeError> {
         let level = match target.is_alternative {
             true => Level::Unchanged,
             false => Level::FULL,
@@ -58,8 +92,8 @@ impl Transcoder {
             .await?;
         let timeline = part.timeline(&span)?;
         let mix = Mix::new([part.take_sound(&timeline.span)]);
-        let plan = Plan::new(part, timeline, target.clone(), Purpose::Largest, output).await?;
-        self.render(plan, &mix, output, progress).await
+        let plan = Plan::new(part, timeline, target.clone(), purpose, output).await?;
+        Ok((plan, mix))
     }
 
     /// Encodes `input`, a result of [`Self::transcode`], at one of [`ladder::smaller_heights`] with the same key
@@ -86,11 +120,12 @@ impl Transcoder {
         let (width, height) = ladder::fit(source, height_max);
         let audio = match audio_kbps {
             AUDIO_KBPS => "-c:a copy".to_owned(),
-            _ => format!("{AAC} -b:a {audio_kbps}k"),
+            _ => format!("-c:a aac -aac_coder twoloop -b:a {audio_kbps}k"),
         };
         let target = Target {
             height_max,
             is_background: true,
+            groups: Groups::of(&key_frames_and_bytes(input).await?.0),
             ..Target::default()
         };
         let invocation = Invocation {
@@ -99,7 +134,7 @@ impl Transcoder {
                 input_args(clip.kind, ""),
                 timeline.rate_filter("key"),
                 timeline.variable_rate_args(),
-                encoder(&timeline, Codec::H264, kbps, Purpose::Smaller).args(),
+                encoder(&timeline, &target, kbps, Purpose::Smaller).args(),
             )),
             limits: limits(source, &timeline, 0, &target),
             output: OutputAccess::ByPath,
@@ -163,6 +198,11 @@ impl Transcoder {
             false => Ok(()),
         }
     }
+}
+
+async fn key_frames_and_bytes(rendition: &Path) -> Result<(Vec<i64>, u64), TranscodeError> {
+    let path = rendition.to_owned();
+    in_background(move || Ok((mp4::key_frame_times_us(&path)?, path.metadata()?.len()))).await
 }
 
 /// Checks ffmpeg's output, which is untrusted, against `timeline` and `size`, and writes it as a rendition.

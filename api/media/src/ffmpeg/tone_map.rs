@@ -117,6 +117,7 @@ impl TableFile {
         };
         // ffmpeg unescapes twice: the filter graph, and then the option.
         let path = escape(&escape(&self.file.0.to_string_lossy(), r"\':"), r"\'[],;");
-        format!("in_color_matrix=bt2020,format=gbrp10le,lut3d=file={path}")
+        // With 10 bits, these filters take three times as long.
+        format!("in_color_matrix=bt2020,format=gbrp16le,lut3d=file={path}")
     }
 }

@@ -29,6 +29,8 @@ pub struct Whisper {
     models: [PathBuf; 2],
     /// The program was built without AVX2, although it runs on x86-64.
     pub lacks_avx2: bool,
+    /// The size of the speech recognition model, which the program loads into memory.
+    pub model_bytes: u64,
 }
 
 /// What was said in a video. Times are in milliseconds from its start, and come from an untrusted process.
@@ -70,6 +72,7 @@ impl Whisper {
     pub(crate) fn new(program: Transcoder, models: [PathBuf; 2]) -> Self {
         Self {
             program,
+            model_bytes: models[0].metadata().map_or(0, |it| it.len()),
             models,
             lacks_avx2: false,
         }

@@ -16,6 +16,7 @@ use std::path::Path;
 
 use super::box_writer::{MP4_TYPE, part};
 use super::boxes::{FourCc, children};
+use super::initialization::conforming_initialization;
 use super::moov::{self, kept_tracks, read_moov, tracks};
 use super::sample_table::Sample;
 use super::track::Track;
@@ -48,10 +49,20 @@ struct Fragment {
 
 /// Returns the presentation times of the frames of a valid, unfragmented file, in ascending order. Blocking.
 pub(crate) fn frame_times_us(input: &Path) -> Result<Vec<i64>, InvalidVideo> {
+    times_us(input, |_| true)
+}
+
+/// Like [`frame_times_us`], for the key frames.
+pub(crate) fn key_frame_times_us(input: &Path) -> Result<Vec<i64>, InvalidVideo> {
+    times_us(input, |it| it.is_key)
+}
+
+fn times_us(input: &Path, is_listed: fn(&Sample) -> bool) -> Result<Vec<i64>, InvalidVideo> {
     let moov = read_moov(&mut File::open(input)?)?;
     let tracks = tracks(&moov)?;
     let video = Samples::read(moov::video(&tracks)?)?;
-    let mut times: Vec<_> = video.list.iter().map(|it| video.shown_us(it)).collect();
+    let listed = video.list.iter().filter(|it| is_listed(&it.1));
+    let mut times: Vec<_> = listed.map(|it| video.shown_us(it)).collect();
     times.sort_unstable();
     Ok(times)
 }
@@ -304,7 +315,7 @@ fn initialization(moov: &[u8], tracks: &[Samples<'_>]) -> Result<Vec<u8>, Invali
     }
     part(&mut body, b"mvex", &[], &mvex);
     part(&mut out, b"moov", &[], &body);
-    Ok(out)
+    conforming_initialization(&out)
 }
 
 /// Returns everything before the content of the outer `mdat`, which begins at `start` and has `bytes`.

@@ -1,4 +1,4 @@
-//! A rendition has the colours of its SDR source, whichever matrix and range that has.
+//! A rendition has the colours of its SDR source, whichever matrix, range and primaries that has.
 
 use std::path::Path;
 
@@ -16,7 +16,11 @@ const HD: u32 = 720;
 
 /// Writes the video `in`, converted with the options `colors` of `scale`, and encoded with `output`.
 fn write_green(folder: &Path, lines: u32, colors: &str, output: &str) {
-    let source = format!("-f lavfi -i color=0x28b43c:64x{lines}:d=0.08,format=rgba");
+    write_color(folder, "28b43c", lines, colors, output);
+}
+
+fn write_color(folder: &Path, rgb: &str, lines: u32, colors: &str, output: &str) {
+    let source = format!("-f lavfi -i color=0x{rgb}:64x{lines}:d=0.08,format=rgba");
     let filters = format!("scale=flags=accurate_rnd:out_color_matrix={colors}");
     run(folder, &format!("{source} -vf {filters}{output} in"));
 }
@@ -67,6 +71,39 @@ async fn slow_renditions_have_the_declared_or_the_usual_colours() {
         wrong.extend(found.map(|it| format!("{output}: {it:?}")));
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+/// The values are [`GREEN`] in other primaries, by the matrices of ITU-R BT.2087 and SMPTE EG 432-1.
+#[tokio::test]
+async fn slow_wide_primaries_are_converted() {
+    let Some(ffmpeg) = ffmpeg() else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let h264 = "yuv420p10 -c:v libx264 -qp 0 -f mp4";
+    let prores = "yuv422p10 -c:v prores_ks -f mov";
+    for (rgb, matrix, tags, codec) in [
+        (
+            "71ae50",
+            "bt2020",
+            "bt2020nc:color_primaries=bt2020:color_trc=bt2020-10",
+            h264,
+        ),
+        (
+            "58b14d",
+            "bt709",
+            "bt709:color_primaries=smpte432:color_trc=bt709",
+            h264,
+        ),
+        (
+            "71ae50",
+            "bt2020",
+            "bt2020nc:color_primaries=bt2020",
+            prores,
+        ),
+    ] {
+        let output = format!(",setparams=colorspace={tags},format={codec}");
+        write_color(folder.path(), rgb, SD, matrix, &output);
+        assert_eq!(wrong_color(&ffmpeg, folder.path()).await, None, "{output}");
+    }
 }
 
 /// Chromium 156 records a canvas like this.

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use media::{Codec, Input, Rendition, Target, TranscodeError, Transcoder};
+use media::{Codec, Groups, Input, Rendition, Target, TranscodeError, Transcoder};
 
 use crate::recipes::ffmpeg;
 use crate::transcode::{run, script, transcoder};
@@ -501,57 +501,80 @@ async fn slow_other_formats_are_converted() {
 }
 
 #[tokio::test]
-async fn slow_all_renditions_have_fragments_with_the_same_key_frames() {
+async fn slow_all_renditions_have_fragments_with_the_key_frames_of_the_largest() {
     let Some(ffmpeg) = ffmpeg() else { return };
     let case = Case::new(&ffmpeg);
-    case.run(&format!("{} {TONE} -t 5 {H264} -f mp4 in", counter(50)));
-    let av1 = case
-        .attempt(Target {
-            codec: Codec::Av1,
-            ..Target::default()
-        })
-        .await
-        .unwrap();
-    assert!(av1.layout.codecs.starts_with("av01.0."));
-    std::fs::rename(case.path("out"), case.path("av1")).unwrap();
-    let largest = case.transcode().await;
-    let small = case
-        .transcoder
-        .downscale(&case.path("out"), true, 240, &case.path("small"))
-        .await;
-    for (file, Rendition { layout, .. }, frames) in [
-        ("av1", av1, 50),
-        ("out", largest, 50),
-        ("small", small.unwrap(), 25),
+    case.run(&format!("{} {TONE} -t 6.6 {H264} -f mp4 in", counter(50)));
+    for (groups, keys) in [
+        (Groups::Long, &[0, 2_000, 6_000][..]),
+        (Groups::Short, &[0, 2_000, 4_000, 6_000]),
     ] {
-        let bytes = std::fs::read(case.path(file)).unwrap();
-        let [init, index, mut at] = [layout.init_start, layout.index.start, layout.index.end]
-            .map(|it| usize::try_from(it).unwrap());
-        let mut time_ms = 0;
-        let mut keys = Vec::new();
-        let mut last_key = 0;
-        for entry in bytes[index + 32..at].as_chunks::<4>().0.as_chunks::<3>().0 {
-            let [size, duration_ms, flags] = entry.map(u32::from_be_bytes);
-            assert!(bytes[at + 4..].starts_with(b"moof") && duration_ms < 800);
-            if flags != 0 {
-                keys.push(time_ms);
-                last_key = at;
-            }
-            at += size as usize;
-            time_ms += duration_ms;
+        let first = Target {
+            groups,
+            threads: 3,
+            ..Target::default()
+        };
+        assert_fragments(&case, "out", &case.attempt(first).await.unwrap(), keys, 50);
+        let [input, largest, other] = ["clean", "out", "other"].map(|it| case.path(it));
+        let small = case.transcoder.downscale(&largest, true, 240, &other).await;
+        assert_fragments(&case, "other", &small.unwrap(), keys, 25);
+        for (codec, name) in [(Codec::H264, "avc1."), (Codec::Av1, "av01.0.")] {
+            // The size of the largest rendition counts, and not today's limit.
+            let target = Target {
+                codec,
+                height_max: 32,
+                ..Target::default()
+            };
+            // Space at its end makes sure that the new file is smaller.
+            let file = std::fs::File::options().write(true).open(&largest).unwrap();
+            file.set_len(1 << 20).unwrap();
+            let refining = case.transcoder.refine([&input, &largest], &target, &other);
+            let refined = refining.await.unwrap().unwrap();
+            assert!(refined.layout.codecs.starts_with(name) && refined.width == 64);
+            assert_fragments(&case, "other", &refined, keys, 50);
         }
-        assert_eq!((keys, at), (vec![0, 2_000, 4_000], bytes.len()), "{file}");
-        std::fs::write(
-            case.path("tail"),
-            [&bytes[init..index], &bytes[last_key..]].concat(),
-        )
-        .unwrap();
-        assert_eq!(
-            case.stored_frames("tail"),
-            case.frames(file)[4 * frames..],
-            "{file}"
-        );
     }
+}
+
+/// `keys` are in milliseconds, and the last of them is 6,000.
+fn assert_fragments(case: &Case, file: &str, made: &Rendition, keys: &[u32], frame_rate: usize) {
+    let layout = &made.layout;
+    let bytes = std::fs::read(case.path(file)).unwrap();
+    let [init, index, mut at] = [layout.init_start, layout.index.start, layout.index.end]
+        .map(|it| usize::try_from(it).unwrap());
+    let mut time_ms = 0;
+    let mut found = Vec::new();
+    let mut last_key = 0;
+    for entry in bytes[index + 32..at].as_chunks::<4>().0.as_chunks::<3>().0 {
+        let [size, duration_ms, flags] = entry.map(u32::from_be_bytes);
+        assert!(bytes[at + 4..].starts_with(b"moof") && duration_ms < 800);
+        if flags != 0 {
+            found.push(time_ms);
+            last_key = at;
+        }
+        at += size as usize;
+        time_ms += duration_ms;
+    }
+    assert_eq!((&found[..], at), (keys, bytes.len()), "{layout:?}");
+    let init = &bytes[init..index];
+    std::fs::write(case.path("tail"), [init, &bytes[last_key..]].concat()).unwrap();
+    let expected = &case.frames(file)[6 * frame_rate..];
+    assert_eq!(case.stored_frames("tail"), expected, "{layout:?}");
+
+    // RFC 8216, section 3.3. The offsets count from a box's name.
+    let word = |name: &[u8], offset: usize| {
+        let boxes = memchr::memmem::find_iter(init, name);
+        Vec::from_iter(
+            boxes.map(|it| u32::from_be_bytes(init[it + offset..][..4].try_into().unwrap())),
+        )
+    };
+    assert_eq!(
+        (word(b"mvhd", 20), word(b"tkhd", 24)),
+        (vec![0], vec![0; 2])
+    );
+    let length_ms = word(b"mehd", 12)[0] * 1_000 / word(b"mvhd", 16)[0];
+    assert!(length_ms.abs_diff(6_600) < 50, "{length_ms}");
+    assert_eq!(media::conforming_initialization(init).unwrap(), init);
 }
 
 #[tokio::test]

@@ -1,6 +1,7 @@
 //! `/media/video/{id}-hls.…`: playlists, segments and subtitles. `delivery::playlist` defines their names and text.
 //!
-//! The files of a replaced rendition are not redirected, because the new one has other offsets.
+//! The files of a replaced rendition are not redirected, because the new one has other offsets. One that is
+//! [superseded](popular::superseded) is still served.
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -8,14 +9,16 @@ use api_common::http::error::{ApiError, Code};
 use api_video::captions;
 use api_video::delivery::playlist;
 use api_video::delivery::playlist::{Name, Playlists, Variant};
-use api_video::delivery::slice::Owner;
+use api_video::delivery::slice::{MediaFile, Owner};
 use axum::response::Response;
+use bytes::Bytes;
 use futures_util::future::try_join_all;
 use http::{HeaderMap, HeaderValue, Method};
 use model::id::VideoId;
 use model::privacy::visibility::{self, Context};
 use model::video::details::{self, Track};
 use model::video::media::{Fragments, Media, Rendition, tag};
+use model::video::{BlobRef, popular};
 use storage::state::SharedView;
 
 use super::{FileRequest, Located, PRIVATE, REVALIDATED, granted, send, serve};
@@ -47,7 +50,10 @@ pub(super) fn locate<'a>(
         return Ok(None);
     };
     Ok(match name {
-        Name::Part(named, bytes) => part(record.media.as_ref(), named, bytes),
+        Name::Part(named, bytes) => {
+            let media = with_rendition(view, video, record.media, named)?;
+            part(media.as_ref(), named, bytes)
+        }
         Name::Cues(language) => captions::published(view, video, language)?.map(|(_, vtt)| {
             let header = "WEBVTT\nX-TIMESTAMP-MAP=MPEGTS:0,LOCAL:00:00:00.000";
             Located::Captions(None, vtt.replacen("WEBVTT", header, 1))
@@ -55,10 +61,14 @@ pub(super) fn locate<'a>(
         Name::Multivariant | Name::Media(..) | Name::Subtitles(_) => {
             // The grant of a public video has not been verified, so it must not reach the text.
             let is_public = visibility::video(view, None, video, Context::Media)?.is_some();
+            let media = match name {
+                Name::Media(named, _) => with_rendition(view, video, record.media, named)?,
+                _ => record.media,
+            };
             Some(Located::Playlist(Box::new(Playlist {
                 name,
                 video,
-                media: record.media,
+                media,
                 tracks: details::get(view, video)?.tracks,
                 query: grant
                     .filter(|_| !is_public)
@@ -69,9 +79,30 @@ pub(super) fn locate<'a>(
     })
 }
 
+/// Puts the superseded rendition in the place of the largest, if it is the `named` one.
+fn with_rendition(
+    view: &SharedView,
+    video: VideoId,
+    mut media: Option<Media>,
+    named: u64,
+) -> Result<Option<Media>, ApiError> {
+    let is_named = |it: &Rendition| tag(&it.file) == named;
+    if let Some(Media { renditions, .. }) = &mut media
+        && !renditions.iter().any(is_named)
+        && let Some(superseded) = popular::superseded(view, video)?.filter(is_named)
+        && let Some(largest) = renditions.first_mut()
+    {
+        *largest = superseded;
+    }
+    Ok(media)
+}
+
 fn part(media: Option<&Media>, named: u64, bytes: Range<u64>) -> Option<Located<'static>> {
     let (Rendition { file, .. }, fragments) =
         playlist::renditions(media).find(|it| tag(&it.0.file) == named)?;
+    if bytes == (fragments.init_start..fragments.index.start) {
+        return Some(Located::Initialization(file.clone(), bytes));
+    }
     let is_inside =
         (fragments.init_start..bytes.end).contains(&bytes.start) && bytes.end <= file.bytes;
     is_inside.then(|| Located::Current(file.clone(), Some(bytes)))
@@ -157,26 +188,9 @@ async fn read_variant<'a>(
     if let Some(segments) = app.segments.get(&file, app.parts.faults.repairs()) {
         return Ok(variant(segments));
     }
-    let method = &Method::GET;
-    let headers = &HeaderMap::new();
-    let head = Some(0..end.min(file.blob.bytes));
-    let Some(response) = serve(
-        FileRequest {
-            method,
-            headers,
-            ..request
-        },
-        file.clone(),
-        head,
-    )
-    .await?
-    else {
+    let Some(head) = read(request, file.clone(), 0..end.min(file.blob.bytes)).await? else {
         return Ok(None);
     };
-    let head = axum::body::to_bytes(response.into_body(), HEAD_BYTES_MAX).await;
-    let head = head.map_err(|error| storage::blob::Error::Unavailable {
-        reason: error.to_string(),
-    })?;
     let parsed =
         api_common::runtime::run(&app.parts.blocking, move || media::segments(&head, start));
     let segments: Arc<[_]> = Arc::from(parsed.await?.map_err(|error| {
@@ -186,4 +200,46 @@ async fn read_variant<'a>(
     })?);
     app.segments.insert(&file, &segments);
     Ok(variant(segments))
+}
+
+/// Responds with an initialization segment, whose stored durations may need a correction. Returns `None` as [`serve`] does.
+pub(super) async fn initialization(
+    request: FileRequest<'_>,
+    video: VideoId,
+    blob: BlobRef,
+    bytes: Range<u64>,
+) -> Result<Option<Response>, ApiError> {
+    let file = request.file(Some(Owner::Video(video)), blob.clone());
+    let Some(stored) = read(request, file, bytes).await? else {
+        return Ok(None);
+    };
+    let segment = media::conforming_initialization(&stored).map_err(|error| {
+        tracing::error!(%error, key = blob.key, "a rendition's initialization segment is corrupt");
+        request.app.parts.faults.suspect(&blob.key);
+        Code::Internal
+    })?;
+    let body = (blob.content_type.as_str(), segment.into());
+    send(request.method, request.headers, body, request.keep.clone()).map(Some)
+}
+
+/// Reads a part of a file's head into memory. Returns `None` as [`serve`] does.
+async fn read(
+    request: FileRequest<'_>,
+    file: MediaFile,
+    part: Range<u64>,
+) -> Result<Option<Bytes>, ApiError> {
+    let request = FileRequest {
+        method: &Method::GET,
+        headers: &HeaderMap::new(),
+        may_map: false,
+        ..request
+    };
+    let Some(response) = serve(request, file, Some(part)).await? else {
+        return Ok(None);
+    };
+    let bytes = axum::body::to_bytes(response.into_body(), HEAD_BYTES_MAX).await;
+    let bytes = bytes.map_err(|error| storage::blob::Error::Unavailable {
+        reason: error.to_string(),
+    })?;
+    Ok(Some(bytes))
 }

@@ -29,6 +29,24 @@ impl Call {
             || job::has_transcoder(&view, time::request_time(&view)?)?)
     }
 
+    /// Announces this node as a transcoder, if it is the first and has not done so yet. Without one, a video that needs
+    /// a conversion would be ready as uploaded.
+    pub(crate) async fn announce_transcoder(&self) -> Result<(), ApiError> {
+        let view = self.read_locally().await?.view;
+        let has_transcoder = job::has_transcoder(&view, time::request_time(&view)?)?;
+        drop(view);
+        if !has_transcoder && self.app.uploads.transcodes.load(Relaxed) {
+            let announcement = job::AnnounceTranscoder {
+                node: self.app.parts.node,
+                is_available: true,
+            };
+            let timeout = self.app.options().write_timeout();
+            let replica = self.app.parts.replica.for_node();
+            replica.propose(announcement.into(), timeout).await?;
+        }
+        Ok(())
+    }
+
     /// Estimates the log time of the next command. On an idle cluster, the state's own is up to 30 s old. A wrong
     /// clock on this node changes the result by at most a minute.
     pub(crate) fn now(&self, view: &SharedView) -> Result<Timestamp, Fault> {

@@ -92,6 +92,7 @@ pub(super) async fn write(
         if !stored.properties.need.is_withheld() {
             call.app.fetcher.keep_upload(*video, &stored).await;
         }
+        call.app.uploads.published.send_replace(());
     }
     written
 }

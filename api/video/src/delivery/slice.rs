@@ -77,7 +77,11 @@ impl Owner {
                 let served = record
                     .blobs()
                     .filter(|it| !is_withheld || it.key != record.video.key);
-                Ok(served.cloned().collect())
+                let superseded = model::video::popular::superseded(view, video)?;
+                Ok(served
+                    .cloned()
+                    .chain(superseded.map(|it| it.file))
+                    .collect())
             }
             Self::User(user) => {
                 let Some(tag) = visibility::user(view, None, user)?.and_then(|it| it.avatar) else {

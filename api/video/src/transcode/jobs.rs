@@ -2,38 +2,34 @@
 //! of imported videos.
 mod clean;
 mod release;
+mod running;
 mod schedule;
 mod upgrade;
+mod worker;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Result, bail};
 use api_common::runtime::Random;
-use futures_util::future::BoxFuture;
-use jobs::{Job, Progress, Spec};
+use jobs::{Job, Spec};
 use model::engine::command::{Operation, Reply};
-use model::engine::record::Video;
 use model::error::Rejection;
-use model::id::{NodeId, UserId, VideoId};
-use model::moderation::copies::{self, Fingerprint, FrameHash};
+use model::id::{NodeId, UserId};
+use model::time;
 use model::video::details::{self, AnnounceTranscriber};
-use model::video::job::{
-    self, AnnounceTranscoder, ClaimJob, FinishJob, JobId, JobResult, RenewJob, SettleJobs, Task,
-};
-use model::{time, video};
+use model::video::job::{self, AnnounceTranscoder, ClaimJob, JobId, SettleJobs, Task};
 use raft::interface::{Consistency, Reading};
 use raft::replica::Replica;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use self::schedule::{Lane, Running, Scheduler};
-use crate::transcode::{Capacity, Hashing, ProcessError, Processor, pausable};
+use self::running::Running;
+use self::schedule::{Lane, Scheduler};
+use self::worker::Worker;
+use crate::transcode::{Capacity, Processor};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// A lease is renewed this often within its length, which also updates the progress.
-const RENEWALS: u32 = 8;
 /// How often a claim or a result is proposed while there is no leader.
 const COMMIT_TRIES: usize = 6;
 /// How many records one run of a scan examines.
@@ -52,6 +48,8 @@ pub struct MediaJobs {
     pub interval: Duration,
     /// The number of CPUs that the node may use.
     pub cpus: usize,
+    /// Changes when this node has published a video, so that its job need not wait for the interval.
+    pub published: watch::Receiver<()>,
 }
 
 impl MediaJobs {
@@ -195,182 +193,5 @@ impl MediaJobs {
         let reply = self.commit(claim.into()).await?;
         let latest = job::get(&self.read().await?.view, job)?.and_then(|it| it.lease);
         Ok(reply.or(latest.filter(|it| it.id == lease).map(|_| Reply::Done)))
-    }
-}
-
-/// Works on one media job at a time.
-struct Worker {
-    spec: Spec,
-    shared: MediaJobs,
-    scheduler: Scheduler,
-}
-
-impl Job for Worker {
-    fn spec(&self) -> Spec {
-        self.spec
-    }
-
-    fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
-        Box::pin(async move {
-            // Without a bucket or disk space, this node would only use up the attempts of every job.
-            if self.shared.processor.capacity() == Capacity::None {
-                return Ok(Progress::Done);
-            }
-            let view = self.shared.read().await?.view;
-            let Some(choice) = self.scheduler.next(&view, &*self.shared.processor).await? else {
-                return Ok(Progress::Done);
-            };
-            drop(view);
-            let mut lease = [0; 8];
-            self.shared.random.fill_id(&mut lease);
-            let job = choice.job;
-            let lease = u64::from_be_bytes(lease);
-            let claimed = self.shared.claim(job, lease).await;
-            let video = job.video.0;
-            let task = job.task.name();
-            match claimed.context("claiming a job")? {
-                Some(Reply::Done) => {}
-                Some(_) => {
-                    tracing::warn!(
-                        video,
-                        task,
-                        "a media job has failed: giving up after too many attempts"
-                    );
-                    return Ok(Progress::More);
-                }
-                None => return Ok(Progress::More),
-            }
-            let entry = self.scheduler.begin(choice, lease);
-
-            let percent = AtomicU8::new(0);
-            let (pause, is_paused) = watch::channel(false);
-            let run = pausable(is_paused, self.run(job, lease, &percent));
-            let is_committed = tokio::select! {
-                biased;
-                () = entry.control(pause) => false,
-                ran = run => ran.with_context(|| format!("{task} of video {video}"))?,
-                () = self.renew(job, lease, &percent) => false,
-            };
-            if is_committed {
-                tracing::info!(video, task, "a media job is finished");
-            } else {
-                tracing::info!(video, task, "a media job no longer belongs to this node");
-            }
-            Ok(Progress::More)
-        })
-    }
-}
-
-impl Worker {
-    /// Returns whether this node committed the result. After an error, the lease expires and the job is tried
-    /// again. Files that no result references are left to the sweep.
-    async fn run(&self, job: JobId, lease: u64, percent: &AtomicU8) -> Result<bool> {
-        let view = self.shared.read().await?.view;
-        let found = job::get(&view, job)?.zip(video::record(&view, job.video)?);
-        drop(view);
-        let Some((queued, video)) = found else {
-            return Ok(false);
-        };
-        let result = self.process(job, &video, queued.cover_ms, percent).await?;
-        let result = match result {
-            Ok(result) => result,
-            Err(ProcessError::Permanent(reason)) => {
-                let video = job.video.0;
-                let task = job.task.name();
-                tracing::warn!(video, task, reason, "a media job has failed");
-                JobResult::Failed(reason)
-            }
-            Err(error @ ProcessError::Transient(_)) => return Err(error.into()),
-        };
-        let finished = self.shared.commit(FinishJob { job, lease, result }.into());
-        Ok(finished.await?.is_some())
-    }
-
-    async fn process(
-        &self,
-        job: JobId,
-        video: &Video,
-        cover_ms: Option<u64>,
-        percent: &AtomicU8,
-    ) -> Result<Result<JobResult, ProcessError>> {
-        let processor = &self.shared.processor;
-        Ok(match job.task {
-            Task::Cover => processor.cover(video, cover_ms).await.map(JobResult::Cover),
-            Task::Transcode | Task::Backfill => {
-                let source = self.source_of(video).await?;
-                let made = processor.transcode(video, source.as_ref(), percent).await;
-                made.map(|it| JobResult::Transcoded(Box::new(it)))
-            }
-            Task::Downscale => processor.downscale(video).await.map(JobResult::Added),
-            Task::Av1 => processor
-                .encode_av1(video)
-                .await
-                .map(|it| JobResult::Added(vec![it])),
-            Task::Transcribe => {
-                // A change of the language cancels the job.
-                let language = details::get(&self.shared.read().await?.view, job.video)?.language;
-                processor
-                    .transcribe(video, &language)
-                    .await
-                    .map(JobResult::Transcript)
-            }
-            Task::Thumbnail => processor.thumbnail(video).await.map(JobResult::Cover),
-            Task::Fingerprint => processor
-                .frame_hashes(video, Hashing::Fingerprint)
-                .await
-                .map(|it| JobResult::Fingerprint(Fingerprint::new(it))),
-            Task::Compare => match processor.frame_hashes(video, Hashing::Samples).await {
-                Ok(samples) => Ok(JobResult::Compared(
-                    self.original_of(job.video, &samples).await?,
-                )),
-                Err(error) => Err(error),
-            },
-        })
-    }
-
-    /// Returns the record of the direct source of a remix.
-    async fn source_of(&self, remix: &Video) -> Result<Option<Video>> {
-        let Some(source) = remix.remix_sources().first() else {
-            return Ok(None);
-        };
-        let view = self.shared.read().await?.view;
-        let record = video::record(&view, source.video)?;
-        Ok(Some(record.context("the source is not stored")?))
-    }
-
-    /// Returns the first removed video that the `samples` of `copy` match, and whose bar applies to it.
-    async fn original_of(&self, copy: VideoId, samples: &[FrameHash]) -> Result<Option<VideoId>> {
-        let view = self.shared.read().await?.view;
-        let mut after = VideoId(0);
-        while let Some((video, fingerprint)) = copies::next(&view, after)? {
-            if copies::is_copy(&view, copy, samples, video, &fingerprint)? {
-                return Ok(Some(video));
-            }
-            after = video;
-            tokio::task::yield_now().await;
-        }
-        Ok(None)
-    }
-
-    /// Renews the lease, and returns once it is lost.
-    async fn renew(&self, job: JobId, lease: u64, percent: &AtomicU8) {
-        loop {
-            sleep(self.shared.lease / RENEWALS).await;
-            let percent = percent.load(Ordering::Relaxed);
-            match self
-                .shared
-                .propose(RenewJob {
-                    job,
-                    lease,
-                    percent,
-                })
-                .await
-            {
-                Ok(Some(_)) => {}
-                Ok(None) => return,
-                // The lease stays this node's until another claims the job.
-                Err(error) => tracing::debug!(%error, "a lease was not renewed"),
-            }
-        }
     }
 }

@@ -14,6 +14,7 @@ use super::standing::Standing;
 use crate::directory::DataDirectory;
 
 const FILE: &str = "scrub.json";
+const LAST_RESORT: &str = "delete their videos with `yin video delete`, unless the list says that they will be made again";
 /// The maximum number of keys in each set.
 pub(crate) const KEYS_MAX: usize = 10_000;
 
@@ -80,14 +81,14 @@ impl ScrubRecord {
                 "files of videos or images are missing or corrupt (at least {missing}) in {bucket}. It may be the \
                  wrong bucket or an outdated copy: check s3.endpoint and s3.bucket on all nodes, and keep the \
                  previous bucket. `yin verify --blobs` lists the files: add them with `rclone copy`. Only if no copy \
-                 exists, delete their videos with `yin video delete`"
+                 exists, {LAST_RESORT}"
             )
         });
         let of_corrupt = self.corrupt.first().map(|key| {
             format!(
                 "files of videos or images are corrupt ({}): in {bucket}, they do not match their SHA-256 hash, so \
                  they are not served. One is {key}, and `yin verify --blobs` lists all. Put the right files back, or \
-                 delete their videos with `yin video delete`",
+                 {LAST_RESORT}",
                 self.corrupt.len()
             )
         });
@@ -155,9 +156,15 @@ impl Integrity {
     }
 
     /// Returns the warnings for `yin status`. `videos` is the directory of local videos, and `bucket` the location
-    /// of the bucket, if there is one.
-    pub fn warnings(&self, videos: &Path, bucket: Option<&str>) -> Vec<String> {
-        let record = self.record.lock();
+    /// of the bucket, if there is one. `is_derived` tells whether a lost file can be made again.
+    pub fn warnings(
+        &self,
+        videos: &Path,
+        bucket: Option<&str>,
+        is_derived: impl Fn(&str) -> bool,
+    ) -> Vec<String> {
+        let record = self.record.lock().clone();
+        let is_healing = !record.lost.is_empty() && record.lost.iter().all(|it| is_derived(it));
         let unknown = self.unknown.lock();
         let count = |keys: &BTreeSet<String>| match keys.len() {
             KEYS_MAX => format!("at least {KEYS_MAX}"),
@@ -166,12 +173,18 @@ impl Integrity {
         let mut warnings = Vec::from_iter(self.other_cluster.lock().clone());
         if let Standing::Doubted(warning) = &*self.standing.borrow() {
             warnings.push(warning.clone());
+        } else if is_healing {
+            warnings.push(format!(
+                "files of videos or images are missing or corrupt ({}), and are being made again from their sources. \
+                 `yin jobs` shows the progress",
+                count(&record.lost)
+            ));
         } else if let Some(bucket) = bucket {
             warnings.extend(record.warnings_of_bucket(bucket));
         } else if !record.lost.is_empty() {
             warnings.push(format!(
                 "files of videos or images are missing or corrupt ({}), and were not restored from a backup. `yin \
-                 verify --blobs` lists them: put the files back, or delete their videos with `yin video delete`",
+                 verify --blobs` lists them: put the files back, or {LAST_RESORT}",
                 count(&record.lost)
             ));
         }

@@ -96,7 +96,7 @@ pub const AV1_VIEWS: SettingSpec = SettingSpec {
     ..quota(
         "media.av1_views_min",
         "views",
-        "A video with this many views gets an AV1 rendition, which reduces its traffic but costs CPU time and storage. 0 disables AV1.",
+        "A video with this many views is encoded again with slower settings, and with AV1. That reduces its traffic but costs CPU time and storage. 0 disables both.",
     )
 };
 pub(crate) const RELEASE_DELAYS: &[&str] =

@@ -72,6 +72,7 @@ use crate::time::Timestamp;
 use crate::video::BlobRef;
 use crate::video::details::{Cues, Details};
 use crate::video::job::{Job, Task, Transcoders};
+use crate::video::media::Rendition;
 use crate::video::replaced::{Holds, ReplacedFile};
 use crate::video::statistics::{PlayList, Statistics};
 use crate::video::upload::Upload;
@@ -444,6 +445,8 @@ keys! {
     0xfe5c KnownLink { user: UserId, video: VideoId } => u64 [User, File("unlisted.json"), Undone];
     /// An account that has become public, and whose follow requests are not all accepted yet.
     0xfe5d QueuedApproval { user: UserId } => () [Custom, Temporary, Bookkeeping];
+    /// A job for a popular video has finished. The value is the rendition that its result has replaced.
+    0xfe5e Optimized { video: VideoId, task: Task } => Option<Rendition> [Custom, Temporary, Bookkeeping];
 
     /// The origin and the signing key of federation.
     0xfe70 FederationSite {} => site::Site [Global, Secret, Rule];

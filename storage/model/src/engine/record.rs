@@ -172,6 +172,9 @@ records! {
     // Pinned videos.
     Vec<VideoId>,
 
+    // Popular videos.
+    Option<crate::video::media::Rendition>,
+
     // Resumable uploads.
     crate::video::upload::Upload,
 

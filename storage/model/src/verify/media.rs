@@ -41,6 +41,7 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
                         status == Some(&Status::Ready) || pending.is_some_and(Media::is_unavailable)
                     }
                     Task::Downscale | Task::Av1 | Task::Transcribe => current.is_some(),
+                    Task::Refine => current.is_some_and(|it| !it.is_released()),
                     Task::Thumbnail => current.is_some_and(|it| it.thumbnail.is_none()),
                     Task::Cover | Task::Compare => true,
                     Task::Fingerprint => record.blobs().next().is_some(),
@@ -74,6 +75,7 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         absent(audit, &key::RetiredBlob { key })?;
     }
     examined(audit)?;
+    optimized(audit)?;
     verified(audit)?;
     captions(audit)
 }
@@ -88,6 +90,19 @@ fn examined<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
             claim,
             Video::may_be_exposed,
         )?;
+    }
+    Ok(())
+}
+
+fn optimized<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    for entry in audit.view.list((), None) {
+        let (key @ key::Optimized { video, task }, _) = entry?;
+        let claim = "a video that has had the job";
+        audit.expect_that(&key, &key::VideoById { video }, claim, move |it| {
+            matches!(task, Task::Refine | Task::Av1)
+                && it.access.state != VideoState::Deleted
+                && it.media.as_ref().is_some_and(|it| it.is_current)
+        })?;
     }
     Ok(())
 }

@@ -4,10 +4,13 @@
 //! Finishing deletes the job and requires the id of its latest lease, so one result is committed at most.
 //! Once a lease has expired, another node may claim the job. Leases use request time
 //! ([`crate::time`]), which keeps advancing after the clocks were set back.
+mod task;
+
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::task::Task;
 use crate::engine::command::Reply;
 use crate::engine::compat;
 use crate::engine::event::Event;
@@ -24,7 +27,7 @@ use crate::time::{self, Timestamp};
 use crate::video::details::{self, Captions};
 use crate::video::ladder::{self, Transcoded};
 use crate::video::media::{self, Rendition, Status};
-use crate::video::{self, BlobRef, consent};
+use crate::video::{self, BlobRef, consent, popular};
 
 /// A job is given up after this many claims.
 pub const ATTEMPTS_MAX: u32 = 5;
@@ -36,29 +39,6 @@ const SETTLED_MAX: usize = 100;
 /// The reason of a job that has used up its attempts.
 pub const GIVEN_UP: &str =
     "the server could not finish processing: upload the video again later, or ask the operator";
-
-/// What a job does. The order of variants is a stored format: append only.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Task {
-    /// Makes the largest rendition of a video that is [`Status::Processing`].
-    Transcode,
-    /// Replaces the cover.
-    Cover,
-    /// Like [`Task::Transcode`], for a video that is already [`Status::Ready`], or has waited for a transcoder.
-    Backfill,
-    /// Hashes the frames of a video that was taken down; see [`copies`].
-    Fingerprint,
-    /// Compares a video with the fingerprints.
-    Compare,
-    /// Makes the smaller renditions from the largest.
-    Downscale,
-    /// Makes a small copy of the cover.
-    Thumbnail,
-    /// Makes a rendition with AV1.
-    Av1,
-    /// Makes automatic captions.
-    Transcribe,
-}
 
 /// Identifies a job. A video has at most one job of each task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -146,7 +126,7 @@ pub enum JobResult {
     /// The removed video that matches, if any.
     Compared(Option<VideoId>),
     Transcoded(Box<Transcoded>),
-    /// Of [`Task::Downscale`] or [`Task::Av1`].
+    /// Of [`Task::Downscale`], [`Task::Av1`] or [`Task::Refine`].
     Added(Vec<Rendition>),
     /// It has no cues if nobody speaks.
     Transcript(Captions),
@@ -158,45 +138,12 @@ pub enum JobResult {
 pub struct SettleJobs {}
 
 impl Task {
-    pub const ALL: [Self; 9] = [
-        Self::Transcode,
-        Self::Cover,
-        Self::Backfill,
-        Self::Fingerprint,
-        Self::Compare,
-        Self::Downscale,
-        Self::Thumbnail,
-        Self::Av1,
-        Self::Transcribe,
-    ];
-
     #[must_use]
     pub fn of(self, author: UserId, video: VideoId) -> JobId {
         JobId {
             task: self,
             author,
             video,
-        }
-    }
-
-    /// Returns whether a failure is recorded, so that an operator can repeat the job.
-    pub(crate) fn is_repeatable(self) -> bool {
-        !matches!(self, Self::Cover | Self::Fingerprint | Self::Compare)
-    }
-
-    /// Returns the name that operators see.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Transcode => "transcode",
-            Self::Cover => "cover",
-            Self::Backfill => "backfill",
-            Self::Fingerprint => "fingerprint",
-            Self::Compare => "compare",
-            Self::Downscale => "downscale",
-            Self::Thumbnail => "thumbnail",
-            Self::Av1 => "av1",
-            Self::Transcribe => "transcribe",
         }
     }
 }
@@ -287,7 +234,7 @@ pub(crate) fn enqueue(tx: &mut Transaction<'_, impl View>, id: JobId, cover_ms: 
     tx.db.put(&id.key(), &job);
 }
 
-/// Removes a job or its failure, if it exists.
+/// Removes a job, its failure, or the record that it has finished.
 pub(crate) fn cancel(tx: &mut Transaction<'_, impl View>, id: JobId) -> Result<(), Fault> {
     if tx.db.has(&id.key())? {
         tx.db.delete(&id.key());
@@ -298,6 +245,10 @@ pub(crate) fn cancel(tx: &mut Transaction<'_, impl View>, id: JobId) -> Result<(
     };
     if tx.db.has(&failure)? {
         tx.db.delete(&failure);
+    }
+    let JobId { video, task, .. } = id;
+    if matches!(task, Task::Refine | Task::Av1) && tx.db.has(&key::Optimized { video, task })? {
+        tx.db.delete(&key::Optimized { video, task });
     }
     Ok(())
 }
@@ -340,6 +291,9 @@ fn finish(tx: &mut Transaction<'_, impl View>, id: JobId, result: JobResult) -> 
         (_, JobResult::Renditions(renditions), Some(media)) if is_transcode => {
             ladder::add(tx, video, media, renditions.into_iter().map(Into::into))?;
             media.status = Status::Ready;
+        }
+        (Task::Refine | Task::Av1, JobResult::Added(made), _) if tx.has_v0_14() => {
+            popular::store(tx, video, &mut record, task, made)?;
         }
         (Task::Downscale | Task::Av1, JobResult::Added(renditions), Some(media)) => {
             ladder::add(tx, video, media, renditions)?;

@@ -1,16 +1,17 @@
 //! The order in which a video gets its files: the largest rendition, then the smaller ones and a thumbnail, automatic
-//! captions, and AV1 once it is watched often. A job that has failed is repeated only by an operator.
+//! captions, and those of a [`popular`] video. A job that has failed is repeated only by an operator.
+use std::cmp::Reverse;
+
 use serde::{Deserialize, Serialize};
 
 use crate::account::quota;
-use crate::cluster::site;
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
-use crate::engine::key;
 use crate::engine::read::Read;
 use crate::engine::record::Video;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
+use crate::engine::{key, level};
 use crate::error::{Error, Fault, Rejection};
 use crate::id::VideoId;
 use crate::moderation::copies;
@@ -18,7 +19,7 @@ use crate::moderation::outbox::{self, Hook};
 use crate::privacy::visibility::VideoState;
 use crate::video::job::{self, Task};
 use crate::video::media::{self, Media, Need, Properties, Rendition, Status};
-use crate::video::{self, BlobRef, details};
+use crate::video::{self, BlobRef, details, popular};
 
 /// A cover up to this size needs no thumbnail.
 const SMALL_COVER_BYTES: u64 = 24_000;
@@ -57,13 +58,9 @@ pub fn missing(view: &impl View, video: VideoId, record: &Video) -> Result<Vec<T
     else {
         return Ok(Vec::new());
     };
-    // A video with one rendition is too small to gain from AV1, or still waits for the others. AV1 is made from the
-    // upload, which in a remix lacks the source and may have a muted microphone.
-    let needs_av1 = media.is_current
-        && record.remix.is_none()
-        && media.renditions.len() > 1
-        && !media.renditions.iter().any(Rendition::is_av1)
-        && views(view, video)? >= site::limit(view, &site::AV1_VIEWS)?.unwrap_or(u64::MAX);
+    let is_needed = |task| popular::is_needed(view, video, record, task);
+    let needs_refinement = is_needed(Task::Refine)? && level::of(view)? >= level::V0_14;
+    let needs_av1 = is_needed(Task::Av1)?;
     let needs_thumbnail =
         media.is_current && media.thumbnail.is_none() && record.cover.bytes > SMALL_COVER_BYTES;
     // Without a transcriber, the queue would only grow.
@@ -74,6 +71,7 @@ pub fn missing(view: &impl View, video: VideoId, record: &Video) -> Result<Vec<T
     for (task, is_needed) in [
         (Task::Backfill, !media.is_current),
         (Task::Thumbnail, needs_thumbnail),
+        (Task::Refine, needs_refinement),
         (Task::Av1, needs_av1),
         (Task::Transcribe, needs_transcript),
     ] {
@@ -85,13 +83,6 @@ pub fn missing(view: &impl View, video: VideoId, record: &Video) -> Result<Vec<T
         }
     }
     Ok(tasks)
-}
-
-/// Returns a video's view count.
-pub fn views(view: &impl View, video: VideoId) -> Result<u64, Fault> {
-    Ok(view
-        .read(&key::VideoCount { video })?
-        .map_or(0, |it| it.view_count))
 }
 
 /// Returns the failed jobs with their reasons, by video.
@@ -153,7 +144,7 @@ pub(super) fn release_cover(
     }
 }
 
-/// Appends renditions.
+/// Adds renditions.
 pub(super) fn add(
     tx: &mut Transaction<'_, impl View>,
     video: VideoId,
@@ -163,6 +154,11 @@ pub(super) fn add(
     for rendition in renditions {
         media::attach(tx, video, &rendition.file)?;
         media.renditions.push(rendition);
+    }
+    // A size that was lost arrives after the others.
+    if tx.has_v0_14() {
+        let order = |it: &Rendition| (it.is_av1(), Reverse(it.width.max(it.height)));
+        media.renditions.sort_by_key(order);
     }
     Ok(())
 }
@@ -185,12 +181,7 @@ impl Transcoded {
         let old = std::mem::take(&mut media.renditions);
         add(tx, video, media, self.largest)?;
         for Rendition { file, .. } in old {
-            if record.access.state == VideoState::TakenDown {
-                tx.db.delete(&key::BarredFile {
-                    sha256: file.sha256,
-                    video,
-                });
-            }
+            media::unbar(tx, video, record.access.state, &file);
             media::detach(tx, video, file)?;
         }
         let need = if media.is_withheld() {

@@ -267,6 +267,19 @@ pub(crate) fn replace(
     Ok(detach(tx, video, std::mem::replace(current, new))?)
 }
 
+/// Ends the bar on a file that is leaving a video in this `state`.
+pub(super) fn unbar(
+    tx: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    state: VideoState,
+    file: &BlobRef,
+) {
+    if state == VideoState::TakenDown {
+        let sha256 = file.sha256;
+        tx.db.delete(&key::BarredFile { sha256, video });
+    }
+}
+
 /// Marks a blob of `video` as replaced, and queues a purge of the video from the CDN.
 pub(crate) fn detach(
     tx: &mut Transaction<'_, impl View>,
@@ -324,10 +337,7 @@ impl RecordCleaning {
         consent::mark(tx, video, &record)?;
         if let Some(cleaned) = cleaned {
             // A takedown now bars the cleaned file instead, which is what an upload would become.
-            if record.access.state == VideoState::TakenDown {
-                let sha256 = record.video.sha256;
-                tx.db.delete(&key::BarredFile { sha256, video });
-            }
+            unbar(tx, video, record.access.state, &record.video);
             replace(tx, video, &mut record.video, cleaned)?;
         }
         if has_hidden_parts {

@@ -19,7 +19,7 @@ use crate::id::VideoId;
 use crate::moderation::Subject;
 use crate::privacy::visibility::{self, UserState, VideoState};
 use crate::time::Timestamp;
-use crate::video::job::Task;
+use crate::video::job::{self, Task};
 use crate::video::media::{self, Media, Need, Status, Trim};
 use crate::video::{self, BlobRef};
 
@@ -150,6 +150,10 @@ impl ConfirmRenditions {
         }
 
         forget(tx, video)?;
+        let task = Task::Refine;
+        if !tx.db.has(&key::Optimized { video, task })? {
+            job::cancel(tx, task.of(record.author, video))?;
+        }
         // No event is emitted and the CDN is not purged: the content is unchanged, and releasing the originals of
         // all existing videos would fill the webhook queues.
         media::disown(tx, video, record.video.clone())?;

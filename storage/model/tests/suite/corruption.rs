@@ -80,7 +80,8 @@ fn world() -> World {
     world.run("alice", crate::upload::operations()[0].clone());
     add_account_data(&mut world, videos[5]);
     add_media_data(&mut world, users[2], videos[5]);
-    crate::original::add_data(&mut world, "carol");
+    let converted = crate::original::add_data(&mut world, "carol");
+    crate::derived::add_data(&mut world, converted);
     crate::details::add_data(&mut world, "alice", videos[0]);
     world.run("alice", crate::pins::pin(videos[0]));
     crate::viewing::add_data(&mut world);
@@ -282,6 +283,7 @@ const ALONE: &[&str] = &[
     "Journal",
     "NameForm",
     "NamesIndexed",
+    "Optimized",
     "OwnBackup",
     "RenditionsVerified",
     "Renewed",

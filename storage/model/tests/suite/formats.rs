@@ -176,6 +176,7 @@ fn records_are_encoded_as_before() {
     crate::remote::records(&mut out);
     crate::chat::records(&mut out);
     crate::remix::records(&mut out);
+    crate::derived::records(&mut out);
     for row in TABLE {
         let has_line = out
             .lines()

@@ -69,7 +69,7 @@ pub(crate) fn retry(video: VideoId) -> Operation {
     .into()
 }
 
-fn rendition(codecs: &str) -> Rendition {
+pub(crate) fn rendition(codecs: &str) -> Rendition {
     let fragments = Fragments {
         codecs: codecs.to_owned(),
         init_start: 1,
@@ -143,7 +143,7 @@ pub(crate) fn finish(world: &mut World, video: VideoId, task: Task, result: JobR
     );
 }
 
-fn state(world: &World, video: VideoId) -> (Media, Vec<Task>) {
+pub(crate) fn state(world: &World, video: VideoId) -> (Media, Vec<Task>) {
     let record = video::record(&world.memory, video).unwrap().unwrap();
     let is_queued = |it: &Task| {
         job::get(&world.memory, it.of(record.author, video))
@@ -201,7 +201,8 @@ fn av1_follows_the_smaller_sizes_and_fifty_views() {
     );
     finish(&mut world, video, Task::Downscale, added("avc1.small"));
     assert_eq!(watch(&mut world, 49), []);
-    assert_eq!(watch(&mut world, 1), [Task::Av1]);
+    assert_eq!(watch(&mut world, 1), [Task::Av1, Task::Refine]);
+    finish(&mut world, video, Task::Refine, JobResult::Added(vec![]));
     finish(
         &mut world,
         video,

@@ -20,6 +20,7 @@ mod consent;
 mod corruption;
 mod dates;
 mod deletion;
+mod derived;
 mod details;
 mod erasure;
 mod federation;

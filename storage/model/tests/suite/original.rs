@@ -28,12 +28,13 @@ const CHECKSUM: [u8; 32] = [73; 32];
 const REJECTED: Reply = Reply::Rejected(Rejection::JobTaken);
 
 /// Leaves a video of `author` whose renditions are verified.
-pub(crate) fn add_data(world: &mut World, author: &str) {
+pub(crate) fn add_data(world: &mut World, author: &str) -> VideoId {
     let video = publish(world, author);
     transcode(world, video);
     downscale(world, video);
     release_after(world, "1d");
     assert_eq!(confirm(world, video), Reply::Done);
+    video
 }
 
 fn publish(world: &mut World, author: &str) -> VideoId {
@@ -73,12 +74,12 @@ fn downscale(world: &mut World, video: VideoId) {
     finish(world, video, Task::Downscale, result);
 }
 
-fn release_after(world: &mut World, value: &str) {
+pub(crate) fn release_after(world: &mut World, value: &str) {
     let change = world.setting(SETTING, value);
     world.run("", change);
 }
 
-fn confirm(world: &mut World, video: VideoId) -> Reply {
+pub(crate) fn confirm(world: &mut World, video: VideoId) -> Reply {
     let reply = world.run("", ConfirmRenditions { video }.into());
     assert_eq!(world.recount().differences, []);
     reply

@@ -248,6 +248,7 @@ pub(crate) fn operations() -> Vec<Operation> {
         .into(),
     );
     operations.push(crate::details::edit_with_cover(VideoId(2)));
+    operations.push(crate::derived::remake("r"));
     operations
 }
 

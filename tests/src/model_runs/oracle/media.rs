@@ -1,5 +1,6 @@
 //! The oracle's rules for renditions, jobs and replaced blobs.
 mod original;
+mod remake;
 
 use std::collections::BTreeMap;
 
@@ -73,6 +74,7 @@ impl Oracle {
                 actor.and_then(|actor| self.consent(actor, it.video, time))
             }
             Operation::ConfirmRenditions(it) => self.confirm_renditions(it.video, now, time),
+            Operation::RemakeFile(it) => self.remake(&it.key, now, time),
             Operation::AnnounceTranscoder(it) => {
                 let until = if it.is_available {
                     time + 3 * MINUTE_MS

@@ -19,6 +19,7 @@ use model::video::job::{
 use model::video::ladder::{QueueJobs, Transcoded};
 use model::video::media::{ChooseCover, Need, Properties, RecordCleaning};
 use model::video::original::ConfirmRenditions;
+use model::video::remake::RemakeFile;
 use model::video::replaced::HoldBlobs;
 use model::video::{EditVideo, Publish};
 
@@ -78,6 +79,9 @@ impl Steps {
         }
         if rng.in_thousand(150) {
             return consent_operation(rng, oracle, video, properties);
+        }
+        if rng.in_thousand(80) {
+            return remake_operation(rng, oracle, file);
         }
         if rng.in_thousand(150) {
             return release_operation(rng, oracle, video, file, properties);
@@ -197,6 +201,16 @@ fn consent_operation(
         properties: Properties { need, ..properties },
     }
     .into()
+}
+
+/// Prefers the files of videos that have renditions.
+fn remake_operation(rng: &mut Rng, oracle: &Oracle, other: BlobRef) -> Operation {
+    let files_min = [1, 2, 2, 3][rng.index(4)];
+    let videos = oracle.videos().iter();
+    let videos = videos.filter(|it| it.derived_files().count() >= files_min);
+    let keys = Vec::from_iter(videos.flat_map(|it| it.derived_files()).cloned());
+    let key = rng.choose(&keys).cloned().unwrap_or(other.key);
+    RemakeFile { key }.into()
 }
 
 /// Mostly takes the next step towards the release of an original, because all of them rarely happen by chance.

@@ -11,7 +11,7 @@ use super::playback::run;
 use super::renditions::publish;
 
 /// Three segments, and a bit rate that needs two sizes.
-const CLIP: &str = "-v error -f lavfi -i testsrc2=s=320x320:r=10:d=4.5,noise=alls=40:allf=t -f lavfi -i sine=d=4.5 \
+const CLIP: &str = "-v error -f lavfi -i testsrc2=s=320x320:r=10:d=6.5,noise=alls=40:allf=t -f lavfi -i sine=d=6.5 \
                     -pix_fmt yuv420p -c:v libx264 -preset ultrafast -b:v 2M clip.mp4";
 
 #[tokio::test]

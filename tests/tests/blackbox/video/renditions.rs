@@ -1,5 +1,6 @@
 //! Media jobs with real processes: transcoding under failures, and replaced files in backups.
 mod copies;
+mod derived;
 mod remix;
 
 use std::time::Instant;
@@ -173,8 +174,6 @@ async fn story_an_hevc_upload_is_served_as_h264() {
     }
     let cluster = Cluster::start(1).await;
     let node = &cluster.nodes[0];
-    // Until the node has announced that it transcodes, uploads are served as they are.
-    until_backlog(node, "a transcoder", |it| it["transcoders"][0] == 1).await;
     let author = node.client().register("anna").await;
     publish(node, &author, HEVC.to_vec()).await;
     // ffmpeg has a low priority, so a busy machine delays it more than the node.

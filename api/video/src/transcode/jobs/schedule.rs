@@ -1,12 +1,12 @@
-//! Decides which media job a worker claims, and which running jobs are paused. Each node decides alone.
+//! Decides which media job a worker claims. Each node decides alone.
 //!
 //! An author's *load* is the estimated CPU time of that author's urgent jobs, without imports. While the regular
 //! workers are busy, further workers claim jobs of authors with a much lower load, and only the jobs with the lowest
 //! loads run. See `docs/decisions/0099-media-jobs-yield-by-pausing.md`.
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
+use model::engine::level;
 use model::engine::view::View;
 use model::error::Fault;
 use model::id::UserId;
@@ -16,11 +16,9 @@ use model::video::import::is_import;
 use model::video::job::{self, Job, JobId, Task};
 use model::video::media::Status;
 use model::{time, video};
-use parking_lot::Mutex;
-use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
 
-use crate::transcode::{Capacity, Processor};
+use super::running::{Entry, Rank, Running};
+use crate::transcode::{Capacity, Footprint, Processor};
 
 /// Users or moderators wait for these. By priority.
 const URGENT: [Task; 5] = [
@@ -36,10 +34,6 @@ const SHORT_LOAD_MS: u64 = 90_000;
 const OVERTAKEN_MAX: u32 = 10;
 /// How many jobs of one task and author are examined: two days of the preset quota for imports.
 const EXAMINED_MAX: usize = 2_000;
-/// How often a running job decides whether it is paused.
-const TICK: Duration = Duration::from_millis(100);
-/// An upload pauses background jobs for this long, and gets half of the time once it was itself paused for this long.
-const FULL_PAUSE: Duration = Duration::from_secs(60);
 
 /// The kind of a worker.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -53,26 +47,6 @@ pub(super) enum Lane {
     Background,
     Captions,
 }
-
-/// The lowest runs first.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Rank {
-    Urgent { load_ms: u64 },
-    Import,
-    Background,
-}
-
-/// The jobs that one node works on.
-pub(super) struct Running {
-    /// The number of workers in each lane.
-    workers: usize,
-    cpus: usize,
-    /// By lease, with the time of the claim.
-    jobs: Mutex<BTreeMap<u64, (JobId, Rank, Instant)>>,
-}
-
-/// Keeps the job with this lease in [`Running`] until it is dropped.
-pub(super) struct Entry(Arc<Running>, u64);
 
 /// Chooses the jobs of one worker.
 pub(super) struct Scheduler {
@@ -90,81 +64,7 @@ pub(super) struct Choice {
     pub(super) job: JobId,
     rank: Rank,
     is_deferred: bool,
-}
-
-impl Running {
-    pub(super) fn new(workers: usize, cpus: usize) -> Arc<Self> {
-        Arc::new(Self {
-            workers,
-            cpus,
-            jobs: Mutex::default(),
-        })
-    }
-
-    /// Returns the rank, age and lease of each job, sorted. A load rises with the age, because a file can lie about it.
-    fn ranked(&self) -> Vec<(Rank, Duration, u64)> {
-        let mut ranked = Vec::new();
-        for (&lease, &(_, mut rank, claimed)) in self.jobs.lock().iter() {
-            if let Rank::Urgent { load_ms } = &mut rank {
-                *load_ms = (*load_ms).max(claimed.elapsed().as_secs() * 1_000 / 4);
-            }
-            ranked.push((rank, claimed.elapsed(), lease));
-        }
-        ranked.sort_unstable();
-        ranked
-    }
-
-    /// Returns the highest load to which a running job yields, or 0 unless `lanes` urgent lanes are busy.
-    fn yields_to_ms(&self, lanes: usize) -> u64 {
-        let mut ranked = self.ranked();
-        ranked.retain(|it| it.0 != Rank::Background);
-        match ranked.get(self.workers - 1) {
-            _ if ranked.len() < lanes * self.workers => 0,
-            Some((Rank::Urgent { load_ms }, ..)) => load_ms / 2,
-            _ => u64::MAX,
-        }
-    }
-
-    fn has(&self, test: impl Fn(JobId, Rank) -> bool) -> bool {
-        self.jobs.lock().values().any(|it| test(it.0, it.1))
-    }
-}
-
-impl Entry {
-    /// Keeps `pause` current, and never returns.
-    pub(super) async fn control(&self, pause: watch::Sender<bool>) {
-        let mut ticks = 0;
-        loop {
-            pause.send_replace(self.is_paused(&mut ticks));
-            sleep(TICK).await;
-        }
-    }
-
-    /// `ticks` counts how often the job was outranked. It still runs in some of them, so nobody can starve it.
-    fn is_paused(&self, ticks: &mut u32) -> bool {
-        let running = &self.0;
-        let ranked = self.0.ranked();
-        let at = ranked.iter().position(|it| it.2 == self.1);
-        let at = at.expect("a job is listed until its entry is dropped");
-        // Urgent jobs, background jobs, a transcript and requests each need CPUs.
-        let own = ranked[at].0;
-        let lacks_cpus = running.cpus < 2 * running.workers + 2;
-        let ahead = ranked[..at].iter().filter(|(rank, age, _)| {
-            *rank < Rank::Import && (own != Rank::Background || (lacks_cpus && *age < FULL_PAUSE))
-        });
-        if ahead.count() < running.workers {
-            return false;
-        }
-        *ticks += 1;
-        let is_overdue = own < Rank::Import && TICK * *ticks > FULL_PAUSE;
-        !ticks.is_multiple_of(if is_overdue { 2 } else { 10 })
-    }
-}
-
-impl Drop for Entry {
-    fn drop(&mut self) {
-        self.0.jobs.lock().remove(&self.1);
-    }
+    footprint: Footprint,
 }
 
 impl Scheduler {
@@ -193,10 +93,18 @@ impl Scheduler {
             Lane::Express if is_ample => load_max_ms = Some(running.yields_to_ms(1)),
             Lane::Express => load_max_ms = Some(running.yields_to_ms(1).min(SHORT_LOAD_MS)),
             Lane::Short => load_max_ms = Some(running.yields_to_ms(2).min(SHORT_LOAD_MS)),
-            Lane::Background => tasks = vec![Task::Downscale, Task::Backfill, Task::Av1],
+            Lane::Background => {
+                tasks = vec![Task::Downscale, Task::Backfill, Task::Refine, Task::Av1];
+            }
             Lane::Captions => tasks = vec![Task::Transcribe],
         }
-        tasks.retain(|it| *it != Task::Av1 || (processor.encodes_av1() && is_ample));
+        // The previous level cannot record a job that has kept no file.
+        let may_refine = is_ample && level::of(view)? >= level::V0_14;
+        tasks.retain(|it| match it {
+            Task::Refine => may_refine,
+            Task::Av1 => may_refine && processor.encodes_av1(),
+            _ => true,
+        });
         if self.previous == Task::Transcode {
             tasks.swap(0, 1);
         }
@@ -208,8 +116,10 @@ impl Scheduler {
         };
         for &deferred in passes {
             for &task in &tasks {
-                if !self.is_blocked(view, task, deferred).await?
-                    && let Some(choice) = self.find(view, task, deferred, load_max_ms).await?
+                if !self.is_blocked(view, processor, task, deferred).await?
+                    && let Some(choice) = self
+                        .find(view, processor, task, deferred, load_max_ms)
+                        .await?
                 {
                     return Ok(Some(choice));
                 }
@@ -227,20 +137,21 @@ impl Scheduler {
             true => 0,
             false => self.overtaken + 1,
         };
-        let mut jobs = self.running.jobs.lock();
-        jobs.insert(lease, (job, rank, Instant::now()));
-        Entry(Arc::clone(&self.running), lease)
+        self.running.add(lease, job, rank, choice.footprint)
     }
 
     async fn is_blocked(
         &self,
         view: &(impl View + Sync),
+        processor: &dyn Processor,
         task: Task,
         deferred: bool,
     ) -> Result<bool, Fault> {
         // The smaller renditions come first, because phones need them to play the video.
         if task == Task::Transcribe {
-            let downscale = self.find(view, Task::Downscale, deferred, None).await?;
+            let downscale = self
+                .find(view, processor, Task::Downscale, deferred, None)
+                .await?;
             return Ok(downscale.is_some());
         }
         // A comparison would miss a fingerprint that another worker is computing.
@@ -248,10 +159,12 @@ impl Scheduler {
         Ok(task == Task::Compare && fingerprint().transpose()?.is_some())
     }
 
-    /// Returns a waiting job of the next author in turn. With `load_max_ms`, it is one that may overtake running jobs.
+    /// Returns a waiting job of the next author in turn, for which the node has room. With `load_max_ms`, it is one that
+    /// may overtake running jobs.
     async fn find(
         &self,
         view: &(impl View + Sync),
+        processor: &dyn Processor,
         task: Task,
         is_deferred: bool,
         load_max_ms: Option<u64>,
@@ -259,6 +172,7 @@ impl Scheduler {
         let mut author = self.served[task as usize][usize::from(is_deferred)];
         let now = time::request_time(view)?;
         let mut seen = BTreeSet::new();
+        let mut room = None;
         while let Some(next) = job::next(view, task, author)?.filter(|it| seen.insert(it.author)) {
             author = next.author;
             tokio::task::yield_now().await;
@@ -266,10 +180,10 @@ impl Scheduler {
             if load_max_ms.is_some() && self.running.has(is_served) {
                 continue;
             }
-            let jobs = jobs_of(view, task, author, is_deferred)?;
-            let Some(job) = self.first_claimable(view, jobs, now)? else {
+            let jobs = self.claimable(view, jobs_of(view, task, author, is_deferred)?, now)?;
+            if jobs.is_empty() {
                 continue;
-            };
+            }
             let rank = match (URGENT.contains(&task), is_deferred) {
                 (false, _) => Rank::Background,
                 (true, true) => Rank::Import,
@@ -277,32 +191,43 @@ impl Scheduler {
                     load_ms: load_ms(view, author)?,
                 },
             };
-            if load_max_ms.is_none_or(|load_ms| rank <= Rank::Urgent { load_ms }) {
-                return Ok(Some(Choice {
-                    job,
-                    rank,
-                    is_deferred,
-                }));
+            if load_max_ms.is_some_and(|load_ms| rank > Rank::Urgent { load_ms }) {
+                continue;
+            }
+            let room = *room.get_or_insert_with(|| processor.room());
+            for job in jobs {
+                let record = video::record(view, job.video)?;
+                let footprint =
+                    record.map_or_else(Footprint::default, |it| processor.footprint(task, &it));
+                if self.running.may_claim(task, rank, footprint.least, room) {
+                    return Ok(Some(Choice {
+                        job,
+                        rank,
+                        is_deferred,
+                        footprint,
+                    }));
+                }
             }
         }
         Ok(None)
     }
 
-    /// Returns the first of `jobs` that nobody works on at the request time `now`, and that has its inputs.
-    fn first_claimable(
+    /// Returns those of `jobs` that nobody works on at the request time `now`, and that have their inputs.
+    fn claimable(
         &self,
         view: &impl View,
         jobs: Vec<(JobId, Job)>,
         now: Timestamp,
-    ) -> Result<Option<JobId>, Fault> {
+    ) -> Result<Vec<JobId>, Fault> {
+        let mut claimable = Vec::new();
         for (id, job) in jobs {
             // The lease of a running job expires while there is no leader.
             let is_free = job.valid_lease(now).is_none() && !self.running.has(|it, _| it == id);
             if is_free && !awaits_source(view, id)? {
-                return Ok(Some(id));
+                claimable.push(id);
             }
         }
-        Ok(None)
+        Ok(claimable)
     }
 }
 
@@ -321,8 +246,8 @@ fn awaits_source(view: &impl View, job: JobId) -> Result<bool, Fault> {
     Ok(media.is_some_and(|it| it.status == Status::Processing && it.is_unavailable()))
 }
 
-/// Returns an author's first 100 deferred or ordinary jobs of one task. AV1 and the jobs of imports are deferred, except
-/// for a fingerprint and, once the import is playable, its comparison and a cover that the author chose.
+/// Returns an author's first 100 deferred or ordinary jobs of one task. Those of popular videos and of imports are
+/// deferred, except for a fingerprint and, once the import is playable, its comparison and a cover that the author chose.
 fn jobs_of(
     view: &impl View,
     task: Task,
@@ -338,7 +263,8 @@ fn jobs_of(
         let is_awaited = task == Task::Fingerprint
             || ((task == Task::Compare || job.cover_ms.is_some())
                 && job::get(view, Task::Transcode.of(author, id.video))?.is_none());
-        if deferred == (task == Task::Av1 || (!is_awaited && is_import(view, id.video)?)) {
+        let is_optional = matches!(task, Task::Refine | Task::Av1);
+        if deferred == (is_optional || (!is_awaited && is_import(view, id.video)?)) {
             jobs.push((id, job));
         }
     }
@@ -426,8 +352,8 @@ mod tests {
         };
         let scheduler = Scheduler::new(Lane::Regular, &Running::new(1, 1));
         for (status, expected) in [
-            (Status::Processing, None),
-            (Status::Failed(String::new()), Some(id)),
+            (Status::Processing, vec![]),
+            (Status::Failed(String::new()), vec![id]),
         ] {
             let records = [
                 (source.video, withheld(status, None)),
@@ -437,38 +363,8 @@ mod tests {
                 records.map(|(video, it)| (VideoById { video }.encode(), Some(it.encode())));
             let mut memory = Memory::default();
             memory.commit(stored.into());
-            let found = scheduler.first_claimable(&memory, vec![(id, job.clone())], Timestamp(0));
+            let found = scheduler.claimable(&memory, vec![(id, job.clone())], Timestamp(0));
             assert_eq!(found, Ok(expected));
         }
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn jobs_yield_to_a_lower_load_but_keep_a_share_of_the_time() {
-        let running = Running::new(1, 2);
-        let job = Task::Transcode.of(UserId(1), VideoId(1));
-        let begin = |rank, lease| {
-            running
-                .jobs
-                .lock()
-                .insert(lease, (job, rank, Instant::now()));
-            Entry(Arc::clone(&running), lease)
-        };
-        let percent =
-            |it: &Entry, mut ticks: u32| (0..100).filter(|_| !it.is_paused(&mut ticks)).count();
-        let background = begin(Rank::Background, 1);
-        let import = begin(Rank::Import, 2);
-        assert_eq!([1, 2].map(|it| running.yields_to_ms(it)), [u64::MAX, 0]);
-        let long = begin(Rank::Urgent { load_ms: 60_000 }, 3);
-        assert_eq!(running.yields_to_ms(2), 30_000);
-        let short = begin(Rank::Urgent { load_ms: 1_000 }, 4);
-        let shares = |ticks| [&background, &import, &long, &short].map(|it| percent(it, ticks));
-        assert_eq!(shares(0), [10, 10, 10, 100]);
-        assert_eq!(shares(600), [10, 10, 50, 100]);
-
-        // The short one has lied about its duration.
-        tokio::time::advance(Duration::from_secs(200)).await;
-        assert_eq!((running.yields_to_ms(2), shares(0)[0]), (25_000, 100));
-        drop((long, short));
-        assert_eq!(percent(&import, 0), 100);
     }
 }

@@ -14,9 +14,9 @@ use model::cluster::site;
 use model::engine::level;
 use model::engine::view::View;
 use model::id::{UserId, VideoId};
-use model::video::details;
 use model::video::job::{self, Task};
 use model::video::ladder::{self, QueueJobs};
+use model::video::{details, popular};
 use model::{time, video};
 use tokio::time::Instant;
 
@@ -62,7 +62,8 @@ impl UpgradeVideos {
             if !ladder::missing(view, video, &record)?.is_empty()
                 || quota::is_outdated(view, video, &record)?
             {
-                self.candidates.insert((ladder::views(view, video)?, video));
+                self.candidates
+                    .insert((popular::views(view, video)?, video));
             }
             if self.candidates.len() > CANDIDATES_MAX {
                 self.candidates.pop_first();

@@ -52,7 +52,7 @@ pub(crate) fn result(task: Task, name: &str) -> JobResult {
         })),
         Task::Cover => JobResult::Cover(cover),
         Task::Thumbnail => JobResult::Cover(file(&format!("{name}.thumbnail"))),
-        Task::Downscale | Task::Av1 => JobResult::Added(vec![video("small")]),
+        Task::Downscale | Task::Av1 | Task::Refine => JobResult::Added(vec![video("small")]),
         Task::Fingerprint => JobResult::Fingerprint(Fingerprint::new(vec![[1; 32]; 2])),
         Task::Compare => JobResult::Compared(None),
         Task::Transcribe => JobResult::Transcript(crate::details::captions(
