@@ -72,14 +72,6 @@ export async function playbackStory({ browser, home, second, out, sample, step }
   const video = await publishLadder(sample.noa, out, { audience: "unlisted" });
   const { pathname, search } = new URL(video.share_url);
   await sample.emil.call("POST", "views", { views: [{ video_id: video.id, watched_ms: 9_000, key: search.slice(5) }] });
-  execFileSync(process.env.YIN_APP_PROGRAM, [
-    "config",
-    "set",
-    "media.av1_views_min",
-    "1",
-    "--data",
-    process.env.YIN_APP_DATA,
-  ]);
   let guest;
   const arrive = async (node, script = "0") => {
     guest?.hasNoErrors(404);
@@ -155,6 +147,8 @@ export async function playbackStory({ browser, home, second, out, sample, step }
   await step("each kind of rendition plays from its URL, and AV1 is used where it is efficient", async () => {
     // AV1 is encoded at the lowest priority, so it gets only the CPU time that is left.
     await element().evaluate((it) => it.pause());
+    const setting = ["config", "set", "media.av1_views_min", "1"];
+    execFileSync(process.env.YIN_APP_PROGRAM, [...setting, "--data", process.env.YIN_APP_DATA]);
     const { sources } = await until(
       () => sample.noa.call("GET", `videos/${video.id}`),
       (it) => it.sources.at(-1).kind === "av1",

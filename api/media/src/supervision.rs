@@ -90,11 +90,14 @@ pub(crate) async fn supervise(child: Pid, mut left: Duration) -> Overdue {
             tracing::debug!(%error, "a child process could not be paused or continued");
         }
     };
-    let job = CHILDREN.try_with(Arc::clone).unwrap_or_default();
+    let job = CHILDREN.try_with(Arc::clone).ok();
+    // A request waits for any other child.
+    let is_confined = job.is_some();
+    let job = job.unwrap_or_default();
     let mut is_paused = job.is_paused.subscribe();
     let mut resident = Resident { job, bytes: 0 };
     let mut detector = HangDetector::new();
-    let mut quota = None;
+    let mut quota: Option<CpuQuota> = None;
     loop {
         let began = Instant::now();
         let must_pause = tokio::select! {
@@ -103,9 +106,12 @@ pub(crate) async fn supervise(child: Pid, mut left: Duration) -> Overdue {
             () = sleep(left.min(TICK)) => false,
         };
         let measuring = tokio::task::spawn_blocking(move || {
-            let mut quota = quota.unwrap_or_else(CpuQuota::of_this_process);
-            quota.confine(child);
-            (Some(quota), Usage::of(child))
+            if is_confined {
+                quota
+                    .get_or_insert_with(CpuQuota::of_this_process)
+                    .confine(child);
+            }
+            (quota, Usage::of(child))
         });
         let usage;
         (quota, usage) = measuring.await.unwrap_or_default();

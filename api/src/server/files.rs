@@ -77,13 +77,6 @@ pub(crate) async fn media(
         Some(_) => (SIGNED_STALE_MAX, PRIVATE),
         None => (Duration::from_secs(app.options().media_stale_s_max), PUBLIC),
     };
-    let find = |view: &SharedView| match kind.as_str() {
-        "video" if tag == "hls" => hls::locate(view, VideoId(id), &file, grant.as_ref()),
-        "video" | "cover" => locate(view, &kind, VideoId(id), tag, grant.as_ref()),
-        "captions" => locate_captions(view, VideoId(id), &file, grant.as_ref()),
-        "avatar" => locate_avatar(view, UserId(id), tag),
-        _ => Err(Code::FileNotFound.into()),
-    };
     // A signed URL ends with its viewer's access, but videos must keep playing without a leader.
     if grant.is_some() {
         app.try_catch_up().await;
@@ -94,7 +87,7 @@ pub(crate) async fn media(
     for consistency in [Consistency::Bounded(stale_max), Consistency::Session(None)] {
         let timeout = app.options().read_timeout();
         let view = app.parts.replica.read(consistency, timeout).await?.view;
-        let located = find(&view)?;
+        let located = find(&view, &kind, &file, grant.as_ref())?;
         let request = FileRequest {
             app: &app,
             permit: &permit,
@@ -107,18 +100,23 @@ pub(crate) async fn media(
         };
         drop(view);
         let response = match located {
+            Some(Located::Current(blob, part)) if kind == "video" && part.is_none() => {
+                serve_video(request, VideoId(id), blob, &uri).await?
+            }
             Some(Located::Current(blob, part)) => {
                 let owner = Some(match kind.as_str() {
                     "avatar" => Owner::User(UserId(id)),
                     _ => Owner::Video(VideoId(id)),
                 });
-                let is_download = kind == "video" && part.is_none() && has_download(&uri);
-                let extension = url::extension(&blob.content_type);
-                let mut response = serve(request, request.file(owner, blob), part).await?;
-                if let Some(response) = response.as_mut().filter(|_| is_download) {
-                    attach(response, VideoId(id), extension);
-                }
-                response
+                serve(request, request.file(owner, blob), part).await?
+            }
+            Some(Located::Superseded { old, best }) => {
+                let request = FileRequest {
+                    may_be_stale: true,
+                    ..request
+                };
+                let served = serve_video(request, VideoId(id), old, &uri).await?;
+                served.or_else(|| Some(redirect(VideoId(id), &best, &uri)))
             }
             Some(Located::Initialization(blob, part)) => {
                 Box::pin(hls::initialization(request, VideoId(id), blob, part)).await?
@@ -141,12 +139,33 @@ pub(crate) async fn media(
     Err(Code::FileNotFound.into())
 }
 
+fn find<'a>(
+    view: &SharedView,
+    kind: &str,
+    file: &'a str,
+    grant: Option<&Grant<'_>>,
+) -> Result<Option<Located<'a>>, ApiError> {
+    let (id, tag) = name(file).ok_or(Code::FileNotFound)?;
+    match kind {
+        "video" if tag == "hls" => hls::locate(view, VideoId(id), file, grant),
+        "video" | "cover" => locate(view, kind, VideoId(id), tag, grant),
+        "captions" => locate_captions(view, VideoId(id), file, grant),
+        "avatar" => locate_avatar(view, UserId(id), tag),
+        _ => Err(Code::FileNotFound.into()),
+    }
+}
+
 enum Located<'a> {
     /// A file, or the part of it that the URL names.
     Current(BlobRef, Option<Range<u64>>),
     /// The initialization segment of a rendition, for HLS.
     Initialization(BlobRef, Range<u64>),
     ReplacedBy(BlobRef),
+    /// A replaced file that is still served. A restore or a move of the bucket leaves it behind, and it then leads to `best`.
+    Superseded {
+        old: BlobRef,
+        best: BlobRef,
+    },
     /// Their tag if their URL has one, and their WebVTT file.
     Captions(Option<u64>, String),
     Playlist(Box<hls::Playlist<'a>>),
@@ -177,6 +196,22 @@ impl FileRequest<'_> {
             generation: self.generation,
         }
     }
+}
+
+/// Like [`serve`], for a whole file of a video, which `uri` may request as an attachment.
+async fn serve_video(
+    request: FileRequest<'_>,
+    id: VideoId,
+    blob: BlobRef,
+    uri: &Uri,
+) -> Result<Option<Response>, ApiError> {
+    let extension = url::extension(&blob.content_type);
+    let file = request.file(Some(Owner::Video(id)), blob);
+    let mut response = serve(request, file, None).await?;
+    if let Some(response) = response.as_mut().filter(|_| has_download(uri)) {
+        attach(response, id, extension);
+    }
+    Ok(response)
 }
 
 /// Leads from `uri` to the file `blob`, with the same query.
@@ -278,7 +313,7 @@ fn locate(
         (None, Ok(tag)) if model::video::media::is_former(view, id, tag)? => {
             let superseded = popular::superseded(view, id)?.map(|it| it.file);
             match superseded.filter(|it| kind == "video" && is_named(&it)) {
-                Some(blob) => Some(Located::Current(blob, None)),
+                Some(old) => best.cloned().map(|best| Located::Superseded { old, best }),
                 None => best.cloned().map(Located::ReplacedBy),
             }
         }

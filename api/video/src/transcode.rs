@@ -44,6 +44,9 @@ use crate::upload::blob_key::{self, BlobKind};
 use crate::upload::picture::read_cover;
 use crate::upload::video::{self, properties};
 
+/// The duration of a frame of a stitch, rounded up.
+const FRAME_MS: u64 = 34;
+
 /// Which work a node's storage allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Capacity {
@@ -355,6 +358,9 @@ impl Processor for MediaProcessor {
                 Some(media) if media.is_withheld() => &largest(media)?.file,
                 _ => &video.video,
             };
+            // The cover of a stitch shows its author's part.
+            let own_start_ms = remix::recipe_with_source(video).map(|it| it.added_ms());
+            let time_ms = time_ms.or(own_start_ms.filter(|it| *it > 0).map(|it| it + FRAME_MS));
             self.cover_of(&self.download(file).await?, time_ms).await
         })
     }

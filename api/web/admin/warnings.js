@@ -32,6 +32,7 @@ export const PHRASES = [
   ["stop the node, and", "repair"],
   ["accepts no uploads or media jobs", "wrongBucket"],
   ["has those of another site", "otherSite"],
+  ["are being made again from their sources", "remaking"],
   ["files of videos or images are", "files"],
   ["files that belong to no video", "unknownFiles"],
   ["no video can be stored in", "uploads"],

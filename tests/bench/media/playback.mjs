@@ -72,7 +72,8 @@ async function prepare([name, yin]) {
     site.admin("config set media.av1_views_min 1");
     const views = (await latest()).map(({ id }) => ({ video_id: id, watched_ms: 10_000 }));
     await site.viewer.call("POST", "views", { views });
-    await poll(async () => (await latest()).every(({ sources }) => sources.some((it) => it.kind === "av1")), 1_000);
+    await poll(async () => (await latest()).some(({ sources }) => sources.some((it) => it.kind === "av1")), 1_000);
+    await site.idle();
   }
   return { ...site, name, videos: await latest() };
 }

@@ -108,7 +108,7 @@ impl Collage {
         };
         let kbps = ladder::largest_kbps(target.height_max);
         args.extend(words(&format!(
-            "-filter_complex_threads 1 -filter_complex [0:V:0]{}[first];[1:V:0]{}[second];\
+            "-filter_complex [0:V:0]{}[first];[1:V:0]{}[second];\
              [first][second]{joint},{TAGS},sidedata=delete,{SHOW_FRAMES}[pictures] \
              -map [pictures] {} -fps_mode cfr -r {RATE} {} {MUXER} -y {OUTPUT}",
             first.filters(self.tile_size),

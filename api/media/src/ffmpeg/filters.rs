@@ -186,9 +186,10 @@ impl ColorCorrection {
 /// Returns the filters that convert pictures with these `primaries`, the BT.709 matrix and the limited range to the
 /// primaries of screens. Browsers use the curve of sRGB for all ordinary videos.
 pub(super) fn to_screen(primaries: &str) -> String {
+    // The conversion would amplify the rounding to 8 bits in saturated colours.
     format!(
-        "format=yuv420p,colorspace=ispace=bt709:irange=tv:iprimaries={primaries}:itrc=srgb:\
-         space=bt709:range=tv:primaries=bt709:trc=srgb"
+        "format=yuv420p10le,colorspace=ispace=bt709:irange=tv:iprimaries={primaries}:itrc=srgb:\
+         space=bt709:range=tv:primaries=bt709:trc=srgb:format=yuv420p"
     )
 }
 

@@ -96,7 +96,7 @@ impl Mix {
             }
         }
         format!(
-            "-filter_complex_threads 1 -filter_complex {}{}amix=inputs={}:normalize=0,\
+            "-filter_complex {}{}amix=inputs={}:normalize=0,\
              alimiter=limit=0.84:level=0:latency=1,asetpts=N/SR/TB,atrim=end={duration}us[sound] \
              -map [sound] {AAC} -b:a {AUDIO_KBPS}k",
             chains.concat(),

@@ -56,7 +56,10 @@ impl Default for Target {
 impl Target {
     /// Returns the options that apply its threads to the filters and to the next input.
     pub(super) fn thread_args(&self) -> String {
-        format!("-filter_threads {0} -threads {0}", self.threads)
+        format!(
+            "-filter_threads {0} -filter_complex_threads {0} -threads {0}",
+            self.threads
+        )
     }
 }
 

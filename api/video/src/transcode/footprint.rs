@@ -77,9 +77,18 @@ pub(super) fn estimate(task: Task, video: &Video, height_max: u32, model_bytes: 
     let encoded = pixels(media::fit(size, height_max));
     let duration_ms = upload.duration_ms;
     let sound = duration_ms * SOUND_BYTES_PER_MS;
-    let rendition = media::rendition_bytes_max(height_max, duration_ms).min(2 * input_bytes);
-    // A rendition exists twice, as ffmpeg wrote it and packaged. Tiles have up to four times its bit rate.
-    let files = sound + rendition * if joins_pictures { 8 } else { 2 };
+    let rendition_max = media::rendition_bytes_max(height_max, duration_ms);
+    let rendition = match duration_ms {
+        0 => 2 * input_bytes,
+        _ => rendition_max.min(2 * input_bytes),
+    };
+    // A rendition exists twice, as ffmpeg wrote it and packaged. A remix adds its source, and tiles at a high bit rate.
+    let files = match kind {
+        None => sound + 2 * rendition,
+        Some(Kind::Sound) => 2 * sound + 2 * rendition + rendition_max,
+        Some(Kind::Duet) => 2 * sound + 4 * rendition_max,
+        Some(Kind::Stitch) => 2 * sound + 3 * rendition_max + 4 * rendition,
+    };
     let (memory_bytes, files) = match task {
         Task::Transcode | Task::Backfill => (ENCODER_BYTES * encoded, files),
         Task::Refine => (SLOW_ENCODER_BYTES * encoded, files + rendition),
@@ -102,7 +111,9 @@ pub(super) fn estimate(task: Task, video: &Video, height_max: u32, model_bytes: 
             memory_bytes: decoder + memory_bytes,
             disk_bytes: input_bytes + files,
         },
-        thread_bytes: DECODER_THREAD_BYTES * decoded + ENCODER_THREAD_BYTES * encoded,
+        // Only the first frames may be small.
+        thread_bytes: DECODER_THREAD_BYTES * decoded.max(pixels(FULL_HD))
+            + ENCODER_THREAD_BYTES * encoded,
     }
 }
 

@@ -54,7 +54,7 @@ pub struct MediaJobs {
 
 impl MediaJobs {
     /// Returns the jobs of a node that works on up to `workers` urgent media jobs concurrently, on as many in the
-    /// background, and on one transcript. Twice as many urgent jobs may be paused. With 0, the node does not transcode.
+    /// background, and on one transcript. Three times as many jobs may be paused. With 0, the node does not transcode.
     #[must_use]
     pub fn all(self, workers: usize) -> Vec<Box<dyn Job>> {
         let spec = |spec: Spec| spec.every(self.interval);
@@ -82,6 +82,7 @@ impl MediaJobs {
                 ("transcode-express", Lane::Express),
                 ("transcode-short", Lane::Short),
                 ("backfill", Lane::Background),
+                ("refine", Lane::Optional),
             ] {
                 let name = format!("{name}-{number}").leak();
                 jobs.push(worker(Spec::every_node(name), lane));

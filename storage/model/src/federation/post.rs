@@ -188,7 +188,10 @@ fn evaluate_video(view: &impl View, video: VideoId) -> Result<Option<Eligible>, 
         && playable(&record.video, media).next().is_some()
         && !view.has(&key::WithdrawnVideo { video })?
     {
-        let file = attachment(&record.video, Some(media)).map(|it| media::tag(it.file));
+        let file = attachment(&record.video, Some(media));
+        let file = file
+            .map(|it| first_tag(view, video, media, it.file))
+            .transpose()?;
         if file.is_none() && awaits_file(view, record.author, video)? {
             return Ok(None);
         }
@@ -204,6 +207,20 @@ fn evaluate_video(view: &impl View, video: VideoId) -> Result<Option<Eligible>, 
         }));
     }
     Ok(None)
+}
+
+/// Returns the tag of `file`, or that of the rendition which it has refined. Other servers would show an update as an edit.
+fn first_tag(
+    view: &impl View,
+    video: VideoId,
+    media: &Media,
+    file: &BlobRef,
+) -> Result<u64, Fault> {
+    let predecessor = match media.renditions.first() {
+        Some(largest) if largest.file == *file => video::popular::predecessor(view, video)?,
+        _ => None,
+    };
+    Ok(media::tag(predecessor.as_ref().map_or(file, |it| &it.file)))
 }
 
 fn evaluate_comment(

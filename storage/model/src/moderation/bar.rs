@@ -20,6 +20,7 @@ use crate::id::VideoId;
 use crate::legacy;
 use crate::privacy::visibility::{self, Audience, VideoState};
 use crate::video::job::{self, Task};
+use crate::video::popular;
 
 /// The bar on the files of one video.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -104,9 +105,14 @@ pub(crate) fn impose(
         None => latest_id(&tx.db)?,
     };
     let mut files = BTreeSet::from_iter(record.sources().map(|it| it.sha256));
-    if let Some(bar) = earlier.filter(|_| record.remix.is_some()) {
-        // The renditions that a remix has lost with its source stay barred.
-        files.extend(bar.files);
+    files.extend(popular::predecessor(&tx.db, video)?.map(|it| it.file.sha256));
+    // The renditions that a remix has lost with its source stay barred, and so do those that were made again.
+    for sha256 in earlier.into_iter().flat_map(|it| it.files) {
+        if record.remix.is_some()
+            || (tx.has_v0_14() && tx.db.has(&key::BarredFile { sha256, video })?)
+        {
+            files.insert(sha256);
+        }
     }
     for &sha256 in &files {
         set(tx, &key::BarredFile { sha256, video }, true)?;

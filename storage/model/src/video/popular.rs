@@ -23,11 +23,16 @@ pub fn views(view: &impl View, video: VideoId) -> Result<u64, Fault> {
 /// Returns the rendition that [`Task::Refine`] has replaced, until its blob is retired. It is still served, because the
 /// replacement happens while many viewers are playing the video.
 pub fn superseded(view: &impl View, video: VideoId) -> Result<Option<Rendition>, Fault> {
-    let task = Task::Refine;
-    match view.read(&key::Optimized { video, task })?.flatten() {
+    match predecessor(view, video)? {
         Some(old) if replaced::since(view, &old.file.key)?.is_some() => Ok(Some(old)),
         _ => Ok(None),
     }
+}
+
+/// Like [`superseded`], even if its blob is retired.
+pub(crate) fn predecessor(view: &impl View, video: VideoId) -> Result<Option<Rendition>, Fault> {
+    let task = Task::Refine;
+    Ok(view.read(&key::Optimized { video, task })?.flatten())
 }
 
 /// Returns whether a video needs `task`, which is one of the two.
@@ -62,7 +67,6 @@ pub(super) fn store(
     task: Task,
     mut made: Vec<Rendition>,
 ) -> Result<(), Error> {
-    let state = record.access.state;
     let renditions = &mut record.media.as_mut().ok_or(Rejection::JobTaken)?.renditions;
     let largest = renditions.first_mut().ok_or(Rejection::JobTaken)?;
     let mut superseded = None;
@@ -78,13 +82,11 @@ pub(super) fn store(
         return Ok(());
     };
     // The CDN is not purged, because the content is unchanged.
-    media::unbar(tx, video, state, &old.file);
     media::disown(tx, video, old.file)?;
     let bytes_max = renditions[0].file.bytes;
     if let Some(av1) = renditions.pop_if(|it| it.is_av1() && it.file.bytes >= bytes_max) {
         let task = Task::Av1;
         tx.db.put(&key::Optimized { video, task }, &None);
-        media::unbar(tx, video, state, &av1.file);
         media::disown(tx, video, av1.file)?;
     }
     Ok(())

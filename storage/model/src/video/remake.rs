@@ -11,11 +11,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
-use crate::engine::key;
 use crate::engine::read::Read;
 use crate::engine::record::Video;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
+use crate::engine::{key, level};
 use crate::error::{Fault, Rejection};
 use crate::id::VideoId;
 use crate::moderation;
@@ -23,7 +23,7 @@ use crate::privacy::visibility::VideoState;
 use crate::time::{self, Timestamp};
 use crate::video::job::{self, Task};
 use crate::video::media::{self, Status};
-use crate::video::{self, BlobRef, original};
+use crate::video::{self, BlobRef, original, replaced};
 
 /// Records that the blob `key` is missing or corrupt although its source is intact, and queues the job that makes it.
 /// The video stops naming the blob at once, unless it is the cover or the only rendition with H.264.
@@ -56,7 +56,9 @@ fn derivation_at(view: &impl View, key: &str, now: Timestamp) -> Result<Option<D
     let Some((task, source)) = source_of(&record, key) else {
         return Ok(None);
     };
-    let can_run = job::has_transcoder(view, now)? && !view.has(&key::FailedJob { video, task })?;
+    let can_run = level::of(view)? >= level::V0_14
+        && job::has_transcoder(view, now)?
+        && !view.has(&key::FailedJob { video, task })?;
     Ok(can_run.then(|| Derivation {
         video,
         task,
@@ -93,7 +95,6 @@ impl RemakeFile {
         let Derivation { video, task, .. } = found.ok_or(Rejection::JobTaken)?;
         let mut record = video::named(&tx.db, video)?;
         let author = record.author;
-        let state = record.access.state;
         let media = record.media.as_mut().ok_or(Rejection::JobTaken)?;
 
         let is_only = media.smallest() == media.renditions.first();
@@ -109,8 +110,9 @@ impl RemakeFile {
             }
         };
         if let Some(file) = dropped {
-            media::unbar(tx, video, state, &file);
             media::detach(tx, video, file)?;
+            // Otherwise a legal hold would keep the file in use, and so lost.
+            replaced::forget_owner(tx, &self.key)?;
         }
         match task {
             Task::Backfill => {

@@ -1,8 +1,9 @@
 //! Files that are made again: with fewer bytes for a popular video, or after their loss.
 
 use model::engine::command::{Operation, Reply};
-use model::engine::level;
+use model::engine::read::Read as _;
 use model::engine::sweep::RetireBlob;
+use model::engine::{key, level};
 use model::error::Rejection;
 use model::id::{NodeId, VideoId};
 use model::time::Timestamp;
@@ -140,6 +141,32 @@ fn a_superseded_rendition_is_named_until_its_blob_is_retired() {
     assert_eq!(key, "avc1.large");
     world.run("", RetireBlob { key }.into());
     assert_eq!(superseded(&world), None);
+}
+
+#[test]
+fn a_takedown_bars_the_files_that_viewers_got_before_they_were_made_again() {
+    let (mut world, video) = converted(level::LATEST);
+    let barred = |world: &World| {
+        summary(world, video);
+        world
+            .memory
+            .read(&key::BarOf { video })
+            .unwrap()
+            .unwrap()
+            .files
+    };
+    let first = state(&world, video).0.renditions[0].file.sha256;
+    add(
+        &mut world,
+        video,
+        Task::Refine,
+        &[file("avc1.refined", 1280, 200)],
+    );
+    crate::moderation::take_down(&mut world, video);
+    let before = barred(&world);
+    assert!(before.contains(&first));
+    assert_eq!(world.run("", remake("avc1.refined")), Reply::Done);
+    assert_eq!(barred(&world), before);
 }
 
 #[test]

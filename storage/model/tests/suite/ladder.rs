@@ -211,6 +211,9 @@ fn av1_follows_the_smaller_sizes_and_fifty_views() {
     );
     assert_eq!(watch(&mut world, 1), [], "only an operator repeats it");
     world.run("", retry(video));
-    finish(&mut world, video, Task::Av1, added("av01"));
+    let mut av1 = rendition("av01");
+    av1.file.bytes -= 1;
+    finish(&mut world, video, Task::Av1, JobResult::Added(vec![av1]));
+    assert!(state(&world, video).0.renditions[2].is_av1());
     assert_eq!(watch(&mut world, 1), []);
 }

@@ -17,7 +17,7 @@ pub(in super::super) struct LegalHolds {
     /// The purges that have ended except for what they skipped, with the user for whom they skipped last.
     pub(in super::super) skipped: BTreeMap<PurgeId, UserId>,
     /// The owner of each file, unless it was replaced below level 15.
-    owners: BTreeMap<String, UserId>,
+    pub(super) owners: BTreeMap<String, UserId>,
 }
 
 impl Oracle {

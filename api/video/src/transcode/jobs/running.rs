@@ -18,15 +18,21 @@ use crate::transcode::{Footprint, Room};
 const TICK: Duration = Duration::from_millis(100);
 /// An upload pauses background jobs for this long, and gets half of the time once it was itself paused for this long.
 const FULL_PAUSE: Duration = Duration::from_secs(60);
+/// After so many evictions, a job that is not optional keeps its room, so that a stream of uploads cannot starve it.
+const EVICTIONS_MAX: u32 = 2;
 /// x264 gains little from more threads at 720p.
 const THREADS_MAX: u64 = 16;
 
 /// The lowest runs first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Rank {
-    Urgent { load_ms: u64 },
+    Urgent {
+        load_ms: u64,
+    },
     Import,
     Background,
+    /// Its video is complete without it.
+    Optional,
 }
 
 pub(super) struct Running {
@@ -44,6 +50,7 @@ struct Claim {
     /// What it has reserved, or will reserve when it starts.
     reserved: Room,
     phase: Phase,
+    evictions: u32,
     children: Arc<Children>,
 }
 
@@ -68,12 +75,12 @@ pub(super) struct Entry {
 pub(super) enum Shortage {
     #[error("it needs {} MiB of memory, more than this node has free: raise `memory_bytes`", .0 >> 20)]
     Memory(u64),
-    #[error("its temporary files do not fit on this node's disk")]
+    #[error("its temporary files do not fit on this node's disk: make room there")]
     Disk,
 }
 
 impl Rank {
-    fn evicts(self, other: Self) -> bool {
+    fn outclasses(self, other: Self) -> bool {
         self < other && discriminant(&self) != discriminant(&other)
     }
 }
@@ -82,6 +89,14 @@ impl Room {
     /// Several jobs leave an eighth of the memory free, because their estimates may be too low.
     fn shared_memory_bytes(self) -> u64 {
         self.memory_bytes - self.memory_bytes / 8
+    }
+
+    /// Returns what a job would lack even as the only one.
+    pub(super) fn shortage(self, need: Self) -> Option<Shortage> {
+        if need.memory_bytes > self.memory_bytes {
+            return Some(Shortage::Memory(need.memory_bytes));
+        }
+        (need.disk_bytes > self.disk_bytes).then_some(Shortage::Disk)
     }
 
     fn holds<'a>(self, need: Self, others: impl IntoIterator<Item = &'a Claim>) -> bool {
@@ -97,6 +112,13 @@ impl Room {
 }
 
 impl Claim {
+    fn yields_room_to(&self, rank: Rank) -> bool {
+        let keeps_room = self.phase == Phase::Started
+            && self.evictions >= EVICTIONS_MAX
+            && self.rank != Rank::Optional;
+        rank.outclasses(self.rank) && !keeps_room
+    }
+
     fn memory_bytes(&self) -> u64 {
         self.reserved.memory_bytes.max(self.children.bytes())
     }
@@ -126,6 +148,7 @@ impl Running {
             claimed: Instant::now(),
             reserved: footprint.least,
             phase: Phase::Waiting,
+            evictions: 0,
             children: Arc::clone(&children),
         };
         self.jobs.lock().insert(lease, claim);
@@ -137,14 +160,10 @@ impl Running {
         }
     }
 
-    /// Returns whether a job should be claimed; otherwise it stays available to other nodes. One that can never fit the
-    /// memory is claimed so that it fails, unless its video is complete without it.
-    pub(super) fn may_claim(&self, task: Task, rank: Rank, need: Room, room: Room) -> bool {
-        if need.memory_bytes > room.memory_bytes {
-            return !matches!(task, Task::Refine | Task::Av1);
-        }
+    /// Returns whether a job could start now, at least after evictions.
+    pub(super) fn has_room(&self, rank: Rank, need: Room, room: Room) -> bool {
         let jobs = self.jobs.lock();
-        room.holds(need, jobs.values().filter(|it| !rank.evicts(it.rank)))
+        room.holds(need, jobs.values().filter(|it| !it.yields_room_to(rank)))
     }
 
     /// Returns the rank, age and lease of each job that passes `test`, sorted. A load rises with the age, because a file
@@ -165,7 +184,7 @@ impl Running {
 
     /// Returns the highest load to which a running job yields, or 0 unless `lanes` urgent lanes are busy.
     pub(super) fn yields_to_ms(&self, lanes: usize) -> u64 {
-        let ranked = self.ranked(|it| it.rank != Rank::Background);
+        let ranked = self.ranked(|it| it.rank < Rank::Background);
         match ranked.get(self.workers - 1) {
             _ if ranked.len() < lanes * self.workers => 0,
             Some((Rank::Urgent { load_ms }, ..)) => load_ms / 2,
@@ -215,17 +234,19 @@ impl Entry {
         own.phase = Phase::Waiting;
         own.reserved = least;
         // The room that a waiting job has gained by an eviction is kept for it.
-        others.retain(|it| it.phase != Phase::Waiting || it.rank.evicts(own.rank));
+        others.retain(|it| it.phase != Phase::Waiting || it.rank.outclasses(own.rank));
         if !room.holds(least, others.iter().map(|it| &**it)) {
             if others.is_empty() {
                 return Err(Shortage::Disk);
             }
             // One at a time, because that may suffice.
+            others.retain(|it| it.yields_room_to(own.rank));
             let lowest = others
                 .into_iter()
                 .max_by_key(|it| (it.phase == Phase::Evicted, it.rank));
-            if let Some(lowest) = lowest.filter(|it| own.rank.evicts(it.rank)) {
+            if let Some(lowest) = lowest.filter(|it| it.phase == Phase::Started) {
                 lowest.phase = Phase::Evicted;
+                lowest.evictions += 1;
             }
             return Ok(None);
         }
@@ -256,16 +277,20 @@ impl Entry {
     fn may_continue(&self, room: Room) -> Result<bool, Shortage> {
         let jobs = self.running.jobs.lock();
         let own = &jobs[&self.lease];
-        let started = jobs.values().filter(|it| it.phase != Phase::Waiting);
-        let total: u64 = started.map(|it| it.children.bytes()).sum();
+        let started = || jobs.iter().filter(|it| it.1.phase != Phase::Waiting);
+        let is_full = started().map(|it| it.1.children.bytes()).sum::<u64>() > room.memory_bytes;
         let used = own.children.bytes();
-        if used > own.reserved.memory_bytes && total > room.memory_bytes {
+        if is_full && used > own.reserved.memory_bytes {
             return Err(Shortage::Memory(used));
         }
-        match room.disk_bytes {
-            0 => Err(Shortage::Disk),
-            _ => Ok(own.phase == Phase::Started),
+        if room.disk_bytes == 0 {
+            return Err(Shortage::Disk);
         }
+        // The room shrinks when the node itself needs the memory that it has lent.
+        let lowest = started().max_by_key(|it| (it.1.rank, it.1.claimed));
+        let must_yield =
+            is_full && started().count() > 1 && lowest.is_some_and(|it| *it.0 == self.lease);
+        Ok(own.phase == Phase::Started && !must_yield)
     }
 
     /// `ticks` counts how often the job was outranked. It still runs in some of them, so nobody can starve it.
@@ -277,8 +302,10 @@ impl Entry {
         // Urgent jobs, background jobs, a transcript and requests each need CPUs.
         let own = ranked[at].0;
         let lacks_cpus = running.cpus < 2 * running.workers + 2;
-        let ahead = ranked[..at].iter().filter(|(rank, age, _)| {
-            *rank < Rank::Import && (own != Rank::Background || (lacks_cpus && *age < FULL_PAUSE))
+        let ahead = ranked[..at].iter().filter(|(rank, age, _)| match rank {
+            Rank::Urgent { .. } => own < Rank::Background || (lacks_cpus && *age < FULL_PAUSE),
+            Rank::Import => false,
+            Rank::Background | Rank::Optional => own == Rank::Optional,
         });
         if ahead.count() < running.workers {
             return false;
@@ -377,22 +404,17 @@ mod tests {
         let running = Running::new(1, 1);
         let long = claim(&running, LONG, 400);
         assert_eq!(long.try_start(room(800), true), Ok(Some(1)));
-        let may_claim = |memory| {
-            running.may_claim(
-                Task::Transcode,
+        let has_room = |memory_bytes, disk_bytes| {
+            running.has_room(
                 SHORT,
                 Room {
-                    disk_bytes: 1,
-                    ..room(memory)
+                    memory_bytes,
+                    disk_bytes,
                 },
                 room(800),
             )
         };
-        assert_eq!([300, 301].map(may_claim), [true, false]);
-        assert!(
-            !running.may_claim(Task::Transcode, SHORT, room(1), room(800)),
-            "the disk"
-        );
+        assert!(has_room(300, 70) && !has_room(301, 70) && !has_room(300, 71));
 
         // Two workers may claim at the same time.
         let short = claim(&running, SHORT, 301);
@@ -425,10 +447,38 @@ mod tests {
     }
 
     #[test]
+    fn only_an_optional_job_is_evicted_again_and_again() {
+        for (rank, expected) in [(Rank::Background, 2), (Rank::Optional, 9)] {
+            let running = Running::new(1, 1);
+            let lower = claim(&running, rank, 400);
+            let evictions = (0..9).take_while(|_| {
+                assert_eq!(lower.try_start(room(800), true), Ok(Some(1)));
+                assert_eq!(
+                    claim(&running, LONG, 400).try_start(room(800), true),
+                    Ok(None)
+                );
+                lower.may_continue(room(800)) == Ok(false)
+            });
+            assert_eq!(evictions.count(), expected);
+        }
+    }
+
+    #[test]
+    fn an_optional_job_pauses_for_the_smaller_sizes_of_another_video() {
+        let running = Running::new(1, 64);
+        let entries = [Rank::Optional, Rank::Background].map(|it| claim(&running, it, 1));
+        for entry in &entries {
+            assert_eq!(entry.try_start(room(800), true), Ok(Some(1)));
+        }
+        assert_eq!(
+            entries.each_ref().map(|it| it.is_paused(&mut 0)),
+            [true, false]
+        );
+    }
+
+    #[test]
     fn a_job_fails_if_it_can_never_fit_or_the_disk_reaches_its_reserve() {
         let running = Running::new(1, 1);
-        let may_claim = |task| running.may_claim(task, Rank::Background, room(801), room(800));
-        assert_eq!([Task::Backfill, Task::Av1].map(may_claim), [true, false]);
         let entry = claim(&running, LONG, 801);
         assert_eq!(entry.try_start(room(800), true), Err(Shortage::Memory(801)));
         let disk = |disk_bytes| Room {

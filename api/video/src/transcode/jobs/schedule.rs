@@ -17,7 +17,7 @@ use model::video::job::{self, Job, JobId, Task};
 use model::video::media::Status;
 use model::{time, video};
 
-use super::running::{Entry, Rank, Running};
+use super::running::{Entry, Rank, Running, Shortage};
 use crate::transcode::{Capacity, Footprint, Processor};
 
 /// Users or moderators wait for these. By priority.
@@ -28,6 +28,11 @@ const URGENT: [Task; 5] = [
     Task::Compare,
     Task::Thumbnail,
 ];
+const OPTIONAL: [Task; 2] = [Task::Refine, Task::Av1];
+/// A job that is too large for this node is reported at this age, because no other node has taken it.
+const REPORT_AFTER_MS: u64 = 60_000;
+/// At this age, one that lacks memory is claimed nevertheless, so that it fails and its video stops waiting.
+const GIVE_UP_AFTER_MS: u64 = 3_600_000;
 /// The highest load for [`Lane::Short`], and for [`Lane::Express`] while disk space is short.
 const SHORT_LOAD_MS: u64 = 90_000;
 /// After this many other jobs in a row, a worker prefers a deferred one.
@@ -45,6 +50,8 @@ pub(super) enum Lane {
     /// Like `Express`, but only for low loads, so that long videos cannot occupy all workers.
     Short,
     Background,
+    /// The slow encodes of popular videos.
+    Optional,
     Captions,
 }
 
@@ -57,6 +64,8 @@ pub(super) struct Scheduler {
     previous: Task,
     /// The number of jobs since the last deferred one.
     overtaken: u32,
+    /// A job that the last search has skipped, because it is too large for this node.
+    pub(super) too_large: Option<(JobId, Shortage)>,
 }
 
 #[derive(Clone, Copy)]
@@ -75,15 +84,17 @@ impl Scheduler {
             served: [[UserId(0); 2]; Task::ALL.len()],
             previous: Task::Cover,
             overtaken: 0,
+            too_large: None,
         }
     }
 
     /// Returns the job to claim. Transcodes and covers alternate.
     pub(super) async fn next(
-        &self,
+        &mut self,
         view: &(impl View + Sync),
         processor: &dyn Processor,
     ) -> Result<Option<Choice>, Fault> {
+        self.too_large = None;
         let is_ample = processor.capacity() == Capacity::Ample;
         let running = &self.running;
         let mut tasks = URGENT.to_vec();
@@ -93,9 +104,8 @@ impl Scheduler {
             Lane::Express if is_ample => load_max_ms = Some(running.yields_to_ms(1)),
             Lane::Express => load_max_ms = Some(running.yields_to_ms(1).min(SHORT_LOAD_MS)),
             Lane::Short => load_max_ms = Some(running.yields_to_ms(2).min(SHORT_LOAD_MS)),
-            Lane::Background => {
-                tasks = vec![Task::Downscale, Task::Backfill, Task::Refine, Task::Av1];
-            }
+            Lane::Background => tasks = vec![Task::Downscale, Task::Backfill],
+            Lane::Optional => tasks = OPTIONAL.to_vec(),
             Lane::Captions => tasks = vec![Task::Transcribe],
         }
         // The previous level cannot record a job that has kept no file.
@@ -141,7 +151,7 @@ impl Scheduler {
     }
 
     async fn is_blocked(
-        &self,
+        &mut self,
         view: &(impl View + Sync),
         processor: &dyn Processor,
         task: Task,
@@ -162,7 +172,7 @@ impl Scheduler {
     /// Returns a waiting job of the next author in turn, for which the node has room. With `load_max_ms`, it is one that
     /// may overtake running jobs.
     async fn find(
-        &self,
+        &mut self,
         view: &(impl View + Sync),
         processor: &dyn Processor,
         task: Task,
@@ -185,6 +195,7 @@ impl Scheduler {
                 continue;
             }
             let rank = match (URGENT.contains(&task), is_deferred) {
+                _ if OPTIONAL.contains(&task) => Rank::Optional,
                 (false, _) => Rank::Background,
                 (true, true) => Rank::Import,
                 (true, false) => Rank::Urgent {
@@ -195,11 +206,16 @@ impl Scheduler {
                 continue;
             }
             let room = *room.get_or_insert_with(|| processor.room());
-            for job in jobs {
+            for (job, age_ms) in jobs {
                 let record = video::record(view, job.video)?;
                 let footprint =
                     record.map_or_else(Footprint::default, |it| processor.footprint(task, &it));
-                if self.running.may_claim(task, rank, footprint.least, room) {
+                let shortage = room
+                    .shortage(footprint.least)
+                    .filter(|_| rank != Rank::Optional);
+                let is_hopeless =
+                    matches!(shortage, Some(Shortage::Memory(_))) && age_ms >= GIVE_UP_AFTER_MS;
+                if is_hopeless || self.running.has_room(rank, footprint.least, room) {
                     return Ok(Some(Choice {
                         job,
                         rank,
@@ -207,24 +223,28 @@ impl Scheduler {
                         footprint,
                     }));
                 }
+                if let Some(shortage) = shortage.filter(|_| age_ms >= REPORT_AFTER_MS) {
+                    self.too_large = Some((job, shortage));
+                }
             }
         }
         Ok(None)
     }
 
-    /// Returns those of `jobs` that nobody works on at the request time `now`, and that have their inputs.
+    /// Returns those of `jobs` that nobody works on at the request time `now`, and that have their inputs, with
+    /// their ages in milliseconds.
     fn claimable(
         &self,
         view: &impl View,
         jobs: Vec<(JobId, Job)>,
         now: Timestamp,
-    ) -> Result<Vec<JobId>, Fault> {
+    ) -> Result<Vec<(JobId, u64)>, Fault> {
         let mut claimable = Vec::new();
         for (id, job) in jobs {
             // The lease of a running job expires while there is no leader.
             let is_free = job.valid_lease(now).is_none() && !self.running.has(|it, _| it == id);
             if is_free && !awaits_source(view, id)? {
-                claimable.push(id);
+                claimable.push((id, now.0.saturating_sub(job.queued.0)));
             }
         }
         Ok(claimable)
@@ -263,8 +283,7 @@ fn jobs_of(
         let is_awaited = task == Task::Fingerprint
             || ((task == Task::Compare || job.cover_ms.is_some())
                 && job::get(view, Task::Transcode.of(author, id.video))?.is_none());
-        let is_optional = matches!(task, Task::Refine | Task::Av1);
-        if deferred == (is_optional || (!is_awaited && is_import(view, id.video)?)) {
+        if deferred == (OPTIONAL.contains(&task) || (!is_awaited && is_import(view, id.video)?)) {
             jobs.push((id, job));
         }
     }
@@ -353,7 +372,7 @@ mod tests {
         let scheduler = Scheduler::new(Lane::Regular, &Running::new(1, 1));
         for (status, expected) in [
             (Status::Processing, vec![]),
-            (Status::Failed(String::new()), vec![id]),
+            (Status::Failed(String::new()), vec![(id, 0)]),
         ] {
             let records = [
                 (source.video, withheld(status, None)),

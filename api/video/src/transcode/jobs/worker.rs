@@ -42,7 +42,14 @@ impl Job for Worker {
             }
             let view = self.shared.read().await?.view;
             let Some(choice) = self.scheduler.next(&view, &*self.shared.processor).await? else {
-                return Ok(Progress::Done);
+                return match self.scheduler.too_large.take() {
+                    Some((job, shortage)) => Err(shortage).context(format!(
+                        "{} of video {} waits",
+                        job.task.name(),
+                        job.video
+                    )),
+                    None => Ok(Progress::Done),
+                };
             };
             drop(view);
             let mut lease = [0; 8];

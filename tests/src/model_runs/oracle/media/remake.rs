@@ -42,6 +42,7 @@ impl Oracle {
             media.renditions.remove(at);
             processing.replaced.insert(key.to_owned(), now);
             processing.changed.push(video.id);
+            self.legal.owners.remove(key);
         }
         if task == Task::Backfill {
             media.is_current = false;

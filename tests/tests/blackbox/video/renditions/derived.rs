@@ -37,7 +37,7 @@ fn widths(video: &Value) -> Vec<u64> {
     renditions.filter_map(|it| it["width"].as_u64()).collect()
 }
 
-/// Returns the first URL in the playlist at `url` that contains `text`, counted from the end.
+/// Returns the last URL in the playlist at `url` that contains `text`, except those of key frames.
 async fn last_url(url: &Value, text: &str) -> Value {
     let playlist = String::from_utf8(download(url).await).expect("text");
     let mut names = playlist.rsplit(['\n', '"']);
@@ -103,6 +103,15 @@ async fn slow_a_popular_video_gets_a_smaller_file_and_its_viewers_keep_the_old_o
     let variants = String::from_utf8(download(&after["hls_url"]).await).expect("text");
     assert_eq!(variants.matches("#EXT-X-STREAM-INF").count(), 2);
     assert_ne!(last_url(&after["hls_url"], ".m3u8").await, playlist);
+
+    let id = before["id"].as_str().expect("an id");
+    admin(node, &["video", "delete", id])
+        .await
+        .expect("deleted");
+    for url in urls {
+        let response = reqwest::get(url.as_str().expect("a URL")).await;
+        assert_eq!(response.expect("a response").status(), 404, "{url}");
+    }
     cluster.verify().await;
 }
 
