@@ -21,7 +21,8 @@ use model::video::media::{Fragments, Media, Rendition, tag};
 use model::video::{BlobRef, popular};
 use storage::state::SharedView;
 
-use super::{FileRequest, Located, PRIVATE, REVALIDATED, granted, send, serve};
+use super::locate::{Located, granted};
+use super::{FileRequest, PRIVATE, REVALIDATED, send, serve};
 use crate::service::video::media_access::Grant;
 
 /// The limit of a rendition's bytes before its first fragment. An hour of video has about 3 MB.

@@ -69,13 +69,12 @@ use crate::social::participation::Participation;
 use crate::social::push::{PushBounds, PushEntry, Subscriptions};
 use crate::social::saved::Saved;
 use crate::time::Timestamp;
-use crate::video::BlobRef;
 use crate::video::details::{Cues, Details};
 use crate::video::job::{Job, Task, Transcoders};
-use crate::video::media::Rendition;
 use crate::video::replaced::{Holds, ReplacedFile};
 use crate::video::statistics::{PlayList, Statistics};
 use crate::video::upload::Upload;
+use crate::video::{BlobRef, media::Rendition};
 
 // The brackets hold the key's `Owner`, `Export` and `Restore`, and any roles in `Paging`.
 keys! {
