@@ -117,7 +117,7 @@ impl TableFile {
         };
         // ffmpeg unescapes twice: the filter graph, and then the option.
         let path = escape(&escape(&self.file.0.to_string_lossy(), r"\':"), r"\'[],;");
-        // With 10 bits, these filters take three times as long.
-        format!("in_color_matrix=bt2020,format=gbrp16le,lut3d=file={path}")
+        // `lut3d` is fastest with floats. With 10 bits, it has no vector code, and takes several times as long.
+        format!("in_color_matrix=bt2020,format=gbrpf32le,lut3d=file={path}")
     }
 }

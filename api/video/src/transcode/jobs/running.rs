@@ -75,8 +75,8 @@ pub(super) struct Entry {
 pub(super) enum Shortage {
     #[error("it needs {} MiB of memory, more than this node has free: raise `memory_bytes`", .0 >> 20)]
     Memory(u64),
-    #[error("its temporary files do not fit on this node's disk: make room there")]
-    Disk,
+    #[error("its temporary files, about {} MiB, do not fit on this node's disk: make room there", .0.div_ceil(1 << 20))]
+    Disk(u64),
 }
 
 impl Rank {
@@ -96,7 +96,7 @@ impl Room {
         if need.memory_bytes > self.memory_bytes {
             return Some(Shortage::Memory(need.memory_bytes));
         }
-        (need.disk_bytes > self.disk_bytes).then_some(Shortage::Disk)
+        (need.disk_bytes > self.disk_bytes).then_some(Shortage::Disk(need.disk_bytes))
     }
 
     fn holds<'a>(self, need: Self, others: impl IntoIterator<Item = &'a Claim>) -> bool {
@@ -237,7 +237,7 @@ impl Entry {
         others.retain(|it| it.phase != Phase::Waiting || it.rank.outclasses(own.rank));
         if !room.holds(least, others.iter().map(|it| &**it)) {
             if others.is_empty() {
-                return Err(Shortage::Disk);
+                return Err(Shortage::Disk(least.disk_bytes));
             }
             // One at a time, because that may suffice.
             others.retain(|it| it.yields_room_to(own.rank));
@@ -284,7 +284,7 @@ impl Entry {
             return Err(Shortage::Memory(used));
         }
         if room.disk_bytes == 0 {
-            return Err(Shortage::Disk);
+            return Err(Shortage::Disk(own.reserved.disk_bytes));
         }
         // The room shrinks when the node itself needs the memory that it has lent.
         let lowest = started().max_by_key(|it| (it.1.rank, it.1.claimed));
@@ -485,9 +485,9 @@ mod tests {
             disk_bytes,
             ..room(900)
         };
-        assert_eq!(entry.try_start(disk(29), true), Err(Shortage::Disk));
+        assert_eq!(entry.try_start(disk(29), true), Err(Shortage::Disk(30)));
         assert_eq!(entry.try_start(disk(30), true), Ok(Some(1)));
         assert_eq!(entry.may_continue(disk(1)), Ok(true));
-        assert_eq!(entry.may_continue(disk(0)), Err(Shortage::Disk));
+        assert_eq!(entry.may_continue(disk(0)), Err(Shortage::Disk(30)));
     }
 }
