@@ -22,7 +22,6 @@ DATA := ./data
 DEMO = "$$CARGO_TARGET_DIR/debug/demo"
 DEMO_FLAGS = --yin "$$CARGO_TARGET_DIR/debug/yin" --data $(DATA)
 JEPSEN = "$$CARGO_TARGET_DIR/debug/jepsen"
-HAS_NODE_20 := node -e 'process.exit(parseInt(process.versions.node) < 20 ? 1 : 0)'
 CLIP := tests/fixtures/clip1.mp4
 # A variable's value, if it is from make's command line. The environment may have SECONDS or NAME for other reasons.
 argument = $(if $(filter command line,$(origin $(1))),$($(1)))
@@ -126,7 +125,7 @@ test-long: long-deps docs release
 		TEST_TIMEOUT=$${TEST_TIMEOUT:-14400} tests/scripts/test.sh
 	@tests/scripts/ffmpeg-versions.sh
 	@if command -v micromamba >/dev/null; then $(MAKE) stores; else echo "SKIPPED make stores: it needs micromamba"; fi
-	@if $(HAS_NODE_20); then $(MAKE) clients; else echo "SKIPPED make clients: it needs Node.js 20"; fi
+	@$(MAKE) clients
 	@$(ENV); if [ "$$(id -u)" -eq 0 ] && command -v micromamba >/dev/null; then tests/scripts/chart-api-server.sh && \
 		tests/scripts/compose-test.sh "$$CARGO_TARGET_DIR/release/yin"; \
 		else echo "SKIPPED chart-api-server.sh and compose-test.sh: they need root and micromamba"; fi
@@ -148,11 +147,12 @@ explore: test-deps rocksdb
 	@tests/scripts/explore.sh $(or $(MINUTES),10)
 
 stores: test-deps build
+	@deploy/toolchains.sh python go java maven
 	@$(ENV); tests/clients/stores.py --yin "$$CARGO_TARGET_DIR/debug/yin" $(ONLY)
 	@$(ENV); $(if $(ONLY),,tests/clients/buckets.py --yin "$$CARGO_TARGET_DIR/debug/yin")
 
 clients: test-deps build
-	@$(HAS_NODE_20) || { echo "the JavaScript clients need Node.js 20 or later: see https://nodejs.org"; exit 1; }
+	@deploy/toolchains.sh node python go java maven
 	@$(ENV); source tests/scripts/seed.sh; tests/clients/v1.py --yin "$$CARGO_TARGET_DIR/debug/yin"
 	@$(ENV); tests/clients/uploads.py --yin "$$CARGO_TARGET_DIR/debug/yin"
 	@$(ENV); tests/clients/tus.py --yin "$${YIN_RELEASE:-$$CARGO_TARGET_DIR/debug/yin}"

@@ -6,7 +6,7 @@
 # Podman needs `--format docker`, or it drops the health check.
 # The cache mounts keep RocksDB and the crates between builds.
 
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 RUN apt-get update \
     && apt-get install -y --no-install-recommends clang libclang-dev \
     && rm -rf /var/lib/apt/lists/*

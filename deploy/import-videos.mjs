@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// Imports a folder into an account, with the parsers of the import page. Needs Node.js 18. See docs/guides/import.md.
+// Imports a folder into an account, with the parsers of the import page. Needs Node.js 26. See docs/guides/import.md.
 import { createReadStream } from "node:fs";
 import { readFile, readdir, stat } from "node:fs/promises";
 import { basename, join, resolve } from "node:path";

@@ -6,7 +6,8 @@
 #   deploy/install-deps.sh --demo   also for `make demo`; likewise --install, --check, --tests, --long and --ci
 #
 # Fails if a required package cannot be installed. For an optional one, it prints what is skipped without it. This
-# does not install Rust: get it from https://rustup.rs. rust-toolchain.toml has the version.
+# does not install Rust: get it from https://rustup.rs. rust-toolchain.toml has the version. Nor does it install the
+# toolchains of the tests, which are too old in Debian: toolchains.sh says which are missing.
 set -euo pipefail
 
 tier=${1:---build}
@@ -21,6 +22,14 @@ if ! has cargo; then
     log "cargo is missing: install Rust from https://rustup.rs and try again"
     exit 1
 fi
+
+toolchains=${BASH_SOURCE[0]%/*}/toolchains.sh
+case $tier in
+    --check) "$toolchains" node ;;
+    --tests) "$toolchains" node || log "warning: without Node.js, the browser and federation tests are skipped" ;;
+    --ci) "$toolchains" node python go ;;
+    --long) "$toolchains" node python go java maven ;;
+esac
 
 # is_present PACKAGE[:PROGRAM]: a program counts wherever it came from. Without dpkg, only programs can be checked.
 is_present() {
@@ -52,13 +61,13 @@ need ca-certificates curl:curl g++:c++ make:make
 # bindgen accepts any version of libclang.
 [ -n "${LIBCLANG_PATH:-}" ] || compgen -G '/usr/lib/llvm-*/lib/libclang.so' >/dev/null || need libclang-dev
 case $tier in
+    # Any version can download RocksDB.
     --maven) need maven:mvn ;;
     --install) need patchelf:patchelf ;&
     --demo) want "uploads are not transcoded, so HEVC videos do not play in every browser" ffmpeg:ffmpeg ;;
-    --check) need nodejs:node npm:npm ;;
-    --ci) need python3-venv shellcheck:shellcheck systemd:systemd-analyze ;;
+    --ci) need shellcheck:shellcheck systemd:systemd-analyze ;;
     --long)
-        need openssl patchelf python3-venv iproute2 mariadb-server redis-server tini maven:mvn default-jdk-headless:javac
+        need openssl patchelf iproute2 mariadb-server redis-server tini
         need aardvark-dns buildah debian-archive-keyring debootstrap iptables mmdebstrap netavark nftables podman runc
         need gstreamer1.0-{tools,libav,plugins-good,plugins-bad} vlc-bin vlc-plugin-base
         want "the playback test with mpv is skipped" mpv:mpv
@@ -75,7 +84,6 @@ if [[ $tier =~ ^--(tests|long|ci)$ ]]; then
     want "the tests of phones' metadata are skipped" libimage-exiftool-perl:exiftool
     want "the browser test of login methods is skipped" oathtool:oathtool
     want "the tests that send mail are skipped" python3-aiosmtpd
-    want "the browser tests are skipped" nodejs:node npm:npm
     [ -n "${YIN_CHROMIUM:-}" ] || has google-chrome ||
         want "the browser tests are skipped, unless you install Chrome or set YIN_CHROMIUM" chromium:chromium
     want "the browser tests in WebKit are skipped" \

@@ -57,7 +57,7 @@ fetch_shared() {
     export MAVEN_OPTS="-XX:TieredStopAtLevel=1 ${MAVEN_OPTS:-}"
     # In a separate folder, because the plugin leaves a marker file in the current one.
     if ! cd "$work" || ! timeout 180 mvn --batch-mode --strict-checksums --quiet -Dmaven.repo.local="$work/maven" \
-        org.apache.maven.plugins:maven-dependency-plugin:3.8.1:unpack \
+        org.apache.maven.plugins:maven-dependency-plugin:3.11.0:unpack \
         -Dartifact="org.rocksdb:rocksdbjni:$version:jar:linux64" \
         -Dmdep.unpack.includes="$name" -DoutputDirectory="$work/fetched"; then
         log_step "Maven could not download the library"

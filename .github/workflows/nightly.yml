@@ -24,6 +24,7 @@ jobs:
         with:
           # The upgrade tests build older commits.
           fetch-depth: 0
+      - uses: ./.github/actions/toolchains
       - name: Install micromamba, which provides whisper.cpp and other versions of ffmpeg
         if: matrix.target == 'test-long'
         working-directory: ${{ runner.temp }}

@@ -28,7 +28,7 @@ export async function shape(port, roundTripMs, mbitsAt) {
     const share = Math.round((mbitsAt((now - began) / 1_000) * 125 * (now - last)) / busy.length);
     last = now;
     for (const [client, { queue, node }] of busy) {
-      for (let left = share; left > 0 && queue.length > 0; ) {
+      for (let left = share; left > 0 && queue.length > 0;) {
         const data = queue.shift();
         const part = data?.subarray(0, left);
         if (data?.length > left) queue.unshift(data.subarray(left));

@@ -295,7 +295,7 @@ function finishAt(person, path, node) {
 
 /** Starts `oidc-provider`. It logs in `subject` without a form, and gives everybody the same name and address. */
 async function startProvider() {
-  const { default: Provider } = await import(need.resolve("oidc-provider"));
+  const { default: Provider } = need("oidc-provider");
   const state = { subject: "", redemptions: 0 };
   // As with Authelia, only the userinfo endpoint has the groups.
   const claims = (sub, use) => ({

@@ -35,19 +35,20 @@ const DISABLED_FEATURES = [
   "AudioServiceOutOfProcess",
   "SpareRendererForSitePerProcess",
   // Chromium reads only the last list, so this repeats Playwright's (`disabledFeatures` in playwright-core).
+  "AimEnabled",
+  "AvoidCorsURLLoaderRestartOnRedirect",
   "AvoidUnnecessaryBeforeUnloadCheckSync",
-  "BoundaryEventDispatchTracksNodeRemoval",
   "DestroyProfileOnBrowserClose",
-  "DialMediaRouteProvider",
-  "GlobalMediaControls",
+  "HttpsFirstBalancedModeAutoEnable",
   "HttpsUpgrades",
   "LensOverlay",
   "MediaRouter",
+  "NetworkTimeServiceQuerying",
   "OptimizationHints",
   "PaintHolding",
-  "RenderDocument",
+  "PreconnectToSearch",
+  "SuppressFullscreenFromUnfocusedView",
   "ThirdPartyStoragePartitioning",
-  "Translate",
 ];
 
 /** Starts the Chromium or Firefox at the path `program`, or WebKitGTK if that is "webkit". */

@@ -4,10 +4,7 @@ set -euo pipefail
 
 source "$(dirname "${BASH_SOURCE[0]}")/../../deploy/env.sh"
 
-if ! node -e 'process.exit(parseInt(process.versions.node) < 18 ? 1 : 0)'; then
-    echo "app-tools: the web app's checks need Node.js 18 or later: see https://nodejs.org" >&2
-    exit 1
-fi
+"$YIN_ROOT/deploy/toolchains.sh" node
 
 version=$(sha256sum "$YIN_ROOT/tests/app/package-lock.json" | cut -c 1-12)
 tools=$YIN_CACHE/tools/app-$version

@@ -26,7 +26,12 @@ mkdir "$broken/bin"
 for program in bash c++ cargo curl git id make python3; do ln -s "$(command -v "$program")" "$broken/bin"; done
 warnings=$(PATH=$broken/bin deploy/install-deps.sh --tests 2>&1)
 grep 'warning: oathtool .* is skipped' <<<"$warnings"
+grep 'Node.js .* is needed, but PATH has no working node' <<<"$warnings"
 must_reject "install-deps.sh --ci" env PATH="$broken/bin" deploy/install-deps.sh --ci
+printf '#!/bin/sh\necho v18.20.4\n' >"$broken/bin/node"
+chmod +x "$broken/bin/node"
+must_reject "install-deps.sh --check" env PATH="$broken/bin" deploy/install-deps.sh --check
+grep 'Node.js .* is needed, but PATH has 18.20' "$broken/output"
 
 echo "check: hadolint deploy/Dockerfile"
 sed 's/^FROM debian.*/FROM debian:latest/; s/ --no-install-recommends//' deploy/Dockerfile \
@@ -47,6 +52,7 @@ sed 's/runs-on:/runs-at:/' .github/workflows/ci.yml >"$broken/ci.yml"
 workflow=("$tools/check-jsonschema" --builtin-schema vendor.github-workflows)
 must_reject "workflow schema" "${workflow[@]}" "$broken/ci.yml"
 "${workflow[@]}" .github/workflows/*.yml
+"$tools/check-jsonschema" --builtin-schema vendor.github-actions .github/actions/*/action.yml
 
 echo "check: unit tests of the alerts"
 promtool=$(tests/scripts/monitoring-tools.sh)/promtool

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Follows the README in an empty Debian root, as an ordinary user with sudo. Tests the last commit. Needs root,
-# mmdebstrap, rustup, Go and 20 GB in /var/tmp; the demo's ports must be free.
+# mmdebstrap, rustup, Node.js, Go and 20 GB in /var/tmp; the demo's ports must be free.
 #
 #   tests/scripts/fresh-debian.sh PART [SUITE]    trixie (Debian 13) by default; bookworm is Debian 12
 #
@@ -8,8 +8,8 @@
 #   quick_start   `make demo`, where a phone's HEVC video must play at another node than its own, and `make test`
 #   public_site   `make install`; then, without the clone and the cache, `yin up` under hosted-site.sh
 #
-# The root has only git, make, sudo and CA certificates. From this machine, it gets the Rust toolchain, the name
-# servers and the local CAs.
+# The root has only git, make, sudo, CA certificates and libatomic, for Node.js. From this machine, it gets the Rust
+# toolchain, Node.js, the name servers and the local CAs.
 set -euo pipefail
 
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
@@ -49,7 +49,8 @@ enter() {
     mount --rbind /sys "$1/sys"
     mount --types proc proc "$1/proc"
     env -i PATH=/usr/sbin:/usr/bin chroot "$1" runuser --user newcomer -- \
-        env PATH=/opt/rust/bin:/usr/bin LANG=C.UTF-8 NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt \
+        env PATH=/opt/rust/bin:/opt/node/bin:/usr/bin LANG=C.UTF-8 \
+        NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt \
         /home/newcomer/yin/tests/scripts/fresh-debian.sh --inside "$3" </dev/null
 }
 
@@ -66,13 +67,20 @@ if [ "$(id -u)" -ne 0 ] || ! command -v mmdebstrap >/dev/null; then
     exit 2
 fi
 
+deploy/toolchains.sh node go
+
 root=$(mktemp -d /var/tmp/yin-debian-XXXXXX)
 trap 'echo "fresh-debian: failed; inspect $root, and then delete it" >&2' ERR
 chmod 755 "$root"
-unshare --mount mmdebstrap --variant=minbase --include=ca-certificates,git,make,sudo "${2:-trixie}" "$root"
+unshare --mount mmdebstrap --variant=minbase --include=ca-certificates,git,libatomic1,make,sudo \
+    "${2:-trixie}" "$root"
 cp -L /etc/hosts /etc/resolv.conf "$root/etc"
 cp -rL /usr/local/share/ca-certificates "$root/usr/local/share"
 cp "$(tests/scripts/pebble.sh)" "$root/opt"
+# Copies, because Node.js may share its prefix with other programs.
+install -D "$(node --print process.execPath)" "$root/opt/node/bin/node"
+cp -r "$(dirname "$(realpath "$(command -v npm)")")/.." "$root/opt/node/npm"
+ln -s ../npm/bin/npm-cli.js "$root/opt/node/bin/npm"
 echo 'newcomer ALL=(ALL) NOPASSWD: ALL' >"$root/etc/sudoers.d/newcomer"
 git clone --quiet --no-hardlinks . "$root/home/newcomer/yin"
 chroot "$root" sh -ec 'update-ca-certificates; useradd newcomer; chown -R newcomer: /home/newcomer'

@@ -7,4 +7,5 @@
 # flags, so Go compiles their common packages once.
 set -euo pipefail
 
+"$(dirname "${BASH_SOURCE[0]}")/../../deploy/toolchains.sh" go
 CGO_ENABLED=0 GOGC=400 exec go "$1" -gcflags='all=-N -l -dwarf=false' -ldflags='-s -w' "${@:2}"

@@ -11,6 +11,8 @@ if ! git -C "$root" cat-file -e "$1^{commit}" 2>/dev/null; then
 fi
 mkdir -p "$2"
 git -C "$root" archive "$1" | tar -x -C "$2"
-# Releases with this line reject every write, because rustc 1.95 miscompiles it. The change keeps its meaning.
+# The current compiler is installed, and a comparison then shows only the changes of the code.
+cp "$root/rust-toolchain.toml" "$2"
+# Some versions of rustc miscompile this line, and releases then reject every write. The change keeps its meaning.
 levels=$2/storage/model/src/level.rs
 [ ! -e "$levels" ] || sed -i 's/it.operation.level().max(IDEMPOTENCY_KEYS)/std::hint::black_box(&)/' "$levels"

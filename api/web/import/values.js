@@ -71,7 +71,7 @@ export function withinAccount(audience, isPrivate) {
   return isPrivate === false ? audience : "unknown";
 }
 
-/** Like `Map.groupBy`, which Node.js 18 and Safari 16 lack. */
+/** Like `Map.groupBy`, which Safari 16 lacks. */
 export function groupBy(items, groupOf) {
   const groups = new Map();
   for (const item of items) {

@@ -26,7 +26,7 @@ export async function readAvi(file) {
   const bytes = await file.arrayBuffer();
   const view = new DataView(bytes);
   const frames = [];
-  for (let offset = 0; offset + CHUNK_HEADER_BYTES <= bytes.byteLength; ) {
+  for (let offset = 0; offset + CHUNK_HEADER_BYTES <= bytes.byteLength;) {
     const name = new TextDecoder().decode(bytes.slice(offset, offset + 4));
     const size = view.getUint32(offset + 4, true);
     const body = offset + CHUNK_HEADER_BYTES;

@@ -11,7 +11,7 @@ const STABLE_MS = 5_000;
 
 /** Calls `onEvent(data, id)` for each event until `signal` aborts. Each connection resumes after the id `position()`. */
 export async function followStream(position, onEvent, signal) {
-  for (let failures = 0; !signal.aborted; ) {
+  for (let failures = 0; !signal.aborted;) {
     const node = nodes[(nodes.indexOf(currentNode.value) + failures) % nodes.length];
     let openedAt = Infinity;
     let backoffMs = 0;

@@ -46,7 +46,7 @@ export async function transfer(file, id, { signal, report, creation = {} }) {
     // Sending the chunk again would never end, as behind a proxy that drops the header.
     throw Object.assign(new Failure({ status: 400 }), { text: "upload.stuck" });
   };
-  for (let isNew = false; offset !== file.size; ) {
+  for (let isNew = false; offset !== file.size;) {
     if (!id) {
       const headers = { ...TUS, ...creation, "Upload-Length": file.size, "Idempotency-Key": newKey() };
       const created = await sendRequest((tus) => tus("POST", "v1/uploads", headers, null, { onSilence }));

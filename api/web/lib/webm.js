@@ -12,7 +12,7 @@ const READ_BYTES = 4 << 20;
 export async function completeSizeOf(file) {
   let complete = 0;
   let bytes = new Uint8Array();
-  for (let offset = 0; offset < file.size; ) {
+  for (let offset = 0; offset < file.size;) {
     if (bytes.length < HEADER_BYTES_MAX) {
       bytes = new Uint8Array(await file.slice(offset, offset + READ_BYTES).arrayBuffer());
     }

@@ -96,7 +96,7 @@ export function nativeSource(video, element, isPlain = false) {
 /** Waits until the current video can spare the link for a moment, or for `timeoutS` at most. */
 export async function untilBuffered(timeoutS = Infinity) {
   const isBusy = () => wanted.some((it) => it?.request) || (!wanted[0]?.failure && wanted[0]?.gap.ahead < urgentS());
-  for (const end = now() + timeoutS; now() < end && isBusy(); ) await new Promise((done) => setTimeout(done, TICK_MS));
+  for (const end = now() + timeoutS; now() < end && isBusy();) await new Promise((done) => setTimeout(done, TICK_MS));
 }
 
 /** Until `loading` settles, for three seconds at most, the link is not measured, and the video gets half of it. */
@@ -279,7 +279,7 @@ async function receive(stream, url, signal) {
   if (stream.failure) return;
   const bytes = new Uint8Array(end - first);
   const reader = response.body.getReader();
-  for (let chunk; (chunk = (await reader.read()).value); ) {
+  for (let chunk; (chunk = (await reader.read()).value);) {
     signal.throwIfAborted();
     bytes.set(chunk, request.offset - first);
     Object.assign(request, { offset: request.offset + chunk.length, dataAt: now() });

@@ -1,15 +1,13 @@
 // A peer with one account, built on Fedify, which does the signatures, the lookups and the parsing.
 import { strict as assert } from "node:assert";
-import { randomUUID, webcrypto } from "node:crypto";
+import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { buffer } from "node:stream/consumers";
 
-// Node.js 18 lacks these globals, and cannot `require` Fedify.
-globalThis.crypto ??= webcrypto;
-globalThis.CryptoKey ??= webcrypto.CryptoKey;
-const load = (name) => import(`${process.env.YIN_APP_TOOLS}/node_modules/@fedify/${name}/dist/mod.js`);
-const { createFederation, MemoryKvStore } = await load("fedify");
+import { need } from "../packages.mjs";
+
+const { createFederation, MemoryKvStore } = need("@fedify/fedify");
 const {
   Accept,
   Announce,
@@ -24,7 +22,7 @@ const {
   PUBLIC_COLLECTION,
   Undo,
   Update,
-} = await load("vocab");
+} = need("@fedify/vocab");
 
 const RSA = { name: "RSASSA-PKCS1-v1_5", modulusLength: 2048, publicExponent: Uint8Array.of(1, 0, 1), hash: "SHA-256" };
 

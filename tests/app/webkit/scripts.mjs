@@ -23,6 +23,9 @@ export function useDevices() {
     mouseMove: (event) => send({ ...event, type: "mousemove" }),
     // WebKit derives the clicks from these.
     mouseEvent: (event) => event.type.startsWith("mouse") && send(event),
+    // The devices reach frames by themselves, so Playwright must send everything to the top one.
+    activeIFrame: () => null,
+    positionInIFrame: (x, y) => ({ iframe: null, x, y }),
     tap: unsupported,
     wheel: unsupported,
   };
