@@ -147,7 +147,7 @@ def main():
             return
         subprocess.run([sys.executable, "-m", "venv", f"{work}/venv"], check=True)
         subprocess.run([f"{work}/venv/bin/pip", "install", "--quiet", "--disable-pip-version-check", "--target",
-                        f"{work}/python", "http_ece==1.2.1", "PyJWT==2.10.1"], check=True, timeout=900)
+                        f"{work}/python", "http_ece==1.2.3", "PyJWT==2.16.0"], check=True, timeout=900)
         sys.path.insert(0, f"{work}/python")
         with_libraries(cluster, origin, site_key)
 

@@ -42,7 +42,7 @@ def conda_forge(folder):
 
 
 def versitygw(folder):
-    subprocess.run([ROOT / "tests/scripts/go.sh", "install", "github.com/versity/versitygw/cmd/versitygw@v1.8.0"],
+    subprocess.run([ROOT / "tests/scripts/go.sh", "install", "github.com/versity/versitygw/cmd/versitygw@v1.12.0"],
                    env=os.environ | {"GOBIN": str(folder / "bin")}, check=True)
 
 
@@ -51,12 +51,12 @@ def s3proxy(folder):
     (folder / "pom.xml").write_text("""<project xmlns="http://maven.apache.org/POM/4.0.0">
       <modelVersion>4.0.0</modelVersion><groupId>yin</groupId><artifactId>s3proxy</artifactId><version>1</version>
       <dependencies>
-        <dependency><groupId>org.gaul</groupId><artifactId>s3proxy</artifactId><version>4.1.0</version></dependency>
+        <dependency><groupId>org.gaul</groupId><artifactId>s3proxy</artifactId><version>4.4.0</version></dependency>
         <dependency><groupId>com.fasterxml.jackson.core</groupId><artifactId>jackson-annotations</artifactId>
-          <version>2.22</version></dependency>
+          <version>2.23</version></dependency>
       </dependencies></project>""")
     subprocess.run(["mvn", "--batch-mode", "--strict-checksums", "--quiet", "--file", folder / "pom.xml",
-                    "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies",
+                    "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies",
                     f"-DoutputDirectory={folder}/jars"], check=True)
     (folder / "bin").mkdir()
     (folder / "bin/s3proxy").write_text(f'#!/bin/sh\nexec java -cp "{folder}/jars/*" org.gaul.s3proxy.Main "$@"\n')

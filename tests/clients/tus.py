@@ -105,7 +105,7 @@ def clients(yin, work):
          "subjectAltName=DNS:localhost", "-keyout", "key.pem", "-out", "cert.pem"], work)
     run(["keytool", "-importcert", "-noprompt", "-file", "cert.pem", "-keystore", "trust", "-storepass", "public"], work)
     run([sys.executable, "-m", "venv", "python"], work)
-    run(["python/bin/pip", "install", "--quiet", "tuspy==1.1.0"], work)
+    run(["python/bin/pip", "install", "--quiet", "tuspy==1.5.0"], work)
     run(["mvn", "--batch-mode", "--strict-checksums", "--quiet", "-f", HERE / "pom.xml", "dependency:copy-dependencies",
          f"-DoutputDirectory={work}/java"], work)
     trust = ["-Djavax.net.ssl.trustStore=trust", "-Djavax.net.ssl.trustStorePassword=public"]

@@ -24,8 +24,7 @@ import uuid
 from cluster import ROOT, Cluster, call, register
 
 PYTHON = ["requests==2.34.2", "httpx==0.29.0", "aiohttp==3.14.5"]
-# undici 8 needs Node.js 22.
-NODE = ["undici@7.30.4", "axios@1.22.0"]
+NODE = ["undici@8.14.1", "axios@1.23.0"]
 JAVA = ["OkHttp", "Retrofit"]
 UPLOADS = pathlib.Path(__file__).resolve().parent / "uploads"
 CLIP = ROOT / "tests/fixtures/clip1.mp4"

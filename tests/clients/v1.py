@@ -64,10 +64,11 @@ def pip(*packages):
 
 
 def typescript(url):
+    # The generator needs the compiler API that TypeScript 7 removed.
     run("npm", "install", "--silent", "--no-audit", "--no-fund", "--prefix", ".",
-        "@hey-api/openapi-ts@0.99.0", "typescript@5.9.3", "@types/node@20.19.0")
+        "@hey-api/openapi-ts@0.99.0", "typescript@6.0.3", "@types/node@26.6.13")
     run("npx", "openapi-ts", "--silent", "--input", "./openapi.json", "--output", "generated")
-    run("npx", "tsc", "--strict", "--target", "es2022", "--module", "node16", "client.ts")
+    run("npx", "tsc", "--strict", "--target", "esnext", "--module", "nodenext", "--types", "node", "client.ts")
     run("node", "client.js", url, CLIP, IMAGE)
 
 
@@ -86,8 +87,8 @@ def kotlin(url):
 
 
 def schemathesis(url):
-    # With authlib 1.10, the provider fails every authorization.
-    pip("schemathesis==4.32.5", "hypothesis==6.179.0", "aiosmtpd==1.4.6", "pyotp==2.9.0", "fido2==2.3.0",
+    # With authlib 1.10, the provider fails every authorization; its version 0.4.8 cannot sign tokens with 1.6.
+    pip("schemathesis==4.32.5", "hypothesis==6.179.0", "aiosmtpd==1.4.6", "pyotp==2.12.5", "fido2==2.3.0",
         "oidc-provider-mock==0.3.4", "authlib==1.6.12")
     seed = os.environ.get("YIN_SEED", "0")
     os.environ.update(SCHEMATHESIS_HOOKS="hooks", YIN_SEED=seed, URL=url, CLIP=str(CLIP), IMAGE=str(IMAGE))

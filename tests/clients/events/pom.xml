@@ -4,6 +4,7 @@
   <groupId>yin</groupId>
   <artifactId>events</artifactId>
   <version>1</version>
+  <properties><maven.compiler.release>25</maven.compiler.release></properties>
   <dependencies>
     <dependency>
       <groupId>com.squareup.okhttp3</groupId>

@@ -1,6 +1,5 @@
 // Uploads a video as the documentation of Retrofit tells: URL TOKEN TITLE FILE. The converter for the JSON of answers
 // also writes the text parts, so that they are JSON, too.
-import java.io.File;
 import okhttp3.MediaType;
 import okhttp3.MultipartBody;
 import okhttp3.RequestBody;
@@ -13,25 +12,23 @@ import retrofit2.http.POST;
 import retrofit2.http.Part;
 import retrofit2.http.Url;
 
-class RetrofitUpload {
-    interface Service {
-        @Multipart
-        @POST
-        Call<ResponseBody> publish(
-            @Url String url, @Part("token") String token, @Part("title") String title, @Part MultipartBody.Part data);
-    }
+interface Service {
+    @Multipart
+    @POST
+    Call<ResponseBody> publish(
+        @Url String url, @Part("token") String token, @Part("title") String title, @Part MultipartBody.Part data);
+}
 
-    public static void main(String[] arguments) throws Exception {
-        Service service = new Retrofit.Builder()
-            .baseUrl("http://localhost/")
-            .addConverterFactory(GsonConverterFactory.create())
-            .build()
-            .create(Service.class);
-        RequestBody video = RequestBody.create(new File(arguments[3]), MediaType.parse("video/mp4"));
-        var data = MultipartBody.Part.createFormData("data", "clip.mp4", video);
-        var answer = service.publish(arguments[0], arguments[1], arguments[2], data).execute();
-        System.out.println(answer.body().string());
-        // Its threads would wait for more requests.
-        System.exit(0);
-    }
+void main(String[] arguments) throws Exception {
+    Service service = new Retrofit.Builder()
+        .baseUrl("http://localhost/")
+        .addConverterFactory(GsonConverterFactory.create())
+        .build()
+        .create(Service.class);
+    RequestBody video = RequestBody.create(new File(arguments[3]), MediaType.parse("video/mp4"));
+    var data = MultipartBody.Part.createFormData("data", "clip.mp4", video);
+    var answer = service.publish(arguments[0], arguments[1], arguments[2], data).execute();
+    IO.println(answer.body().string());
+    // Its threads would wait for more requests.
+    System.exit(0);
 }

@@ -1,3 +1,5 @@
+//go:build go1.27
+
 // Uploads a video as the documentation of mime/multipart tells: URL TOKEN TITLE FILE. The body goes through a pipe,
 // so its length is not known.
 package main

@@ -4,14 +4,18 @@
   <groupId>yin</groupId>
   <artifactId>client</artifactId>
   <version>1</version>
-  <!-- The daemon would outlive the test. -->
-  <properties><kotlin.compiler.daemon>false</kotlin.compiler.daemon></properties>
+  <properties>
+    <maven.compiler.release>25</maven.compiler.release>
+    <kotlin.compiler.jvmTarget>25</kotlin.compiler.jvmTarget>
+    <!-- The daemon would outlive the test. -->
+    <kotlin.compiler.daemon>false</kotlin.compiler.daemon>
+  </properties>
   <dependencies>
-    <dependency><groupId>org.jetbrains.kotlin</groupId><artifactId>kotlin-reflect</artifactId><version>2.2.20</version></dependency>
-    <dependency><groupId>org.jetbrains.kotlin</groupId><artifactId>kotlin-stdlib</artifactId><version>2.2.20</version></dependency>
+    <dependency><groupId>org.jetbrains.kotlin</groupId><artifactId>kotlin-reflect</artifactId><version>2.5.0</version></dependency>
+    <dependency><groupId>org.jetbrains.kotlin</groupId><artifactId>kotlin-stdlib</artifactId><version>2.5.0</version></dependency>
     <dependency><groupId>com.squareup.moshi</groupId><artifactId>moshi-kotlin</artifactId><version>1.15.2</version></dependency>
     <dependency><groupId>com.squareup.moshi</groupId><artifactId>moshi-adapters</artifactId><version>1.15.2</version></dependency>
-    <dependency><groupId>com.squareup.okhttp3</groupId><artifactId>okhttp-jvm</artifactId><version>5.1.0</version></dependency>
+    <dependency><groupId>com.squareup.okhttp3</groupId><artifactId>okhttp-jvm</artifactId><version>5.5.1</version></dependency>
   </dependencies>
   <build>
     <plugins>
@@ -26,7 +30,7 @@
         </configuration>
       </plugin>
       <plugin>
-        <groupId>org.jetbrains.kotlin</groupId><artifactId>kotlin-maven-plugin</artifactId><version>2.2.20</version>
+        <groupId>org.jetbrains.kotlin</groupId><artifactId>kotlin-maven-plugin</artifactId><version>2.5.0</version>
         <executions><execution><goals><goal>compile</goal></goals></execution></executions>
         <configuration>
           <sourceDirs><dir>Client.kt</dir><dir>generated/src/main/kotlin</dir></sourceDirs>
