@@ -8,8 +8,8 @@ const SHARES = [0.6, 0.8];
 const SAFE_S = 2.5;
 /** Below this buffer, nothing may compete with the current video, unless the link is fast. */
 export const URGENT_S = 1.7;
-/** A fast link has at most this latency, and its lowest recent rate is at least this multiple of the video's. */
-const FAST = { latency: 0.08, multiple: 2.5, urgentS: 1.2 };
+/** A fast link has at most this latency. Its lowest recent rate is at least this, and this multiple of the video's. */
+const FAST = { latency: 0.08, rate: 600_000, multiple: 2.5, urgentS: 1.2 };
 const SAVER_HEIGHT = 360;
 /** A group is replaced at most this long before it plays, because the viewer may leave. */
 const REPLACE_S = 5;
@@ -21,7 +21,7 @@ const heightOf = ({ width, height }) => Math.min(width, height) || 0;
 /** Returns whether the link refills the buffer so quickly that a short one is enough. */
 export function isFastLink(sources, { quality, lowestRate, latency, isUnsteady }) {
   const largest = chooseSource(sources, { quality, rate: Infinity });
-  return !isUnsteady && latency <= FAST.latency && lowestRate >= FAST.multiple * largest.rate;
+  return !isUnsteady && latency <= FAST.latency && lowestRate >= Math.max(FAST.rate, FAST.multiple * largest.rate);
 }
 
 /** Returns the buffer below which nothing may compete with the current video. */

@@ -49,7 +49,8 @@ export class Stream {
    * The `start`, `end` and `content` of each group. Empty until the first index has arrived.
    *
    * A content has its `source`, the `count` of its fragments, whether it `isComplete`, and the `times` at which the
-   * buffer had it. After an eviction, a group is not loaded more than `aheadMax` before it plays.
+   * buffer had it. After an eviction, a group is not loaded more than `aheadMax` before it plays. An abandoned group
+   * has the operations for its new content `held`.
    */
   #groups = [];
   /** The partly loaded group. Only the one that was appended last can be continued. */
@@ -182,21 +183,20 @@ export class Stream {
       // Where one track is shorter, the buffer never reports the data. That must not count as an eviction.
       () => content.times.push(...fragments.map(({ start, end }) => (start + end) / 2).filter(within(this.#buffer))),
     ];
-    for (const step of steps) this.#queue.push(() => group.content === content && this.#withRoom(group, step));
+    for (const step of steps)
+      (group.held ?? this.#queue).push(() => group.content === content && this.#withRoom(group, step));
+    const isBehind = !content.isComplete && this.#isDecoding(group) && fragments.at(-1).end < this.position + RESUME_S;
+    if (!isBehind) this.#replace(group);
     this.#drain();
   }
 
-  /** Drops the partly loaded group, so that another source can supply it. */
+  /** Lets another source supply the partly loaded group. What is buffered plays on until that has caught up. */
   abandon() {
     if (!this.#open) return;
-    const { start, end } = this.#open;
-    this.#open.content = null;
+    Object.assign(this.#open, { content: null, held: [] });
+    if (!this.#isDecoding(this.#open)) this.#replace(this.#open);
     this.#open = null;
-    this.#enqueue(() => this.#buffer?.remove(start, end));
-    // The decoder must begin again at the key frame.
-    this.#enqueue(() => {
-      if (this.position > start - 0.3) this.element.currentTime = this.position;
-    });
+    this.#drain();
   }
 
   /** Continues without `source`, whose file is missing. If it is the last one, the stream is gone. */
@@ -213,6 +213,8 @@ export class Stream {
   /** Notices evicted data, and skips a small hole. Call this regularly: most browsers evict without an event. */
   check() {
     if (!this.#buffer || this.failure) return;
+    // After a seek backwards, no further fragment may come.
+    if (this.#open && this.gap.ahead > RESUME_S) this.#replace(this.#open);
     this.#drain();
     if (this.#buffer.updating || this.element.readyState >= HTMLMediaElement.HAVE_FUTURE_DATA) return;
     // GStreamer 1.22 shows reordered frames two frames late, so WebKitGTK has no picture at 0 when it loops.
@@ -293,9 +295,22 @@ export class Stream {
     if (this.#evictions.length > EVICTIONS_MAX) this.failure = "unsupported";
   }
 
-  #enqueue(operation) {
-    this.#queue.push(operation);
-    this.#drain();
+  #isDecoding({ start, end }) {
+    return this.position > start - 0.3 && this.position < end;
+  }
+
+  /** Removes what was abandoned of `group`, and appends what is held. */
+  #replace(group) {
+    if (!group.held) return;
+    this.#queue.push(
+      () => this.#buffer?.remove(group.start, group.end),
+      // The decoder must begin again at the key frame.
+      () => {
+        if (this.#isDecoding(group)) this.element.currentTime = this.position;
+      },
+      ...group.held,
+    );
+    group.held = null;
   }
 
   #drain() {

@@ -35,12 +35,22 @@ test("the current video comes first, then the next ones, and the buffer is bound
 
 test("a link is fast if it is near, steady, and has carried the largest size with room to spare", () => {
   const sources = [
-    { width: 240, height: 240, rate: 10 },
-    { width: 720, height: 720, rate: 100 },
+    { width: 240, height: 240, rate: 40_000 },
+    { width: 720, height: 720, rate: 300_000 },
   ];
-  const isFast = (changes) => isFastLink(sources, { rate: 400, lowestRate: 300, latency: 0.04, ...changes });
+  const isFast = (changes) => isFastLink(sources, { rate: 1e6, lowestRate: 800_000, latency: 0.04, ...changes });
   assert.ok(isFast({}));
-  assert.deepEqual([{ lowestRate: 150 }, { latency: 0.1 }, { isUnsteady: true }].map(isFast), [false, false, false]);
+  assert.deepEqual([{ lowestRate: 700_000 }, { latency: 0.1 }, { isUnsteady: true }].map(isFast), [
+    false,
+    false,
+    false,
+  ]);
+});
+
+test("a small file does not make a modest link fast", () => {
+  const sources = [{ width: 720, height: 720, rate: 60_000 }];
+  const isFast = (lowestRate) => isFastLink(sources, { lowestRate, latency: 0.04 });
+  assert.deepEqual([400_000, 800_000].map(isFast), [false, true]);
 });
 
 test("the size follows the link, the buffer and the viewer's choice", () => {
