@@ -55,7 +55,8 @@ impl From<Malformed> for HandlerError {
 
 /// Encodes `value`, with the version in front.
 pub(crate) fn encode<T: Serialize>(value: &T) -> Bytes {
-    let buffer = postcard::to_extend(value, vec![VERSION])
+    let mut buffer = vec![VERSION];
+    postcard::to_extend(value, &mut buffer)
         .expect("our own structs have no unsized or unsupported parts, so they always encode");
     buffer.into()
 }
@@ -279,7 +280,7 @@ impl SequenceBuilder {
     }
 
     pub(crate) fn push(&mut self, value: &impl Serialize) {
-        self.buffer = postcard::to_extend(value, std::mem::take(&mut self.buffer))
+        postcard::to_extend(value, &mut self.buffer)
             .expect("our own structs have no unsized or unsupported parts, so they always encode");
     }
 

@@ -218,7 +218,7 @@ impl MarkedRequests {
         };
         let counted = self
             .record
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, count_one);
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, count_one);
         counted.is_ok()
     }
 }

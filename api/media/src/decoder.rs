@@ -112,9 +112,9 @@ fn in_eight_bits(numbers: &[u8], lost: u32) -> Cow<'_, [u8]> {
     if lost == 0 {
         return Cow::Borrowed(numbers);
     }
-    let pairs = numbers.chunks_exact(2);
-    let narrow = |pair: &[u8]| {
-        let number = u16::from_le_bytes([pair[0], pair[1]]) >> lost;
+    let pairs = numbers.as_chunks::<2>().0.iter();
+    let narrow = |pair: &[u8; 2]| {
+        let number = u16::from_le_bytes(*pair) >> lost;
         u8::try_from(number).unwrap_or(u8::MAX)
     };
     Cow::Owned(pairs.map(narrow).collect())

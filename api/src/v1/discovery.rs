@@ -193,7 +193,7 @@ async fn ranked_feed(call: &V1Call, is_for_you: bool) -> HandlerResult {
     let (items, reasons): (Vec<_>, Vec<_>) = ranked.into_iter().unzip();
     call.app.fetcher.warm(&items);
     let reasons = explain(&reader, if is_for_you { &reasons } else { &[] })?;
-    let payload = postcard::to_stdvec(&walk).expect("numbers can be encoded");
+    let payload = postcard::to_vec(&walk).expect("numbers can be encoded");
     let next_cursor = has_more.then(|| paging.encode(0, reader.position.index, &payload));
     call.api
         .rendered_videos
@@ -280,7 +280,7 @@ pub(super) async fn following_feed(call: V1Call) -> HandlerResult {
         item.reposted_by = profile.map(|it| User::of(&call, &reader, it)).transpose()?;
     }
     let latest = &reposts[reposts.len().saturating_sub(REPOSTS_MAX)..];
-    let payload = postcard::to_stdvec(latest).expect("numbers can be encoded");
+    let payload = postcard::to_vec(latest).expect("numbers can be encoded");
     let next_cursor = next.map(|next| paging.encode(next, reader.position.index, &payload));
     Ok(ok(&VideoPage { items, next_cursor }))
 }

@@ -81,7 +81,7 @@ fn page_suggestions<T>(
     items.truncate(SUGGESTIONS_MAX - shown.len());
     let has_more = paging.trim(items).is_some();
     shown.extend(items.iter().map(key));
-    let payload = postcard::to_stdvec(&shown).expect("numbers can be encoded");
+    let payload = postcard::to_vec(&shown).expect("numbers can be encoded");
     Ok(has_more.then(|| paging.encode(0, reader.position.index, &payload)))
 }
 

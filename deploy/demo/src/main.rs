@@ -23,6 +23,8 @@ use crate::catalog::Clip;
 use crate::cluster::Cluster;
 use crate::layout::{Layout, NODES, Ports};
 use crate::progress::{Progress, print_line};
+// Dependencies only for their features: see Cargo.toml.
+use {either as _, prost_derive as _, regex as _};
 
 #[derive(Parser)]
 #[command(

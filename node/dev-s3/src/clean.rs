@@ -78,7 +78,7 @@ mod tests {
     use std::time::Duration;
 
     use super::{Cleaned, clean};
-    use crate::object_paths::{ObjectPaths, upload_info, upload_part};
+    use crate::object_paths::{ObjectPaths, upload_info};
 
     #[test]
     fn orphans_go_and_the_living_stay() {
@@ -95,7 +95,7 @@ mod tests {
         {
             std::fs::write(path, b"x").unwrap();
         }
-        let upload = [upload_info(root, "1"), upload_part(root, "1", 1)];
+        let upload = [upload_info(root, "1"), root.join(".upload_id-1.part-1")];
         for path in &upload {
             std::fs::write(path, b"x").unwrap();
         }

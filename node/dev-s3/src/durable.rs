@@ -1,14 +1,12 @@
 //! Wraps s3s-fs. Each method calls s3s-fs and adds what it lacks, above all durability.
 //!
-//! | s3s-fs 0.14 | this file |
+//! | s3s-fs 0.17 | this file |
 //! |---|---|
 //! | never syncs | syncs object, sidecars and directories before responding |
 //! | keeps the sidecars of deleted objects | removes them with the object |
 //! | fails when an upload is completed twice; keeps the parts after a failure | returns the same response; removes the parts |
 //! | responds to the completion of an upload only after copying all of it | meanwhile sends whitespace to keep the connection alive, like AWS |
 //! | creates the bucket at a put; accepts parts for an aborted upload | rejects both |
-//! | keeps an object with a wrong digest | removes it |
-//! | fails (500) if a body does not match its signature | rejects it (400) |
 //! | lists no unfinished uploads | lists them |
 //! | fails if a suffix is longer than the object; no 304; no `Accept-Ranges` | behaves like S3 |
 //! | reads 4 KiB at a time | reads 256 KiB at a time |
@@ -31,7 +29,7 @@ use tokio_util::task::TaskTracker;
 
 use crate::clean::{remove, remove_upload};
 use crate::disk::Disk;
-use crate::object_paths::{ObjectPaths, upload_info, upload_part};
+use crate::object_paths::{ObjectPaths, upload_info};
 use crate::unfinished::list_uploads;
 
 /// How many completed uploads are remembered, for clients that repeat the completion.
@@ -239,18 +237,9 @@ impl S3 for DurableStore {
 
     async fn put_object(&self, req: S3Request<PutObjectInput>) -> ResponseResult<PutObjectOutput> {
         let paths = self.paths(&req.input.bucket, &req.input.key).await?;
-        match self.files.put_object(req).await {
-            Ok(done) => {
-                self.sync(paths.to_sync()).await?;
-                Ok(done)
-            }
-            Err(error) => {
-                if *error.code() == S3ErrorCode::BadDigest {
-                    self.forget(paths).await?;
-                }
-                Err(blame_sender(error))
-            }
-        }
+        let done = self.files.put_object(req).await?;
+        self.sync(paths.to_sync()).await?;
+        Ok(done)
     }
 
     async fn copy_object(
@@ -388,11 +377,11 @@ impl S3 for DurableStore {
         if number < 1 {
             return Err(s3_error!(InvalidArgument, "part numbers start at 1"));
         }
-        let done = self.files.upload_part(req).await.map_err(blame_sender)?;
+        let done = self.files.upload_part(req).await?;
         // The upload may have been aborted meanwhile.
         if let Err(error) = self.upload_must_exist(&upload).await {
-            let part = upload_part(&self.root, &upload, number);
-            self.block(move || remove(&part)).await?;
+            let root = self.root.clone();
+            self.block(move || remove_upload(&root, &upload)).await?;
             return Err(error);
         }
         Ok(done)
@@ -465,16 +454,6 @@ impl S3 for DurableStore {
         .await?;
         Ok(S3Response::new(AbortMultipartUploadOutput::default()))
     }
-}
-
-/// s3s-fs calls every fault of a body an internal error, and clients repeat requests after those.
-fn blame_sender(error: S3Error) -> S3Error {
-    // The type of the source is private.
-    let reason = error.source().map(ToString::to_string);
-    if reason.is_some_and(|reason| reason.contains("Sha256Mismatch")) {
-        return s3_error!(BadDigest, "the body does not match its signature");
-    }
-    error
 }
 
 async fn exists(path: &Path) -> S3Result<bool> {

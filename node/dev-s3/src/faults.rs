@@ -144,7 +144,7 @@ impl FaultInjector {
                 let response = request.await?;
                 BodyExt::collect(response.into_body())
                     .await
-                    .map_err(HttpError::new)?;
+                    .map_err(HttpError::from_std_error)?;
                 Err(planned())
             }
             InjectedFault::Truncate(bytes) => {
@@ -215,11 +215,11 @@ impl FaultInjector {
 fn rejection(error: s3s::S3Error) -> Result<HttpResponse, HttpError> {
     error
         .to_http_response()
-        .map_err(|error| HttpError::new(Box::new(error)))
+        .map_err(|error| HttpError::from_std_error(Box::new(error)))
 }
 
 fn planned() -> HttpError {
-    HttpError::new("injected fault".into())
+    HttpError::from_std_error("injected fault".into())
 }
 
 #[cfg(test)]

@@ -3,10 +3,11 @@
 //! Each bucket is a directory, with each object as a file (the key is its path). Beside the buckets
 //! are:
 //! - per object `.bucket-<b64>.object-<b64>.{metadata,internal}.json`,
-//! - per upload `.upload-<id>.json`, its parts `.upload_id-<id>.part-<n>` and its metadata,
+//! - per upload `.upload-<id>.json`, its parts `.upload_id-<id>.part-<n>`, their checksums
+//!   `.upload_part_info-<id>.part-<n>.json`, and its metadata,
 //! - `.tmp.<n>.internal.part` while a file is written.
 //!
-//! These names of s3s-fs 0.14 are not documented. A test compares them with the real files.
+//! These names of s3s-fs 0.17 are not documented. A test compares them with the real files.
 
 use std::path::{Path, PathBuf};
 
@@ -82,14 +83,6 @@ pub(crate) fn upload_info(root: &Path, upload: &str) -> PathBuf {
     root.join(format!(".upload-{upload}.json"))
 }
 
-pub(crate) fn upload_part(root: &Path, upload: &str, number: i32) -> PathBuf {
-    root.join(format!("{}{number}", part_prefix(upload)))
-}
-
-fn part_prefix(upload: &str) -> String {
-    format!(".upload_id-{upload}.part-")
-}
-
 /// Returns bucket, key and id of an upload from the name of the file with its attributes.
 pub(crate) fn upload_target(name: &str) -> Option<(String, String, String)> {
     let (object, id) = name.strip_prefix(".bucket-")?.split_once(".upload-")?;
@@ -121,7 +114,8 @@ impl RootFile {
     }
 
     fn upload(name: &str) -> Option<Self> {
-        let id = match name.strip_prefix(".upload_id-") {
+        let part = name.strip_prefix(".upload_id-");
+        let id = match part.or_else(|| name.strip_prefix(".upload_part_info-")) {
             Some(rest) => rest.split_once(".part-")?.0,
             None => match name.strip_prefix(".upload-") {
                 Some(rest) => rest.strip_suffix(".json")?,
@@ -160,7 +154,7 @@ fn decode(text: &str) -> Option<String> {
 mod tests {
     use std::path::{Path, PathBuf};
 
-    use super::{ObjectPaths, RootFile, upload_info, upload_part, upload_target};
+    use super::{ObjectPaths, RootFile, upload_info, upload_target};
 
     fn name(path: &Path) -> &str {
         path.file_name().unwrap().to_str().unwrap()
@@ -219,7 +213,9 @@ mod tests {
         }
         let upload = RootFile::Upload { id: "77".into() };
         assert_eq!(RootFile::of(name(&upload_info(root, "77"))), upload);
-        assert_eq!(RootFile::of(name(&upload_part(root, "77", 3))), upload);
+        for part in [".upload_id-77.part-3", ".upload_part_info-77.part-3.json"] {
+            assert_eq!(RootFile::of(part), upload);
+        }
         assert_eq!(
             RootFile::of(".bucket-YQ.object-Yg.upload-77.metadata.json"),
             upload

@@ -308,7 +308,7 @@ impl Handler {
         let operation = async move { Service::call(&handler.service, request).await };
         let response = async {
             let ended = self.tasks.spawn(operation).await;
-            ended.map_err(|error| s3s::HttpError::new(error.into()))?
+            ended.map_err(|error| s3s::HttpError::from_std_error(error.into()))?
         };
         match fault {
             Some((faults, fault)) => faults.apply(fault, response).await,

@@ -188,7 +188,7 @@ impl<W: Work> WorkerState<W> {
     fn take(&self) -> bool {
         let less = |left: u64| left.checked_sub(1);
         self.left
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, less)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, less)
             .is_ok()
     }
 

@@ -355,7 +355,7 @@ mod tests {
                 is_by_client: true,
             }],
         };
-        let mut body = postcard::to_stdvec(&message).unwrap();
+        let mut body = postcard::to_vec(&message).unwrap();
         body.extend(b"more");
         assert_eq!(postcard::from_bytes::<RoundTripMessage>(&body), Ok(message));
     }

@@ -165,7 +165,7 @@ mod tests {
             Some(LoginOutcome::Registered),
         ] {
             let message = LoginMessage { attempt, outcome };
-            let mut body = postcard::to_stdvec(&message).unwrap();
+            let mut body = postcard::to_vec(&message).unwrap();
             body.extend(b"more");
             assert_eq!(postcard::from_bytes::<LoginMessage>(&body), Ok(message));
         }

@@ -35,7 +35,7 @@ impl Builds {
     fn reject(&self) -> Result<(), Fault> {
         let left = |left: u64| left.checked_sub(1);
         let failures = &self.failures;
-        match failures.fetch_update(Ordering::Relaxed, Ordering::Relaxed, left) {
+        match failures.try_update(Ordering::Relaxed, Ordering::Relaxed, left) {
             Ok(_) => Err(Fault("too many open files".to_owned())),
             Err(_) => Ok(()),
         }
@@ -66,7 +66,7 @@ impl StateStore for FlakyState {
         let left = |left: u64| left.checked_sub(1);
         match self
             .failures
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, left)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, left)
         {
             Ok(left) if left % 2 == 0 => panic!("a bad moment, on purpose"),
             Ok(_) => Err(Fault("a bad moment".to_owned())),

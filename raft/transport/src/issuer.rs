@@ -161,7 +161,7 @@ impl Issuer {
 }
 
 pub(crate) fn encode(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_allocvec(value).expect("plain data can be encoded")
+    postcard::to_vec(value).expect("plain data can be encoded")
 }
 
 #[cfg(test)]

@@ -125,7 +125,7 @@ pub async fn join(
     }
     let deadline = Instant::now() + timeout;
     let mut message = vec![VERSION];
-    message.extend(postcard::to_allocvec(&request).expect("a join request is plain data"));
+    message.extend(postcard::to_vec(&request).expect("a join request is plain data"));
     let mut has_warned = false;
     loop {
         let mut failures = Vec::new();

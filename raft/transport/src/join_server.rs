@@ -134,7 +134,7 @@ async fn respond(shared: &EndpointState, connection: &Connection) -> Result<(), 
         (Some(_), None) => (LATER, b"the node is still starting".to_vec()),
         (Some(request), Some(admission)) => match decide(shared, &*admission, request).await {
             Ok(grant) => {
-                let grant = postcard::to_allocvec(&grant).map_err(|error| error.to_string())?;
+                let grant = postcard::to_vec(&grant).map_err(|error| error.to_string())?;
                 (GRANTED, grant)
             }
             Err(HandlerError(reason)) => {

@@ -147,7 +147,7 @@ where
 
 impl<T: Serialize> Encode<T> for Postcard {
     fn encode(value: &T) -> Result<Bytes, String> {
-        let body = postcard::to_stdvec(value).map_err(|error| error.to_string())?;
+        let body = postcard::to_vec(value).map_err(|error| error.to_string())?;
         Ok(body.into())
     }
 }

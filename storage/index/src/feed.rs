@@ -262,7 +262,7 @@ impl FeedIndex {
         let latest = previous.iter().rev().take(8 * LINKED);
         let watched =
             latest.filter(|it| it.has(WEIGHT | LONG_VIEW) && it.generation == entry.generation);
-        let mut others: SmallVec<[u32; 2 * LINKED]> =
+        let mut others: SmallVec<u32, { 2 * LINKED }> =
             watched.take(LINKED).map(|it| it.slot).collect();
         for liked in self.likes.get(&user).into_iter().flatten() {
             if *liked != slot && !others.contains(liked) && !self.catalog[*liked].is_by(user) {

@@ -227,7 +227,7 @@ impl Blobs for LocalBlobs {
     }
 
     fn on_disk(&self) -> Option<&Self> {
-        Some(self).filter(|_| !self.is_moving())
+        (!self.is_moving()).then_some(self)
     }
 }
 

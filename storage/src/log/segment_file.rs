@@ -80,7 +80,7 @@ pub(super) fn read_header(bytes: &[u8]) -> Result<SegmentHeader, BadHeader> {
 }
 
 fn write_header(header: &SegmentHeader) -> io::Result<Vec<u8>> {
-    let encoded = postcard::to_stdvec(header).map_err(io::Error::other)?;
+    let encoded = postcard::to_vec(header).map_err(io::Error::other)?;
     if 16 + encoded.len() + 4 > HEADER_BYTES {
         return Err(io::Error::new(
             io::ErrorKind::InvalidInput,
@@ -100,7 +100,7 @@ fn write_header(header: &SegmentHeader) -> io::Result<Vec<u8>> {
 
 /// Returns the first batch of a segment: one frame with the summary.
 pub(super) fn summary_batch(summary: &LogSummary, sequence: u64) -> io::Result<Vec<u8>> {
-    let payload = postcard::to_stdvec(summary).map_err(io::Error::other)?;
+    let payload = postcard::to_vec(summary).map_err(io::Error::other)?;
     let mut batch = RecordBatch::new(Vec::new(), sequence, HEADER_BYTES as u64, 1);
     batch.push(FrameKind::Summary, 0, &payload);
     batch.seal();

@@ -79,7 +79,7 @@ impl Database {
     /// Writes down which node the database belongs to.
     pub(super) fn set_owner(&self, owner: &DirectoryOwner) -> Result<(), Fault> {
         let what = "the owner of the state cannot be recorded";
-        let encoded = postcard::to_stdvec(owner).map_err(|error| fault(what, &error))?;
+        let encoded = postcard::to_vec(owner).map_err(|error| fault(what, &error))?;
         self.db
             .put(OWNER, encoded)
             .and_then(|()| self.db.flush())

@@ -136,7 +136,7 @@ impl DurableFile {
     }
 
     fn replace(&mut self, counts: Vec<CommitCount>) -> io::Result<()> {
-        let mut bytes = postcard::to_stdvec(&counts).map_err(io::Error::other)?;
+        let mut bytes = postcard::to_vec(&counts).map_err(io::Error::other)?;
         let sum = crc32c::crc32c(&bytes);
         bytes.extend_from_slice(&sum.to_le_bytes());
         write_durably(&self.path, &bytes)?;

@@ -134,7 +134,7 @@ impl GapCache {
             {
                 self.history_after = forgotten;
             }
-            self.history.push_back((version, KeyBytes::from_slice(key)));
+            self.history.push_back((version, KeyBytes::from(&key[..])));
             let in_list = list
                 .and_then(|it| self.lists.get(it))
                 .into_iter()

@@ -246,7 +246,7 @@ impl SnapshotSink for MemoryReceiver {
 
 /// The stream consists of the SHA-256 of the rest, then the marker and the pairs.
 fn encode(marker: &[u8], pairs: &[Pair]) -> Result<Bytes, Fault> {
-    let body = postcard::to_stdvec(&(marker, pairs))
+    let body = postcard::to_vec(&(marker, pairs))
         .map_err(|error| Fault(format!("the snapshot cannot be written: {error}")))?;
     let mut stream = Sha256::digest(&body).to_vec();
     stream.extend_from_slice(&body);

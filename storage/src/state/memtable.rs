@@ -283,7 +283,7 @@ impl SortedKeys {
             }
             Self::Few(keys) if keys.len() == FEW => {
                 let keys = std::mem::take(keys).into_iter().chain([versions]);
-                let keys = keys.map(|versions| (ShortBytes::from_slice(versions.rest()), versions));
+                let keys = keys.map(|versions| (ShortBytes::from(versions.rest()), versions));
                 *self = Self::Many(keys.collect());
             }
             Self::Few(keys) => {
@@ -291,7 +291,7 @@ impl SortedKeys {
                 keys.insert(place, versions);
             }
             Self::Many(keys) => {
-                keys.insert(ShortBytes::from_slice(versions.rest()), versions);
+                keys.insert(ShortBytes::from(versions.rest()), versions);
             }
         }
     }
@@ -338,7 +338,7 @@ impl SortedKeys {
                 Box::new(keys[place..].iter())
             }
             Self::Many(keys) => {
-                let keys = keys.range(ShortBytes::from_slice(rest)..);
+                let keys = keys.range(ShortBytes::from(rest)..);
                 Box::new(keys.map(|(_, versions)| versions))
             }
         }

@@ -70,7 +70,7 @@ impl Manifest {
 
     /// Encodes the start of the stream: header and manifest.
     pub(super) fn encode(&self) -> Result<Vec<u8>, Fault> {
-        let body = postcard::to_stdvec(self)
+        let body = postcard::to_vec(self)
             .map_err(|error| Fault(format!("a manifest cannot be written: {error}")))?;
         let bytes = u32::try_from(body.len())
             .ok()

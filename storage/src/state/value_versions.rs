@@ -15,7 +15,7 @@ use smallvec::SmallVec;
 use super::common::Version;
 
 /// Up to 24 bytes are stored in place, without an allocation. Most keys and values are that short.
-pub(super) type ShortBytes = SmallVec<[u8; 24]>;
+pub(super) type ShortBytes = SmallVec<u8, 24>;
 
 pub(super) struct ValueVersions {
     since: Version,
@@ -36,8 +36,8 @@ impl ValueVersions {
     pub(super) fn new(rest: &[u8], value: Option<&[u8]>, since: Version) -> Self {
         let stored = value.unwrap_or_default();
         let mut pair = ShortBytes::with_capacity(rest.len() + stored.len());
-        pair.extend_from_slice(rest);
-        pair.extend_from_slice(stored);
+        pair.extend_from_slice_copy(rest);
+        pair.extend_from_slice_copy(stored);
         Self {
             since,
             pair,
@@ -80,12 +80,12 @@ impl ValueVersions {
             }
         }
         if pinned.last().is_some_and(|pin| *pin >= self.since) {
-            let before = (self.since, self.value().map(ShortBytes::from_slice));
+            let before = (self.since, self.value().map(ShortBytes::from));
             self.older.get_or_insert_default().0.push(before);
         }
         self.since = version;
         self.pair.truncate(self.rest_bytes as usize);
-        self.pair.extend_from_slice(value.unwrap_or_default());
+        self.pair.extend_from_slice_copy(value.unwrap_or_default());
         self.is_there = value.is_some();
     }
 

@@ -61,7 +61,7 @@ pub fn skip(reason: &str) {
 }
 
 /// Finds a program in `PATH`. If it is missing, calls [`skip`] and returns `None`. `chromium` stands for the browser
-/// that `tests/scripts/chromium.sh` chooses.
+/// that `tests/scripts/chromium.sh` chooses, and a `node` that is too old counts as missing.
 #[must_use = "the test must return if it is skipped"]
 pub fn require(program: &str) -> Option<PathBuf> {
     static CHROMIUM: LazyLock<Option<PathBuf>> = LazyLock::new(|| {
@@ -69,10 +69,21 @@ pub fn require(program: &str) -> Option<PathBuf> {
         let printed = run(Command::new(script)).inspect_err(|error| eprintln!("{error:#}"));
         Some(printed.ok()?.trim().into())
     });
+    static HAS_CURRENT_NODE: LazyLock<bool> = LazyLock::new(|| {
+        let mut check = Command::new(concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../deploy/toolchains.sh"
+        ));
+        check.arg("node");
+        run(check)
+            .inspect_err(|error| eprintln!("{error:#}"))
+            .is_ok()
+    });
     let path = std::env::var_os("PATH").unwrap_or_default();
     let mut candidates = std::env::split_paths(&path).map(|folder| folder.join(program));
     let found = match program {
         "chromium" => CHROMIUM.clone(),
+        "node" if !*HAS_CURRENT_NODE => None,
         _ => candidates.find(|candidate| candidate.is_file()),
     };
     if found.is_none() {

@@ -88,7 +88,7 @@ impl Peers {
         let is_down = has_deleted
             && self
                 .failing_fetches
-                .fetch_update(Ordering::Relaxed, Ordering::Relaxed, count)
+                .try_update(Ordering::Relaxed, Ordering::Relaxed, count)
                 .is_ok();
         note!(self.trace, "{url} is fetched; down: {is_down}");
         let actor = format!("{PROXIED}/actor");

@@ -108,7 +108,7 @@ fn in_others_name(me: u64, rng: &mut Rng) -> Vec<u8> {
     let vote = (rng.between(1, 1_000), rng.between(1, me - 1), true);
     let mut rest = REST.to_vec();
     mutate(&mut rest, rng);
-    let vote = postcard::to_stdvec(&vote).expect("numbers can be written");
+    let vote = postcard::to_vec(&vote).expect("numbers can be written");
     [vec![VERSION], vote, rest].concat()
 }
 

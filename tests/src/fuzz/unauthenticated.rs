@@ -77,7 +77,7 @@ impl UnauthenticatedPeer {
 
     async fn request_join(&self, ports: &Ports, record: &Record, rng: &mut Rng) {
         let mut message = vec![VERSION];
-        let request = postcard::to_stdvec(&self.request).expect("a join request is plain data");
+        let request = postcard::to_vec(&self.request).expect("a join request is plain data");
         message.extend(request);
         if rng.in_thousand(700) {
             mutate(&mut message, rng);

@@ -46,8 +46,8 @@ impl Replicas {
 
     /// Appends a command and applies it at the first replica.
     pub(super) fn first(&mut self, command: Command) -> Result<Outcome, Broken> {
-        let decoded =
-            postcard::to_stdvec(&command).and_then(|it| postcard::from_bytes::<Command>(&it));
+        let encoded = postcard::to_vec(&command).expect("commands can be encoded");
+        let decoded = postcard::from_bytes::<Command>(&encoded);
         super::same("encoding", &decoded.as_ref(), &Ok(&command))?;
         let outcome = apply(&self.first, command.clone()).map_err(faulty)?;
         self.first.commit(outcome.changes.clone());

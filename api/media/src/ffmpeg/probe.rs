@@ -119,7 +119,7 @@ impl Description {
     fn read_line(&mut self, line: &str) -> Option<()> {
         self.first = self.first.or_else(|| Frame::parse(line));
         self.is_complete |= line.starts_with("Stream mapping");
-        let line = Some(line.trim_start()).filter(|_| !self.is_complete)?;
+        let line = (!self.is_complete).then(|| line.trim_start())?;
         self.has_alpha |=
             line == ALPHA_TAG && self.video.as_ref().is_some_and(|it| it.starts_with("vp"));
         self.is_sideways |= line.contains("rotation of") && line.ends_with("90.00 degrees");

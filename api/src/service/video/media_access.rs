@@ -124,7 +124,7 @@ impl MediaUrls {
         let mut url = Vec::with_capacity(site.as_str().len() + 64);
         url::write(site, "video", item.id, item.playable(), &mut url);
         match self.signer(item) {
-            Some(signer) => url.extend(signer.query(item).bytes().chain([b'&'])),
+            Some(signer) => url.extend(signer.query(item).bytes().chain(*b"&")),
             None => url.push(b'?'),
         }
         url.extend(DOWNLOAD.bytes());

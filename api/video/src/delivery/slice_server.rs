@@ -122,7 +122,7 @@ async fn read(fetcher: &Fetcher, file: &MediaFile, request: Request) -> Result<B
 }
 
 fn encode(status: Status, bytes: &[u8]) -> Bytes {
-    let mut response = postcard::to_stdvec(&status).expect("a status is a number");
+    let mut response = postcard::to_vec(&status).expect("a status is a number");
     response.extend_from_slice(bytes);
     response.into()
 }

@@ -228,7 +228,7 @@ impl Zone {
 
     async fn send(&self, peer: &Peer, request: Request) -> Result<Bytes, Failure> {
         let _permit = peer.requests.acquire().await;
-        let body = postcard::to_stdvec(&request).expect("a request has only numbers");
+        let body = postcard::to_vec(&request).expect("a request has only numbers");
         let response = self
             .network
             .request(peer.id, body.into(), REQUEST_TIMEOUT)

@@ -294,12 +294,12 @@ impl DiskWriter {
 /// Opens a file to append to it. If a crash tore its last line, that line ends here.
 fn reopen(path: &Path, bytes: u64) -> io::Result<OpenFile> {
     let mut file = OpenOptions::new().read(true).append(true).open(path)?;
-    let mut last = [b'\n'];
+    let mut last = *b"\n";
     if bytes > 0 {
         file.seek(SeekFrom::End(-1))?;
         file.read_exact(&mut last)?;
     }
-    if last != [b'\n'] {
+    if last != *b"\n" {
         file.write_all(b"\n")?;
     }
     Ok(OpenFile { file, bytes })

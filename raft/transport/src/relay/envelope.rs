@@ -45,7 +45,7 @@ pub(super) struct Sequence {
 
 impl Header {
     pub(super) fn encode(&self, body: &[u8]) -> Bytes {
-        let mut bytes = postcard::to_stdvec(self).expect("a header consists of numbers");
+        let mut bytes = postcard::to_vec(self).expect("a header consists of numbers");
         bytes.extend_from_slice(body);
         bytes.into()
     }

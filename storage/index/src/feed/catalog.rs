@@ -48,7 +48,7 @@ pub(super) struct List(pub(super) u64);
 pub(super) struct Video {
     pub(super) id: VideoId,
     pub(super) author: UserId,
-    pub(super) tags: SmallVec<[List; 3]>,
+    pub(super) tags: SmallVec<List, 3>,
     pub(super) outcomes: Outcomes,
     /// One counter for each half-life.
     pub(super) trend: [u64; 3],
@@ -247,7 +247,7 @@ impl Catalog {
         })
     }
 
-    fn set_tags(&mut self, slot: u32, mut tags: SmallVec<[List; 3]>) {
+    fn set_tags(&mut self, slot: u32, mut tags: SmallVec<List, 3>) {
         tags.sort_unstable();
         tags.dedup();
         for tag in &tags {

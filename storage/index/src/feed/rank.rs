@@ -243,7 +243,7 @@ impl<'a> Page<'a> {
             return None;
         }
         let catalog = &self.index.catalog;
-        let mut authors = SmallVec::<[UserId; 16]>::new();
+        let mut authors = SmallVec::<UserId, 16>::new();
         for id in catalog.list(List::SECOND_TRIALS).take(SCANNED_MAX) {
             if let Some(video) = self
                 .for_trial(id)

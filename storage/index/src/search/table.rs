@@ -33,7 +33,7 @@ pub(super) struct Table {
     /// By slot: a unique number of at most [`RANK_BITS`] bits. Higher ranks come first.
     pub(super) ranks: Vec<u64>,
     /// Ascending slots. Most hashtags have very few.
-    postings: HashMap<Gram, SmallVec<[u32; 4]>>,
+    postings: HashMap<Gram, SmallVec<u32, 4>>,
 }
 
 impl Table {

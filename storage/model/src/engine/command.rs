@@ -379,10 +379,7 @@ impl Operation {
     /// Returns its size in the log, without the other fields of its [`Command`].
     #[must_use]
     pub fn encoded_bytes(&self) -> u64 {
-        let counter = postcard::ser_flavors::Size::default();
-        let bytes: usize =
-            postcard::serialize_with_flavor(self, counter).expect("operations can be encoded");
-        bytes as u64
+        postcard::serialized_size(self).expect("operations can be encoded") as u64
     }
 
     /// Returns the operation that this one wraps, if any.

@@ -157,6 +157,6 @@ pub fn fingerprint(operation: &Operation) -> u64 {
 }
 
 fn hash(value: &impl Serialize) -> u64 {
-    let bytes = postcard::to_stdvec(value);
+    let bytes = postcard::to_vec(value);
     slot::fnv1a(&bytes.expect("our commands are plain data, which postcard always encodes"))
 }

@@ -98,8 +98,9 @@ pub(crate) fn encode_as(version: u8, record: &impl Serialize) -> Vec<u8> {
     // Small records, such as counters, then need only one allocation.
     let mut bytes = Vec::with_capacity(64);
     bytes.push(version);
-    postcard::to_extend(record, bytes)
-        .expect("our records are plain data, which postcard always encodes")
+    postcard::to_extend(record, &mut bytes)
+        .expect("our records are plain data, which postcard always encodes");
+    bytes
 }
 
 pub(crate) fn unknown_version(found: u8, known: u8) -> Fault {
@@ -216,7 +217,7 @@ macro_rules! extended_record {
                 let added = [$([$(stringify!($field)),+].len()),+];
                 let missing: usize = added[usize::from(version) - 1..].iter().sum();
                 // Old versions stay common, so short records are converted without an allocation.
-                let mut padded = SmallVec::<[u8; 256]>::from_slice(body);
+                let mut padded = SmallVec::<u8, 256>::from(body);
                 padded.resize(body.len() + missing, 0);
                 read_body(&padded)
             }

@@ -323,7 +323,7 @@ pub(crate) fn store(tx: &mut Transaction<'_, impl View>, post: Post, publication
 }
 
 pub(super) fn hash(value: &impl Serialize) -> u64 {
-    let bytes = postcard::to_extend(value, Vec::<u8>::new());
+    let bytes = postcard::to_vec(value);
     slot::fnv1a(&bytes.expect("postcard encodes all plain data"))
 }
 

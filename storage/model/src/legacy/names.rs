@@ -6,7 +6,7 @@
 //! have the same one, a login tries both.
 use std::collections::BTreeMap;
 
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 use crate::account::user::{canonical_name, fold_name};
 use crate::engine::read::Read;
@@ -24,7 +24,7 @@ use crate::text;
 const FORM_LEVELS: [u32; 3] = [level::UNSET, level::VISIBLE_NAMES, level::SINGLE_SPACES];
 
 /// Distinct forms of a name, the earliest first.
-type Forms = SmallVec<[String; 3]>;
+type Forms = SmallVec<String, 3>;
 
 /// Returns the form under which a new name is indexed at a level.
 pub(crate) fn form_at(level: u32, name: &str) -> String {
@@ -38,7 +38,7 @@ pub(crate) fn form_at(level: u32, name: &str) -> String {
 /// Returns the forms of all levels.
 pub(crate) fn all_forms(name: &str) -> Forms {
     if name.bytes().all(|it| it.is_ascii_graphic()) {
-        return smallvec![canonical_name(name)];
+        return Forms::from([canonical_name(name)]);
     }
     forms_until(level::LATEST, name)
 }
@@ -76,7 +76,7 @@ pub(crate) fn forms(view: &impl View, name: &str) -> Result<Forms, Fault> {
         return Ok(all);
     }
     Ok(match level::of(view)? {
-        level if overlooks_early_forms(level) => smallvec![canonical_name(name)],
+        level if overlooks_early_forms(level) => Forms::from([canonical_name(name)]),
         level => forms_until(level, name),
     })
 }

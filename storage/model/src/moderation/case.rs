@@ -280,7 +280,7 @@ fn release_avatars(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<
 
 /// A cryptographic hash, because the subject's author chooses the input.
 fn hash(value: &impl Serialize) -> u64 {
-    let digest = Sha256::digest(postcard::to_stdvec(value).expect("plain data is always encoded"));
+    let digest = Sha256::digest(postcard::to_vec(value).expect("plain data is always encoded"));
     digest
         .iter()
         .take(8)

@@ -80,8 +80,7 @@ fn world() -> World {
     world.run("alice", crate::upload::operations()[0].clone());
     add_account_data(&mut world, videos[5]);
     add_media_data(&mut world, users[2], videos[5]);
-    let converted = crate::original::add_data(&mut world, "carol");
-    crate::derived::add_data(&mut world, converted);
+    crate::derived::add_data(&mut world, "carol");
     crate::details::add_data(&mut world, "alice", videos[0]);
     world.run("alice", crate::pins::pin(videos[0]));
     crate::viewing::add_data(&mut world);

@@ -29,8 +29,9 @@ pub(crate) fn records(out: &mut String) {
     crate::formats::line(out, "Option<Rendition>", &Some(rendition("avc1")));
 }
 
-/// Finishes the jobs of a popular video without changing its files.
-pub(crate) fn add_data(world: &mut World, video: VideoId) {
+/// Leaves a popular video of `author`, whose renditions are verified, and whose jobs have kept no file.
+pub(crate) fn add_data(world: &mut World, author: &str) {
+    let video = crate::original::add_data(world, author);
     watch(world, video);
     for task in [Task::Refine, Task::Av1] {
         finish(world, video, task, JobResult::Added(Vec::new()));

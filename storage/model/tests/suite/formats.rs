@@ -31,7 +31,7 @@ fn commands_are_encoded_as_before() {
     let mut out = String::new();
     for operation in samples::operations() {
         let command = samples::command(operation);
-        let bytes = postcard::to_stdvec(&command).unwrap();
+        let bytes = postcard::to_vec(&command).unwrap();
         assert_eq!(postcard::from_bytes::<Command>(&bytes).unwrap(), command);
         writeln!(
             out,
@@ -51,7 +51,7 @@ fn commands_are_encoded_as_before() {
             out,
             "{:18}{}",
             "job_result",
-            hex(&postcard::to_stdvec(&result).unwrap())
+            hex(&postcard::to_vec(&result).unwrap())
         )
         .unwrap();
     }
@@ -64,7 +64,7 @@ fn commands_are_encoded_as_before() {
 fn only_the_tags_of_0_11_are_encoded_at_its_level() {
     for operation in samples::operations() {
         let (tag, _) =
-            postcard::take_from_bytes::<u32>(&postcard::to_stdvec(&operation).unwrap()).unwrap();
+            postcard::take_from_bytes::<u32>(&postcard::to_vec(&operation).unwrap()).unwrap();
         assert_eq!(
             operation.level() <= level::V0_11,
             tag <= 161,
@@ -96,7 +96,7 @@ fn there_is_a_sample_of_each_variant() {
 fn all_variants<T: Serialize + for<'a> Deserialize<'a>>(samples: &[T]) {
     let next = u8::try_from(samples.len()).unwrap();
     for (number, sample) in (0..next).zip(samples) {
-        assert_eq!(postcard::to_stdvec(sample).unwrap()[0], number);
+        assert_eq!(postcard::to_vec(sample).unwrap()[0], number);
     }
     let zeros = [vec![next], vec![0; 256]].concat();
     assert!(
@@ -168,10 +168,7 @@ fn records_are_encoded_as_before() {
     crate::pins::records(&mut out);
     crate::login::records(&mut out);
     interaction_records(&mut out);
-    crate::secrets::records(&mut out);
-    crate::provider::records(&mut out);
-    crate::names::records(&mut out);
-    crate::regain::records(&mut out);
+    security_records(&mut out);
     crate::federation::records(&mut out);
     crate::remote::records(&mut out);
     crate::chat::records(&mut out);
@@ -190,6 +187,13 @@ fn records_are_encoded_as_before() {
 fn the_totals_of_a_new_cluster_of_0_9_are_read() {
     let totals = record::Totals::decode(&[1, 9, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0]).unwrap();
     assert_eq!((totals.nodes, totals.request_time), (1, Timestamp(9)));
+}
+
+fn security_records(out: &mut String) {
+    crate::secrets::records(out);
+    crate::provider::records(out);
+    crate::names::records(out);
+    crate::regain::records(out);
 }
 
 fn backups(out: &mut String) {
@@ -563,7 +567,7 @@ impl Record for Second {
 
 #[test]
 fn an_older_record_migrates_when_it_is_read() {
-    let first = [vec![1], postcard::to_stdvec("old").unwrap()].concat();
+    let first = [vec![1], postcard::to_vec("old").unwrap()].concat();
     let migrated = Second::decode(&first).unwrap();
     assert_eq!(
         migrated,

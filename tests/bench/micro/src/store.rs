@@ -100,7 +100,7 @@ impl Store {
         self.count += 1;
         let now = self.now();
         let mut request = [0; 16];
-        for half in request.chunks_exact_mut(8) {
+        for half in request.as_chunks_mut::<8>().0 {
             half.copy_from_slice(&self.requests.next_u64().to_be_bytes());
         }
         Command {

@@ -52,7 +52,7 @@ impl World {
 pub fn secret(number: usize) -> [u8; 32] {
     let mut rng = Rng::new(mix(number as u64 ^ TOKENS));
     let mut secret = [0; 32];
-    for part in secret.chunks_exact_mut(8) {
+    for part in secret.as_chunks_mut::<8>().0 {
         part.copy_from_slice(&rng.next_u64().to_be_bytes());
     }
     secret

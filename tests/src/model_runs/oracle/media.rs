@@ -44,7 +44,7 @@ impl Video {
     /// Returns the key of its upload, unless that was released.
     pub(in super::super) fn original(&self) -> Option<&String> {
         let is_released = |it: &Media| matches!(it.original.need, Need::Released { .. });
-        Some(&self.file).filter(|_| !self.media.as_ref().is_some_and(is_released))
+        (!self.media.as_ref().is_some_and(is_released)).then_some(&self.file)
     }
 
     pub(in super::super) fn has_redundant_original(&self) -> bool {

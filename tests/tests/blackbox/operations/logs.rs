@@ -94,7 +94,7 @@ async fn slow_a_clean_stop_under_load_logs_no_error() {
     let fans = cluster.clients().into_iter().map(|client| {
         let fan = fan.clone();
         tokio::spawn(async move {
-            for count in 0_u64.. {
+            for count in 0..u64::MAX {
                 // Some fail while the node is down.
                 drop(client.follow(&fan, star, count % 2 == 0).await);
                 // A steady load, and not all that this machine can do.

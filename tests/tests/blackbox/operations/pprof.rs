@@ -85,7 +85,7 @@ async fn slow_a_profile_names_the_busy_functions_for_clients_with_its_token() {
     assert_rejected(&too_long, 400, "1 to 60");
 
     let load = async {
-        for n in 0_u32.. {
+        for n in 0..u32::MAX {
             client.register(&format!("anna{n}")).await;
         }
     };

@@ -41,7 +41,7 @@ async fn a_node_that_is_never_scraped_stays_as_small_as_another() {
     let unread = cluster.found_beside("unread", &[]).await;
     let reading = async {
         let mut seconds = tokio::time::interval(Duration::from_secs(1));
-        for _ in 0_u64.. {
+        for _ in 0..u64::MAX {
             seconds.tick().await;
             read.admin_output("metrics").await;
         }

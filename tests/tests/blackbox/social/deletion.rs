@@ -174,8 +174,8 @@ async fn insert_likes(cluster: &mut Cluster, video: u64) {
         cluster.stop(n).await;
     }
     let changes = many_likes(&cluster.nodes[0].data, video);
-    for n in 0..3 {
-        let state = open_state(&cluster.nodes[n].data);
+    for node in &cluster.nodes[..3] {
+        let state = open_state(&node.data);
         let marker = state.read().expect("readable").marker;
         state.commit(changes.clone(), marker).expect("written");
         drop((state.make_durable().expect("durable"), state));

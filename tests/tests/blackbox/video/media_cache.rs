@@ -34,7 +34,10 @@ async fn check(node: &Node, path: &str, video: &[u8]) {
         let first = rng.index(video.len());
         first..=(first + rng.index(700_000)).min(video.len() - 1)
     });
-    let ranges: Vec<_> = random.take(12).chain([0..=video.len() - 1]).collect();
+    let ranges: Vec<_> = random
+        .take(12)
+        .chain(std::iter::once(0..=video.len() - 1))
+        .collect();
     for range in ranges {
         let header = format!("bytes={}-{}", range.start(), range.end());
         let request = client.raw(Method::GET, path).header("range", &header);

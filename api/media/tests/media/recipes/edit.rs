@@ -42,7 +42,7 @@ fn turn(file: &mut Vec<u8>, [a, b, c, d]: [i32; 4]) {
         };
         let (x, y) = (back(a, c), back(b, d));
         let matrix = [a << 16, b << 16, 0, c << 16, d << 16, 0, x, y, 1 << 30];
-        for (place, number) in header[40..76].chunks_exact_mut(4).zip(matrix) {
+        for (place, number) in header[40..76].as_chunks_mut::<4>().0.iter_mut().zip(matrix) {
             place.copy_from_slice(&number.to_be_bytes());
         }
     });
@@ -75,10 +75,14 @@ fn pack_sizes(file: &mut Vec<u8>) {
         let at = find(table, b"stsz") - 4;
         let end = at + number(table, at);
         assert_eq!(number(table, at + 12), 0, "each sample has its own size");
-        let sizes = table[at + 20..end].chunks_exact(4).flat_map(|size| {
-            assert_eq!(size[..2], [0, 0], "a sample is too large for this");
-            [size[2], size[3]]
-        });
+        let sizes = table[at + 20..end]
+            .as_chunks::<4>()
+            .0
+            .iter()
+            .flat_map(|size| {
+                assert_eq!(size[..2], [0, 0], "a sample is too large for this");
+                [size[2], size[3]]
+            });
         let mut body = b"\0\0\0\0\0\0\0\x10".to_vec();
         body.extend(&table[at + 16..at + 20]);
         body.extend(sizes);

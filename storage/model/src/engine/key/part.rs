@@ -48,7 +48,7 @@ fn take<const N: usize>(rest: &mut &[u8]) -> Option<[u8; N]> {
 
 impl KeyPart for u64 {
     fn write(&self, out: &mut KeyBytes) {
-        out.extend_from_slice(&self.to_be_bytes());
+        out.extend_from_slice_copy(&self.to_be_bytes());
     }
     fn read(rest: &mut &[u8]) -> Option<Self> {
         take(rest).map(Self::from_be_bytes)
@@ -108,7 +108,7 @@ numbered! { Part Task }
 
 impl KeyPart for TokenHash {
     fn write(&self, out: &mut KeyBytes) {
-        out.extend_from_slice(&self.0);
+        out.extend_from_slice_copy(&self.0);
     }
     fn read(rest: &mut &[u8]) -> Option<Self> {
         take(rest).map(Self)
@@ -117,7 +117,7 @@ impl KeyPart for TokenHash {
 
 impl KeyPart for FileHash {
     fn write(&self, out: &mut KeyBytes) {
-        out.extend_from_slice(self);
+        out.extend_from_slice_copy(self);
     }
     fn read(rest: &mut &[u8]) -> Option<Self> {
         take(rest)
@@ -126,7 +126,7 @@ impl KeyPart for FileHash {
 
 impl KeyPart for RequestId {
     fn write(&self, out: &mut KeyBytes) {
-        out.extend_from_slice(&self.0);
+        out.extend_from_slice_copy(&self.0);
     }
     fn read(rest: &mut &[u8]) -> Option<Self> {
         take(rest).map(Self)
@@ -135,7 +135,7 @@ impl KeyPart for RequestId {
 
 impl KeyPart for IdempotencyKey {
     fn write(&self, out: &mut KeyBytes) {
-        out.extend_from_slice(&self.0);
+        out.extend_from_slice_copy(&self.0);
     }
     fn read(rest: &mut &[u8]) -> Option<Self> {
         take(rest).map(Self)
@@ -144,7 +144,7 @@ impl KeyPart for IdempotencyKey {
 
 impl KeyPart for String {
     fn write(&self, out: &mut KeyBytes) {
-        out.extend_from_slice(self.as_bytes());
+        out.extend_from_slice_copy(self.as_bytes());
     }
     fn read(rest: &mut &[u8]) -> Option<Self> {
         let text = std::str::from_utf8(std::mem::take(rest)).ok()?;

@@ -6,7 +6,7 @@ use crate::engine::record::Record;
 use crate::error::Fault;
 
 /// The stored form of a key. Up to 48 bytes need no allocation, which is enough for all keys of a like.
-pub type KeyBytes = SmallVec<[u8; 48]>;
+pub type KeyBytes = SmallVec<u8, 48>;
 
 /// A typed key. Its bytes sort like its parts, and it names the type of its value.
 pub trait Key: Sized {

@@ -78,7 +78,7 @@ impl Record for Totals {
 
     fn migrate(version: u8, body: &[u8]) -> Result<Self, Fault> {
         if let 2 | 3 = version {
-            let mut padded = SmallVec::<[u8; 256]>::from_slice(body);
+            let mut padded = SmallVec::<u8, 256>::from(body);
             (version..Self::VERSION).for_each(|_| padded.push(0));
             return read_body(&padded);
         }

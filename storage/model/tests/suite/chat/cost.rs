@@ -58,7 +58,7 @@ pub(crate) fn measure(world: &mut World, actor: &str, operation: Operation) -> C
         Operation::CreateGroup(it) => it.members.len(),
         _ => 0,
     };
-    let logged = postcard::to_stdvec(&operation).unwrap().len();
+    let logged = postcard::to_vec(&operation).unwrap().len();
     let counted = 1 + logged / UNIT_BYTES + members;
     let size =
         |it: &Memory| -> usize { it.pairs().map(|(key, value)| key.len() + value.len()).sum() };
