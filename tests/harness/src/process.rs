@@ -262,8 +262,9 @@ fn title(command: &Command) -> String {
 pub fn yin() -> PathBuf {
     static PATH: LazyLock<PathBuf> = LazyLock::new(|| {
         let test = std::env::current_exe().expect("this test has a path");
-        let directory = test.ancestors().nth(2);
-        let directory = directory.expect("test binaries are in target/<profile>/deps");
+        let directory = test.ancestors().nth(5);
+        let directory =
+            directory.expect("test binaries are in target/<profile>/build/<package>/<hash>/out");
         if std::env::var_os("YIN_PREBUILT").is_none() {
             build_programs(directory);
         }
