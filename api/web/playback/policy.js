@@ -4,7 +4,7 @@
 // The buffers grow with the `speed` of playback.
 
 /** The share of the link that a video may take, without and with a buffer of `SAFE_S`. */
-const SHARES = [0.6, 0.8];
+const SHARES = [0.55, 0.8];
 const SAFE_S = 2.5;
 /** Below this buffer, nothing may compete with the current video, unless the link is fast. */
 export const URGENT_S = 1.7;
