@@ -128,6 +128,15 @@ function hideNearerNodes() {
     String(url).includes("edge/nearest") ? Response.json({ nodes: [] }) : fetch(url, options);
 }
 
+/**
+ * Makes each action wait while the app keeps a part of the feed from the mouse (api/web/ui/taps.js). Playwright would
+ * scroll to uncover its target, and so swipe to the next video.
+ */
+function awaitSettledFeed(page) {
+  // After a handler, Playwright waits until its locator is gone.
+  return page.addLocatorHandler(page.locator(".feed [data-settling]"), async () => {});
+}
+
 export class Person {
   static all = [];
   /** Whether a failure also saves a Playwright trace. Recording one takes much CPU time. */
@@ -163,6 +172,7 @@ export class Person {
     person.page.on("console", (message) => {
       if (message.type() === "error") note(message.text());
     });
+    await awaitSettledFeed(person.page);
     await person.context.addInitScript(recordNotices);
     if (!seesNearerNodes) await person.context.addInitScript(hideNearerNodes);
     if (isStill) await person.context.addInitScript(freezeVideos);
