@@ -19,9 +19,9 @@ export class WebKit {
   async newContext({ viewport = DEFAULT_VIEWPORT, locale, timezoneId, reducedMotion, isMobile, serviceWorkers }) {
     const host = await Host.start(timezoneId);
     await host.call("set_language", locale);
-    await host.call("set_desktop", "gtk-enable-animations", reducedMotion !== "reduce");
     const context = new Context(this, host, viewport);
     this.#contexts.push(context);
+    await context.emulateMedia({ reducedMotion });
     if (isMobile) await context.addInitScript(removeMediaSource);
     if (serviceWorkers === "block") await context.addInitScript(blockServiceWorkers);
     return context;
@@ -64,6 +64,10 @@ class Context {
 
   addInitScript(script, argument) {
     return this.#addSetting((page) => page.addInitScript(script, argument));
+  }
+
+  emulateMedia(media) {
+    return this.#addSetting((page) => page.emulateMedia(media));
   }
 
   setDefaultTimeout(ms) {

@@ -25,9 +25,6 @@ class Host:
     def set_language(self, tag: str) -> None:
         self.context.set_preferred_languages([tag])
 
-    def set_desktop(self, name: str, value: bool) -> None:
-        Gtk.Settings.get_default().set_property(name, value)
-
     def open(self, page: int, width: int, height: int) -> None:
         settings = WebKit2.Settings(
             enable_developer_extras=True,

@@ -30,12 +30,6 @@ export async function openPage(host, viewport) {
       await page.waitForFunction(({ width, height }) => innerWidth === width && innerHeight === height, size);
     },
 
-    /** This also changes the other pages of the host. */
-    async emulateMedia({ colorScheme }) {
-      await host.call("set_desktop", "gtk-application-prefer-dark-theme", colorScheme === "dark");
-      await page.waitForFunction((name) => matchMedia(`(prefers-color-scheme: ${name})`).matches, colorScheme);
-    },
-
     async close() {
       await connection.close();
       await host.call("close", number);
