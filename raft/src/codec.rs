@@ -307,7 +307,7 @@ pub(crate) fn decode_sequence<T: DeserializeOwned>(
     while !rest.is_empty() {
         let (value, left) = postcard::take_from_bytes(rest).map_err(|error| Malformed::Bytes {
             what,
-            reason: error.to_string(),
+            reason: format!("{error:?}"),
         })?;
         values.push(value);
         rest = left;
@@ -348,7 +348,7 @@ pub(crate) fn marker_index(bytes: &[u8]) -> Result<u64, Malformed> {
     let (applied, _): (Option<WireLogId>, _) =
         postcard::take_from_bytes(body).map_err(|error| Malformed::Bytes {
             what,
-            reason: error.to_string(),
+            reason: format!("{error:?}"),
         })?;
     Ok(applied.map_or(0, |id| id.index))
 }

@@ -82,11 +82,11 @@ pub(super) fn estimate(task: Task, video: &Video, height_max: u32, model_bytes: 
         0 => 2 * input_bytes,
         _ => rendition_max.min(2 * input_bytes),
     };
-    // A rendition exists twice, as ffmpeg wrote it and packaged. A remix adds its source, and tiles at a high bit rate.
+    // A rendition exists twice, as ffmpeg wrote it and packaged. A remix adds tiles at a high bit rate.
     let files = match kind {
         None => sound + 2 * rendition,
-        Some(Kind::Sound) => 2 * sound + 2 * rendition + rendition_max,
-        Some(Kind::Duet) => 2 * sound + 4 * rendition_max,
+        Some(Kind::Sound) => 2 * sound + 2 * rendition,
+        Some(Kind::Duet) => 2 * sound + 3 * rendition_max,
         Some(Kind::Stitch) => 2 * sound + 3 * rendition_max + 4 * rendition,
     };
     let (memory_bytes, files) = match task {

@@ -117,7 +117,7 @@ pub fn read_body<T: DeserializeOwned>(body: &[u8]) -> Result<T, Fault> {
     match postcard::take_from_bytes(body) {
         Ok((value, [])) => Ok(value),
         Ok((_, rest)) => Err(Fault(format!("a record has {} trailing bytes", rest.len()))),
-        Err(error) => Err(Fault(format!("a record is corrupt: {error}"))),
+        Err(error) => Err(Fault(format!("a record is corrupt: {error:?}"))),
     }
 }
 

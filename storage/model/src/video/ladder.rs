@@ -181,7 +181,9 @@ impl Transcoded {
         let old = std::mem::take(&mut media.renditions);
         add(tx, video, media, self.largest)?;
         for Rendition { file, .. } in old {
-            media::unbar(tx, video, record.access.state, &file);
+            if !tx.has_v0_14() {
+                media::unbar(tx, video, record.access.state, &file);
+            }
             media::detach(tx, video, file)?;
         }
         let need = if media.is_withheld() {

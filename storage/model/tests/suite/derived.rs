@@ -8,6 +8,7 @@ use model::error::Rejection;
 use model::id::{NodeId, VideoId};
 use model::time::Timestamp;
 use model::video::job::{AnnounceTranscoder, JobResult, Task};
+use model::video::ladder::Transcoded;
 use model::video::media::Rendition;
 use model::video::remake::{self, RemakeFile};
 use model::video::viewing::CountViews;
@@ -168,6 +169,17 @@ fn a_takedown_bars_the_files_that_viewers_got_before_they_were_made_again() {
     assert!(before.contains(&first));
     assert_eq!(world.run("", remake("avc1.refined")), Reply::Done);
     assert_eq!(barred(&world), before);
+    let again = Transcoded {
+        largest: Some(file("avc1.again", 1280, 300)),
+        ..Transcoded::default()
+    };
+    finish(
+        &mut world,
+        video,
+        Task::Backfill,
+        JobResult::Transcoded(Box::new(again)),
+    );
+    assert!(barred(&world).is_superset(&before) && barred(&world) != before);
 }
 
 #[test]

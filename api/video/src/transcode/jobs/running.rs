@@ -18,7 +18,7 @@ use crate::transcode::{Footprint, Room};
 const TICK: Duration = Duration::from_millis(100);
 /// An upload pauses background jobs for this long, and gets half of the time once it was itself paused for this long.
 const FULL_PAUSE: Duration = Duration::from_secs(60);
-/// After so many evictions, a job that is not optional keeps its room, so that a stream of uploads cannot starve it.
+/// After so many evictions by uploads, a job that is not optional keeps its room, so that they cannot starve it.
 const EVICTIONS_MAX: u32 = 2;
 /// x264 gains little from more threads at 720p.
 const THREADS_MAX: u64 = 16;
@@ -71,7 +71,7 @@ pub(super) struct Entry {
 }
 
 /// Why a job cannot continue on this node.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Shortage {
     #[error("it needs {} MiB of memory, more than this node has free: raise `memory_bytes`", .0 >> 20)]
     Memory(u64),
@@ -246,7 +246,7 @@ impl Entry {
                 .max_by_key(|it| (it.phase == Phase::Evicted, it.rank));
             if let Some(lowest) = lowest.filter(|it| it.phase == Phase::Started) {
                 lowest.phase = Phase::Evicted;
-                lowest.evictions += 1;
+                lowest.evictions += u32::from(own.rank < Rank::Import);
             }
             return Ok(None);
         }

@@ -5,6 +5,7 @@
 //! loads run. See `docs/decisions/0099-media-jobs-yield-by-pausing.md`.
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use model::engine::level;
 use model::engine::view::View;
@@ -16,6 +17,7 @@ use model::video::import::is_import;
 use model::video::job::{self, Job, JobId, Task};
 use model::video::media::Status;
 use model::{time, video};
+use tokio::time::Instant;
 
 use super::running::{Entry, Rank, Running, Shortage};
 use crate::transcode::{Capacity, Footprint, Processor};
@@ -33,6 +35,8 @@ const OPTIONAL: [Task; 2] = [Task::Refine, Task::Av1];
 const REPORT_AFTER_MS: u64 = 60_000;
 /// At this age, one that lacks memory is claimed nevertheless, so that it fails and its video stops waiting.
 const GIVE_UP_AFTER_MS: u64 = 3_600_000;
+/// A shortage must last this long for each such attempt, because the room changes with the load.
+const SHORTAGE_MIN: Duration = Duration::from_mins(10);
 /// The highest load for [`Lane::Short`], and for [`Lane::Express`] while disk space is short.
 const SHORT_LOAD_MS: u64 = 90_000;
 /// After this many other jobs in a row, a worker prefers a deferred one.
@@ -66,6 +70,8 @@ pub(super) struct Scheduler {
     overtaken: u32,
     /// A job that the last search has skipped, because it is too large for this node.
     pub(super) too_large: Option<(JobId, Shortage)>,
+    /// Since when every search has skipped such a job.
+    lacks_room_since: Option<Instant>,
 }
 
 #[derive(Clone, Copy)]
@@ -85,6 +91,7 @@ impl Scheduler {
             previous: Task::Cover,
             overtaken: 0,
             too_large: None,
+            lacks_room_since: None,
         }
     }
 
@@ -94,7 +101,8 @@ impl Scheduler {
         view: &(impl View + Sync),
         processor: &dyn Processor,
     ) -> Result<Option<Choice>, Fault> {
-        self.too_large = None;
+        let since = self.lacks_room_since.unwrap_or_else(Instant::now);
+        self.lacks_room_since = self.too_large.take().map(|_| since);
         let is_ample = processor.capacity() == Capacity::Ample;
         let running = &self.running;
         let mut tasks = URGENT.to_vec();
@@ -207,14 +215,16 @@ impl Scheduler {
             }
             let room = *room.get_or_insert_with(|| processor.room());
             for (job, age_ms) in jobs {
-                let record = video::record(view, job.video)?;
-                let footprint =
-                    record.map_or_else(Footprint::default, |it| processor.footprint(task, &it));
+                let footprint = footprint(view, processor, job)?;
                 let shortage = room
                     .shortage(footprint.least)
                     .filter(|_| rank != Rank::Optional);
-                let is_hopeless =
-                    matches!(shortage, Some(Shortage::Memory(_))) && age_ms >= GIVE_UP_AFTER_MS;
+                let is_hopeless = matches!(shortage, Some(Shortage::Memory(_)))
+                    && age_ms >= GIVE_UP_AFTER_MS
+                    && self
+                        .lacks_room_since
+                        .is_some_and(|it| it.elapsed() >= SHORTAGE_MIN)
+                    && !is_in_progress(view, task, now)?;
                 if is_hopeless || self.running.has_room(rank, footprint.least, room) {
                     return Ok(Some(Choice {
                         job,
@@ -249,6 +259,32 @@ impl Scheduler {
         }
         Ok(claimable)
     }
+}
+
+/// A remix also downloads the whole of its source.
+fn footprint(view: &impl View, processor: &dyn Processor, job: JobId) -> Result<Footprint, Fault> {
+    let Some(record) = video::record(view, job.video)? else {
+        return Ok(Footprint::default());
+    };
+    let mut footprint = processor.footprint(job.task, &record);
+    if matches!(job.task, Task::Transcode | Task::Backfill)
+        && let Some(source) = record.remix_sources().first()
+        && let Some(source) = video::record(view, source.video)?
+    {
+        let file = source.sources().nth(1).unwrap_or(&source.video);
+        footprint.least.disk_bytes += file.bytes;
+    }
+    Ok(footprint)
+}
+
+/// Returns whether some node works on a job of `task`. It may take a waiting one next.
+fn is_in_progress(view: &impl View, task: Task, now: Timestamp) -> Result<bool, Fault> {
+    for entry in job::list(view, task, UserId(0)).take(EXAMINED_MAX) {
+        if entry?.1.valid_lease(now).is_some() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Returns whether a job renders a remix whose source is being rendered again. A claim would only use up an attempt.

@@ -42,7 +42,7 @@ impl Job for Worker {
             }
             let view = self.shared.read().await?.view;
             let Some(choice) = self.scheduler.next(&view, &*self.shared.processor).await? else {
-                return match self.scheduler.too_large.take() {
+                return match self.scheduler.too_large {
                     Some((job, shortage)) => Err(shortage).context(format!(
                         "{} of video {} waits",
                         job.task.name(),
