@@ -102,11 +102,17 @@ impl AudioFrames {
             let value = line.split_once(name)?.1.split(' ').next()?;
             value.parse().ok()
         };
-        let track = tracks.get_mut(usize::try_from(field(PRINTER)?).ok()?)?;
+        let (_, number) = line.split_once(" pts:")?.0.rsplit_once("n:")?;
+        let number: usize = number.parse().ok()?;
+        let track = match field(PRINTER) {
+            Some(track) => tracks.get_mut(usize::try_from(track).ok()?)?,
+            // ffmpeg omits the filter's name while another thread has printed half a line.
+            None => tracks.iter_mut().find(|it| it.frames.len() == number)?,
+        };
         let time = field(" pts:")?.clamp(-TIME_MAX, TIME_MAX);
         let samples = field(" nb_samples:").filter(|it| (1..1 << 24).contains(it))?;
         let rate = field(" rate:").filter(|it| *it > 0)?;
-        track.is_miscounted |= usize::try_from(field(" n:")?) != Ok(track.frames.len());
+        track.is_miscounted |= number != track.frames.len();
         let sample = track.samples;
         let offset = time - track.duration_ns / 1_000;
         let (lowest, highest) = track.extremes.unwrap_or((offset, offset));

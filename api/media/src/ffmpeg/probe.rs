@@ -118,6 +118,7 @@ impl Frame {
 impl Description {
     fn read_line(&mut self, line: &str) -> Option<()> {
         self.first = self.first.or_else(|| Frame::parse(line));
+        self.add_frame_colors(line);
         self.is_complete |= line.starts_with("Stream mapping");
         let line = (!self.is_complete).then(|| line.trim_start())?;
         self.has_alpha |=
@@ -141,6 +142,19 @@ impl Description {
             .parse()
             .ok()?;
         (self.audio.len() < 8).then(|| self.audio.push((index, audio.to_owned())))
+    }
+
+    /// ffmpeg 6.1 and 7.1 leave the colours that `ProRes` frames declare out of the description.
+    fn add_frame_colors(&mut self, line: &str) -> Option<()> {
+        let field = |name| line.split_once(name)?.1.split_whitespace().next();
+        let matrix = field(" color_space:")?;
+        let primaries = field(" color_primaries:")?;
+        let transfer = field(" color_trc:")?;
+        let video = self.video.as_mut()?;
+        if video.starts_with("prores") && !video.contains("(tv, ") {
+            *video = format!("{video} (tv, {matrix}/{primaries}/{transfer})");
+        }
+        Some(())
     }
 }
 

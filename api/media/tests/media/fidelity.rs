@@ -572,7 +572,7 @@ fn assert_fragments(case: &Case, file: &str, made: &Rendition, keys: &[u32], fra
         (word(b"mvhd", 20), word(b"tkhd", 24)),
         (vec![0], vec![0; 2])
     );
-    let length_ms = word(b"mehd", 12)[0] * 1_000 / word(b"mvhd", 16)[0];
+    let length_ms = u64::from(word(b"mehd", 12)[0]) * 1_000 / u64::from(word(b"mvhd", 16)[0]);
     assert!(length_ms.abs_diff(6_600) < 50, "{length_ms}");
     assert_eq!(media::conforming_initialization(init).unwrap(), init);
 }

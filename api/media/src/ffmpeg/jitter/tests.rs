@@ -20,6 +20,23 @@ fn frames_of(frame_ms: i64, offsets_ms: impl Iterator<Item = i64>, period: i64) 
     tracks.remove(0)
 }
 
+#[test]
+fn a_frame_within_the_line_of_another_thread_is_counted() {
+    let mut tracks = AudioFrames::tracks(2);
+    for (start, number) in [
+        ("[ashowinfo@track0 @ 0x1] ", 0),
+        ("[framecrc @ 0x2] Non-monotonic DTS; current: 1000; ", 1),
+        ("  Stream #1:0", 2),
+        ("[ashowinfo@track0 @ 0x1] ", 3),
+    ] {
+        let time = number * 20_000;
+        let line = format!("{start}n:{number} pts:{time} pts_time:0 rate:48000 nb_samples:960 ");
+        AudioFrames::read_line(&mut tracks, &line);
+    }
+    assert_eq!([tracks[0].samples, tracks[1].samples], [4 * 960, 0]);
+    assert!(!tracks[0].is_miscounted);
+}
+
 /// Returns pseudorandom numbers from -15 to 15.
 fn noise() -> impl Iterator<Item = i64> {
     let states = std::iter::successors(Some(1), |it| Some(it * 48_271 % 0x7fff_ffff));
