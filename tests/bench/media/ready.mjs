@@ -89,7 +89,8 @@ async function printTime(name, { file, fields, source }) {
     const cpuBefore = site.cpuSeconds();
     const { seconds, video } = await site.ready(await site.upload(file, { ...fields, ...remix }));
     await site.idle();
-    if (name === "photos" && !video.photo_post) throw new Error(`${file} was not taken for a photo post`);
+    // The API of 0.13.0 lacks this field.
+    if (name === "photos" && site === now && !video.photo_post) throw new Error(`${file} is no photo post`);
     if (name === "recording") site.sources.set(file, video.id);
     return { seconds, cpu: site.cpuSeconds() - cpuBefore, length: video.duration_ms / 1_000 };
   });
