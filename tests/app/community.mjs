@@ -158,7 +158,14 @@ async function takeDownAndRestore({ mira, guest, theo, step, look }, video) {
     await mira.button("Restore").click();
     await mira.sees("There are no open appeals.");
     await theo.sees("Appeal accepted");
+    // What the counts add to the page must not move its links.
+    const { promise: measured, resolve: release } = Promise.withResolvers();
+    await mira.context.route("**/v1/moderation/stats", (route) => measured.then(() => route.fallback()));
     await mira.link("Manage").click();
+    const place = await mira.link("Audit log").boundingBox();
+    release();
+    await mira.reads("This site has no backups");
+    assert.deepEqual(await mira.link("Audit log").boundingBox(), place);
     await mira.link("Audit log").click();
     await mira.sees("Appeal accepted");
     await look(mira, "audit-log");

@@ -79,16 +79,11 @@ function Tabs({ page, isAdmin }) {
   `;
 }
 
+/** Notes follow the links, which must not move under a finger when the counts arrive. */
 function Overview({ counts, failure, isAdmin }) {
   const tile = (name, format) => html`<li><b>${counts ? format(counts[name]) : "–"}</b>${t(`count.${name}`)}</li>`;
   return html`
     ${failure && html`<p class="problem" role="alert">${explain(failure)}</p>`}
-    ${
-      counts?.has_backups === false &&
-      html`
-      <p class="note"><${Icon} name="info" /><span>${t("noBackups")} <code>yin config set backup.to LOCATION --data DIR</code></span></p>
-    `
-    }
     <ul class="tiles">${tile("users", short)}${tile("videos", short)}${tile("stored_bytes", sizeOf)}</ul>
     <ul class="sheet menu">
       ${isAdmin && html`<${LinkRow} to="admin" icon="settings" text=${t("administration")} />`}
@@ -98,6 +93,12 @@ function Overview({ counts, failure, isAdmin }) {
       `,
       )}
     </ul>
+    ${
+      counts?.has_backups === false &&
+      html`
+      <p class="note"><${Icon} name="info" /><span>${t("noBackups")} <code>yin config set backup.to LOCATION --data DIR</code></span></p>
+    `
+    }
     ${isAdmin && html`<p class="hint own-cases">${t("ownCasesHint")} <code>yin user cases NAME --data DIR</code></p>`}
   `;
 }
