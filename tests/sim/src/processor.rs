@@ -22,6 +22,11 @@ use storage::blob::memory::MemoryBlobs;
 use crate::host::CLUSTER;
 use crate::invariants::{Monitor, remixes};
 
+/// The codecs of each rendition name the task that has made it.
+const LARGEST: &str = "avc1.largest";
+const SMALLER: &str = "avc1.smaller";
+pub(crate) const REFINED: &str = "avc1.refined";
+
 pub(crate) struct FakeProcessor {
     pub(crate) blobs: MemoryBlobs,
     pub(crate) random: Arc<dyn Random>,
@@ -39,16 +44,27 @@ impl FakeProcessor {
             codecs: codecs.to_owned(),
             ..Fragments::default()
         });
+        // The model keeps only a result that is smaller than the largest rendition.
+        let name_bytes = if codecs == LARGEST { 9 } else { 8 };
         Ok(Rendition {
-            file: self.store(marks, step_ms).await?,
+            file: self.store_named(name_bytes, marks, step_ms).await?,
             width: 16,
             height: 9,
             fragments,
         })
     }
 
-    /// Takes up to 255 times `step_ms`.
     async fn store(&self, marks: &str, step_ms: u64) -> Result<BlobRef, ProcessError> {
+        self.store_named(8, marks, step_ms).await
+    }
+
+    /// Takes up to 255 times `step_ms`.
+    async fn store_named(
+        &self,
+        name_bytes: usize,
+        marks: &str,
+        step_ms: u64,
+    ) -> Result<BlobRef, ProcessError> {
         let mut sha256 = [0; 32];
         self.random.fill(&mut sha256);
         let [time, luck, name @ ..] = sha256;
@@ -56,7 +72,8 @@ impl FakeProcessor {
         if luck < 25 {
             return Err(ProcessError::Transient("bad luck".to_owned()));
         }
-        let name: String = name[..8].iter().map(|byte| format!("{byte:02x}")).collect();
+        let name = name[..name_bytes].iter().map(|byte| format!("{byte:02x}"));
+        let name: String = name.collect();
         let key = format!("{CLUSTER}/v/{name}{marks}");
         let content_type = "video/mp4".to_owned();
         self.blobs
@@ -76,11 +93,11 @@ impl Processor for FakeProcessor {
         Capacity::Ample
     }
 
-    /// For three jobs, so that background jobs are sometimes evicted.
+    /// Memory for three jobs, so that background jobs are sometimes evicted. A remix needs disk space for its source.
     fn room(&self) -> Room {
         Room {
             memory_bytes: 3,
-            disk_bytes: 1,
+            disk_bytes: 1 << 20,
         }
     }
 
@@ -155,7 +172,7 @@ impl Processor for FakeProcessor {
             let marks = [remixes::marks(&video.source().key), added].concat();
             // Remixes are quick, so that a short run has chains of them.
             let step_ms = if video.remix.is_some() { 1 } else { 8 };
-            let largest = self.rendition("avc1", &marks, step_ms).await?;
+            let largest = self.rendition(LARGEST, &marks, step_ms).await?;
             let is_withheld = video.media.as_ref().is_some_and(|it| it.is_unavailable());
             let cover = match is_withheld || video.cover.key.is_empty() {
                 true => Some(self.store(&marks, 0).await?),
@@ -178,7 +195,7 @@ impl Processor for FakeProcessor {
         &'a self,
         video: &'a Video,
     ) -> BoxFuture<'a, Result<Vec<Rendition>, ProcessError>> {
-        Box::pin(async move { Ok(vec![self.rendition("avc1", played_marks(video), 2).await?]) })
+        Box::pin(async move { Ok(vec![self.rendition(SMALLER, played_marks(video), 2).await?]) })
     }
 
     fn refine<'a>(
@@ -186,7 +203,7 @@ impl Processor for FakeProcessor {
         video: &'a Video,
         codec: Codec,
     ) -> BoxFuture<'a, Result<Option<Rendition>, ProcessError>> {
-        let codecs = if codec == Codec::Av1 { "av01" } else { "avc1" };
+        let codecs = if codec == Codec::Av1 { "av01" } else { REFINED };
         let marks = remixes::marks(&video.source().key);
         Box::pin(async move { Ok(Some(self.rendition(codecs, marks, 2).await?)) })
     }

@@ -104,7 +104,7 @@ fn fixed_seeds_pass() {
         assert!(total(&stdout, name) > count, "hardly any {name}");
     }
     assert!(total(&stdout, "group_purges") > 0, "no group was purged");
-    for name in ["remix_chains", "remix_purges"] {
+    for name in ["refinements", "remix_chains", "remix_purges"] {
         assert!(total(&stdout, name) > 0, "no {name}");
     }
     let machines = passed(&sim(&[

@@ -8,7 +8,7 @@ use harness::rng::Rng;
 use http::Method;
 use model::account::token::TokenHash;
 use model::cluster::setting::ChangeSettings;
-use model::cluster::site::RELEASE_ORIGINALS;
+use model::cluster::site::{AV1_VIEWS, RELEASE_ORIGINALS};
 use model::cluster::{Bootstrap, Identity, NodeInfo};
 use model::engine::command::{Operation, Reply as Replied, RequestId};
 use model::id::NodeId;
@@ -75,8 +75,12 @@ impl ClientContext {
         }
         self.form().await?;
         self.await_level().await?;
-        let release = ChangeSettings::one(RELEASE_ORIGINALS.name, "0d", 0);
-        self.propose(proposal(&mut rng, release.into())).await?;
+        // A video is refined only while it has its original.
+        let release_after = if rng.below(2) == 0 { "0d" } else { "never" };
+        for (setting, value) in [(RELEASE_ORIGINALS, release_after), (AV1_VIEWS, "1")] {
+            let change = ChangeSettings::one(setting.name, value, 0);
+            self.propose(proposal(&mut rng, change.into())).await?;
+        }
         let mut users = Vec::new();
         for number in 0..self.run_config.clients {
             users.push(self.register(&format!("user{number}")).await?);

@@ -6,11 +6,15 @@ use model::engine::overlay::Changes;
 use model::engine::record::{Record, Video};
 use model::video::media::Rendition;
 
+use crate::processor::REFINED;
+
+/// The renditions that a video has had, by their codecs. Each attempt stores its files under new keys.
+type Made = BTreeMap<String, Rendition>;
+
 #[derive(Default)]
 pub(super) struct Jobs {
-    /// By the key of a video and its number of sources, because a remix is rendered again after their removal. Each
-    /// attempt stores its files under new keys.
-    finished: BTreeMap<(Vec<u8>, usize), Vec<Rendition>>,
+    /// By the key of a video and its number of sources, because a remix is rendered again after their removal.
+    finished: BTreeMap<(Vec<u8>, usize), Made>,
     /// The keys of the videos whose originals were released.
     released: BTreeSet<Vec<u8>>,
 }
@@ -18,6 +22,11 @@ pub(super) struct Jobs {
 impl Jobs {
     pub(super) fn finished(&self) -> u64 {
         self.finished.len() as u64
+    }
+
+    pub(super) fn refined(&self) -> u64 {
+        let refined = self.finished.values().filter(|it| it.contains_key(REFINED));
+        refined.count() as u64
     }
 
     pub(super) fn released(&self) -> u64 {
@@ -45,21 +54,20 @@ impl Jobs {
             else {
                 continue;
             };
-            let first = self
-                .finished
-                .entry((key.clone(), sources))
-                .or_insert_with(|| new.clone());
-            // A replica that lags has fewer. The simulator makes two sizes.
-            if first.iter().zip(&new).any(|(a, b)| a != b)
-                || new.iter().filter(|it| !it.is_av1()).count() > 2
-            {
-                return Err(format!(
-                    "{} got {first:?}, and then {new:?}",
-                    key::describe(key)
-                ));
-            }
-            if new.len() > first.len() {
-                *first = new;
+            let made = self.finished.entry((key.clone(), sources)).or_default();
+            let mut listed = BTreeSet::new();
+            for rendition in &new {
+                let codecs = rendition.fragments.as_ref().map_or("", |it| &it.codecs);
+                let first = made.entry(codecs.to_owned());
+                let first = first.or_insert_with(|| rendition.clone());
+                // The simulator makes two sizes.
+                if first != rendition
+                    || !listed.insert(codecs)
+                    || new.iter().filter(|it| !it.is_av1()).count() > 2
+                {
+                    let video = key::describe(key);
+                    return Err(format!("{video} got {first:?}, and then {new:?}"));
+                }
             }
         }
         Ok(())

@@ -55,6 +55,8 @@ pub struct Coverage {
     pub releases: u64,
     /// Videos that got their renditions.
     pub transcodes: u64,
+    /// Popular videos whose largest rendition was replaced.
+    pub refinements: u64,
     /// The highest view count that was read.
     pub views: u64,
     /// Resumable uploads that received all their bytes.
@@ -256,6 +258,7 @@ impl Monitor {
         let evaluated = inner.jobs.on_commit(round.changes);
         inner.evaluate("a job completes at most once", evaluated);
         inner.coverage.transcodes = inner.jobs.finished();
+        inner.coverage.refinements = inner.jobs.refined();
         inner.coverage.releases = inner.jobs.released();
         let evaluated = inner.same_state.at(node, to.index, hash);
         inner.evaluate("equal index, equal state", evaluated);
