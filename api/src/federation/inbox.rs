@@ -1,4 +1,4 @@
-//! The inbox, at which any node receives activities from other servers. `api/DESIGN.md` describes the steps.
+//! The inbox, at which any node receives activities from other servers. `DESIGN.md` in this folder describes the steps.
 //!
 //! There is no queue: a request that can succeed later gets a status after which its sender retries.
 use std::net::IpAddr;

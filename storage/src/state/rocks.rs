@@ -4,7 +4,7 @@
 //! ```text
 //! <dir>/db          RocksDB: column family "state"; in "default" the owner and the format
 //! <dir>/durable     the last commit that was made durable; verified on open
-//! <dir>/corrupt     corruption that was detected while the state was open
+//! <dir>/damaged     corruption that was detected while the state was open
 //! <dir>/snapshots   one directory each, and temporary ones
 //! ```
 use std::fs;

@@ -1,6 +1,6 @@
 //! Random numbers for tests and measurements: the same seed gives the same run on every machine.
 //!
-//! Seeds are recorded in tests, track records and reports, so each method's sequence must never change.
+//! Seeds are recorded in tests and reports, so each method's sequence must never change.
 use std::hash::{DefaultHasher, Hasher};
 
 /// A generator of pseudo-random numbers: SplitMix64 (Steele, Lea and Flood, 2014).

@@ -117,7 +117,7 @@ pub struct ReadNotifications {
     pub up_to: Option<u64>,
 }
 
-/// The actor turns kinds of notifications on or off. [`Kind::Moderation`] stays on.
+/// The actor turns kinds of notifications on or off. [`Kind::Moderation`] and security alerts stay on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SetNotifications {
     pub kinds: Vec<(Kind, bool)>,
