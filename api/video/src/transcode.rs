@@ -210,6 +210,12 @@ fn largest(media: &Media) -> Result<&Rendition, ProcessError> {
         .ok_or_else(|| ProcessError::Permanent("the video has no rendition".to_owned()))
 }
 
+/// Returns the rendition from which a cover is made, if the upload is withheld.
+fn cover_rendition(video: &Video) -> Option<&Rendition> {
+    let media = video.media.as_ref().filter(|it| it.is_withheld())?;
+    media.renditions.first()
+}
+
 impl Processor for MediaProcessor {
     fn capacity(&self) -> Capacity {
         let space = (self.uploads.parts.space)();

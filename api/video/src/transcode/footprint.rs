@@ -6,7 +6,8 @@ use model::engine::record::Video;
 use model::video::job::Task;
 use model::video::remix::Kind;
 
-use super::remix;
+use super::hashes::hashed_rendition;
+use super::{cover_rendition, remix};
 
 const MIB: u64 = 1 << 20;
 const PROGRAM_BYTES: u64 = 20 * MIB;
@@ -59,13 +60,18 @@ pub(super) fn estimate(task: Task, video: &Video, height_max: u32, model_bytes: 
     let largest = video.media.as_ref().and_then(|it| it.renditions.first());
     let kind = remix::recipe_with_source(video).map(|it| it.kind);
     let joins_pictures = matches!(kind, Some(Kind::Duet | Kind::Stitch));
-    let (size, input_bytes) = match (task, largest) {
+    let input = match task {
+        Task::Downscale | Task::Transcribe => largest,
+        Task::Fingerprint | Task::Compare => hashed_rendition(video),
+        Task::Cover => cover_rendition(video),
+        _ => largest.filter(|it| video.source() == &it.file),
+    };
+    let (size, input_bytes) = match (task, input) {
         (Task::Thumbnail, _) => (
             (media::COVER_WIDTH_MAX, media::COVER_HEIGHT_MAX),
             video.cover.bytes,
         ),
-        (Task::Downscale | Task::Transcribe, Some(it)) => ((it.width, it.height), it.file.bytes),
-        (_, Some(it)) if video.source() == &it.file => ((it.width, it.height), it.file.bytes),
+        (_, Some(it)) => ((it.width, it.height), it.file.bytes),
         _ if upload.width == 0 => (UHD, video.video.bytes),
         _ => ((upload.width, upload.height), video.video.bytes),
     };
@@ -121,34 +127,58 @@ pub(super) fn estimate(task: Task, video: &Video, height_max: u32, model_bytes: 
 mod tests {
     use model::id::UserId;
     use model::time::Timestamp;
-    use model::video::media::{Media, Need, Properties, Status};
+    use model::video::BlobRef;
+    use model::video::media::{Media, Need, Properties, Rendition, Status};
 
     use super::*;
+
+    fn upload((width, height): (u32, u32), need: Need) -> Video {
+        let properties = Properties {
+            width,
+            height,
+            duration_ms: 1,
+            need,
+        };
+        Video {
+            author: UserId(1),
+            title: String::new(),
+            video: Default::default(),
+            cover: Default::default(),
+            published: Timestamp(0),
+            media: Some(Media::new(properties, Status::Processing)),
+            access: Default::default(),
+            origin: Default::default(),
+            schedule: None,
+            remix: None,
+        }
+    }
+
+    fn mib(task: Task, video: &Video) -> u64 {
+        estimate(task, video, 720, 0).least.memory_bytes / MIB
+    }
 
     /// The budget of a node reserves this much for a job.
     #[test]
     fn a_transcode_of_4k_or_of_an_unknown_size_fits_into_384_mib() {
-        let mib = [(1920, 1080), UHD, (0, 0), (7680, 4320)].map(|(width, height)| {
-            let properties = Properties {
-                width,
-                height,
-                duration_ms: 1,
-                need: Need::Playable,
-            };
-            let video = Video {
-                author: UserId(1),
-                title: String::new(),
-                video: Default::default(),
-                cover: Default::default(),
-                published: Timestamp(0),
-                media: Some(Media::new(properties, Status::Processing)),
-                access: Default::default(),
-                origin: Default::default(),
-                schedule: None,
-                remix: None,
-            };
-            estimate(Task::Transcode, &video, 720, 0).least.memory_bytes / MIB
+        let sizes = [(1920, 1080), UHD, (0, 0), (7680, 4320)];
+        let found = sizes.map(|size| mib(Task::Transcode, &upload(size, Need::Playable)));
+        assert_eq!(found, [219, 373, 373, 990]);
+    }
+
+    #[test]
+    fn a_job_that_reads_a_rendition_needs_no_room_for_the_upload() {
+        let mut video = upload((7680, 4320), Need::Withheld);
+        let renditions = [(1280, 720), (426, 240)].map(|(width, height)| Rendition {
+            file: BlobRef {
+                key: height.to_string(),
+                ..BlobRef::default()
+            },
+            width,
+            height,
+            fragments: None,
         });
-        assert_eq!(mib, [219, 373, 373, 990]);
+        video.media.as_mut().unwrap().renditions = renditions.into();
+        let tasks = [Task::Fingerprint, Task::Compare, Task::Cover];
+        assert_eq!(tasks.map(|task| mib(task, &video)), [22, 22, 142]);
     }
 }

@@ -2,7 +2,7 @@
 use model::engine::record::Video;
 use model::moderation::copies::{FINGERPRINT_RATE, FrameHash, SAMPLE_RATE};
 use model::video::BlobRef;
-use model::video::media::{Media, Trim};
+use model::video::media::{Media, Rendition, Trim};
 use model::video::remix::Kind;
 
 use super::{MediaProcessor, ProcessError, remix};
@@ -14,6 +14,15 @@ pub enum Hashing {
     Fingerprint,
     /// The video is compared with the fingerprints.
     Samples,
+}
+
+/// Returns the rendition that is hashed in place of the upload. The smallest is the cheapest to decode, and is already
+/// cut and tone-mapped.
+pub(super) fn hashed_rendition(video: &Video) -> Option<&Rendition> {
+    match remix::recipe_with_source(video).map(|it| it.kind) {
+        None | Some(Kind::Sound) => video.media.as_ref()?.smallest(),
+        Some(Kind::Duet | Kind::Stitch) => None,
+    }
 }
 
 impl MediaProcessor {
@@ -29,11 +38,10 @@ impl MediaProcessor {
         let media = video.media.as_ref();
         let trim = media.map_or_else(Trim::default, |it| it.trim);
         let kind = remix::recipe_with_source(video).map(|it| it.kind);
-        // The smallest rendition is the cheapest to decode, and is already cut and tone-mapped.
+        if let Some(rendition) = hashed_rendition(video) {
+            return self.hash_file(&rendition.file, rate).await;
+        }
         match (kind, media.and_then(Media::smallest)) {
-            (None | Some(Kind::Sound), Some(smallest)) => {
-                self.hash_file(&smallest.file, rate).await
-            }
             (None, None) if trim == Trim::default() => self.hash_file(&video.video, rate).await,
             (Some(Kind::Duet), Some(mixed)) if purpose == Hashing::Fingerprint => {
                 // These frames recognise a copy of the whole duet. None of them resembles the source alone.

@@ -1,6 +1,7 @@
 //! The jobs that process videos: workers for the replicated queue ([`model::video::job`]), its upkeep, and the cleaning
 //! of imported videos.
 mod clean;
+mod hopeless;
 mod release;
 mod running;
 mod schedule;
@@ -73,7 +74,7 @@ impl MediaJobs {
             Box::new(Worker {
                 spec: spec(named),
                 shared: self.clone(),
-                scheduler: Scheduler::new(lane, &running),
+                scheduler: Scheduler::new(self.node, lane, &running),
             })
         };
         for number in 1..=workers {

@@ -5,22 +5,21 @@
 //! loads run. See `docs/decisions/0099-media-jobs-yield-by-pausing.md`.
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use model::engine::level;
 use model::engine::view::View;
 use model::error::Fault;
-use model::id::UserId;
+use model::id::{NodeId, UserId};
 use model::privacy::visibility::VideoState;
 use model::time::Timestamp;
 use model::video::import::is_import;
 use model::video::job::{self, Job, JobId, Task};
 use model::video::media::Status;
 use model::{time, video};
-use tokio::time::Instant;
 
+use super::hopeless::Oversized;
 use super::running::{Entry, Rank, Running, Shortage};
-use crate::transcode::{Capacity, Footprint, Processor};
+use crate::transcode::{Capacity, Footprint, Processor, cover_rendition};
 
 /// Users or moderators wait for these. By priority.
 const URGENT: [Task; 5] = [
@@ -33,10 +32,6 @@ const URGENT: [Task; 5] = [
 const OPTIONAL: [Task; 2] = [Task::Refine, Task::Av1];
 /// A job that is too large for this node is reported at this age, because no other node has taken it.
 const REPORT_AFTER_MS: u64 = 60_000;
-/// At this age, one that lacks memory is claimed nevertheless, so that it fails and its video stops waiting.
-const GIVE_UP_AFTER_MS: u64 = 3_600_000;
-/// A shortage must last this long for each such attempt, because the room changes with the load.
-const SHORTAGE_MIN: Duration = Duration::from_mins(10);
 /// The highest load for [`Lane::Short`], and for [`Lane::Express`] while disk space is short.
 const SHORT_LOAD_MS: u64 = 90_000;
 /// After this many other jobs in a row, a worker prefers a deferred one.
@@ -70,8 +65,7 @@ pub(super) struct Scheduler {
     overtaken: u32,
     /// A job that the last search has skipped, because it is too large for this node.
     pub(super) too_large: Option<(JobId, Shortage)>,
-    /// Since when every search has skipped such a job.
-    lacks_room_since: Option<Instant>,
+    oversized: Oversized,
 }
 
 #[derive(Clone, Copy)]
@@ -83,7 +77,7 @@ pub(super) struct Choice {
 }
 
 impl Scheduler {
-    pub(super) fn new(lane: Lane, running: &Arc<Running>) -> Self {
+    pub(super) fn new(node: NodeId, lane: Lane, running: &Arc<Running>) -> Self {
         Self {
             lane,
             running: Arc::clone(running),
@@ -91,7 +85,7 @@ impl Scheduler {
             previous: Task::Cover,
             overtaken: 0,
             too_large: None,
-            lacks_room_since: None,
+            oversized: Oversized::new(node),
         }
     }
 
@@ -101,8 +95,8 @@ impl Scheduler {
         view: &(impl View + Sync),
         processor: &dyn Processor,
     ) -> Result<Option<Choice>, Fault> {
-        let since = self.lacks_room_since.unwrap_or_else(Instant::now);
-        self.lacks_room_since = self.too_large.take().map(|_| since);
+        self.too_large = None;
+        self.oversized.forget_finished(view)?;
         let is_ample = processor.capacity() == Capacity::Ample;
         let running = &self.running;
         let mut tasks = URGENT.to_vec();
@@ -151,6 +145,7 @@ impl Scheduler {
         let Choice { job, rank, .. } = choice;
         self.served[job.task as usize][usize::from(choice.is_deferred)] = job.author;
         self.previous = job.task;
+        self.oversized.forget(job);
         self.overtaken = match choice.is_deferred || self.overtaken >= OVERTAKEN_MAX {
             true => 0,
             false => self.overtaken + 1,
@@ -219,12 +214,15 @@ impl Scheduler {
                 let shortage = room
                     .shortage(footprint.least)
                     .filter(|_| rank != Rank::Optional);
-                let is_hopeless = matches!(shortage, Some(Shortage::Memory(_)))
-                    && age_ms >= GIVE_UP_AFTER_MS
-                    && self
-                        .lacks_room_since
-                        .is_some_and(|it| it.elapsed() >= SHORTAGE_MIN)
-                    && !is_in_progress(view, task, now)?;
+                let is_hopeless = match shortage {
+                    // Nobody waits for it, and it starts by itself once the operator has made room.
+                    Some(Shortage::Disk(_)) if rank == Rank::Background => false,
+                    Some(_) => self.oversized.is_hopeless(view, job, age_ms)?,
+                    None => {
+                        self.oversized.forget(job);
+                        false
+                    }
+                };
                 if is_hopeless || self.running.has_room(rank, footprint.least, room) {
                     return Ok(Some(Choice {
                         job,
@@ -277,29 +275,30 @@ fn footprint(view: &impl View, processor: &dyn Processor, job: JobId) -> Result<
     Ok(footprint)
 }
 
-/// Returns whether some node works on a job of `task`. It may take a waiting one next.
-fn is_in_progress(view: &impl View, task: Task, now: Timestamp) -> Result<bool, Fault> {
-    for entry in job::list(view, task, UserId(0)).take(EXAMINED_MAX) {
-        if entry?.1.valid_lease(now).is_some() {
-            return Ok(true);
-        }
-    }
-    Ok(false)
-}
-
-/// Returns whether a job renders a remix whose source is being rendered again. A claim would only use up an attempt.
+/// Returns whether a job would read the largest rendition of a video while that is being made again. It would get no
+/// file, or a smaller size.
 fn awaits_source(view: &impl View, job: JobId) -> Result<bool, Fault> {
-    if !matches!(job.task, Task::Transcode | Task::Backfill) {
+    if !matches!(job.task, Task::Transcode | Task::Backfill | Task::Cover) {
         return Ok(false);
     }
-    let remix = video::record(view, job.video)?;
-    let Some(source) = remix.and_then(|it| it.remix_sources().first().copied()) else {
+    let Some(record) = video::record(view, job.video)? else {
         return Ok(false);
     };
-    let source = video::record(view, source.video)?;
-    let source = source.filter(|it| it.access.state != VideoState::Deleted);
-    let media = source.and_then(|it| it.media);
-    Ok(media.is_some_and(|it| it.status == Status::Processing && it.is_unavailable()))
+    let source = match job.task {
+        Task::Cover => cover_rendition(&record).map(|_| job.video),
+        _ => record.remix_sources().first().map(|it| it.video),
+    };
+    let Some(id) = source else {
+        return Ok(false);
+    };
+    let source = video::record(view, id)?.filter(|it| it.access.state != VideoState::Deleted);
+    let Some((author, media)) = source.and_then(|it| Some((it.author, it.media?))) else {
+        return Ok(false);
+    };
+    Ok(match media.renditions.is_empty() {
+        true => media.status == Status::Processing && media.is_withheld(),
+        false => job::get(view, Task::Backfill.of(author, id))?.is_some(),
+    })
 }
 
 /// Returns an author's first 100 deferred or ordinary jobs of one task. Those of popular videos and of imports are
@@ -349,11 +348,11 @@ fn load_ms(view: &impl View, author: UserId) -> Result<u64, Fault> {
 
 #[cfg(test)]
 mod tests {
-    use model::engine::key::{Key as _, VideoById};
+    use model::engine::key::{Key as _, QueuedJob, VideoById};
     use model::engine::memory::Memory;
     use model::engine::record::{Record as _, Video};
     use model::id::VideoId;
-    use model::video::media::{Media, Need, Properties};
+    use model::video::media::{Media, Need, Properties, Rendition};
     use model::video::remix::{Kind, Recipe, Remix, Source};
 
     use super::*;
@@ -378,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn a_remix_is_not_claimed_while_its_source_is_processing() {
+    fn a_remix_or_a_cover_is_not_claimed_while_its_source_is_being_made() {
         let source = Source {
             video: VideoId(1),
             author: UserId(1),
@@ -405,7 +404,7 @@ mod tests {
             attempts: 0,
             lease: None,
         };
-        let scheduler = Scheduler::new(Lane::Regular, &Running::new(1, 1));
+        let scheduler = Scheduler::new(NodeId(1), Lane::Regular, &Running::new(1, 1));
         for (status, expected) in [
             (Status::Processing, vec![]),
             (Status::Failed(String::new()), vec![(id, 0)]),
@@ -421,5 +420,29 @@ mod tests {
             let found = scheduler.claimable(&memory, vec![(id, job.clone())], Timestamp(0));
             assert_eq!(found, Ok(expected));
         }
+
+        let mut ready = withheld(Status::Ready, None);
+        ready.media.as_mut().unwrap().renditions.push(Rendition {
+            file: Default::default(),
+            width: 240,
+            height: 240,
+            fragments: None,
+        });
+        let records = [(source.video, ready), (id.video, remix)];
+        let stored = records.map(|(video, it)| (VideoById { video }.encode(), Some(it.encode())));
+        let mut memory = Memory::default();
+        memory.commit(stored.into());
+        let waits = |memory: &Memory| {
+            let cover = Task::Cover.of(source.author, source.video);
+            [id, cover].map(|it| awaits_source(memory, it).unwrap())
+        };
+        assert_eq!(waits(&memory), [false; 2]);
+        let backfill = QueuedJob {
+            task: Task::Backfill,
+            author: source.author,
+            video: source.video,
+        };
+        memory.commit([(backfill.encode(), Some(job.encode()))].into());
+        assert_eq!(waits(&memory), [true; 2]);
     }
 }
