@@ -446,6 +446,8 @@ keys! {
     0xfe5d QueuedApproval { user: UserId } => () [Custom, Temporary, Bookkeeping];
     /// A job for a popular video has finished. The value is the rendition that its result has replaced.
     0xfe5e Optimized { video: VideoId, task: Task } => Option<Rendition> [Custom, Temporary, Bookkeeping];
+    /// The time in milliseconds of the frame that the author has chosen for the present cover.
+    0xfe5f CoverFrame { video: VideoId } => u64 [Video, Derived, Bookkeeping];
 
     /// The origin and the signing key of federation.
     0xfe70 FederationSite {} => site::Site [Global, Secret, Rule];

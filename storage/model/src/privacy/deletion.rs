@@ -78,6 +78,7 @@ pub(crate) fn delete_video(
     }
     video::consent::unmark(tx, video)?;
     video::original::forget(tx, video)?;
+    video::remake::set_cover_frame(tx, video, None)?;
     purge::enqueue(tx, PurgeId::of_video(author, video))?;
     Ok(true)
 }

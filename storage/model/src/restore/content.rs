@@ -15,7 +15,7 @@ use crate::social::relation;
 use crate::video::job::{self, Task};
 use crate::video::media::{Media, Need, Properties, RecordCleaning};
 use crate::video::schedule::{self, Schedule};
-use crate::video::{self, ladder, remix, viewing};
+use crate::video::{self, ladder, remake, remix, viewing};
 
 pub(super) fn user<V: View>(
     tx: &mut Transaction<'_, V>,
@@ -208,6 +208,7 @@ pub(super) fn video<V: View>(
     if record.cover != cover && !cover.key.is_empty() {
         job::cancel(tx, Task::Cover.of(author, key.video))?;
         ladder::set_cover(tx, key.video, &mut record, cover)?;
+        remake::set_cover_frame(tx, key.video, remake::cover_frame(latest, key.video)?)?;
     }
     tx.db.put(&key, &record);
     let is_private = visibility::standing(latest, author)?.privacy.is_private;

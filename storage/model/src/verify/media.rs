@@ -58,7 +58,7 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list::<key::FailedJob>((), None) {
         let (key, _) = entry?;
         let video = key::VideoById { video: key.video };
-        let is_repeatable = key.task.is_repeatable();
+        let is_repeatable = key.task.is_repeatable() || key.task == Task::Cover;
         audit.expect_that(&key, &video, "a video that can repeat the job", move |it| {
             is_repeatable && it.access.state != VideoState::Deleted
         })?;
@@ -67,6 +67,13 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         let (key, ()) = entry?;
         let video = key::VideoById { video: key.video };
         audit.expect_that(&key, &video, "a video", |_| true)?;
+    }
+    for entry in audit.view.list((), None) {
+        let (key @ key::CoverFrame { video }, _) = entry?;
+        let claim = "a video with a cover";
+        audit.expect_that(&key, &key::VideoById { video }, claim, |it| {
+            !it.cover.key.is_empty() && it.access.state != VideoState::Deleted
+        })?;
     }
     for entry in audit.view.list::<key::ReplacedBlob>((), None) {
         let (key::ReplacedBlob { key }, _) = entry?;

@@ -27,7 +27,7 @@ use crate::time::{self, Timestamp};
 use crate::video::details::{self, Captions};
 use crate::video::ladder::{self, Transcoded};
 use crate::video::media::{self, Rendition, Status};
-use crate::video::{self, BlobRef, consent, popular};
+use crate::video::{self, BlobRef, consent, popular, remake};
 
 /// A job is given up after this many claims.
 pub const ATTEMPTS_MAX: u32 = 5;
@@ -53,7 +53,7 @@ pub struct JobId {
 pub struct Job {
     /// The request time at which it was queued.
     pub queued: Timestamp,
-    /// For [`Task::Cover`]: the time of the chosen frame. `None` lets the worker choose.
+    /// For [`Task::Cover`]: the time of the chosen frame. Without it, [`remake::cover_frame`] or else the worker chooses.
     pub cover_ms: Option<u64>,
     /// The number of claims so far.
     pub attempts: u32,
@@ -239,16 +239,19 @@ pub(crate) fn cancel(tx: &mut Transaction<'_, impl View>, id: JobId) -> Result<(
     if tx.db.has(&id.key())? {
         tx.db.delete(&id.key());
     }
-    let failure = key::FailedJob {
-        video: id.video,
-        task: id.task,
-    };
-    if tx.db.has(&failure)? {
-        tx.db.delete(&failure);
-    }
+    forget_failure(tx, id)?;
     let JobId { video, task, .. } = id;
     if matches!(task, Task::Refine | Task::Av1) && tx.db.has(&key::Optimized { video, task })? {
         tx.db.delete(&key::Optimized { video, task });
+    }
+    Ok(())
+}
+
+pub(super) fn forget_failure(tx: &mut Transaction<'_, impl View>, id: JobId) -> Result<(), Fault> {
+    let JobId { video, task, .. } = id;
+    let failure = key::FailedJob { video, task };
+    if tx.db.has(&failure)? {
+        tx.db.delete(&failure);
     }
     Ok(())
 }
@@ -266,6 +269,7 @@ fn finish(tx: &mut Transaction<'_, impl View>, id: JobId, result: JobResult) -> 
     let record = tx.db.read(&key)?;
     let mut record =
         record.ok_or_else(|| Fault(format!("video {video} has a job but no record")))?;
+    let chosen_ms = get(&tx.db, id)?.and_then(|it| it.cover_ms);
     tx.db.delete(&id.key());
     let task = id.task;
     let is_transcode = matches!(task, Task::Transcode | Task::Backfill);
@@ -274,15 +278,20 @@ fn finish(tx: &mut Transaction<'_, impl View>, id: JobId, result: JobResult) -> 
             .media
             .as_ref()
             .is_some_and(|it| it.status == Status::Processing);
+    // The record keeps a lost cover from being tried again and again. After a failed choice, the old cover stays.
+    let is_automatic_cover = task == Task::Cover && chosen_ms.is_none() && tx.has_v0_14();
     if let JobResult::Failed(reason) = &result
         && tx.has_v0_10()
-        && task.is_repeatable()
+        && (task.is_repeatable() || is_automatic_cover)
     {
         tx.db.put(&key::FailedJob { video, task }, reason);
     }
     match (task, result, &mut record.media) {
         (Task::Cover, JobResult::Cover(cover), _) => {
+            forget_failure(tx, id)?;
+            let time_ms = chosen_ms.or(remake::cover_frame(&tx.db, video)?);
             ladder::set_cover(tx, video, &mut record, cover)?;
+            remake::set_cover_frame(tx, video, time_ms)?;
         }
         (Task::Thumbnail, JobResult::Cover(file), Some(media)) => {
             media::attach(tx, video, media.thumbnail.insert(file))?;

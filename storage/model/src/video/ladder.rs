@@ -19,7 +19,7 @@ use crate::moderation::outbox::{self, Hook};
 use crate::privacy::visibility::VideoState;
 use crate::video::job::{self, Task};
 use crate::video::media::{self, Media, Need, Properties, Rendition, Status};
-use crate::video::{self, BlobRef, details, popular};
+use crate::video::{self, BlobRef, details, popular, remake};
 
 /// A cover up to this size needs no thumbnail.
 const SMALL_COVER_BYTES: u64 = 24_000;
@@ -137,6 +137,7 @@ pub(super) fn release_cover(
     if !old.key.is_empty() {
         media::detach(tx, video, old)?;
     }
+    remake::set_cover_frame(tx, video, None)?;
     job::cancel(tx, Task::Thumbnail.of(record.author, video))?;
     match record.media.as_mut().and_then(|it| it.thumbnail.take()) {
         Some(old) => media::detach(tx, video, old),

@@ -15,7 +15,7 @@ use crate::id::VideoId;
 use crate::moderation;
 use crate::moderation::outbox::{self, Hook};
 use crate::privacy::visibility::VideoState;
-use crate::video::job::{self, JobId, Task};
+use crate::video::job::{self, Task};
 use crate::video::replaced::{self, ReplacedFile};
 use crate::video::{self, BlobRef, consent};
 
@@ -389,16 +389,10 @@ impl ChooseCover {
         if record.remix.is_some() && record.media.is_some_and(|it| it.is_unavailable()) {
             return Ok(Reply::Done);
         }
-        let task = Task::Cover;
-        job::enqueue(
-            tx,
-            JobId {
-                task,
-                author,
-                video,
-            },
-            Some(time_ms),
-        );
+        let id = Task::Cover.of(author, video);
+        // A repeat of an earlier failure would replace this job.
+        job::forget_failure(tx, id)?;
+        job::enqueue(tx, id, Some(time_ms));
         Ok(Reply::Done)
     }
 }

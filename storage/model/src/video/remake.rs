@@ -89,6 +89,26 @@ fn source_of<'a>(record: &'a Video, key: &str) -> Option<(Task, &'a BlobRef)> {
     }
 }
 
+/// Returns the time of the frame that a video's cover shows, if its author has chosen it at level 15 or later.
+pub fn cover_frame(view: &impl View, video: VideoId) -> Result<Option<u64>, Fault> {
+    view.read(&key::CoverFrame { video })
+}
+
+pub(crate) fn set_cover_frame(
+    tx: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    time_ms: Option<u64>,
+) -> Result<(), Fault> {
+    let key = key::CoverFrame { video };
+    match time_ms {
+        _ if !tx.has_v0_14() => {}
+        Some(time_ms) => tx.db.put(&key, &time_ms),
+        None if tx.db.has(&key)? => tx.db.delete(&key),
+        None => {}
+    }
+    Ok(())
+}
+
 impl RemakeFile {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let found = derivation_at(&tx.db, &self.key, tx.request_time)?;

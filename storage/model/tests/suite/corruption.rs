@@ -268,6 +268,7 @@ const ALONE: &[&str] = &[
     "Backups",
     "BlobHolds",
     "BucketKnown",
+    "CoverFrame",
     "Erasure",
     "ExamineBelow",
     "Examined",
@@ -545,7 +546,9 @@ fn slow_every_stray_key_is_found() {
         }
         // Another owner, which does not exist, and another last part.
         let last = key.len() - 1;
-        for (place, bits) in [(row.tag.len(), 0x40), (last, 0x01)] {
+        // The task after a transcode is a cover, which can have failed too. A comparison cannot.
+        let other = if row.name == "FailedJob" { 0x04 } else { 0x01 };
+        for (place, bits) in [(row.tag.len(), 0x40), (last, other)] {
             let mut stray = key.to_vec();
             stray[place] ^= bits;
             if memory.pairs().any(|(key, _)| key == stray) {

@@ -6,10 +6,11 @@ use model::engine::sweep::RetireBlob;
 use model::engine::{key, level};
 use model::error::Rejection;
 use model::id::{NodeId, VideoId};
+use model::privacy::deletion::DeleteVideo;
 use model::time::Timestamp;
 use model::video::job::{AnnounceTranscoder, JobResult, Task};
 use model::video::ladder::Transcoded;
-use model::video::media::Rendition;
+use model::video::media::{ChooseCover, Rendition};
 use model::video::remake::{self, RemakeFile};
 use model::video::viewing::CountViews;
 use model::video::{self, popular};
@@ -30,13 +31,21 @@ pub(crate) fn records(out: &mut String) {
     crate::formats::line(out, "Option<Rendition>", &Some(rendition("avc1")));
 }
 
-/// Leaves a popular video of `author`, whose renditions are verified, and whose jobs have kept no file.
+/// Leaves a popular video of `author` with a chosen cover. Its renditions are verified, and its jobs have kept no file.
 pub(crate) fn add_data(world: &mut World, author: &str) {
     let video = crate::original::add_data(world, author);
     watch(world, video);
     for task in [Task::Refine, Task::Av1] {
         finish(world, video, task, JobResult::Added(Vec::new()));
     }
+    let time_ms = 700;
+    world.run(author, ChooseCover { video, time_ms }.into());
+    finish_cover(world, video, "chosen frame");
+}
+
+fn finish_cover(world: &mut World, video: VideoId, key: &str) {
+    let cover = JobResult::Cover(blob(key, "image/jpeg"));
+    finish(world, video, Task::Cover, cover);
 }
 
 fn watch(world: &mut World, video: VideoId) {
@@ -217,6 +226,46 @@ fn a_lost_file_leaves_its_video_and_queues_the_job_that_makes_it() {
         assert_eq!(summary(&world, video), (left.to_owned(), vec![task]));
         assert_eq!(world.run("", remake("whole")), REJECTED);
     }
+}
+
+#[test]
+fn the_frame_of_a_chosen_cover_is_known_until_the_video_is_deleted() {
+    let (mut world, video) = converted(level::LATEST);
+    let frame = |world: &World| {
+        summary(world, video);
+        remake::cover_frame(&world.memory, video).unwrap()
+    };
+    let choose = |time_ms| ChooseCover { video, time_ms }.into();
+    world.run("alice", choose(700));
+    assert_eq!(frame(&world), None);
+    finish_cover(&mut world, video, "chosen");
+    assert_eq!(world.run("", remake("chosen")), Reply::Done);
+    finish_cover(&mut world, video, "again");
+    assert_eq!(frame(&world), Some(700));
+
+    world.run("alice", choose(800));
+    let failure = JobResult::Failed("f".to_owned());
+    finish(&mut world, video, Task::Cover, failure);
+    assert_eq!(frame(&world), Some(700));
+    world.run("alice", choose(900));
+    finish_cover(&mut world, video, "another");
+    assert_eq!(frame(&world), Some(900));
+    world.run("alice", DeleteVideo { video }.into());
+    assert_eq!(frame(&world), None);
+}
+
+#[test]
+fn a_cover_that_could_not_be_made_again_is_not_tried_until_its_author_chooses_one() {
+    let (mut world, video) = converted(level::LATEST);
+    assert_eq!(world.run("", remake("frame")), Reply::Done);
+    let failure = JobResult::Failed("f".to_owned());
+    finish(&mut world, video, Task::Cover, failure);
+    summary(&world, video);
+    assert_eq!(world.run("", remake("frame")), REJECTED);
+    let time_ms = 700;
+    world.run("alice", ChooseCover { video, time_ms }.into());
+    finish_cover(&mut world, video, "chosen");
+    assert_eq!(world.run("", remake("chosen")), Reply::Done);
 }
 
 #[test]

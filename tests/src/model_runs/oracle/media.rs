@@ -204,6 +204,7 @@ impl Oracle {
         self.enqueue(Task::Cover, id)?;
         let job = Task::Cover.of(actor, id);
         self.processing.chosen_covers.push(job);
+        self.processing.failed.retain(|it| *it != job);
         Ok(())
     }
 
@@ -366,6 +367,7 @@ impl Oracle {
                 let old = covers.last().cloned();
                 covers.push(cover.key.clone());
                 self.processing.replaced.extend(old.map(|old| (old, now)));
+                self.processing.failed.retain(|it| *it != job);
                 self.processing.changed.push(job.video);
             }
             JobResult::Renditions(renditions) if is_transcode => {
@@ -409,13 +411,16 @@ impl Oracle {
                 if is_transcode && self.media(job.video)?.status == Status::Processing {
                     self.media(job.video)?.status = Status::Failed(reason.clone());
                 }
-                if job.task != Task::Cover {
+                let is_chosen = self.processing.chosen_covers.contains(&job);
+                if job.task != Task::Cover || (self.level >= 15 && !is_chosen) {
+                    self.processing.failed.retain(|it| *it != job);
                     self.processing.failed.push(job);
                 }
             }
             _ => return Err(Rejection::JobTaken),
         }
         self.processing.jobs.remove(&job);
+        self.processing.chosen_covers.retain(|it| *it != job);
         if !matches!(result, JobResult::Failed(_)) {
             self.queue_transcript(job.video);
         }

@@ -10,8 +10,8 @@ use model::engine::record::Video;
 use model::id::VideoId;
 use model::moderation::copies::{self, Fingerprint, FrameHash};
 use model::video;
-use model::video::details;
 use model::video::job::{self, FinishJob, JobId, JobResult, RenewJob, Task};
+use model::video::{details, remake};
 use tokio::time::sleep;
 
 use super::MediaJobs;
@@ -155,7 +155,11 @@ impl Worker {
     ) -> Result<Result<JobResult, ProcessError>> {
         let processor = &self.shared.processor;
         Ok(match job.task {
-            Task::Cover => processor.cover(video, cover_ms).await.map(JobResult::Cover),
+            Task::Cover => {
+                let earlier_ms = remake::cover_frame(&self.shared.read().await?.view, job.video)?;
+                let made = processor.cover(video, cover_ms.or(earlier_ms)).await;
+                made.map(JobResult::Cover)
+            }
             Task::Transcode | Task::Backfill => {
                 let source = self.source_of(video).await?;
                 let made = processor

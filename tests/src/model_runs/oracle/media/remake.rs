@@ -52,6 +52,9 @@ impl Oracle {
                 processing.failed.retain(|it| *it != later);
             }
         }
+        if !processing.jobs.contains_key(&job(task)) {
+            processing.chosen_covers.retain(|it| *it != job(task));
+        }
         if task != Task::Downscale {
             processing.jobs.entry(job(task)).or_default();
         } else if media.is_current {

@@ -1,6 +1,7 @@
 //! Renditions that are made again: with fewer bytes for a popular video, or after their loss.
 use std::path::PathBuf;
 
+use harness::client::Login;
 use harness::cluster::Node;
 use harness::tier;
 use harness::wait::{self, TIMEOUT};
@@ -17,18 +18,19 @@ use crate::video::playback::run;
 const CLIP: &str = "-v error -f lavfi -i testsrc2=s=320x320:r=10:d=2.5,noise=alls=40:allf=t \
                     -pix_fmt yuv420p -c:v libx264 -preset ultrafast -b:v 2M clip.mkv";
 
-/// Returns a site with one video that has its two renditions.
-async fn converted() -> Option<(Cluster, Value)> {
+/// Returns a site with one video that has its two renditions, and its author.
+async fn converted() -> Option<(Cluster, Value, Login)> {
     let ffmpeg = tier::require("ffmpeg")?;
     let cluster = Cluster::start(1).await;
     let node = &cluster.nodes[0];
     run(&ffmpeg, CLIP, cluster.dir.path()).await;
     let clip = std::fs::read(cluster.dir.path().join("clip.mkv")).expect("a clip");
-    publish(node, &node.client().register("anna").await, clip).await;
+    let author = node.client().register("anna").await;
+    publish(node, &author, clip).await;
     until_all_jobs_finish(node).await;
     let video = feed(node).await.remove(0);
     assert_eq!(widths(&video), [320, 240], "{video}");
-    Some((cluster, video))
+    Some((cluster, video, author))
 }
 
 fn widths(video: &Value) -> Vec<u64> {
@@ -70,7 +72,7 @@ async fn until_nothing_is_missing(node: &Node) {
 
 #[tokio::test]
 async fn slow_a_popular_video_gets_a_smaller_file_and_its_viewers_keep_the_old_one() {
-    let Some((cluster, before)) = converted().await else {
+    let Some((cluster, before, _)) = converted().await else {
         return;
     };
     let node = &cluster.nodes[0];
@@ -116,8 +118,31 @@ async fn slow_a_popular_video_gets_a_smaller_file_and_its_viewers_keep_the_old_o
 }
 
 #[tokio::test]
+async fn slow_a_lost_cover_shows_the_chosen_frame_again() {
+    let Some((cluster, video, author)) = converted().await else {
+        return;
+    };
+    let node = &cluster.nodes[0];
+    let cover = async || download(&feed(node).await[0]["cover_url"]).await;
+    let first = cover().await;
+    let route = format!("PUT /videos/{}/cover", video["id"].as_str().expect("an id"));
+    let choice = json!({"time_ms": 2_000});
+    let (status, body) = node.client().v1(&author.token, &route, choice).await;
+    assert_eq!(status, 202, "{body}");
+    until_all_jobs_finish(node).await;
+    let chosen = cover().await;
+    assert!(chosen != first);
+
+    std::fs::remove_file(stored(&cluster, &chosen)).expect("deleted");
+    until_nothing_is_missing(node).await;
+    assert!(stored(&cluster, &chosen).is_file());
+    assert!(cover().await == chosen);
+    cluster.verify().await;
+}
+
+#[tokio::test]
 async fn slow_lost_files_are_made_again_only_from_an_intact_source() {
-    let Some((cluster, video)) = converted().await else {
+    let Some((cluster, video, _)) = converted().await else {
         return;
     };
     let node = &cluster.nodes[0];
