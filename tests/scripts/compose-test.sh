@@ -36,11 +36,15 @@ build_image() {
     deploy/notices.sh >"$home/context/THIRD-PARTY-NOTICES"
     # Only a release has RocksDB linked in.
     library=$(ldd "$1" | sed -n 's|^[[:space:]]*\(/.*/librocksdb[^ ]*\).*|\1|p')
-    [ -z "$library" ] || cp "$library" "$home/context/librocksdb.so"
+    if [ -n "$library" ]; then
+        cp "$library" "$home/context/librocksdb.so"
+        # The image's user cannot read root's home.
+        patchelf --replace-needed "$library" /usr/local/lib/librocksdb.so "$home/context/yin"
+    fi
     {
         printf 'FROM scratch AS build\nCOPY yin /usr/local/bin/yin\nCOPY THIRD-PARTY-NOTICES /usr/share/doc/yin/\n'
         sed -n '/^FROM debian/,$p' deploy/Dockerfile
-        [ -z "$library" ] || echo "COPY librocksdb.so $library"
+        [ -z "$library" ] || echo "COPY librocksdb.so /usr/local/lib/"
     } >"$home/context/Dockerfile"
     podman build --quiet --layers --format docker --network host --tag yin-under-test "$home/context"
     podman image prune --force >/dev/null
