@@ -7,7 +7,7 @@ import { WebKit } from "./webkit/browser.mjs";
 
 export { need };
 
-const { chromium, firefox } = need("playwright-core");
+const { chromium } = need("playwright-core");
 
 export const PHONE = { viewport: { width: 390, height: 844 }, isMobile: true, hasTouch: true };
 export const DESKTOP = { viewport: { width: 1280, height: 800 } };
@@ -56,6 +56,7 @@ export async function openBrowser(program, ...flags) {
   if (program === "webkit") return new WebKit();
   if (/firefox[^/]*$/.test(program)) {
     // Without this channel, Playwright expects a Firefox of its own.
+    const { firefox } = need("playwright-for-firefox");
     return firefox.launch({ executablePath: program, channel: "moz-firefox" });
   }
   return chromium.launch(chromiumOptions(program, flags));
@@ -356,7 +357,7 @@ export class Person {
   }
 
   get usesFirefox() {
-    return this.context.browser().browserType() === firefox;
+    return this.context.browser().browserType().name() === "firefox";
   }
 
   /** `statuses` are the HTTP errors that the story has provoked. Browsers log each as an error. */
