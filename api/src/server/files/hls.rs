@@ -12,7 +12,7 @@ use api_video::delivery::playlist::{Name, Playlists, Variant};
 use api_video::delivery::slice::{MediaFile, Owner};
 use axum::response::Response;
 use bytes::Bytes;
-use futures_util::future::try_join_all;
+use futures_util::future::join_all;
 use http::{HeaderMap, HeaderValue, Method};
 use model::id::VideoId;
 use model::privacy::visibility::{self, Context};
@@ -126,7 +126,10 @@ impl Playlist<'_> {
                 reads.push(read_variant(request, self.video, rendition, fragments));
             }
         }
-        let variants: Option<Vec<_>> = try_join_all(reads).await?.into_iter().collect();
+        // Until the state drops a lost rendition, players get the others.
+        let mut read = join_all(reads).await;
+        read.retain(|it| !it.as_ref().is_err_and(|it| it.code == Code::FileNotFound));
+        let variants = read.into_iter().collect::<Result<Option<Vec<_>>, _>>()?;
         let Some(text) = variants.and_then(|it| self.text(&it)) else {
             return Ok(None);
         };

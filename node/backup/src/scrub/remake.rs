@@ -16,7 +16,7 @@ use yin_data::bucket::MonitoredBucket;
 use super::Scrub;
 use crate::throttle::Throttle;
 
-/// When a file that cannot be made is examined again. Its source may be back by then, or a transcoder may have started.
+/// When a file that cannot be made is examined again. Its source may be back by then.
 const EXAMINE_AFTER: Duration = Duration::from_secs(20);
 /// When a file whose job was queued is examined again, if it is still lost.
 const REPEAT_AFTER: Duration = Duration::from_hours(1);

@@ -176,7 +176,7 @@ impl Integrity {
         } else if is_healing {
             warnings.push(format!(
                 "files of videos or images are missing or corrupt ({}), and are being made again from their sources. \
-                 `yin jobs` shows the progress",
+                 That needs a node that transcodes; `yin jobs` shows the progress",
                 count(&record.lost)
             ));
         } else if let Some(bucket) = bucket {

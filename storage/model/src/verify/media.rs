@@ -68,6 +68,20 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         let video = key::VideoById { video: key.video };
         audit.expect_that(&key, &video, "a video", |_| true)?;
     }
+    for entry in audit.view.list::<key::ReplacedBlob>((), None) {
+        let (key::ReplacedBlob { key }, _) = entry?;
+        absent(audit, &key::UsedBlob { key: key.clone() })?;
+        absent(audit, &key::UsedAvatar { key: key.clone() })?;
+        absent(audit, &key::RetiredBlob { key })?;
+    }
+    cover_frames(audit)?;
+    examined(audit)?;
+    optimized(audit)?;
+    verified(audit)?;
+    captions(audit)
+}
+
+fn cover_frames<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list((), None) {
         let (key @ key::CoverFrame { video }, _) = entry?;
         let claim = "a video with a cover";
@@ -75,16 +89,7 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
             !it.cover.key.is_empty() && it.access.state != VideoState::Deleted
         })?;
     }
-    for entry in audit.view.list::<key::ReplacedBlob>((), None) {
-        let (key::ReplacedBlob { key }, _) = entry?;
-        absent(audit, &key::UsedBlob { key: key.clone() })?;
-        absent(audit, &key::UsedAvatar { key: key.clone() })?;
-        absent(audit, &key::RetiredBlob { key })?;
-    }
-    examined(audit)?;
-    optimized(audit)?;
-    verified(audit)?;
-    captions(audit)
+    Ok(())
 }
 
 fn examined<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {

@@ -262,29 +262,34 @@ fn held(view: &impl View, id: JobId, lease: u64) -> Result<Job, Error> {
     Ok(job.ok_or(Rejection::JobTaken)?)
 }
 
+/// Keeps a job from being queued again until an operator repeats it. After a failed choice of a cover, the old one stays,
+/// and there is nothing to repeat.
+fn record_failure(tx: &mut Transaction<'_, impl View>, id: JobId, is_chosen: bool, reason: &str) {
+    let JobId { video, task, .. } = id;
+    let is_automatic_cover = task == Task::Cover && !is_chosen && tx.has_v0_14();
+    if tx.has_v0_10() && (task.is_repeatable() || is_automatic_cover) {
+        tx.db
+            .put(&key::FailedJob { video, task }, &reason.to_owned());
+    }
+}
+
 /// Deletes a job, and stores its result in the video.
 fn finish(tx: &mut Transaction<'_, impl View>, id: JobId, result: JobResult) -> Result<(), Error> {
-    let video = id.video;
+    let JobId { video, task, .. } = id;
     let key = key::VideoById { video };
     let record = tx.db.read(&key)?;
     let mut record =
         record.ok_or_else(|| Fault(format!("video {video} has a job but no record")))?;
     let chosen_ms = get(&tx.db, id)?.and_then(|it| it.cover_ms);
     tx.db.delete(&id.key());
-    let task = id.task;
     let is_transcode = matches!(task, Task::Transcode | Task::Backfill);
     let is_awaited = is_transcode
         && record
             .media
             .as_ref()
             .is_some_and(|it| it.status == Status::Processing);
-    // The record keeps a lost cover from being tried again and again. After a failed choice, the old cover stays.
-    let is_automatic_cover = task == Task::Cover && chosen_ms.is_none() && tx.has_v0_14();
-    if let JobResult::Failed(reason) = &result
-        && tx.has_v0_10()
-        && (task.is_repeatable() || is_automatic_cover)
-    {
-        tx.db.put(&key::FailedJob { video, task }, reason);
+    if let JobResult::Failed(reason) = &result {
+        record_failure(tx, id, chosen_ms.is_some(), reason);
     }
     match (task, result, &mut record.media) {
         (Task::Cover, JobResult::Cover(cover), _) => {

@@ -20,7 +20,6 @@ use crate::error::{Fault, Rejection};
 use crate::id::VideoId;
 use crate::moderation;
 use crate::privacy::visibility::VideoState;
-use crate::time::{self, Timestamp};
 use crate::video::job::{self, Task};
 use crate::video::media::{self, Status};
 use crate::video::{self, BlobRef, original, replaced};
@@ -42,13 +41,8 @@ pub struct Derivation {
     pub source: BlobRef,
 }
 
-/// Returns how the blob `key` can be made again. Returns `None` if it has no source, if its job has failed, or if no node
-/// transcodes.
+/// Returns how the blob `key` can be made again. Returns `None` if it has no source, or if its job has failed.
 pub fn derivation(view: &impl View, key: &str) -> Result<Option<Derivation>, Fault> {
-    derivation_at(view, key, time::request_time(view)?)
-}
-
-fn derivation_at(view: &impl View, key: &str, now: Timestamp) -> Result<Option<Derivation>, Fault> {
     let Some(video) = view.read(&key::UsedBlob { key: key.into() })? else {
         return Ok(None);
     };
@@ -56,9 +50,7 @@ fn derivation_at(view: &impl View, key: &str, now: Timestamp) -> Result<Option<D
     let Some((task, source)) = source_of(&record, key) else {
         return Ok(None);
     };
-    let can_run = level::of(view)? >= level::V0_14
-        && job::has_transcoder(view, now)?
-        && !view.has(&key::FailedJob { video, task })?;
+    let can_run = level::of(view)? >= level::V0_14 && !view.has(&key::FailedJob { video, task })?;
     Ok(can_run.then(|| Derivation {
         video,
         task,
@@ -111,7 +103,7 @@ pub(crate) fn set_cover_frame(
 
 impl RemakeFile {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let found = derivation_at(&tx.db, &self.key, tx.request_time)?;
+        let found = derivation(&tx.db, &self.key)?;
         let Derivation { video, task, .. } = found.ok_or(Rejection::JobTaken)?;
         let mut record = video::named(&tx.db, video)?;
         let author = record.author;

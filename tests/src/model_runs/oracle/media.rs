@@ -74,7 +74,7 @@ impl Oracle {
                 actor.and_then(|actor| self.consent(actor, it.video, time))
             }
             Operation::ConfirmRenditions(it) => self.confirm_renditions(it.video, now, time),
-            Operation::RemakeFile(it) => self.remake(&it.key, now, time),
+            Operation::RemakeFile(it) => self.remake(&it.key, now),
             Operation::AnnounceTranscoder(it) => {
                 let until = if it.is_available {
                     time + 3 * MINUTE_MS

@@ -16,11 +16,10 @@ impl Video {
 }
 
 impl Oracle {
-    pub(super) fn remake(&mut self, key: &str, now: u64, time: u64) -> Result<(), Rejection> {
-        let has_transcoder = self.has_transcoder(time);
+    pub(super) fn remake(&mut self, key: &str, now: u64) -> Result<(), Rejection> {
         let mut videos = self.videos.iter_mut();
         let video = videos.find(|it| it.derived_files().any(|it| it == key));
-        let video = video.filter(|it| has_transcoder && it.access.state != VideoState::Deleted);
+        let video = video.filter(|it| it.access.state != VideoState::Deleted);
         let video = video.ok_or(Rejection::JobTaken)?;
         let media = video.media.as_mut().filter(|it| it.status == Status::Ready);
         let media = media.ok_or(Rejection::JobTaken)?;

@@ -3,6 +3,7 @@ use std::path::PathBuf;
 
 use harness::client::Login;
 use harness::cluster::Node;
+use harness::process::words;
 use harness::tier;
 use harness::wait::{self, TIMEOUT};
 use reqwest::{Method, Url};
@@ -62,11 +63,15 @@ fn stored(cluster: &Cluster, bytes: &[u8]) -> PathBuf {
     panic!("no file has these {} bytes", bytes.len());
 }
 
-async fn until_nothing_is_missing(node: &Node) {
+async fn until_the_bucket_is_complete(node: &Node) {
     wait::until("a complete bucket", 5 * TIMEOUT, || async {
         admin(node, &["verify", "--blobs", "--hashes"]).await.ok()
     })
     .await;
+}
+
+async fn until_nothing_is_missing(node: &Node) {
+    until_the_bucket_is_complete(node).await;
     until_all_jobs_finish(node).await;
 }
 
@@ -137,6 +142,38 @@ async fn slow_a_lost_cover_shows_the_chosen_frame_again() {
     until_nothing_is_missing(node).await;
     assert!(stored(&cluster, &chosen).is_file());
     assert!(cover().await == chosen);
+    cluster.verify().await;
+}
+
+#[tokio::test]
+async fn slow_without_a_transcoder_a_video_plays_from_the_renditions_that_are_left() {
+    let Some((mut cluster, video, _)) = converted().await else {
+        return;
+    };
+    let largest = stored(&cluster, &download(&video["play_url"]).await);
+    cluster.stop(0).await;
+    std::fs::remove_file(largest).expect("deleted");
+    std::fs::remove_dir_all(cluster.nodes[0].data.join("cache")).expect("deleted");
+    cluster.nodes[0].extra = words(&["--media-jobs-max", "0"]);
+    cluster.run(0);
+    let node = &cluster.nodes[0];
+    node.ready().await;
+
+    let playlist = last_url(&video["hls_url"], ".m3u8").await;
+    let segment = last_url(&playlist, ".mp4").await;
+    assert!(contains(&download(&segment).await, "moof"));
+    until_the_bucket_is_complete(node).await;
+    let video = feed(node).await.remove(0);
+    assert_eq!(widths(&video), [240]);
+    assert!(contains(&download(&video["play_url"]).await, "avc1"));
+
+    cluster.stop(0).await;
+    cluster.nodes[0].extra.clear();
+    cluster.run(0);
+    let node = &cluster.nodes[0];
+    node.ready().await;
+    until_all_jobs_finish(node).await;
+    assert_eq!(widths(&feed(node).await[0]), [320, 240]);
     cluster.verify().await;
 }
 
