@@ -22,6 +22,9 @@ const OUTSIDER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 10);
 const LOGIN: &str = "/douyin/user/login/";
 /// The measured user uploads more often than a person does.
 const MANY_UPLOADS: &str = "[api.limits]\nupload_per_user = { per_second = 0, burst = 0 }\n";
+const HALF_UPLOAD: &str = "half an upload";
+/// Half of the default of `api.upload.parallel_max`. The node closes the connections of all further ones.
+const UPLOADS_OF_ONE_CLIENT: usize = 32;
 const SAMPLES: usize = 41;
 const VIDEO_BYTES: u32 = 20_000_000;
 
@@ -135,7 +138,7 @@ fn hostile_texts(outsider: &Login, partner: &Login, video: &str) -> [(&'static s
         ("half a head", "GET /douyin/feed/ HTTP/1.1\r\nHo".to_owned()),
         ("half a login", post(LOGIN, form, "username=a")),
         (
-            "half an upload",
+            HALF_UPLOAD,
             post("/douyin/publish/action/", multipart, &upload.concat()),
         ),
         ("idle", get("/healthz")),
@@ -207,7 +210,12 @@ async fn beside_ten_thousand_connections_others_are_at_most_twice_as_slow() {
              /healthz within {health:.1?}"
         );
         // The node rejects most logins and uploads of one client, and closes their connections.
-        assert!(open > 100, "the crowd was gone before it was measured");
+        let open_min = if kind == HALF_UPLOAD {
+            UPLOADS_OF_ONE_CLIENT
+        } else {
+            1_000
+        };
+        assert!(open > open_min, "the crowd was gone before it was measured");
         let is_slow = alone.iter().zip(beside).any(|(one, two)| two > 2 * *one);
         if is_slow || health > Duration::from_millis(100) {
             harmful.push(kind);
