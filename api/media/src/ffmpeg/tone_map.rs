@@ -8,8 +8,6 @@ use std::path::Path;
 use super::error::TranscodeError;
 use super::transcoder::ScratchFile;
 
-/// Entries along each axis of the table.
-const SIZE: u16 = 33;
 /// HDR reference white (ITU-R BT.2408), which SDR white corresponds to.
 const WHITE_NITS: f64 = 203.0;
 /// The nominal peak of HLG. Anything brighter is clipped.
@@ -67,15 +65,25 @@ impl Transfer {
         light.map(|value| (value * factor).powf(1.0 / 2.4))
     }
 
+    /// Returns the entries along each axis of the table. PQ needs more, because SDR takes less of its range: with 33,
+    /// a colour is off by 4 of 255 on average, and with 49 by 2.6.
+    fn table_size(self) -> u32 {
+        match self {
+            Self::Pq => 49,
+            Self::Hlg => 33,
+        }
+    }
+
     /// Returns the table in the `.cube` format, in which red changes fastest.
     fn cube(self) -> String {
-        let rows = (0..SIZE.pow(3)).map(|index| {
-            let steps = [index % SIZE, index / SIZE % SIZE, index / SIZE / SIZE];
+        let size = self.table_size();
+        let rows = (0..size.pow(3)).map(|index| {
+            let steps = [index % size, index / size % size, index / size / size];
             let [red, green, blue] =
-                self.to_sdr(steps.map(|it| f64::from(it) / f64::from(SIZE - 1)));
+                self.to_sdr(steps.map(|it| f64::from(it) / f64::from(size - 1)));
             format!("{red:.5} {green:.5} {blue:.5}\n")
         });
-        let header = format!("LUT_3D_SIZE {SIZE}\n");
+        let header = format!("LUT_3D_SIZE {size}\n");
         std::iter::once(header).chain(rows).collect()
     }
 }
