@@ -194,6 +194,13 @@ async fn run_histories(count: u64) -> BTreeSet<String> {
             history.step(&mut rng).await;
             seen.extend(history.check_statements().await);
         }
+        // Random steps hardly ever leave the video both restored and private.
+        for kind in ["unsuspend", "restore", "approve"] {
+            history.decide(kind, json!({})).await;
+            seen.extend(history.check_statements().await);
+        }
+        history.share_with("private").await;
+        seen.extend(history.check_statements().await);
     }
     seen
 }
