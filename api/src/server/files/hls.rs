@@ -119,22 +119,26 @@ impl Playlist<'_> {
             Name::Media(named, _) => tag(&it.file) == named,
             _ => self.name == Name::Multivariant,
         };
-        let mut reads = Vec::new();
-        for (rendition, fragments) in playlist::renditions(self.media.as_ref()) {
+        let read_each = |reads_all: bool| {
+            let renditions = playlist::renditions(self.media.as_ref()).enumerate();
             // The largest has the timeline.
-            if reads.is_empty() || is_named(rendition) {
-                reads.push(read_variant(request, self.video, rendition, fragments));
-            }
+            let needed = renditions.filter(|(at, it)| reads_all || *at == 0 || is_named(it.0));
+            let reads = needed.map(|(_, it)| read_variant(request, self.video, it.0, it.1));
+            join_all(Vec::from_iter(reads))
+        };
+        let mut read = read_each(false).await;
+        // While the state still names a lost rendition, players get the others.
+        let is_incomplete = read.iter().any(is_lost);
+        if is_incomplete {
+            read = read_each(true).await;
+            read.retain(|it| !is_lost(it));
         }
-        // Until the state drops a lost rendition, players get the others.
-        let mut read = join_all(reads).await;
-        read.retain(|it| !it.as_ref().is_err_and(|it| it.code == Code::FileNotFound));
         let variants = read.into_iter().collect::<Result<Option<Vec<_>>, _>>()?;
         let Some(text) = variants.and_then(|it| self.text(&it)) else {
             return Ok(None);
         };
         let keep = match self.name {
-            Name::Media(..) => request.keep.clone(),
+            Name::Media(..) if !is_incomplete => request.keep.clone(),
             Name::Multivariant if *request.keep != PRIVATE => PUBLIC_REVALIDATED,
             _ => REVALIDATED,
         };
@@ -168,6 +172,10 @@ impl Playlist<'_> {
             Name::Part(..) | Name::Cues(_) => None,
         }
     }
+}
+
+fn is_lost<T>(read: &Result<T, ApiError>) -> bool {
+    read.as_ref().is_err_and(|it| it.code == Code::FileNotFound)
 }
 
 /// Reads the index of a rendition as a player would, which usually caches its first segment too. Returns `None` as

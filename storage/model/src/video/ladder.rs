@@ -236,7 +236,8 @@ impl QueueJobs {
             .filter(|it| matches!(it.status, Status::Failed(_)))
         {
             media.status = Status::Processing;
-            tasks = vec![Task::Transcode];
+            tasks.retain(|it| *it == Task::Cover);
+            tasks.push(Task::Transcode);
             tx.db.put(&key::VideoById { video }, &record);
             tx.emit(Event::VideoEdited { video });
         }

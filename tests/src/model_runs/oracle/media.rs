@@ -294,7 +294,8 @@ impl Oracle {
             .map(|it| it.task)
             .collect();
         if restarts {
-            tasks = vec![Task::Transcode];
+            tasks.retain(|it| *it == Task::Cover);
+            tasks.push(Task::Transcode);
         } else if !it.repeats_failed
             && is_up
             && is_old

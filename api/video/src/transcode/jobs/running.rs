@@ -236,7 +236,8 @@ impl Entry {
         // The room that a waiting job has gained by an eviction is kept for it.
         others.retain(|it| it.phase != Phase::Waiting || it.rank.outclasses(own.rank));
         if !room.holds(least, others.iter().map(|it| &**it)) {
-            if others.is_empty() {
+            let freed_max: u64 = others.iter().map(|it| it.reserved.disk_bytes).sum();
+            if least.disk_bytes > room.disk_bytes.saturating_add(freed_max) {
                 return Err(Shortage::Disk(least.disk_bytes));
             }
             // One at a time, because that may suffice.
@@ -397,6 +398,17 @@ mod tests {
             let threads = entry.try_start(room(memory), may_use_threads);
             assert_eq!(threads, Ok(Some(expected)));
         }
+    }
+
+    #[test]
+    fn a_job_that_cannot_fit_on_the_disk_evicts_nothing() {
+        let running = Running::new(1, 1);
+        let background = claim(&running, Rank::Background, 1);
+        assert_eq!(background.try_start(room(800), true), Ok(Some(1)));
+        let mut upload = claim(&running, SHORT, 1);
+        upload.footprint.least.disk_bytes = 131;
+        assert_eq!(upload.try_start(room(800), true), Err(Shortage::Disk(131)));
+        assert_eq!(background.may_continue(room(800)), Ok(true));
     }
 
     #[test]

@@ -32,6 +32,8 @@ const URGENT: [Task; 5] = [
 const OPTIONAL: [Task; 2] = [Task::Refine, Task::Av1];
 /// A job that is too large for this node is reported at this age, because no other node has taken it.
 const REPORT_AFTER_MS: u64 = 60_000;
+/// A job that has waited this long for the largest rendition of its source takes a smaller one.
+const LARGEST_WAIT_MS: u64 = 3_600_000;
 /// The highest load for [`Lane::Short`], and for [`Lane::Express`] while disk space is short.
 const SHORT_LOAD_MS: u64 = 90_000;
 /// After this many other jobs in a row, a worker prefers a deferred one.
@@ -215,8 +217,8 @@ impl Scheduler {
                     .shortage(footprint.least)
                     .filter(|_| rank != Rank::Optional);
                 let is_hopeless = match shortage {
-                    // Nobody waits for it, and it starts by itself once the operator has made room.
-                    Some(Shortage::Disk(_)) if rank == Rank::Background => false,
+                    // It keeps no video from being published, and starts once the operator has made room.
+                    Some(Shortage::Disk(_)) if task != Task::Transcode => false,
                     Some(_) => self.oversized.is_hopeless(view, job, age_ms)?,
                     None => {
                         self.oversized.forget(job);
@@ -251,8 +253,9 @@ impl Scheduler {
         for (id, job) in jobs {
             // The lease of a running job expires while there is no leader.
             let is_free = job.valid_lease(now).is_none() && !self.running.has(|it, _| it == id);
-            if is_free && !awaits_source(view, id)? {
-                claimable.push((id, now.0.saturating_sub(job.queued.0)));
+            let age_ms = now.0.saturating_sub(job.queued.0);
+            if is_free && !awaits_source(view, id, age_ms)? {
+                claimable.push((id, age_ms));
             }
         }
         Ok(claimable)
@@ -277,7 +280,7 @@ fn footprint(view: &impl View, processor: &dyn Processor, job: JobId) -> Result<
 
 /// Returns whether a job would read the largest rendition of a video while that is being made again. It would get no
 /// file, or a smaller size.
-fn awaits_source(view: &impl View, job: JobId) -> Result<bool, Fault> {
+fn awaits_source(view: &impl View, job: JobId, age_ms: u64) -> Result<bool, Fault> {
     if !matches!(job.task, Task::Transcode | Task::Backfill | Task::Cover) {
         return Ok(false);
     }
@@ -297,7 +300,9 @@ fn awaits_source(view: &impl View, job: JobId) -> Result<bool, Fault> {
     };
     Ok(match media.renditions.is_empty() {
         true => media.status == Status::Processing && media.is_withheld(),
-        false => job::get(view, Task::Backfill.of(author, id))?.is_some(),
+        false => {
+            age_ms < LARGEST_WAIT_MS && job::get(view, Task::Backfill.of(author, id))?.is_some()
+        }
     })
 }
 
@@ -432,17 +437,18 @@ mod tests {
         let stored = records.map(|(video, it)| (VideoById { video }.encode(), Some(it.encode())));
         let mut memory = Memory::default();
         memory.commit(stored.into());
-        let waits = |memory: &Memory| {
+        let waits = |memory: &Memory, age_ms| {
             let cover = Task::Cover.of(source.author, source.video);
-            [id, cover].map(|it| awaits_source(memory, it).unwrap())
+            [id, cover].map(|it| awaits_source(memory, it, age_ms).unwrap())
         };
-        assert_eq!(waits(&memory), [false; 2]);
+        assert_eq!(waits(&memory, 0), [false; 2]);
         let backfill = QueuedJob {
             task: Task::Backfill,
             author: source.author,
             video: source.video,
         };
         memory.commit([(backfill.encode(), Some(job.encode()))].into());
-        assert_eq!(waits(&memory), [true; 2]);
+        assert_eq!(waits(&memory, 0), [true; 2]);
+        assert_eq!(waits(&memory, LARGEST_WAIT_MS), [false; 2]);
     }
 }
