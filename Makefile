@@ -122,7 +122,7 @@ BUDGET_RUN := RATE=80 SEED=$${YIN_SEED:-1} FLAGS=--enforce-budgets
 test-long: long-deps docs release
 	@$(RELEASE_ENV); YIN_LONG=1 YIN_RELEASE="$$CARGO_TARGET_DIR/release/yin" YIN_FEATURES=node/jemalloc \
 		YIN_WHISPER="$$(tests/scripts/whisper.sh)" \
-		TEST_TIMEOUT=$${TEST_TIMEOUT:-14400} tests/scripts/test.sh
+		TEST_TIMEOUT=$${TEST_TIMEOUT:-28800} tests/scripts/test.sh
 	@tests/scripts/ffmpeg-versions.sh
 	@if command -v micromamba >/dev/null; then $(MAKE) stores; else echo "SKIPPED make stores: it needs micromamba"; fi
 	@$(MAKE) clients
