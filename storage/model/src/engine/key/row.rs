@@ -2,7 +2,7 @@
 use super::part::part_from_text;
 use super::{row, tag};
 
-/// Declares the whole key space in one table.
+/// Declares kinds of keys, in the order of their tags.
 macro_rules! keys {
     ($(
         #[doc = $doc:literal]
@@ -29,8 +29,7 @@ macro_rules! keys {
             }
         )*
 
-        /// Every kind of key, in the order of tags.
-        pub const TABLE: &[Row] = &[$(
+        pub(super) const ROWS: &[Row] = &[$(
             Row {
                 tag: $name::TAG,
                 name: stringify!($name),
@@ -48,18 +47,7 @@ macro_rules! keys {
             }
         ),*];
 
-        /// Returns the row of the kind that `key` belongs to.
-        #[must_use]
-        pub fn row(key: &[u8]) -> Option<&'static Row> {
-            static ROWS: [Option<&Row>; tag::INDEXES] = Row::by_tag(TABLE);
-            ROWS[tag::index(key)]
-        }
-
-        /// Writes the record `value`, which is stored under `key`, to `out`, for example as JSON.
-        ///
-        /// # Errors
-        /// If the key is unknown, the record is corrupt, or `out` cannot represent it.
-        pub fn serialize_value<S: serde::Serializer>(key: &[u8], value: &[u8], out: S) -> Result<S::Ok, S::Error> {
+        pub(super) fn serialize<S: serde::Serializer>(key: &[u8], value: &[u8], out: S) -> Result<S::Ok, S::Error> {
             use serde::ser::{Error as _, Serialize as _};
             match tag::of(key) {
                 $($name::TAG => <$value as Record>::decode(value).map_err(S::Error::custom)?.serialize(out),)*
@@ -225,6 +213,10 @@ mod tests {
         0xfe01 Long { user: UserId, number: u64 } => () [User, Derived, Undone, List];
         /// The last possible tag.
         0xfeff Last { user: UserId, number: u64 } => () [User, Derived, Undone, OneList];
+    }
+
+    fn row(key: &[u8]) -> Option<&'static Row> {
+        Row::by_tag(ROWS)[tag::index(key)]
     }
 
     #[test]
