@@ -1,6 +1,7 @@
 // The private profile of the account that is logged in: the response of /v1/me.
 import { useEffect, useState } from "preact/hooks";
 
+import { isSuspended } from "./access.js";
 import { account, call } from "./account.js";
 import { accountStore, logicalTime } from "./changes.js";
 import { cacheUser } from "./records.js";
@@ -19,13 +20,20 @@ export function cacheMe(loaded, time = logicalTime()) {
   knownAt = time;
   if (!me.value) claimRoute();
   const { name } = cacheUser(loaded);
+  isSuspended.value = Boolean(loaded.suspended);
   me.value = loaded;
   if (name !== account.value.name) account.value = { ...account.value, name };
 }
 
 export async function loadMe() {
   const time = logicalTime();
-  cacheMe(await call("GET", "me"), time);
+  const loaded = await call("GET", "me");
+  if (!account.value || loaded.id === account.value.id) return cacheMe(loaded, time);
+  // The stored id is not that of the token. What the browser has kept under it belongs to somebody else.
+  const { token } = account.value;
+  account.value = null;
+  account.value = { id: loaded.id, name: loaded.name, token };
+  cacheMe(loaded);
 }
 
 /** Returns the last known profile (or `null`) and reloads it when the component appears. */
