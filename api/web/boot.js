@@ -11,6 +11,7 @@
     playback/av1.js playback/link.js playback/policy.js playback/scheduler.js playback/stream.js
     ui/cover.js ui/html.js ui/icon.js ui/later.js ui/modal.js ui/navigation.js ui/notice.js ui/share.js
     lib/direction.js lib/links.js lib/visits.js ui/avatar.js ui/scroll.js ui/subpage.js ui/text.js ui/theme.js
+    lib/access.js lib/plurals.js
   `
     .trim()
     .split(/\s+/);
@@ -41,6 +42,7 @@
   const importModule = (name) => import(folder + name);
   /** Whether the service worker has supplied this page, because the node has failed. */
   const isCopy = Boolean(document.querySelector("meta[name=yin-copy]"));
+  const isMembersOnly = Boolean(document.querySelector("meta[name=yin-access][content=members]"));
   /** A failed import is final, so this caches `names` and reloads. Only once: the network may not be the cause. */
   const recover = async (names, tries = 100) => {
     if (!tries) return;
@@ -105,7 +107,7 @@
   const loadFirst = async () => {
     globalThis.firstRequest = requestFirst();
     const { body } = globalThis.firstRequest;
-    while (kept("account") && modules.length > 0) {
+    while (kept("account") && !isMembersOnly && modules.length > 0) {
       const loaded = await Promise.race([body, new Promise((resolve) => setTimeout(resolve, LATE_MS))]);
       if (loaded) break;
       const staleness = (await fetch("v1/site", { method: "HEAD", cache: "no-store" })).headers.get(
@@ -170,7 +172,7 @@
 
   const [, video, search = ""] = location.hash.match(/^#\/video\/(\d+)(\?.*)?$/) ?? [];
   const key = new URLSearchParams(search).get("key");
-  const isFeed = video || /^(#\/?)?$/.test(location.hash);
+  const isFeed = (video || /^(#\/?)?$/.test(location.hash)) && (!isMembersOnly || kept("account"));
   const isPlaying = kept("autoplay") ?? !matchMedia("(prefers-reduced-motion: reduce)").matches;
   const path = video ? `videos/${video}` : "feeds/for-you";
   const query = key ? `?${new URLSearchParams({ key })}` : video ? "" : "?limit=10";

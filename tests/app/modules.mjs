@@ -2,6 +2,9 @@
 import { strict as assert } from "node:assert";
 import { readFile, readdir } from "node:fs/promises";
 
+import { faultOf } from "./translations.mjs";
+import { usable } from "../../api/web/lib/plurals.js";
+
 const WEB = new URL("../../api/web/", import.meta.url);
 
 /** boot.js must name all modules of the first screen. A missing one loads late, after the module that imports it. */
@@ -50,15 +53,14 @@ async function checkLaterModules() {
 async function checkTexts() {
   const read = (name) => readFile(new URL(name, WEB), "utf8");
   const english = JSON.parse(await read("locales/en.json"));
-  const placeholders = (text) => new Set(JSON.stringify(text).match(/\{\w+\}/g));
   for (const file of await readdir(new URL("locales", WEB))) {
     const [tag] = Intl.getCanonicalLocales(file.replace(/\.json$/, ""));
     assert.equal(file, `${tag}.json`, `rename locales/${file} to ${tag}.json`);
-    const categories = new Intl.PluralRules(tag).resolvedOptions().pluralCategories.sort();
     const source = await read(`locales/${file}`);
     const texts = Object.entries(JSON.parse(source));
-    // JSON.parse keeps only the last of two equal names.
-    const names = [...source.matchAll(/^ {2}"([^"]+)":/gm)].map(([, name]) => name);
+    // JSON.parse keeps only the last of two equal names. Translation tools choose their own indentation.
+    const indent = source.match(/^[ \t]+(?=")/m)?.[0];
+    const names = [...source.matchAll(new RegExp(`^${indent}"([^"]+)":`, "gm"))].map(([, name]) => name);
     assert.deepEqual(
       names.filter((name, at) => names.indexOf(name) < at),
       [],
@@ -66,11 +68,10 @@ async function checkTexts() {
     );
     for (const [name, text] of texts) {
       assert.ok(name in english, `${file}: en.json has no text ${name}`);
-      assert.deepEqual(placeholders(text), placeholders(english[name]), `${file}: the placeholders of ${name} differ`);
-      if (typeof text === "string") continue;
-      assert.deepEqual(Object.keys(text).sort(), categories, `${file}: ${name} needs the forms ${categories}`);
+      const fault = faultOf(text, english[name], tag);
+      assert.ok(!fault, `${file}: ${name} ${fault}`);
     }
-    console.log(`${file}: ${texts.length} of ${Object.keys(english).length} texts`);
+    console.log(`${file}: ${texts.filter(([, text]) => usable(text)).length} of ${Object.keys(english).length} texts`);
   }
   const files = (await readdir(WEB, { recursive: true })).filter(
     (name) => name.endsWith(".js") && name !== "worker.js",

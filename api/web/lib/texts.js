@@ -1,6 +1,8 @@
 // Translated texts. Each language is one file in `locales/`; the server fills its gaps with English.
+import { isMembersOnly } from "./access.js";
 import { fetchFile } from "./code.js";
 import { isolated } from "./direction.js";
+import { formOf, shownCount, usable } from "./plurals.js";
 import { Store, persistentStore } from "./store.js";
 import { clock } from "./times.js";
 
@@ -41,16 +43,32 @@ export function languageName(tag) {
   return new Intl.DisplayNames(tag, { type: "language" }).of(isOnly ? base : tag);
 }
 
-/** Returns a text. `values` replace its `{names}`, and `values.count` selects the plural form. */
+/**
+ * Returns a text. `values` replace its `{names}`, and `values.count` selects the plural form: with `values.short`, that
+ * of the shortened number. On a members-only site, the text `membersOnly.{name}` takes precedence.
+ */
 export function t(name, values = {}) {
-  let text = locale.value.texts[name];
-  if (typeof text !== "string") text = text[new Intl.PluralRules(language()).select(values.count)] ?? text.other;
-  return text.replace(/\{(\w+)\}/g, (_, value) => isolated(String(values[value])));
+  const { texts } = locale.value;
+  const isShortened = values.short !== undefined;
+  const count = isShortened ? shownCount(values.count, language()) : values.count;
+  const text = (isMembersOnly.value && texts[`membersOnly.${name}`]) || texts[name];
+  return formOf(text, language(), count, isShortened).replace(/\{(\w+)\}/g, (_, value) =>
+    isolated(String(values[value])),
+  );
 }
 
 /** Shortens a count: 12,345 is 12K or 1.2万. */
 export function short(count) {
   return new Intl.NumberFormat(language(), { notation: "compact" }).format(count);
+}
+
+/**
+ * Returns the word that follows a shortened `count`, such as "followers".
+ * @param {string} name
+ * @param {number} count
+ */
+export function unitOf(name, count) {
+  return t(name, { count, short: short(count) });
 }
 
 /** Returns a number of bytes with its decimal unit, such as "1.5 MB". */
@@ -95,6 +113,7 @@ export function explain(failure, quota) {
 
 function causeOf(failure) {
   if (failure.text) return t(failure.text);
+  if (failure.isExcluded) return t("suspended");
   if (failure.field === "scopes") return t("chooseScope");
   if (failure.isUpgrading || failure.status === 405) return t("upgrading");
   if (failure.field === "publish_at" && failure.status === 400) return t("schedule.passed");
@@ -126,6 +145,18 @@ function describeLimit(message) {
 async function loadLocale() {
   const wanted = () => matchLanguage([chosenLanguage.value, ...navigator.languages]);
   const tag = wanted();
-  const texts = (await globalThis.firstTexts?.[tag]) || JSON.parse(await fetchFile(`locales/${tag}.json`, true));
+  const texts = await loadTexts(tag);
+  const gaps = Object.keys(texts).filter((name) => !texts[name]);
+  const english = gaps.length > 0 && (await loadTexts("en"));
+  for (const name of gaps) texts[name] = english[name];
   if (tag === wanted()) locale.value = { tag, texts };
+}
+
+/**
+ * Returns the texts of a language. Those that its file leaves empty are `undefined`.
+ * @param {string} tag
+ */
+async function loadTexts(tag) {
+  const texts = (await globalThis.firstTexts?.[tag]) || JSON.parse(await fetchFile(`locales/${tag}.json`, true));
+  return Object.fromEntries(Object.entries(texts).map(([name, text]) => [name, usable(text)]));
 }

@@ -3,7 +3,7 @@ import { confirmRemoveFollower } from "./relations.js";
 import { account } from "../lib/account.js";
 import { isolated } from "../lib/direction.js";
 import { cacheUser, nameOf } from "../lib/records.js";
-import { short, t } from "../lib/texts.js";
+import { short, t, unitOf } from "../lib/texts.js";
 import { FollowButton } from "../ui/follow_button.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
@@ -42,7 +42,7 @@ function Rows({ user, kind }) {
       ${people.items.map(
         (person) => html`
         <${PersonRow} key=${person.id} user=${person}
-          detail=${!person.remote_url && `${short(person.follower_count)} ${t("followers", { count: person.follower_count })}`}>
+          detail=${!person.remote_url && `${short(person.follower_count)} ${unitOf("followers", person.follower_count)}`}>
           ${own !== person.id && html`<${FollowButton} user=${person} />`}
           ${
             own === user.id &&

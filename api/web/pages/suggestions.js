@@ -3,7 +3,7 @@ import { following } from "../feed/videos.js";
 import { account, isLoggedIn } from "../lib/account.js";
 import { cacheUser, useRecords } from "../lib/records.js";
 import { useStore } from "../lib/store.js";
-import { short, t } from "../lib/texts.js";
+import { short, t, unitOf } from "../lib/texts.js";
 import { FollowButton } from "../ui/follow_button.js";
 import { html } from "../ui/html.js";
 import { ListEnd, usePages } from "../ui/lists.js";
@@ -39,7 +39,7 @@ export function SuggestedPeople({ onFollow, children }) {
 /** @param {Props} props */
 export function FoundPerson({ user, onFollow }) {
   return html`
-    <${PersonRow} user=${user} detail="${short(user.follower_count)} ${t("followers", { count: user.follower_count })}">
+    <${PersonRow} user=${user} detail="${short(user.follower_count)} ${unitOf("followers", user.follower_count)}">
       ${user.id !== account.value?.id && html`<${FollowButton} user=${user} onFollow=${onFollow} />`}
     <//>
   `;

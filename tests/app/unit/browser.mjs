@@ -191,7 +191,7 @@ const globals = {
   clearInterval: (timer) => timers.delete(timer),
   addEventListener: (name, listener) => page.addEventListener(name, listener),
   dispatchEvent: (event) => page.dispatchEvent(event),
-  matchLanguage: () => "en",
+  matchLanguage: ([chosen]) => chosen ?? "en",
   navigator: { languages: ["en"] },
   location: { hash: "" },
   history: {
