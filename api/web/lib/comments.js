@@ -2,9 +2,17 @@
 import { read, readPage } from "./account.js";
 import { List } from "./list.js";
 import { cacheComment, change } from "./records.js";
+import { persistentStore } from "./store.js";
 
-/** Returns the comments of the video with this id: the pinned one, then the newest. */
-export function commentsOf(video) {
+/** @type {import("./store.js").Store<"top" | "newest">} The order that this browser prefers. */
+export const commentOrder = persistentStore("commentOrder", "newest");
+
+/**
+ * Returns the comments of the video with this id: the pinned one, then the newest or those with the most likes.
+ * @param {string} video
+ * @param {"top" | "newest"} [order]
+ */
+export function commentsOf(video, order = "newest") {
   const path = /** @type {const} */ (`videos/${video}/comments`);
   const rules = rulesOf(video);
   let pinned;
@@ -15,7 +23,8 @@ export function commentsOf(video) {
     if (comment.pinned) pinned = comment;
     return comment;
   };
-  return new List((cursor) => readPage(path, cursor), {
+  const query = order === "top" ? { sort: order } : {};
+  return new List((cursor) => readPage(path, cursor, query), {
     ...rules,
     keep,
     edits: { [`POST ${path}`]: (items, posted) => (posted.reply_to ? items : [cacheComment(posted), ...items]) },
@@ -52,6 +61,30 @@ export function repliesTo(video, comment) {
 export function ownRepliesTo(video, comment) {
   const add = (items, posted) => (posted.reply_to === comment ? [...items, cacheComment(posted)] : items);
   return new List(null, { ...rulesOf(video), edits: { [`POST videos/${video}/comments`]: add }, isLazy: true });
+}
+
+/**
+ * Returns the comments that the user writes from now on, newest first. Among the top comments, they could be on any page.
+ * @param {string} video
+ */
+export function ownCommentsOn(video) {
+  const rules = rulesOf(video);
+  const add = (items, posted) => (posted.reply_to ? items : [cacheComment(posted), ...items]);
+  // Only the list of all comments learns where the pin is.
+  const removes = { ...rules.removes, [`DELETE videos/${video}/comments/*/pin`]: (comment, id) => comment.id === id };
+  return new List(null, { ...rules, removes, edits: { [`POST videos/${video}/comments`]: add }, isLazy: true });
+}
+
+/**
+ * Returns `comments` in the order in which they were first passed, so that a reload moves none that the viewer has liked
+ * or is answering. `places` remembers that order. A pinned comment has no place yet.
+ * @template {{ id: string, pinned?: boolean }} T
+ * @param {T[]} comments
+ * @param {Map<string, number>} places
+ */
+export function inFirstOrder(comments, places) {
+  for (const { id, pinned } of comments) if (!pinned && !places.has(id)) places.set(id, places.size);
+  return comments.toSorted((one, other) => (places.get(one.id) ?? -1) - (places.get(other.id) ?? -1));
 }
 
 function rulesOf(video) {

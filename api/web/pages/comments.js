@@ -4,20 +4,31 @@ import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { account } from "../lib/account.js";
 import { markCommentRead } from "../lib/activity.js";
 import { onChanges } from "../lib/changes.js";
-import { commentsOf, ownRepliesTo, repliesTo, threadOf } from "../lib/comments.js";
+import {
+  commentOrder,
+  commentsOf,
+  inFirstOrder,
+  ownCommentsOn,
+  ownRepliesTo,
+  repliesTo,
+  threadOf,
+} from "../lib/comments.js";
 import { isOneWord } from "../lib/names.js";
 import { enqueue, isListed, newestId } from "../lib/outbox.js";
 import { likeComment } from "../lib/reactions.js";
 import { hostOf, knownUser, nameOf, useRecords } from "../lib/records.js";
 import { closePanel } from "../lib/route.js";
-import { keep, readStored } from "../lib/store.js";
+import { useFeature } from "../lib/site.js";
+import { keep, readStored, useStore } from "../lib/store.js";
 import { explain, short, t } from "../lib/texts.js";
 import { ago, moment } from "../lib/times.js";
 import { reloadVideo } from "../lib/video.js";
+import { useKept } from "../lib/visits.js";
 import { Avatar, hasPhoto } from "../ui/avatar.js";
 import { CompletingArea } from "../ui/completion.js";
 import { Composer } from "../ui/composer.js";
 import { FoldedText } from "../ui/folded.js";
+import { Choice } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { showDialog } from "../ui/later.js";
@@ -36,9 +47,10 @@ const UNFOLDED_MAX = 20;
 export function Comments({ video, linked }) {
   const panel = useRef(null);
   useRecords();
-  const comments = useKeptList(`comments ${video.id}`, () => commentsOf(video.id));
+  const hasOrders = useFeature("top_comments");
+  const isTop = useStore(commentOrder) === "top" && hasOrders;
+  const { comments, sorted } = useComments(video.id, isTop);
   const thread = useLinkedThread(video.id, linked?.video === video.id ? linked.comment : null);
-  const sorted = comments.items.toSorted((one, other) => +other.pinned - +one.pinned);
   const shown = joined(thread.items.slice(0, 1), sorted);
   const path = `videos/${video.id}/comments`;
   const unsent = useOutbox(path);
@@ -53,6 +65,7 @@ export function Comments({ video, linked }) {
     () => onChanges(["PUT videos/*/comments/*/pin"], () => panel.current?.querySelector(".scroll").scrollTo(0, 0)),
     [],
   );
+  useEffect(() => commentOrder.subscribe(() => panel.current.querySelector(".scroll").scrollTo(0, 0)), []);
   useEffect(() => {
     reloadVideo(video);
     const before = /** @type {HTMLElement} */ (document.activeElement);
@@ -62,7 +75,8 @@ export function Comments({ video, linked }) {
 
   const send = (text) => {
     const body = { text, reply_to: target?.id };
-    const after = comments.firstPage && !target ? newestId(shown) : undefined;
+    // The top comments may lack the newest one.
+    const after = comments.firstPage && !target && !isTop ? newestId(shown) : undefined;
     enqueue({ path, title: video.title, text, body, thread: target?.reply_to ?? target?.id, after });
     setTarget(null);
   };
@@ -72,6 +86,11 @@ export function Comments({ video, linked }) {
     <aside class="panel" aria-label=${t("comments")} tabindex="-1" ref=${panel}>
       <header>
         <h2>${t("comments")} <small>${short(video.comment_count)}</small></h2>
+        ${
+          hasOrders &&
+          video.comment_count > 1 &&
+          html`<${Choice} title=${t("commentOrder")} store=${commentOrder} options=${["top", "newest"]} nameOf=${(it) => t(`commentOrder.${it}`)} />`
+        }
         <button class="plain" aria-label=${t("close")} onClick=${closePanel}><${Icon} name="close" /></button>
       </header>
       <div class="scroll" tabindex="0" role="region" aria-label=${t("comments")}>
@@ -94,11 +113,25 @@ export function Comments({ video, linked }) {
           `,
           )}
         </ul>
-        <${ListEnd} ...${comments} />
+        <${ListEnd} ...${comments} key=${isTop} />
       </div>
       <${Writing} video=${video} target=${target} send=${send} isGone=${comments.failure?.isNotFound} onCancel=${() => setTarget(null)} />
     </aside>
   `;
+}
+
+/**
+ * Returns the list of a video's `comments`, and its items as they are shown.
+ * @param {string} video
+ * @param {boolean} isTop
+ */
+function useComments(video, isTop) {
+  const order = isTop ? "top" : "newest";
+  const comments = useKeptList(`comments ${video} ${order}`, () => commentsOf(video, order));
+  const written = useKeptList(`own comments ${video}`, () => ownCommentsOn(video));
+  const places = useKept(`places ${video} ${order}`, () => new Map());
+  const items = isTop ? joined(written.items, inFirstOrder(comments.items, places)) : comments.items;
+  return { comments, sorted: items.toSorted((one, other) => +other.pinned - +one.pinned) };
 }
 
 /** Like `useState`, for the comment that is being replied to. It is restored only together with a draft. */
