@@ -23,6 +23,11 @@ export function pushObstacle() {
   return Notification.permission === "denied" ? "pushBlocked" : undefined;
 }
 
+/** Returns whether push is off, and a tap could turn it on. */
+export function canOfferPush() {
+  return Boolean(site.value?.push_public_key) && !pushObstacle() && !pushEndpoint.value;
+}
+
 /** Call this in a tap: the browser may request permission. */
 export async function setPush(isOn) {
   if (isOn) return (await Notification.requestPermission()) === "granted" && subscribe();

@@ -1,4 +1,4 @@
-// Likes, bookmarks, reposts and follows. They are shown at once, and reverted if the cluster rejects them.
+// Likes, bookmarks, reposts, follows and alerts. They are shown at once, and reverted if the cluster rejects them.
 import { asUser, call, inOrder, isLoggedIn } from "./account.js";
 import { announce } from "./changes.js";
 import { newKey } from "./keys.js";
@@ -37,6 +37,15 @@ export function follow(user, isFollowed) {
   return react(user, "requested", isFollowed, null, path, "logInTo.follow");
 }
 
+/**
+ * Turns the alerts for the new videos of a followed user on or off.
+ * @param {Schemas["User"]} user
+ * @param {boolean} isOn
+ */
+export function setAlerts(user, isOn) {
+  return react(user, "alerts", isOn, null, `users/${user.id}/alerts`, "logInTo.follow");
+}
+
 /** For each record and flag with requests in progress: their number, and the fields as the cluster has them. */
 const pending = new WeakMap();
 
@@ -58,7 +67,9 @@ async function react(record, flag, isOn, count, path, reason) {
   change(record, withFlag(record, isOn), { isPending: true });
   // The key prevents a delayed attempt from restoring a like that was removed since.
   const send = () => call(isOn ? "PUT" : "DELETE", /** @type {any} */ (path), { key: newKey() });
-  const response = await inOrder(path, () => asUser(send)).catch((failure) => showNotice(explain(failure)));
+  // Alerts need the follow, which may still be on its way.
+  const queue = path.replace(/alerts$/, "follow");
+  const response = await inOrder(queue, () => asUser(send)).catch((failure) => showNotice(explain(failure)));
   if (response) state.stored = withFlag(state.stored, isOn);
   else state.hasFailed = true;
   if (--state.requests > 0) return;

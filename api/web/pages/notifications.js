@@ -3,11 +3,11 @@ import { useEffect, useState } from "preact/hooks";
 
 import { account, call } from "../lib/account.js";
 import { activity, routeOf } from "../lib/activity.js";
-import { closeNotifications, pushEndpoint, pushObstacle, setPush } from "../lib/push.js";
+import { closeNotifications, pushEndpoint, pushObstacle } from "../lib/push.js";
 import { nameOf, useRecords } from "../lib/records.js";
-import { site } from "../lib/site.js";
-import { useStore } from "../lib/store.js";
-import { explain, locale, short, t, term } from "../lib/texts.js";
+import { site, useFeature } from "../lib/site.js";
+import { keep, readStored, useStore } from "../lib/store.js";
+import { locale, short, t, term } from "../lib/texts.js";
 import { ago } from "../lib/times.js";
 import { isVeiled } from "../lib/video.js";
 import { useKept } from "../lib/visits.js";
@@ -18,9 +18,9 @@ import { Switch } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Empty, ListEnd, useKeptList } from "../ui/lists.js";
-import { showNotice } from "../ui/notice.js";
 import { RemoteTag } from "../ui/person.js";
 import { Preferences } from "../ui/preferences.js";
+import { PushOffer, changePush } from "../ui/push_offer.js";
 import { BackButton } from "../ui/subpage.js";
 import { UserLine } from "../ui/text.js";
 
@@ -33,13 +33,20 @@ const KINDS = {
   follow: "person",
   follow_request: "person",
   follow_accepted: "person",
+  post: "bell",
   upload: "film",
   moderation: "shield",
   alert: "warning",
 };
-const PREFERENCES = ["likes", "comments", "replies", "mentions", "follows", "uploads"];
+const PREFERENCES = ["likes", "comments", "replies", "mentions", "follows", "posts", "uploads"];
+const OFFER_DISMISSED = "pushOfferDismissed";
 
 export function Activity() {
+  const [isDismissed, setDismissed] = useState(() => readStored(OFFER_DISMISSED));
+  const dismiss = () => {
+    keep(OFFER_DISMISSED, true);
+    setDismissed(true);
+  };
   return html`
     <section class="conversation activity" aria-labelledby="activity-title">
       <header class="bar">
@@ -49,7 +56,10 @@ export function Activity() {
           <${Icon} name="settings" />
         </a>
       </header>
-      <div class="scroll"><${List} /></div>
+      <div class="scroll">
+        ${!isDismissed && html`<${PushOffer} text=${t("pushOffer.activity")} onDismiss=${dismiss} />`}
+        <${List} />
+      </div>
     </section>
   `;
 }
@@ -148,12 +158,10 @@ export function NotificationSettings() {
   const isOn = Boolean(useStore(pushEndpoint));
   const [wanted, setWanted] = useState(null);
   const obstacle = pushObstacle();
+  const hasAlerts = useFeature("alerts");
   const change = async (isOn) => {
     setWanted(isOn);
-    // The browser's own errors have no status.
-    await setPush(isOn).catch((failure) =>
-      showNotice(failure.status === undefined ? t("pushFailed") : explain(failure)),
-    );
+    await changePush(isOn);
     setWanted(null);
   };
   return html`
@@ -166,6 +174,6 @@ export function NotificationSettings() {
       </div>
     `
     }
-    <${Preferences} path="me/notification-preferences" names=${PREFERENCES} />
+    <${Preferences} path="me/notification-preferences" names=${PREFERENCES.filter((it) => it !== "posts" || hasAlerts)} />
   `;
 }

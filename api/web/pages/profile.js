@@ -1,18 +1,20 @@
 // A user's profile with a grid of videos, and the same videos as a feed.
 import { useEffect, useState } from "preact/hooks";
 
+import { Bell, OfferAfterBell } from "./alerts.js";
 import { Grid, Playlist } from "./grid.js";
 import { People } from "./people.js";
 import { feedItem } from "./reach.js";
 import { block, userItems } from "./relations.js";
 import { Suspension } from "./suspension.js";
 import { profileVideos, videosAt } from "../feed/videos.js";
+import { isMembersOnly } from "../lib/access.js";
 import { account, read } from "../lib/account.js";
 import { notices } from "../lib/notices.js";
 import { cacheUser, hostOf, knownUser, nameOf, useRecords } from "../lib/records.js";
 import { decoded, go, route } from "../lib/route.js";
 import { useStore } from "../lib/store.js";
-import { explain, short, t } from "../lib/texts.js";
+import { explain, short, t, unitOf } from "../lib/texts.js";
 import { Avatar } from "../ui/avatar.js";
 import { CodesReminder } from "../ui/codes.js";
 import { FollowButton } from "../ui/follow_button.js";
@@ -57,7 +59,7 @@ export function Profile({ id, tab = "video" }) {
     <div class="page profile">
       ${own === id ? html`<${Suspension} />` : html`<div class="bar"><${BackButton} parent="/" /></div>`}
       <${Head} user=${user} isOwn=${own === id} />
-      ${own === id && html`<${CodesReminder} />`}
+      ${own === id ? html`<${CodesReminder} />` : html`<${OfferAfterBell} user=${user} />`}
       ${
         own === id &&
         requests > 0 &&
@@ -76,6 +78,7 @@ export function Profile({ id, tab = "video" }) {
 function cacheProfile(user) {
   user.fediverse_address ??= null;
   user.messages_restricted ??= false;
+  user.alerts ??= false;
   return cacheUser(user);
 }
 
@@ -169,7 +172,7 @@ function Head({ user, isOwn }) {
       <div class="about">
         <${UserLine} as="h1" text=${nameOf(user)} />
         <p class="handle"><${UserLine} text="@${user.name}" />${tags.map((tag) => html` <span class="tag">${t(tag)}</span>`)}</p>
-        ${user.fediverse_address && html`<${Address} address=${user.fediverse_address} />`}
+        ${user.fediverse_address && !isMembersOnly.value && html`<${Address} address=${user.fediverse_address} />`}
       </div>
       ${!user.remote_url && html`<${Counters} user=${user} />`}
       ${user.bio && html`<${UserText} class="bio" text=${compact(user.bio)} ...${user.remote_url && NO_NAMES} />`}
@@ -213,7 +216,7 @@ function Relation({ user }) {
   }
   if (user.remote_url)
     return html`<a class="button" href=${user.remote_url} target="_blank" rel="noopener nofollow ugc">${t("fediverse.originalProfile")}</a>`;
-  return html`<${FollowButton} user=${user} />${!user.messages_restricted && chat(t("message"))}`;
+  return html`<${FollowButton} user=${user} /><${Bell} user=${user} />${!user.messages_restricted && chat(t("message"))}`;
 }
 
 function Address({ address }) {
@@ -238,7 +241,7 @@ function compact(bio) {
 }
 
 function Stat({ name, count }) {
-  return html`<b>${short(count)}</b> ${t(name, { count })}`;
+  return html`<b>${short(count)}</b> ${unitOf(name, count)}`;
 }
 
 /** @param {Props} props */
