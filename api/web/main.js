@@ -6,6 +6,7 @@ import { Feed, LinkedVideo } from "./feed/feed.js";
 import { pauseAll } from "./feed/players.js";
 import { Tabs } from "./feed/tabs.js";
 import { FEEDS } from "./feed/videos.js";
+import { exclusion, isAccessUndecided, isMembersOnly } from "./lib/access.js";
 import { account, confirmationRequest, departures, loginRequest } from "./lib/account.js";
 import { importModule } from "./lib/code.js";
 import { isolated } from "./lib/direction.js";
@@ -31,6 +32,22 @@ const PREFETCH_AFTER_MS = 2_000;
 const BACKGROUND_AFTER_S = 10;
 /** These pages lead to a login, and must outlive the previous session. */
 const ENTRANCES = ["oidc", "reset-password", "verify-email"];
+/** The routes that a members-only site has for everybody, and those that a suspended account keeps. */
+const OPEN = [...ENTRANCES, "about", "signup"];
+const OWN_SETTINGS = [
+  "export",
+  "delete",
+  "reports",
+  "security",
+  "password",
+  "login",
+  "recovery-codes",
+  "email",
+  "sessions",
+  "tokens",
+  "secure",
+  "recovered",
+];
 
 /** The component and the title of each page, by the first part of its route. */
 const PAGES = new Map([
@@ -64,21 +81,29 @@ function App() {
   const isConfirming = useStore(confirmationRequest) !== null;
   useStore(locale);
   useStore(departures);
+  useStore(isMembersOnly);
+  const reason = useStore(exclusion);
+  const isUndecided = useStore(isAccessUndecided);
+  const entrance = entranceFor(parts, reason, isUndecided);
+  const hasMenu = !reason && !isUndecided;
   const scope = ENTRANCES.includes(parts[0]) ? "entrance" : departures.value;
   // The route may have changed since boot.js started a video.
   useEffect(() => {
-    if (parts[0] !== "video" && !FEEDS.has(parts[0] ?? "")) pauseAll();
+    if (entrance || (parts[0] !== "video" && !FEEDS.has(parts[0] ?? ""))) pauseAll();
   }, []);
+  useEffect(() => {
+    if (reason === "suspended") closeModal();
+  }, [reason]);
+  const page = entrance ? html`<${Later} page=${entrance} />` : html`<${Page} parts=${parts} />`;
   useEffect(() => {
     document.documentElement.lang = language();
   });
   return html`
-    <${Title} />
-    <a class="skip" href="#main" onClick=${skipToMain}>${t("skip")}</a>
-    <${Navigation} />
+    <${Title} isBare=${Boolean(entrance)} />
+    ${hasMenu && html`<a class="skip" href="#main" onClick=${skipToMain}>${t("skip")}</a><${Navigation} />`}
     <main id="main" tabindex="-1">
       <div class="outage" role="status">${useStore(isCutOff) && html`<p><${Icon} name="info" />${t("cutOff")}</p>`}</div>
-      <div class="content"><${Boundary} key=${scope}><${Page} parts=${parts} /><//></div>
+      <div class="content"><${Boundary} key=${scope}>${page}<//></div>
     </main>
     <${Notice} />
     <${Dialogs} />
@@ -87,6 +112,19 @@ function App() {
     ${isConfirming && html`<${Later} page="pages/login#ConfirmLogin" onClose=${() => confirmationRequest.value(false)} />`}
     ${useStore(leaveRequest) && html`<${Later} page="ui/leaving#LeaveQuestion" onClose=${() => leaveRequest.value?.(false)} />`}
   `;
+}
+
+/**
+ * Returns the page that replaces the one of this route, if any.
+ * @param {string[]} parts
+ * @param {"guest" | "suspended" | null} reason
+ * @param {boolean} isUndecided
+ */
+function entranceFor([page, id], reason, isUndecided) {
+  if (isUndecided) return "pages/entrance#AccessQuestion";
+  if (!reason || OPEN.includes(page)) return null;
+  if (reason === "guest") return "pages/entrance#Guest";
+  return page === "settings" && OWN_SETTINGS.includes(id) ? null : "pages/entrance#Suspended";
 }
 
 function Dialogs() {
@@ -105,8 +143,11 @@ function Background() {
   return hasFailed && html`<${Later} page="pages/background#Background" onClose=${() => setFailed(false)} />`;
 }
 
-/** Names the page in the browser's tab. */
-function Title() {
+/**
+ * Names the page in the browser's tab, or with `isBare` only the site.
+ * @param {{ isBare: boolean }} props
+ */
+function Title({ isBare }) {
   const [page, id] = useStore(shownRoute);
   useRecords();
   const user = page === "user" && knownUser(id);
@@ -115,7 +156,7 @@ function Title() {
   const name = user ? nameOf(user) : video ? video.title : page === "tag" && id ? `#${decoded(id)}` : text && t(text);
   const { total } = useStore(unread);
   const site = useStore(siteName);
-  const title = (total ? `(${total}) ` : "") + (name ? `${isolated(name)} · ${site}` : site);
+  const title = isBare ? site : (total ? `(${total}) ` : "") + (name ? `${isolated(name)} · ${site}` : site);
   useEffect(() => {
     document.title = title;
   }, [title]);

@@ -29,10 +29,22 @@ const save = async () => {
   await ada.page.getByRole("dialog").waitFor({ state: "detached" });
 };
 
-console.log("signs up, and sees the warning");
+console.log("signs up, is asked who can watch until she has answered, and sees the warning");
 await ada.field("Invitation code").waitFor();
 await ada.submit({ "User name": "ada", Password: PASSWORD });
 await ada.seesNotice("Welcome!");
+const question = ada.page.getByRole("heading", { name: "Who can watch?" });
+await question.waitFor();
+await ada.page.goto(new URL("/#/upload", ada.page.url()).href);
+await ada.page.reload();
+await question.waitFor();
+assert.equal(await ada.page.getByRole("radio", { checked: true }).count(), 0);
+await lookAt(ada, "who-can-watch", out);
+await ada.open("#/admin");
+await ada.page.getByRole("radio", { name: /^Anybody/ }).check();
+await ada.routeOnce("**/v1/admin/settings/site.access", (route) => route.fetch().then(() => route.abort()));
+await ada.button("Continue").click();
+await ada.link("Choose who can watch Done").waitFor();
 await ada.reads("Storage is running low");
 await ada.reads("enlarge the disk");
 await ada.reads("The site is offline whenever this node is");

@@ -114,6 +114,8 @@ async function signUp(url, screen, name, title) {
 }
 
 const ada = await signUp(link, DESKTOP, "ada", "Create the admin account");
+await ada.page.getByRole("radio", { name: /^Anybody/ }).check();
+await ada.button("Continue").click();
 await ada.reads("This site has no backups");
 await lookAt(ada, "first-site-console", out);
 await ada.link("Invitations").click();

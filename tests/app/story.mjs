@@ -26,6 +26,7 @@ import { importsStory } from "./imports.mjs";
 import { inboxStory } from "./inbox.mjs";
 import { liveStory } from "./live.mjs";
 import { meetingStory } from "./meeting.mjs";
+import { membersStory } from "./members.mjs";
 import { outageStory } from "./outage.mjs";
 import { openBrowser, traceFailures } from "./people.mjs";
 import { playbackStory } from "./playback.mjs";
@@ -61,6 +62,7 @@ const STORIES = {
   inbox: [inboxStory, groupsStory],
   live: [liveStory, relationsStory, appealsStory],
   meeting: [meetingStory],
+  members: [membersStory],
   messages: [conversationsStory],
   outage: [outageStory],
   playback: [playbackStory],

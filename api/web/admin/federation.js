@@ -1,15 +1,17 @@
 // Federation in the admin area: its settings, and the state of deliveries.
 import { SiteSettings } from "./settings.js";
+import { isMembersOnly } from "../lib/access.js";
 import { useFeature } from "../lib/site.js";
 import { short, t } from "../lib/texts.js";
 import { moment } from "../lib/times.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
-import { ListEnd, useResource } from "../ui/lists.js";
+import { Empty, ListEnd, useResource } from "../ui/lists.js";
 
 export function Federation() {
   const status = useResource("admin/federation", { staleAfter: ["PUT admin/settings/*"] });
   const { value, refresh } = status;
+  if (isMembersOnly.value) return html`<${Empty} icon="lock" title=${t("fediverse.closedSite")} />`;
   return html`
     <div class="admin">
       <${SiteSettings} group="federation" />

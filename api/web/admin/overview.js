@@ -5,8 +5,10 @@ import { Cluster, useNodes } from "./cluster.js";
 import { Federation } from "./federation.js";
 import { SettingHistory, SiteSettings } from "./settings.js";
 import { summaryOf } from "./warnings.js";
+import { isMembersOnly } from "../lib/access.js";
 import { call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
+import { ACCESS, isUndecided } from "../lib/new_site.js";
 import { loadSite, site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { language, short, sizeOf, t } from "../lib/texts.js";
@@ -43,6 +45,7 @@ export function Area({ id: page, tab: setting, me }) {
 function Overview({ me }) {
   const health = useResource("admin/health", { staleAfter: ["notification", "POST admin/videos/*/retry"] });
   const stats = useResource("moderation/stats");
+  const settings = useResource("admin/settings");
   const nodes = useNodes();
   // The warnings name the nodes that are down, but are too expensive to poll.
   const states = nodes.value?.items.map((it) => [it.id, it.role, it.is_alive]).join();
@@ -57,6 +60,8 @@ function Overview({ me }) {
   const { value } = health;
   const { value: counts } = stats;
   const tile = (text, name) => html`<li><b>${text}</b>${t(`count.${name}`)}</li>`;
+  const tools = TOOLS.filter(([to]) => to !== "admin/federation" || !isMembersOnly.value);
+  const access = settings.value?.items.find(({ name }) => name === ACCESS);
   const failed = [health, stats].find((it) => it.failure);
   const warnings =
     // Without a quorum, there are warnings but no counts.
@@ -66,13 +71,13 @@ function Overview({ me }) {
   // Without waiting for all nodes, so that the tools stay reachable while one is down.
   return html`
     <div class="admin">
-      ${counts && html`<${Checklist} me=${me} counts=${counts} />`}
+      ${counts && (settings.value || settings.failure) && html`<${Checklist} me=${me} counts=${counts} access=${access} />`}
       <h2>${t("cluster")}</h2>
       <${Cluster} nodes=${nodes} />
       ${!(nodes.value && nodes.isOutdated) && html`<h2>${t("health")}</h2>${warnings}`}
       ${value?.failed_jobs.length > 0 && html`<${FailedJobs} jobs=${value.failed_jobs} />`}
       <h2>${t("tab.manage")}</h2>
-      <ul class="sheet menu">${TOOLS.map(([to, icon, text]) => html`<${LinkRow} to=${to} icon=${icon} text=${t(text)} />`)}</ul>
+      <ul class="sheet menu">${tools.map(([to, icon, text]) => html`<${LinkRow} to=${to} icon=${icon} text=${t(text)} />`)}</ul>
       ${
         value &&
         counts &&
@@ -167,11 +172,16 @@ function FailedJobs({ jobs }) {
   `;
 }
 
-/** It disappears when all is done. */
-/** @param {Props} props */
-function Checklist({ counts, me }) {
+/**
+ * It disappears when all is done. `access` is the setting that says who can watch, if it is known.
+ * @param {Props} props
+ */
+function Checklist({ counts, me, access }) {
   const loaded = useStore(site);
   const steps = loaded && [
+    ...(access && loaded.features.includes("members_only")
+      ? [["access", !isUndecided(access), `admin/settings/${ACCESS}`]]
+      : []),
     ["factor", me.has_totp || me.passkey_count > 0, "settings/login"],
     ["name", loaded.name !== "yin", "admin/settings/site.name"],
     ["rules", loaded.rules, "admin/settings/site.rules"],

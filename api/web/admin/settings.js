@@ -2,12 +2,15 @@
 // its own, so that an invalid value cannot block the others, and two admins do not overwrite each other.
 import { useEffect, useState } from "preact/hooks";
 
+import { AccessEditor, changeAccess } from "./access.js";
 import { IconEditor } from "./icon.js";
 import { opens, scaleOf, summary, parseEntry } from "./values.js";
+import { isMembersOnly } from "../lib/access.js";
 import { call, read } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
+import { ACCESS } from "../lib/new_site.js";
 import { rename } from "../lib/route.js";
-import { loadSite } from "../lib/site.js";
+import { loadSite, useFeature } from "../lib/site.js";
 import { locale, t, term } from "../lib/texts.js";
 import { moment } from "../lib/times.js";
 import { UserLink } from "../pages/action.js";
@@ -27,24 +30,27 @@ const SETTING_CHANGED = 3051;
 const DEFAULT_COLOR = "#d9263f";
 
 const labelOf = ({ name }) => term("setting", name);
+const concernsOtherSites = ({ name, group }) => name === "site.reach" || group === "federation";
 const hintOf = ({ name, purpose }) =>
   `settingHint.${name}` in locale.value.texts ? t(`settingHint.${name}`) : purpose;
 
 /** `opened` is the name of a setting whose editor opens at once. With a `group`, only that one is shown. */
 export function SiteSettings({ opened, group: only }) {
   const settings = useResource("admin/settings");
-  const items = settings.value?.items.filter((it) => !only || it.group === only);
+  const canClose = useFeature("members_only");
+  const isOffered = (it) => (it.name === ACCESS ? canClose : !(isMembersOnly.value && concernsOtherSites(it)));
+  const items = settings.value?.items.filter((it) => (only ? it.group === only : isOffered(it)));
   const switches = useUnsaved("admin/settings");
   const toggle = (name, isOn) => switches.save({ [name]: isOn }, () => save(name, `${isOn}`).finally(settings.refresh));
   const edit = (setting) => {
-    modal.value = html`<${Editor} setting=${setting} onChange=${settings.refresh} />`;
+    modal.value = html`<${setting.name === ACCESS ? AccessEditor : Editor} setting=${setting} onChange=${settings.refresh} />`;
   };
   useEffect(() => {
     const setting = items?.find(({ name }) => name === opened);
     if (!setting) return;
     rename("/admin/settings");
     edit(setting);
-  }, [Boolean(items)]);
+  }, [items?.some(({ name }) => name === opened)]);
   if (!items) return html`<${ListEnd} ...${settings} />`;
   const row = (setting) =>
     setting.kind === "switch"
@@ -171,6 +177,7 @@ async function save(name, value, revision) {
  */
 function restore(setting, { value, action, onChange }) {
   const restored = value || setting.default;
+  if (setting.name === ACCESS) return attemptOnce(ACCESS, () => changeAccess(setting, restored, onChange));
   const run = () =>
     save(setting.name, value, setting.revision)
       .catch((failure) => {

@@ -7,6 +7,7 @@ const MEGABYTE = 1_000_000;
 const WORD_ACTIONS = ["reject", "mask", "pass"];
 /** The values of each protective setting, from the strictest to the most open. */
 const OPENNESS = {
+  "site.access": ["members", "public"],
   registration: ["closed", "invite", "provider", "open"],
   review: ["all", "new_accounts", "off"],
   "login.staff_second_factor": ["true", "false"],

@@ -46,6 +46,7 @@ export const PHRASES = [
   ["the previous certificate is served", "certificate"],
   ["with OpenID Connect have failed", "provider"],
   ["a key rotation is unfinished", "rotation"],
+  ["the site is for members only, but registration is open", "openRegistration"],
   ["federation cannot start", "federation"],
   ["backup", "backup"],
   ["the log is not being archived", "backup"],

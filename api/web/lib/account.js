@@ -1,7 +1,9 @@
 // The account that is logged in at this browser, and requests to /v1 in its name.
+import { exclusion, isMembersOnly, isSuspended } from "./access.js";
 import { announce, logicalTime, setReadTime } from "./changes.js";
 import { isCutOff, watchingNode } from "./outage.js";
 import { Failure, request } from "./server.js";
+import { loadSite } from "./site.js";
 import { Store, databaseOf, keep, persistentStore, readStored, removeStored, storedNames } from "./store.js";
 import { t, textsLoaded } from "./texts.js";
 import { showNotice } from "../ui/notice.js";
@@ -23,6 +25,7 @@ export const loginReason = new Store("logIn");
 /** While the user is asked to log in again for a sensitive change: the function that ends this, with its success. */
 export const confirmationRequest = new Store(null);
 const LOGIN_TOO_OLD = 2015;
+const LOGIN_REQUIRED = 2002;
 
 /** The name of the account whose session has ended without a logout here, until the next login. */
 export const endedName = new Store(undefined);
@@ -35,6 +38,8 @@ const ANNOUNCED = /^(conversations|groups|notifications|me)\b/;
 const LAG_MAX_MS = 10_000;
 /** What a guest can read. At a node that is cut off, it is read without the token: the node may have missed a logout. */
 const PUBLIC = /^(feeds\/(?!following)|videos\/(?!.*stats)|users|tags|search)/;
+/** What a members-only site refuses to guests and suspended accounts. The app does not ask for it. */
+const OF_MEMBERS = /^(feeds|videos|views|tags|search|conversations|groups|notifications|me\/unread)\b/;
 /** What a node that is cut off still tells an admin. */
 const OF_NODES = /^admin\/(nodes|health)$/;
 /** The stored values that belong to the browser. All others belong to the account. */
@@ -43,6 +48,7 @@ const OF_BROWSER = [
   "autoplay",
   "captionLanguage",
   "captions",
+  "commentOrder",
   "language",
   "pushPaused",
   "quality",
@@ -83,22 +89,29 @@ export async function withToken(send) {
   } catch (failure) {
     if (failure.code === LOGIN_TOO_OLD && account.value?.token === token && (await isConfirmed()))
       return withToken(send);
+    // The site may have been closed since this page was loaded. The entrance then replaces what would show the failure.
+    if (failure.status === 401 && !token && !isMembersOnly.value) await loadSite();
+    if (failure.isExcluded && account.value?.token === token) {
+      isSuspended.value = true;
+      isMembersOnly.value = true;
+    }
     // The node may have missed the login.
     if (failure.status === 401 && token && isCutOff.value) throw unavailable();
     if (failure.status === 401 && token && account.value?.token === token) {
       const keepsUnsent = isExpiryDue() || (mayKeepAfterRestore() && (await wasRestored()));
-      if (account.value?.token === token) endSession(keepsUnsent);
+      if (account.value?.token === token) endSession(keepsUnsent, failure.notice);
     }
     throw failure;
   }
 }
 
-function endSession(keepsUnsent) {
+/** `notice` names a text that replaces the usual one. */
+function endSession(keepsUnsent, notice) {
   const hasUnsent = storedNames().some((name) => name.startsWith("outbox."));
   if (keepsUnsent) keep("owner", { id: account.value.id, hasExpired: true });
   endedName.value = account.value.name;
   account.value = null;
-  textsLoaded.then(() => showNotice(t(hasUnsent ? "sessionEndedUnsent" : "sessionEnded")));
+  textsLoaded.then(() => showNotice(t(notice ?? (hasUnsent ? "sessionEndedUnsent" : "sessionEnded"))));
 }
 
 function mayKeepAfterRestore() {
@@ -123,6 +136,7 @@ async function readTimeline() {
  * @type {Send<"/v1/">}
  */
 export async function call(method, path, given) {
+  if (exclusion.value && method !== "DELETE" && OF_MEMBERS.test(path)) throw excluded();
   const { signal } = presence;
   const query = { key: linkKeyOf(path), ...given?.query };
   const options = { ...given, query, signal };
@@ -225,7 +239,7 @@ async function get(path, options) {
     const signal = AbortSignal.any([options.signal, cutOff]);
     const retry = (failure) =>
       cutOff.aborted && !options.signal.aborted ? get(path, options) : Promise.reject(failure);
-    return exchange("GET", path, { ...options, signal, isFresh }).catch(retry);
+    return exchange("GET", path, { isFresh, ...options, signal }).catch(retry);
   });
 }
 
@@ -234,7 +248,7 @@ function getWhileCutOff(path, options) {
 }
 
 async function getAsGuest(path, options) {
-  if (!PUBLIC.test(path)) throw unavailable();
+  if (isMembersOnly.value || !PUBLIC.test(path)) throw unavailable();
   hasReadAsGuest = true;
   const { cursor, ...query } = options.query;
   try {
@@ -275,6 +289,15 @@ async function exchange(method, path, options) {
 
 function unavailable() {
   return new Failure({ status: 503, code: 5001 });
+}
+
+function excluded() {
+  return new Failure(account.value ? { status: 403, name: "members_only" } : { status: 401, code: LOGIN_REQUIRED });
+}
+
+function updateExclusion() {
+  const reason = account.value ? (isSuspended.value ? "suspended" : null) : "guest";
+  exclusion.value = isMembersOnly.value ? reason : null;
 }
 
 function accountLeft() {
@@ -340,17 +363,27 @@ async function removeForeignDatabases() {
   }
 }
 
+updateExclusion();
 handOverStorage();
 removeForeignDatabases().catch(console.warn);
 account.subscribe((own) => {
   const before = current;
   current = own;
   if (before?.token === own?.token) return;
+  updateExclusion();
   handOverStorage(before);
   if (before) discardState();
   if (own) endedName.value = undefined;
   if (own) announce({ kind: "viewer" });
 });
+isSuspended.subscribe(updateExclusion);
+isMembersOnly.subscribe((isOn) => {
+  updateExclusion();
+  // What a guest has loaded or is playing must go.
+  if (isOn && !account.value) discardState();
+});
+// No event tells a guest that the site was closed or opened.
+document.addEventListener("visibilitychange", () => document.hidden || account.value || loadSite());
 isCutOff.subscribe((isOn) => {
   if (!isOn && hasReadAsGuest) announce({ kind: "viewer" });
   hasReadAsGuest = false;

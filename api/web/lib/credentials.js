@@ -1,4 +1,5 @@
 // Signing up, logging in and out, and changes of the password. Each handles the loss of its response.
+import { isMembersOnly, isSuspended } from "./access.js";
 import { SLOW, account, call, needsReauthentication, withToken } from "./account.js";
 import { Failure, request } from "./server.js";
 import { t } from "./texts.js";
@@ -20,13 +21,20 @@ export async function confirmSession({ user, token }) {
 
 /** Makes a new session the one of this browser. */
 export function begin({ user, token }) {
+  // First, so that nothing asks for what the account may not see.
+  if (!account.value) isSuspended.value = Boolean(user.suspended);
   account.value = { id: user.id, name: user.name, token };
 }
 
-/** Creates an account and logs in. Returns its recovery codes. */
-export async function register(name, password, invite) {
+/**
+ * Creates an account and logs in. Returns its recovery codes.
+ * @param {string} name
+ * @param {string} password
+ * @param {{ invite?: string, follow_inviter?: boolean }} [invitation]
+ */
+export async function register(name, password, invitation) {
   try {
-    const body = await request("POST", "v1/users", { body: { name, password, invite }, ...SLOW });
+    const body = await request("POST", "v1/users", { body: { name, password, ...invitation }, ...SLOW });
     begin(body);
     return body.recovery_codes;
   } catch (failure) {
@@ -107,7 +115,8 @@ export async function deleteAccount(password) {
       await request("POST", "v1/me/deletion", { body: { password }, token, ...SLOW });
     } catch (failure) {
       if (failure.status !== 401 || !failure.isRepeated) throw failure;
-      // An attempt whose response was lost may have ended the session. Then the profile is gone.
+      // An attempt whose response was lost may have ended the session. Then the profile is gone, if a guest can tell.
+      if (isMembersOnly.value) throw Object.assign(failure, { notice: "deletionUnconfirmed" });
       if (
         !(await request("GET", `v1/users/${id}`).then(
           () => false,

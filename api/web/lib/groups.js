@@ -48,6 +48,11 @@ export function followedPeople() {
   return new List((cursor) => readPage(path, cursor, { limit: 100 }), { keep: cacheUser });
 }
 
+/** Returns the members of a members-only site whom the user does not follow. */
+export function unfollowedMembers() {
+  return new List((cursor) => readPage("search/users", cursor, { limit: 50 }), { keep: cacheUser });
+}
+
 /** Returns `{ name, member_ids }` of a creation whose outcome is unknown, also after a reload. */
 export function unconfirmedGroup() {
   return openAttempt()?.body;

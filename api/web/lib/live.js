@@ -4,6 +4,7 @@
 //
 // After `reset`, events may have been missed, so listeners reload what they show. After `resumed`, this applies only
 // to the kinds that the server does not send again, such as `message_deleted`.
+import { exclusion } from "./access.js";
 import { account, expectChanges } from "./account.js";
 import { announce, onAnyChange } from "./changes.js";
 import { cutOffNodes, isCutOff } from "./outage.js";
@@ -59,7 +60,7 @@ function connect({ steal }) {
   disconnect();
   const { signal } = attempt;
   const user = account.value?.id;
-  if (!user) return;
+  if (!user || exclusion.value) return;
   if (!hasLocks) return document.hidden || read(user, signal);
   navigator.locks
     .request("yin.events", steal ? { steal } : { signal }, () => read(user, signal))
@@ -89,6 +90,10 @@ onAnyChange(({ kind, isOwn, isUncertain, result }) => {
 });
 isCutOff.subscribe((isOn) => isOn || reconnect());
 currentNode.subscribe(() => isReading && cutOffNodes.size > 0 && reconnect());
+exclusion.subscribe(() => {
+  position = undefined;
+  reconnect();
+});
 account.subscribe(() => {
   position = undefined;
   reconnect();

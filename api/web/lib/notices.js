@@ -1,5 +1,6 @@
 // What awaits the account's attention: follow requests and moderation decisions. Decisions are loaded with the
 // profile, so a new role or a suspension also appears without a reload.
+import { exclusion } from "./access.js";
 import { account, call, readPage } from "./account.js";
 import { accountStore, onChanges } from "./changes.js";
 import { loadMe } from "./me.js";
@@ -21,7 +22,7 @@ export const refreshNotices = coalesced(async () => {
   try {
     await loadMe();
     const { items: decisions } = await readPage("me/actions");
-    if (decisions.length > 0 && !readStored(`seen.${own.id}`)) await recallSeen(decisions);
+    if (decisions.length > 0 && !exclusion.value && !readStored(`seen.${own.id}`)) await recallSeen(decisions);
     if (account.value?.token === own.token) show({ decisions });
   } catch {
     // The previous counts stay until the next refresh.

@@ -67,6 +67,8 @@ export class Failure extends Error {
     this.field = errors[0]?.field;
     /** The feature is unavailable until all nodes are upgraded. */
     this.isUpgrading = name === "upgrade_in_progress";
+    /** The site is for members only, and the account is suspended. */
+    this.isExcluded = name === "members_only" && status === 403;
   }
 
   /** Nothing has responded, not even a proxy. */

@@ -1,4 +1,5 @@
 // The site's name, look, texts, limits and features: the response of /v1/site.
+import { isMembersOnly } from "./access.js";
 import { logicalTime } from "./changes.js";
 import { request } from "./server.js";
 import { Store, useStore } from "./store.js";
@@ -33,6 +34,7 @@ export async function loadSite({ isFresh = false } = {}) {
   const loaded = await request("GET", "v1/site", { isFresh }).catch(() => null);
   if (!loaded || time < knownAt) return;
   knownAt = time;
+  isMembersOnly.value = loaded.access === "members";
   site.value = loaded;
   present(loaded);
 }

@@ -2,15 +2,16 @@
 import { useState } from "preact/hooks";
 
 import { DAY_MS } from "./decision.js";
+import { isMembersOnly } from "../lib/access.js";
 import { call } from "../lib/account.js";
 import { reachable } from "../lib/server.js";
-import { site } from "../lib/site.js";
+import { site, useFeature } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { day } from "../lib/times.js";
 import { CopyDialog } from "../ui/copy_dialog.js";
 import { Dialog } from "../ui/dialog.js";
-import { Field, Form, Select } from "../ui/form.js";
+import { Field, Form, Select, Switch } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { Empty, ListEnd, usePages } from "../ui/lists.js";
@@ -56,6 +57,7 @@ export function Invites() {
               <${UserLine} as="b" text=${invite.note || t("invitation")} />
               <small>${t("usesLeft", { count: invite.uses_left })}</small>
               <small>${t("expiresAt", { time: day(invite.expires_at) })}</small>
+              ${invite.follow && html`<small>${t("inviteFollows")}</small>`}
             </span>
             <button class="button" onClick=${() => revoke(invite)}>${t("revoke")}</button>
           </li>
@@ -70,11 +72,13 @@ export function Invites() {
 function NewInvite() {
   const [uses, setUses] = useState("1");
   const [days, setDays] = useState("7");
+  const hasFollows = useFeature("invite_follows");
+  const [follows, setFollows] = useState(isMembersOnly.value);
   const [url, setUrl] = useState(null);
   // No idempotency key: each attempt generates another code. The code of a lost response is known to nobody.
   const create = async ({ note }) => {
     const body = { uses: Number(uses), expires_in_ms: Number(days) * DAY_MS, note: note.trim() || undefined };
-    const invite = await call("POST", "invites", { body });
+    const invite = await call("POST", "invites", { body: { ...body, follow: (hasFollows && follows) || undefined } });
     setUrl(reachable(invite.url));
   };
   if (url) return html`<${CopyDialog} title=${t("inviteReady")} icon="mail" hint=${t("inviteOnce")} text=${url} />`;
@@ -85,6 +89,14 @@ function NewInvite() {
         <${Field} label=${t("inviteNote")} name="note" maxlength=${NOTE_MAX} hint=${t("inviteNoteHint")} />
         <${Select} label=${t("inviteUses")} value=${uses} options=${options(USES, "peopleCount")} onChange=${setUses} />
         <${Select} label=${t("validFor")} value=${days} options=${options(DAYS, "days")} onChange=${setDays} />
+        ${
+          hasFollows &&
+          html`
+          <div class="switches">
+            <${Switch} label=${t("inviteFollow")} hint=${t("inviteFollowHint")} isOn=${follows} onChange=${setFollows} />
+          </div>
+        `
+        }
       <//>
     <//>
   `;

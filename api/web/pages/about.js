@@ -1,6 +1,7 @@
 // The site's own texts: its rules, privacy policy and contact. Operators write them as plain text.
 import { useEffect } from "preact/hooks";
 
+import { exclusion } from "../lib/access.js";
 import { loadSite, site } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
@@ -21,7 +22,7 @@ export function About({ id }) {
   const only = { terms: "rules", privacy: "privacy" }[id];
   const sections = (only ? [only, "contact"] : SECTIONS).filter((name) => loaded?.[name]);
   return html`
-    <${Subpage} title=${t("about")} parent=${only ? "/about" : "/settings"}>
+    <${Subpage} title=${t("about")} parent=${only ? "/about" : exclusion.value ? "/" : "/settings"}>
       ${!loaded && html`<${ListEnd} failure=${{}} more=${loadSite} />`}
       ${
         loaded &&

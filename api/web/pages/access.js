@@ -1,6 +1,9 @@
 // The fields for a video's audience, schedule, comments, saving, remixes and labels, at upload and later.
+import { useEffect } from "preact/hooks";
+
+import { isMembersOnly } from "../lib/access.js";
 import { me } from "../lib/me.js";
-import { useFeature } from "../lib/site.js";
+import { loadSite, useFeature } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { AUDIENCES } from "../lib/video.js";
@@ -62,6 +65,10 @@ export function AccessFields({ access, savedLabels = [], canSchedule, onChange, 
 }
 
 export function AudienceSelect(select) {
+  // An admin may have opened the site since this page was loaded, and "All members" would then mean everybody.
+  useEffect(() => {
+    if (isMembersOnly.value) loadSite();
+  }, []);
   const isLimited = useStore(me)?.privacy?.private && select.value === "public";
   const options = Object.keys(AUDIENCES).map((audience) => [audience, t(`audience.${audience}`)]);
   const hint = t(isLimited ? "publicButPrivate" : `audienceHint.${select.value}`);

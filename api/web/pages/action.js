@@ -2,6 +2,7 @@
 import { useEffect } from "preact/hooks";
 
 import { hasEnded, restrictionOf } from "./outcomes.js";
+import { exclusion } from "../lib/access.js";
 import { read } from "../lib/account.js";
 import { onChanges } from "../lib/changes.js";
 import { cacheUser, cacheVideo, knownUser, knownVideo, useRecords } from "../lib/records.js";
@@ -49,7 +50,8 @@ export function ActionCard({ action, title, byline, children }) {
 export function VideoLink({ id, isComment }) {
   const video = useLoaded(`videos/${id}`, () => knownVideo(id), cacheVideo);
   // As high as the link, so that its arrival moves no button.
-  if (!video) return html`<p class="video-link"><i class="no-cover"></i><small>${t("videoNumber", { id })}</small></p>`;
+  if (!video || exclusion.value)
+    return html`<p class="video-link"><i class="no-cover"></i><small>${t("videoNumber", { id })}</small></p>`;
   return html`
     <a class="video-link" href="#/video/${id}">
       <${Cover} video=${video} loading="lazy" />

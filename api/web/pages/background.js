@@ -1,6 +1,7 @@
 // What runs on every page while an account is logged in.
 import { account, call, inOrder, noteExpiry } from "../lib/account.js";
 import { me } from "../lib/me.js";
+import { checkAccess } from "../lib/new_site.js";
 import { site } from "../lib/site.js";
 import { language, locale } from "../lib/texts.js";
 import "./suspension.js";
@@ -27,6 +28,9 @@ locale.subscribe(sendLanguage);
 me.subscribe(learnExpiry);
 site.subscribe(learnExpiry);
 learnExpiry();
+me.subscribe(checkAccess);
+site.subscribe(checkAccess);
+checkAccess();
 
 /** Lets `Later` load this module. */
 export function Background() {

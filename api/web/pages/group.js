@@ -1,6 +1,7 @@
 // The dialogs of a group: creating it, its members, and its name. `details` is the list of `groupWith`.
 import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
 
+import { isMembersOnly } from "../lib/access.js";
 import { account, read } from "../lib/account.js";
 import { checkUnchanged } from "../lib/edits.js";
 import {
@@ -12,19 +13,21 @@ import {
   renameGroup,
   setMember,
   unconfirmedGroup,
+  unfollowedMembers,
 } from "../lib/groups.js";
 import { Failure } from "../lib/server.js";
-import { knownUser, nameOf } from "../lib/records.js";
+import { knownUser, nameOf, useRecords } from "../lib/records.js";
 import { go } from "../lib/route.js";
 import { useStore } from "../lib/store.js";
 import { explain, t } from "../lib/texts.js";
 import { Avatar } from "../ui/avatar.js";
 import { Dialog } from "../ui/dialog.js";
+import { FollowButton } from "../ui/follow_button.js";
 import { Field, Form } from "../ui/form.js";
 import { html } from "../ui/html.js";
 import { Icon } from "../ui/icon.js";
 import { showDialog } from "../ui/later.js";
-import { ListEnd, useList } from "../ui/lists.js";
+import { ListEnd, joined, useList } from "../ui/lists.js";
 import { confirmFirst } from "../ui/menu.js";
 import { closeModal, markPlace } from "../ui/modal.js";
 import { PeerName, memberName } from "../ui/peer.js";
@@ -164,7 +167,8 @@ function Friends({ chosen, onChange, max, excluded = [] }) {
   const [filter, setFilter] = useState("");
   const friends = list.items.filter((user) => user.follows_you && !user.remote_url && !excluded.includes(user.id));
   const q = filter.trim().toLowerCase();
-  const shown = friends.filter((user) => `${nameOf(user)} @${user.name}`.toLowerCase().includes(q));
+  const matches = (user) => `${nameOf(user)} @${user.name}`.toLowerCase().includes(q);
+  const shown = friends.filter(matches);
   const toggle = (id, isOn) => onChange(isOn ? [...chosen, id] : chosen.filter((other) => other !== id));
   const row = (user) => html`
     <li key=${user.id}>
@@ -180,13 +184,41 @@ function Friends({ chosen, onChange, max, excluded = [] }) {
   return html`
     <fieldset class="friends">
       <legend><b>${t("audience.friends")}</b><small>${t("group.chosen", { count: chosen.length, max })}</small></legend>
-      ${friends.length > UNFILTERED_MAX && html`<${Filter} value=${filter} onInput=${setFilter} />`}
+      ${(friends.length > UNFILTERED_MAX || isMembersOnly.value) && html`<${Filter} value=${filter} onInput=${setFilter} />`}
       <div class="friends-list">
         <ul class="rows">${shown.map(row)}</ul>
-        ${list.isComplete && shown.length === 0 && html`<p class="hint">${absence}</p>`}
+        ${list.isComplete && shown.length === 0 && !isMembersOnly.value && html`<p class="hint">${absence}</p>`}
         ${!list.isComplete && html`<${ListEnd} ...${list} />`}
+        ${
+          list.isComplete &&
+          isMembersOnly.value &&
+          html`
+          <${OtherMembers} followed=${list.items.filter((user) => !user.follows_you)} friendRow=${row}
+            isShown=${(user) => matches(user) && !excluded.includes(user.id) && !friends.includes(user)} />
+        `
+        }
       </div>
     </fieldset>
+  `;
+}
+
+/**
+ * The members who are not friends yet. One who follows the user gets a `friendRow` as soon as the user follows back.
+ * @param {{ followed: Schemas["User"][], isShown: (user: Schemas["User"]) => boolean, friendRow: Function }} props
+ */
+function OtherMembers({ followed, isShown, friendRow }) {
+  const list = useList(unfollowedMembers);
+  useRecords();
+  const shown = joined(followed, list.items).filter((user) => isShown(user) && !user.remote_url);
+  const row = (user) =>
+    user.followed && user.follows_you
+      ? friendRow(user)
+      : html`<li key=${user.id} class="stranger"><${Avatar} user=${user} /><${PeerName} user=${user} /><${FollowButton} user=${user} /></li>`;
+  return html`
+    ${shown.length > 0 && html`<p class="others"><b>${t("group.otherMembers")}</b><small>${t("group.notFriend")}</small></p>`}
+    <ul class="rows">${shown.map(row)}</ul>
+    ${!list.isComplete && html`<${ListEnd} ...${list} />`}
+    ${list.isComplete && shown.length === 0 && html`<p class="others"><small>${t("group.noOtherMembers")}</small></p>`}
   `;
 }
 

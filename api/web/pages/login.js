@@ -2,36 +2,45 @@
 import { useEffect, useState } from "preact/hooks";
 
 import { SiteTexts } from "./about.js";
-import { confirmationRequest, endedName, isLoggedIn, loginReason, loginRequest } from "../lib/account.js";
+import { account, confirmationRequest, endedName, isLoggedIn, loginReason, loginRequest } from "../lib/account.js";
 import { SECOND_FACTOR_REQUIRED, begin, confirmSession, createSession, register } from "../lib/credentials.js";
 import { canUsePasskeys, logInWithPasskey, visitProvider } from "../lib/logins.js";
 import { useMe } from "../lib/me.js";
 import { keepDisplayName } from "../lib/names.js";
+import { welcomeAdmin } from "../lib/new_site.js";
 import { go, query, route } from "../lib/route.js";
 import { loadSite, site, siteName } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { postponeCodes } from "../ui/codes.js";
 import { Dialog } from "../ui/dialog.js";
-import { CodeField, Field, Form, PasswordField } from "../ui/form.js";
+import { CodeField, Field, Form, PasswordField, Switch } from "../ui/form.js";
 import { html } from "../ui/html.js";
-import { Icon } from "../ui/icon.js";
+import { Icon, Spinner } from "../ui/icon.js";
 import { NewNameField } from "../ui/new_name.js";
 import { NO_NAMES, UserText } from "../ui/text.js";
 
-/** Whether this is the link that `yin up` prints. The parameter changes only the texts; the invitation gives the role. */
+/** A user name has 32 characters, each of which may take two code units. */
+const INVITER_MAX = 64;
+
+/** Whether this is the link that `yin up` prints. The invitation gives the role, and not this parameter. */
 const isForAdmin = () => route.value[0] === "signup" && new URLSearchParams(query.value).has("admin");
 const signUpTitle = (name) => (isForAdmin() ? t("createAdmin") : t("join", { name }));
 
 export function SignUp() {
   const name = useStore(siteName);
+  const own = useStore(account);
   const start = async () => {
-    const next = isForAdmin() ? "/admin" : "/";
-    if (await isLoggedIn()) go(next, { isReplacing: true });
+    const isAdmin = isForAdmin();
+    if (!(await isLoggedIn())) return;
+    const page = route.value;
+    if (isAdmin) await welcomeAdmin();
+    if (route.value === page) go(isAdmin ? "/admin" : "/", { isReplacing: true });
   };
   useEffect(() => {
     start();
   }, []);
+  if (own) return html`<div class="page empty"><${Spinner} /></div>`;
   return html`
     <div class="page empty">
       <span class="sign"><${Icon} name="logo" /></span>
@@ -49,12 +58,12 @@ function Description() {
 }
 
 export function Login() {
-  const [isNew, setNew] = useState(route.value[0] === "signup");
+  const [isNew, setNew] = useState(route.value[0] === "signup" || loginReason.value === "register");
   const { registration, rules, provider_only, oidc_provider: provider } = useStore(site) ?? {};
   useEffect(() => {
     if (isNew || provider) loadSite();
   }, [isNew]);
-  const reason = useStore(loginReason);
+  const reason = useStore(loginReason).replace(/^register$/, "logIn");
   const [ended] = useState(endedName.value);
   // Under `provider_only`, a password that was set with the operator's code works for a while.
   const [hasPassword, setHasPassword] = useState(false);
@@ -66,9 +75,9 @@ export function Login() {
   const { logIn, secondStep } = usePasswordLogin(adopt);
   if (secondStep)
     return html`<${Dialog} title=${t("secondStep")} icon="shield" onClose=${close} isSticky key="code">${secondStep}<//>`;
-  const submit = async ({ name, password, invite, display_name }) => {
+  const submit = async ({ name, password, display_name, ...fields }) => {
     if (!isNew) return logIn(name.trim(), password);
-    postponeCodes(await register(name.trim(), password, invite && codeOf(invite)));
+    postponeCodes(await register(name.trim(), password, invitationOf(fields)));
     close();
     await keepDisplayName(display_name);
   };
@@ -77,13 +86,7 @@ export function Login() {
       ${ended && !isNew && html`<p class="hint">${t("sessionEnded")}</p>`}
       <${NewNameField} isNew=${isNew} keepsTyped hint=${isNew ? t("nameHint") : undefined} defaultValue=${ended} autofocus />
       <${PasswordField} isNew=${isNew} />
-      ${
-        isNew &&
-        registration === "invite" &&
-        html`
-        <${InviteField} defaultValue=${new URLSearchParams(query.value).get("invite")} />
-      `
-      }
+      ${isNew && html`<${InviteFields} search=${query.value} />`}
       ${isNew && html`<${SiteTexts} />`}
       ${isNew && rules && html`<small class="other">${t("agreeToRules")}</small>`}
       ${!isNew && html`<a class="link forgot" href="#/reset-password" onClick=${close}>${t("forgotPassword")}</a>`}
@@ -153,10 +156,37 @@ export function SecondFactor({ logIn, onSession }) {
   `;
 }
 
-export function InviteField({ defaultValue }) {
-  return html`
+/**
+ * The code of an invitation if the site needs one, and the switch for following its sender if its link offers that.
+ * @param {{ search?: string }} props The query of the link that has led here.
+ */
+export function InviteFields({ search }) {
+  const isNeeded = useStore(site)?.registration === "invite";
+  const [typed, setTyped] = useState(null);
+  const [follows, setFollows] = useState(true);
+  const opened = new URLSearchParams(search);
+  const isSameCode = typed === null || typed.trim() === opened.get("invite");
+  const link = isSameCode ? opened : new URLSearchParams(typed.trim().split("?").at(-1));
+  // Anybody can edit the name in the link.
+  const name = link.get("inviter")?.slice(0, INVITER_MAX);
+  const label = name ? t("followInviter", { name: `@${name}` }) : t("followUnnamedInviter");
+  const field = html`
     <${Field} label=${t("inviteCode")} name="invite" required hint=${t(isForAdmin() ? "adminInvite" : "inviteOnly")}
-      autocomplete="off" autocapitalize="none" spellcheck=${false} defaultValue=${defaultValue} />
+      autocomplete="off" autocapitalize="none" spellcheck=${false} defaultValue=${opened.get("invite")}
+      onInput=${({ target }) => setTyped(target.value)} />
+  `;
+  return html`
+    ${isNeeded && field}
+    ${
+      link.get("follow") === "1" &&
+      html`
+      <div class="switches">
+        <${Switch} label=${label} hint=${t("followInviterHint")} isOn=${follows} onChange=${setFollows} />
+        ${follows && html`<input type="hidden" name="follow_inviter" value="true" />`}
+        ${follows && !isNeeded && html`<input type="hidden" name="invite" value=${link.get("invite")} />`}
+      </div>
+    `
+    }
   `;
 }
 
@@ -186,7 +216,13 @@ function ProviderButton({ purpose, isMain }) {
   );
 }
 
-/** People also paste the whole link of an invitation. */
-export function codeOf(invite) {
-  return invite.replace(/^.*[?&]invite=/, "").trim();
+/**
+ * Returns the values of `InviteFields` as a sign-up takes them. People also paste the whole link of an invitation.
+ * @param {{ invite?: string, follow_inviter?: string }} fields
+ */
+export function invitationOf({ invite, follow_inviter }) {
+  return {
+    invite: invite?.replace(/^.*?[?&]invite=|&.*/g, "").trim(),
+    follow_inviter: follow_inviter ? true : undefined,
+  };
 }

@@ -2,7 +2,7 @@
 import { useEffect, useState } from "preact/hooks";
 
 import { SiteTexts } from "./about.js";
-import { InviteField, SecondFactor, codeOf } from "./login.js";
+import { InviteFields, SecondFactor, invitationOf } from "./login.js";
 import { SLOW, account, call, needsReauthentication } from "../lib/account.js";
 import { SECOND_FACTOR_REQUIRED, begin, confirmSession } from "../lib/credentials.js";
 import { takeVisit } from "../lib/logins.js";
@@ -52,10 +52,10 @@ export function ProviderReturn() {
     if (visit.purpose === "link" && account.value)
       return setContent(html`<${Link} ticket=${ticket} onDone=${leave} />`);
     if (!linked && visit.purpose === "confirm") throw new Failure({ code: IDENTITY_UNKNOWN });
-    const invite = new URLSearchParams(visit.route.split("?")[1]).get("invite");
+    const search = visit.route.split("?")[1];
     if (!linked)
       return setContent(
-        html`<${NewAccount} ticket=${ticket} name=${suggested_name} invite=${invite} onDone=${leave} />`,
+        html`<${NewAccount} ticket=${ticket} name=${suggested_name} search=${search} onDone=${leave} />`,
       );
     const logIn = (code) => request("POST", "v1/oidc/sessions", { body: { ticket, code }, ...SLOW });
     await logIn().then(adopt, (failure) => {
@@ -78,13 +78,13 @@ export function ProviderReturn() {
   `;
 }
 
-function NewAccount({ ticket, name, invite, onDone }) {
+function NewAccount({ ticket, name, search, onDone }) {
   const { registration, rules, provider_only } = useStore(site) ?? {};
   const hint = html`<small class="other">${t(provider_only ? "askToLink" : "linkInstead")}</small>`;
   if (registration === "closed")
     return html`<p class="note"><${Icon} name="lock" />${t("registrationClosed")}</p>${hint}`;
-  const create = async ({ name, invite, display_name }) => {
-    const body = { ticket, name: name.trim(), invite: invite && codeOf(invite) };
+  const create = async ({ name, display_name, ...fields }) => {
+    const body = { ticket, name: name.trim(), ...invitationOf(fields) };
     const session = await request("POST", "v1/oidc/users", { body, ...SLOW });
     begin(session);
     needsReauthentication.value = null;
@@ -96,7 +96,7 @@ function NewAccount({ ticket, name, invite, onDone }) {
     <${Form} action=${t("register")} onSubmit=${create}>
       <p class="hint">${t("chooseName", { site: siteName.value })}</p>
       <${NewNameField} keepsTyped hint=${t("nameHint")} defaultValue=${name} />
-      ${registration === "invite" && html`<${InviteField} defaultValue=${invite} />`}
+      <${InviteFields} search=${search} />
       <${SiteTexts} />
       ${rules && html`<small class="other">${t("agreeToRules")}</small>`}
     <//>

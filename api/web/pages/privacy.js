@@ -3,6 +3,7 @@ import { useRef, useState } from "preact/hooks";
 
 import { AudienceSelect } from "./access.js";
 import { block, mute } from "./relations.js";
+import { isMembersOnly } from "../lib/access.js";
 import { call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { cacheMe, loadMe, me as latest } from "../lib/me.js";
@@ -49,7 +50,10 @@ export function Privacy({ me }) {
   `;
   return html`
     <div class="sheet">${toggle("private", setPrivate)}${toggle("hide_likes")}
-      <${Switch} label=${t("limitReach")} hint=${t("limitReachHint")} isOn=${unsaved.reach ?? me.reach_limited} onChange=${limitReach} />
+      ${
+        !isMembersOnly.value &&
+        html`<${Switch} label=${t("limitReach")} hint=${t("limitReachHint")} isOn=${unsaved.reach ?? me.reach_limited} onChange=${limitReach} />`
+      }
     </div>
     <div class="sheet stack">
       <${AudienceSelect} label=${t("defaultAudience")} value=${privacy.default_audience}

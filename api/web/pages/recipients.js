@@ -1,6 +1,7 @@
 // Chooses the recipient of a message.
 import { useState } from "preact/hooks";
 
+import { isMembersOnly } from "../lib/access.js";
 import { account, readPage } from "../lib/account.js";
 import { ownGroups } from "../lib/groups.js";
 import { idOf } from "../lib/inbox.js";
@@ -19,6 +20,8 @@ import { PeerAvatar, PeerName } from "../ui/peer.js";
 import { SearchField } from "../ui/search_field.js";
 
 const PEOPLE = { limit: 20 };
+/** On a members-only site. A search finds the others. */
+const MEMBERS = { limit: 50 };
 
 export function NewMessage() {
   const row = (peer) => html`
@@ -53,15 +56,19 @@ function People({ q, row }) {
   return html`<ul class="rows">${people.items.map(row)}</ul>`;
 }
 
-/** Returns recent conversations, then the user's other groups, then the people that the user follows. */
+/** Returns recent conversations, the user's other groups, the people that the user follows, and other members. */
 async function suggest() {
-  const [recent, groups, followed] = await Promise.all([
+  const [recent, groups, followed, members] = await Promise.all([
     load("conversations", { ...PEOPLE, folder: "accepted", groups: true }),
     ownGroups(),
     load(`users/${account.value?.id}/following`, PEOPLE),
+    isMembersOnly.value ? load("search/users", MEMBERS) : [],
   ]);
   const ids = new Set(recent.map(idOf));
-  return recipientsOf([...recent, ...peersOf(groups, followed).filter((peer) => !ids.has(idOf(peer)))]);
+  return recipientsOf([
+    ...recent,
+    ...peersOf(groups, [...followed, ...members]).filter((peer) => !ids.has(idOf(peer))),
+  ]);
 }
 
 async function search(q) {

@@ -2,6 +2,7 @@
 import { Suspension } from "./suspension.js";
 import { autoplay, quality } from "../feed/players.js";
 import { confirmLogOut } from "./log_out.js";
+import { isMembersOnly } from "../lib/access.js";
 import { account } from "../lib/account.js";
 import { useMe } from "../lib/me.js";
 import { notices } from "../lib/notices.js";
@@ -123,7 +124,7 @@ function Overview({ own }) {
 
 function Account({ name }) {
   const { me } = useMe();
-  const hasFediverse = useFeature("federation") || me?.federation_enabled;
+  const hasFediverse = useFeature("federation") || (me?.federation_enabled && !isMembersOnly.value);
   return html`
     <ul class="sheet menu">
       <li>

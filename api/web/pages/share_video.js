@@ -2,6 +2,7 @@
 import { useLayoutEffect, useState } from "preact/hooks";
 
 import { Recipients } from "./recipients.js";
+import { isMembersOnly } from "../lib/access.js";
 import { linkKeys } from "../lib/account.js";
 import { onChanges } from "../lib/changes.js";
 import { idOf, inbox } from "../lib/inbox.js";
@@ -28,6 +29,7 @@ export function ShareVideo({ video }) {
       <${Restriction} video=${video} />
       <${Recipients} row=${(peer) => html`<${Recipient} ...${peer} video=${video} />`} />
       <${Options} items=${[repostItem(video), { ...link, run: () => share(video.title, video.share_url) }]} />
+      ${isMembersOnly.value && html`<small class="other">${t("linkForMembers")}</small>`}
     <//>
   `;
 }

@@ -5,6 +5,7 @@ import { ActionCard } from "./action.js";
 import { toldOf } from "./outcomes.js";
 import { TEXT_MAX } from "./report.js";
 import { Suspension } from "./suspension.js";
+import { exclusion } from "../lib/access.js";
 import { call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { markSeen } from "../lib/notices.js";
@@ -29,7 +30,8 @@ export function Standing() {
   useEffect(() => {
     if (isLoaded) markSeen(actions.items);
   }, [actions.items]);
-  if (actions.isEmpty) return html`<${Empty} icon="shield" title=${t("goodStanding")} hint=${t("goodStandingHint")} />`;
+  if (actions.isEmpty && !exclusion.value)
+    return html`<${Empty} icon="shield" title=${t("goodStanding")} hint=${t("goodStandingHint")} />`;
   return html`
     <${Suspension} hasLink=${false} />
     <ul class="cards">

@@ -1,6 +1,7 @@
 // Tells the user that their account is suspended, that it was recovered, or that a moderator has reset its name.
 import { useEffect } from "preact/hooks";
 
+import { exclusion } from "../lib/access.js";
 import { me } from "../lib/me.js";
 import { notices, refreshNotices } from "../lib/notices.js";
 import { route } from "../lib/route.js";
@@ -69,7 +70,7 @@ let wasSuspended = false;
 function tellOnce(loaded) {
   const isNews = loaded?.suspended && !wasSuspended;
   wasSuspended = Boolean(loaded?.suspended);
-  if (!isNews || route.value[0] === "settings") return;
+  if (!isNews || exclusion.value || route.value[0] === "settings") return;
   showDialog("pages/standing#SuspensionDialog");
 }
 me.subscribe(tellOnce);

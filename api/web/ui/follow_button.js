@@ -12,7 +12,7 @@ export function FollowButton({ user, onFollow }) {
     follow(user, !isOn);
   };
   return html`
-    <button class="button ${isOn ? "" : "main"}" aria-pressed=${isOn} onClick=${toggle}>
+    <button type="button" class="button ${isOn ? "" : "main"}" aria-pressed=${isOn} onClick=${toggle}>
       ${t(user.followed ? "following" : user.requested ? "requested" : "follow")}
     </button>
   `;

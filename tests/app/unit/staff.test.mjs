@@ -66,6 +66,8 @@ test("a change opens the site if it lifts a limit or a requirement", () => {
     ["registration", "choice", "invite", "open", true],
     ["registration", "choice", "closed", "invite", true],
     ["registration", "choice", "open", "invite", false],
+    ["site.access", "choice", "members", "public", true],
+    ["site.access", "choice", "public", "members", false],
     ["review", "choice", "all", "off", true],
     ["quota.stored_bytes", "number", "9", "0", true],
     ["quota.stored_bytes", "number", "9", "10", true],

@@ -108,6 +108,12 @@ async fn slow_reload() {
     play("story.mjs", "reload", 3, "chromium").await;
 }
 
+/// Only in Chromium, where the story simulates the permission for notifications.
+#[tokio::test]
+async fn slow_members() {
+    play("story.mjs", "members", 1, "chromium").await;
+}
+
 /// Only in Chromium, which reports the bodies of requests.
 #[tokio::test]
 async fn slow_imports() {
