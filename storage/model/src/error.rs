@@ -213,6 +213,9 @@ pub enum Rejection {
 
     #[error("the captions have changed since you loaded them: load them again")]
     CaptionsChanged,
+
+    #[error("alerts need a follow: follow this user first")]
+    NotFollowing,
 }
 
 /// This replica could not read its state or understand a record. The fault lies in this machine,

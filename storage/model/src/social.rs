@@ -9,6 +9,7 @@ pub mod marks;
 pub mod message;
 pub mod notification;
 pub mod participation;
+pub mod post_alert;
 pub mod push;
 pub mod relation;
 pub mod saved;

@@ -20,6 +20,7 @@ use crate::id::{UserId, VideoId};
 use crate::moderation::queue::Queue;
 use crate::moderation::{Subject, action, reversal};
 use crate::privacy::visibility::{Access, Audience, VideoState};
+use crate::social::post_alert::announcement;
 use crate::social::relation;
 use crate::time::Timestamp;
 use crate::video::job::{self, Task};
@@ -104,6 +105,7 @@ pub(super) fn apply(
     record.stopped.uploads += upload::end_unfinished(tx, user)?;
     record.stopped.follow_requests += relation::withdraw_requests(tx, user)?;
     relation::approval::cancel(tx, user)?;
+    announcement::cancel(tx, user)?;
     ticket::end_all(tx, user)?;
 
     let is_by_staff = means == Means::StaffCode;

@@ -22,6 +22,7 @@ use crate::id::{SLOT_BITS, UserId};
 use crate::moderation::action::Measure;
 use crate::moderation::{Decide, Subject};
 use crate::privacy::visibility::Role;
+use crate::social::relation;
 use crate::time::Timestamp;
 
 /// Maximum number of valid invitations. It bounds the work of creating and listing them.
@@ -41,6 +42,8 @@ pub struct Invitation {
     pub note: String,
     /// It ends with the role of this user. `None` for an operator, and before level 11. It came with version 2.
     pub creator: Option<UserId>,
+    /// The creator agrees that each new user and the creator follow each other. It came with version 3.
+    pub follows: bool,
 }
 
 /// What moderators learn about the invitation of an account, also after the invitation has ended.
@@ -60,12 +63,15 @@ pub struct Register {
     pub token: TokenHash,
     pub user_agent: String,
     pub recovery_codes: Vec<CodeHash>,
-    /// Ignored unless registration is by invitation.
+    /// Ignored unless registration is by invitation, or it makes two users follow each other.
     pub invitation: Option<CodeHash>,
     pub forms: NameForms,
     /// The account logs in with this identity, and has no password.
     #[serde(skip)]
     pub identity: Option<(ExternalIdentity, Challenge)>,
+    /// The new user agrees to [`Invitation::follows`].
+    #[serde(skip)]
+    pub follows_inviter: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -92,6 +98,9 @@ pub struct CreateInvitation {
     pub note: String,
     /// Set only by the admin socket.
     pub is_operator: bool,
+    /// See [`Invitation::follows`]. Ignored for an operator.
+    #[serde(skip)]
+    pub follows: bool,
 }
 
 /// A moderator withdraws an invitation.
@@ -190,6 +199,7 @@ impl Register {
             invitation: None,
             forms: NameForms::default(),
             identity: None,
+            follows_inviter: false,
         }
     }
 
@@ -217,7 +227,11 @@ impl Register {
         tx: &mut Transaction<'_, impl View>,
         identity: Option<&ExternalIdentity>,
     ) -> Result<UserId, Error> {
-        let invitation = check_admission(&tx.db, self.invitation, identity, tx.now)?;
+        let needed = check_admission(&tx.db, self.invitation, identity, tx.now)?;
+        let introduction = self.introduction(&tx.db, tx.now)?;
+        let inviter = introduction.as_ref().and_then(|it| it.creator);
+        // A follow takes a use even where registration needs none, or one link would give anybody a follow.
+        let invitation = needed.or(introduction);
         // A name that is taken gets the more specific rejection.
         let handle = user::canonical_name(&self.name);
         if user::holder(&tx.db, &self.name)?.is_none()
@@ -257,21 +271,11 @@ impl Register {
             };
             promote.apply(tx)?;
         }
-        if let Some(mut invitation) = invitation {
-            let key = invitation_key(invitation.code);
-            let used = UsedInvitation {
-                id: invitation.id,
-                creator: invitation.creator,
-                note: invitation.note.clone(),
-            };
-            if tx.has_v0_10() {
-                tx.db.put(&key::InvitedWith { user }, &used);
-            }
-            invitation.uses_left -= 1;
-            match invitation.uses_left {
-                0 => tx.db.delete(&key),
-                _ => tx.db.put(&key, &invitation),
-            }
+        if let Some(invitation) = invitation {
+            invitation.spend(tx, user);
+        }
+        if let Some(inviter) = inviter {
+            relation::introduce(tx, user, inviter)?;
         }
         for form in self.forms.own {
             tx.db.put(&key::NameForm { form }, &());
@@ -280,6 +284,34 @@ impl Register {
             tx.db.put(&key::NamesIndexed {}, &tx.totals.users);
         }
         Ok(user)
+    }
+
+    /// Returns the invitation if it is valid at `now`, and both its creator and the new user agree to the follows.
+    fn introduction(&self, view: &impl View, now: Timestamp) -> Result<Option<Invitation>, Fault> {
+        let Some(code) = self.invitation.filter(|_| self.follows_inviter) else {
+            return Ok(None);
+        };
+        Ok(invitation(view, code)?.filter(|it| it.follows && it.expires > now))
+    }
+}
+
+impl Invitation {
+    /// Takes one use for the registration of `user`.
+    fn spend(mut self, tx: &mut Transaction<'_, impl View>, user: UserId) {
+        let key = invitation_key(self.code);
+        let used = UsedInvitation {
+            id: self.id,
+            creator: self.creator,
+            note: self.note.clone(),
+        };
+        if tx.has_v0_10() {
+            tx.db.put(&key::InvitedWith { user }, &used);
+        }
+        self.uses_left -= 1;
+        match self.uses_left {
+            0 => tx.db.delete(&key),
+            _ => tx.db.put(&key, &self),
+        }
     }
 }
 
@@ -316,6 +348,7 @@ impl CreateInvitation {
             expires: Timestamp(tx.now.0.saturating_add(self.lifetime_ms)),
             note: self.note,
             creator,
+            follows: self.follows && creator.is_some(),
         };
         tx.db.put(&invitation_key(self.code), &invitation);
         Ok(Reply::Done)

@@ -19,6 +19,7 @@ use crate::engine::view::View;
 use crate::engine::{key, level};
 use crate::error::{Error, Fault, Rejection};
 use crate::moderation::outbox;
+use crate::social::push;
 use crate::time::Timestamp;
 
 /// How long a reply is remembered after its request was issued, by request time, in milliseconds.
@@ -175,6 +176,7 @@ fn run(tx: &mut Transaction<'_, impl View>, issued: Timestamp, operation: Operat
     if is_forgotten(issued, now) || is_forgotten(now, issued) {
         return Err(Rejection::RequestExpired.into());
     }
+    let lane = push::Lane::of(&operation);
     let reply = operation.dispatch(tx)?;
     if !tx.has(level::COMMUNITY) {
         return Ok(reply);
@@ -183,6 +185,7 @@ fn run(tx: &mut Transaction<'_, impl View>, issued: Timestamp, operation: Operat
         crate::moderation::follow_events(tx)?;
     }
     crate::video::remix::review::follow_events(tx)?;
+    crate::social::post_alert::announcement::follow_events(tx)?;
     crate::privacy::journal::record(tx)?;
     quota::follow_events(tx)?;
     if tx.has_v0_11() {
@@ -191,7 +194,7 @@ fn run(tx: &mut Transaction<'_, impl View>, issued: Timestamp, operation: Operat
     // An import would overflow the queues.
     if !matches!(reply, Reply::Imported { .. }) {
         outbox::follow_events(tx)?;
-        crate::social::push::follow_events(tx)?;
+        push::follow_events(tx, lane)?;
     }
     crate::privacy::hold::follow_writes(tx, tx.now)?;
     Ok(reply)

@@ -348,6 +348,11 @@ commands! {
     186 RemoveSource in video::remix: Ordinary [since V0_13],
     187 ReviewRemixes in video::remix::review: Essential [since V0_13],
 
+    // Alerts for new posts, and the ranking of comments.
+    193 SetAlerts in social::post_alert: EssentialIf(|it| !it.is_on) [since V0_14],
+    194 SendAlerts in social::post_alert::delivery: Ordinary [since V0_14],
+    195 RankComments in social::comment::ranking: Ordinary [since V0_14],
+
     forms:
     82 SendVideo of SendMessage,
     89 PublishUpload of Publish,
@@ -373,6 +378,9 @@ commands! {
     172 SendKeepingUnread of SendMessage [since V0_13],
     184 SendReply of SendMessage [since V0_13],
     185 ReportInGroup of FileReport [since V0_13],
+    196 SettleAlertPushes of SettlePushes [since V0_14],
+    197 InviteToFollow of CreateInvitation [since V0_14],
+    198 RegisterFollowing of Register [since V0_14],
 }
 
 impl Operation {

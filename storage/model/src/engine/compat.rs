@@ -1,12 +1,16 @@
 //! The encodings that commands have gained over time, and the earlier forms of their fields.
 mod chat;
+mod invitation;
 mod profile;
+mod push;
 mod video;
 
 use serde::{Deserialize, Serialize};
 
 pub(super) use self::chat::{ReportInGroup, SendKeepingUnread, SendReply, SendVideo};
+pub(super) use self::invitation::{InviteToFollow, RegisterFollowing};
 pub(super) use self::profile::EditWithAvatar;
+pub(super) use self::push::SettleAlertPushes;
 pub(super) use self::video::{EditPermissions, EditWithCover, PublishExtended, ReplaceCaptions};
 use crate::account::login::{Challenge, Proof, SecondFactor};
 use crate::account::methods::ExternalIdentity;

@@ -16,6 +16,7 @@ use crate::engine::view::View;
 use crate::error::Fault;
 use crate::legacy::migrations;
 use crate::privacy::purge::Part;
+use crate::social::notification::Kind;
 
 /// The level of an empty state, until the second entry of its log raises it. It is also the level of the first format.
 pub const UNSET: u32 = 0;
@@ -106,9 +107,12 @@ impl Operation {
         let need = match operation {
             Self::Publish(it) => it.properties.need.level(),
             Self::RecordCleaning(it) => it.properties.need.level(),
+            Self::ChangeSettings(it) => it.level(),
+            Self::Administer(it) => it.level(),
             Self::Import(it) => it.level(),
             Self::ReportBackup(it) => it.level(),
             Self::Purge(it) if it.id.part == Part::Kept => V0_14,
+            Self::SetNotifications(it) if it.kinds.iter().any(|it| it.0 == Kind::Post) => V0_14,
             _ => UNSET,
         };
         level.max(audience.unwrap_or_default().level()).max(need)

@@ -167,6 +167,7 @@ records! {
 
     // Notifications.
     crate::social::notification::Summary,
+    Vec<crate::social::post_alert::announcement::Announcement>,
     // Descriptions and captions.
     crate::video::details::Cues,
 
@@ -229,7 +230,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-extended_record!(Invitation: creator);
+extended_record!(Invitation: creator; follows);
 extended_record!(crate::social::participation::Participation: added_by);
 extended_record!(crate::social::notification::Notification: earlier);
 extended_record!(Token: scopes);

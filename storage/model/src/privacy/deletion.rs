@@ -20,6 +20,7 @@ use crate::id::{UserId, VideoId};
 use crate::legacy;
 use crate::privacy::purge::{self, Part, PurgeId};
 use crate::privacy::visibility::{Access, Standing, UserState, VideoState};
+use crate::social::post_alert::announcement;
 use crate::video;
 use crate::video::job;
 use crate::video::job::Task;
@@ -78,6 +79,7 @@ pub(crate) fn delete_video(
     }
     video::consent::unmark(tx, video)?;
     video::original::forget(tx, video)?;
+    announcement::forget_video(tx, video)?;
     video::remake::set_cover_frame(tx, video, None)?;
     purge::enqueue(tx, PurgeId::of_video(author, video))?;
     Ok(true)

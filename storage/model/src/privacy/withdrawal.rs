@@ -104,6 +104,7 @@ fn only_removes(view: &impl View, user: UserId, operation: &Operation) -> Result
         O::Unfollow(_) | O::RemoveFollower(_) | O::RemoveMember(_) | O::UnsubscribePush(_) => true,
         // Not for strangers: one account could store a block of every user.
         O::SetBlock(it) => it.is_on && are_in_contact(view, user, it.user)?,
+        O::SetAlerts(it) => !it.is_on,
         O::ResolveMessageRequest(it) => !it.is_accepted,
         O::LimitReach(it) => it.is_on,
         O::Federate(it) => it.handle.is_none(),

@@ -11,6 +11,7 @@ use crate::error::{Error, Fault};
 use crate::id::VideoId;
 use crate::privacy::block::{self, Barrier};
 use crate::privacy::visibility::{self, Access, Audience, Privacy, Standing, VideoState};
+use crate::social::post_alert::announcement;
 use crate::social::relation;
 use crate::video::job::{self, Task};
 use crate::video::media::{Media, Need, Properties, RecordCleaning};
@@ -149,7 +150,7 @@ pub(super) fn barrier<V: View>(
     Ok(())
 }
 
-/// A later recovery has stopped the covers and the approvals that were queued before the backup.
+/// A later recovery has stopped the covers, approvals and alerts that were queued before the backup.
 pub(super) fn recovery<V: View>(
     tx: &mut Transaction<'_, V>,
     latest: &V,
@@ -158,6 +159,7 @@ pub(super) fn recovery<V: View>(
     if has_user(tx, latest, key.user)? {
         regain::cancel_covers(tx, key.user)?;
         relation::approval::cancel(tx, key.user)?;
+        announcement::cancel(tx, key.user)?;
         copy(tx, latest, key)?;
     }
     Ok(())

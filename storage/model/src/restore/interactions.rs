@@ -1,4 +1,4 @@
-//! The rules for likes, reposts, bookmarks and pinned videos. Only those that both states have are kept.
+//! The rules for likes, reposts, bookmarks, alerts and pinned videos. Only those that both states have are kept.
 use super::content::both_videos;
 use super::has_user;
 use crate::engine::key;
@@ -8,7 +8,7 @@ use crate::engine::view::View;
 use crate::error::{Error, Fault};
 use crate::id::{UserId, VideoId};
 use crate::social::saved::{self, Collection, Saved};
-use crate::social::{comment, favorite};
+use crate::social::{comment, favorite, post_alert};
 use crate::video::pin;
 
 pub(super) fn like<V: View>(
@@ -50,6 +50,18 @@ pub(super) fn saved<V: View>(
         if position == 0 && has_user(tx, latest, key.user)? {
             saved::remove(tx, key.user, collection, key.video)?;
         }
+    }
+    Ok(())
+}
+
+pub(super) fn alerts<V: View>(
+    tx: &mut Transaction<'_, V>,
+    latest: &V,
+    key: key::SubscribedTo,
+) -> Result<(), Error> {
+    let key::SubscribedTo { user, author } = key;
+    if !latest.has(&key)? && has_user(tx, latest, user)? && has_user(tx, latest, author)? {
+        post_alert::unsubscribe(tx, user, author)?;
     }
     Ok(())
 }

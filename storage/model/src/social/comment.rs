@@ -3,6 +3,8 @@
 //! A reply is stored like any comment, counts in its video's `comment_count`, and appears in the flat
 //! list of [`of_video`]. It also has an entry in its thread.
 pub mod change;
+pub mod ranking;
+pub mod top;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -74,7 +76,7 @@ pub struct CommentItem {
     pub reply_count: u64,
     pub like_count: u64,
     pub edited: Option<Timestamp>,
-    /// Only [`top_level`], [`get`] and [`item`] set it.
+    /// Only [`top_level`], [`top::page`], [`get`] and [`item`] set it.
     pub is_pinned: bool,
 }
 
@@ -425,6 +427,7 @@ fn remove(
         tx.db.delete(&reply_key(video, parent, comment));
     }
     change::unpin(tx, video, comment)?;
+    ranking::remove(tx, video, comment, record);
     let author = record.author;
     tx.db.delete(&key::CommentBy { author, comment });
     if author.is_remote() {

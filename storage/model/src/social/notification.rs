@@ -6,6 +6,7 @@
 //!
 //! The rules of other entities call the functions in this file, which do nothing during an import.
 mod actors;
+pub(crate) mod post;
 mod query;
 
 use std::collections::BTreeMap;
@@ -26,6 +27,7 @@ use crate::error::Fault;
 use crate::id::{CommentId, UserId, VideoId};
 use crate::privacy::block;
 use crate::privacy::visibility::{self, UserState};
+use crate::social::post_alert::announcement;
 use crate::time::Timestamp;
 use crate::video::media::Status;
 
@@ -59,6 +61,7 @@ crate::named! {
         /// See [`crate::account::alert`]. It cannot be turned off.
         Alert = "alert",
         FollowAccepted = "follow_accepted": "the `actor` has accepted your follow request",
+        Post = "post": "the `actor`, whose alerts you have turned on, has published the `video`",
     }
 }
 
@@ -235,7 +238,7 @@ pub(crate) fn commented(
 }
 
 /// A stored video was published, processed or approved. Notifies those whom its title or description mentions, and the
-/// author of the source of a duet or a stitch, once.
+/// author of the source of a duet or a stitch, once. It also queues the alerts of a video that was not visible before.
 pub(crate) fn shown(
     tx: &mut Transaction<'_, impl View>,
     video: VideoId,
@@ -245,6 +248,7 @@ pub(crate) fn shown(
     if is_silent(tx) || record.is_import() || status.is_some_and(|it| *it != Status::Ready) {
         return Ok(());
     }
+    announcement::shown(tx, video)?;
     let topic = Kind::Mention.about(Some(video), 0);
     let mut users = mentioned(&tx.db, video, &text_of(&tx.db, video, record)?)?;
     users.extend(viewers(&tx.db, video, record.remixed_author().as_slice())?);

@@ -2,13 +2,16 @@
 //!
 //! A command that gives a subscribed user something to read appends an entry to the queue. The leader later pushes
 //! what is still unread, and removes the entries with [`SettlePushes`]. An entry contains only ids.
+mod lane;
+
 use serde::{Deserialize, Serialize};
 
+pub use self::lane::Lane;
 use crate::account::token::{self, TokenHash};
 use crate::account::user::{self, Profile};
 use crate::engine::command::Reply;
 use crate::engine::event::{ConversationChange, Event};
-use crate::engine::key::{self, Key as _};
+use crate::engine::key;
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
@@ -20,7 +23,7 @@ use crate::social::{conversation, group, participation};
 
 /// Maximum number of subscriptions per user. A further one replaces the oldest.
 pub const SUBSCRIPTIONS_MAX: usize = 10;
-/// Maximum length of the queue. A further entry replaces the oldest.
+/// Maximum length of the queue of a [`Lane`]. A further entry replaces the oldest.
 pub const QUEUED_MAX: u64 = 100_000;
 /// Maximum number of entries that one command removes.
 pub const SETTLED_MAX: u64 = 1_000;
@@ -82,6 +85,8 @@ pub struct SettlePushes {
     pub until: u64,
     /// The users and endpoints of subscriptions that their push services no longer know.
     pub gone: Vec<(UserId, String)>,
+    #[serde(skip)]
+    pub lane: Lane,
 }
 
 /// Returns the subscriptions of the unexpired sessions of `user`, oldest first.
@@ -93,20 +98,6 @@ pub fn subscriptions(view: &impl View, user: UserId) -> Result<Vec<Subscription>
         }
     }
     Ok(valid)
-}
-
-/// Returns the bounds of the queue.
-pub fn bounds(view: &impl View) -> Result<PushBounds, Fault> {
-    Ok(view.read(&key::PushQueue {})?.unwrap_or_default())
-}
-
-/// Returns the entries of the queue from the number `from` on, with their numbers.
-pub fn queued(
-    view: &impl View,
-    from: u64,
-) -> impl Iterator<Item = Result<(u64, PushEntry), Fault>> {
-    let listed = view.list_from::<key::QueuedPush>((), key::QueuedPush { number: from }.encode());
-    listed.map(|entry| entry.map(|(key, entry)| (key.number, entry)))
 }
 
 /// Returns the users whom an entry may concern: its user, or the members of its group who have subscriptions.
@@ -184,20 +175,12 @@ fn is_unread(view: &impl View, user: UserId, peer: UserId, id: MessageId) -> Res
 }
 
 /// Queues what the running command gave subscribed users to read.
-pub(crate) fn follow_events(tx: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
+pub(crate) fn follow_events(tx: &mut Transaction<'_, impl View>, lane: Lane) -> Result<(), Fault> {
     for index in 0..tx.events.len() {
         let Some(entry) = entry_for(&tx.db, &tx.events[index])? else {
             continue;
         };
-        let PushBounds { mut first, next } = bounds(&tx.db)?;
-        if next - first >= QUEUED_MAX {
-            tx.db.delete(&key::QueuedPush { number: first });
-            first += 1;
-        }
-        let key = key::QueuedPush { number: next };
-        let next = next + 1;
-        tx.db.put(&key, &entry);
-        tx.db.put(&key::PushQueue {}, &PushBounds { first, next });
+        lane.append(tx, entry)?;
     }
     Ok(())
 }
@@ -286,15 +269,7 @@ impl SettlePushes {
         for (user, gone) in self.gone {
             remove(tx, user, |_, endpoint| endpoint == gone)?;
         }
-        let mut queue = bounds(&tx.db)?;
-        let until = self.until.min(queue.next).min(queue.first + SETTLED_MAX);
-        if until > queue.first {
-            for number in queue.first..until {
-                tx.db.delete(&key::QueuedPush { number });
-            }
-            queue.first = until;
-            tx.db.put(&key::PushQueue {}, &queue);
-        }
+        self.lane.settle(tx, self.until)?;
         Ok(Reply::Done)
     }
 }

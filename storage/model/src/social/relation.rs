@@ -20,9 +20,10 @@ use crate::federation::remote;
 use crate::id::UserId;
 use crate::page::Page;
 use crate::page::filter::{Filter, Rule, Subject};
-use crate::privacy::visibility::{self, Viewpoint};
+use crate::privacy::visibility::{self, UserState, Viewpoint};
 use crate::social::conversation::{self, Folder};
 use crate::social::notification::{self, Kind};
+use crate::social::post_alert;
 
 /// The maximum of [`request_count`].
 pub const REQUESTS_COUNTED_MAX: usize = 100;
@@ -246,10 +247,25 @@ fn add_follow(
     tx.count_user(follower, |counts| up(&mut counts.follow_count))?;
     tx.count_user(followee, |counts| up(&mut counts.follower_count))?;
     tx.emit(Event::Followed { follower, followee });
-    Ok(())
+    post_alert::followed(tx, follower, followee)
 }
 
-/// Ends a follow, and stores its place in `FollowEnded`. Returns whether it existed.
+/// Makes a new user and the creator of the invitation follow each other. Both have agreed, so a private account needs no
+/// request.
+pub(crate) fn introduce(
+    tx: &mut Transaction<'_, impl View>,
+    newcomer: UserId,
+    inviter: UserId,
+) -> Result<(), Fault> {
+    if visibility::standing(&tx.db, inviter)?.state != UserState::Active {
+        return Ok(());
+    }
+    add_follow(tx, newcomer, inviter)?;
+    add_follow(tx, inviter, newcomer)?;
+    notification::followed(tx, Kind::Follow, newcomer, inviter)
+}
+
+/// Ends a follow with its alerts, and stores its place in `FollowEnded`. Returns whether it existed.
 pub(crate) fn end_follow(
     tx: &mut Transaction<'_, impl View>,
     follower: UserId,
@@ -264,6 +280,7 @@ pub(crate) fn end_follow(
         followee: follower,
     })?;
     tx.db.delete(&edge);
+    post_alert::unsubscribe(tx, follower, followee)?;
     let user = follower;
     let sequence = Newest(number);
     tx.db.delete(&key::Following { user, sequence });

@@ -1,10 +1,10 @@
-//! Checks push subscriptions and the push queue.
+//! Checks push subscriptions and the push queues.
 use super::Audit;
 use crate::engine::key;
 use crate::engine::read::Read;
 use crate::engine::view::View;
 use crate::error::Fault;
-use crate::social::push::{self, SUBSCRIPTIONS_MAX};
+use crate::social::push::{Lane, SUBSCRIPTIONS_MAX};
 
 pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list::<key::PushOf>((), None) {
@@ -18,13 +18,15 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
             audit.expect_that(&key, &session, claim, move |it| it.user == user)?;
         }
     }
-    let bounds = push::bounds(audit.view)?;
-    let mut next = bounds.first;
-    for entry in push::queued(audit.view, 0) {
-        let number = entry?.0;
-        audit.compare(|| "number of a queued push".to_owned(), &number, &next);
-        next = number.saturating_add(1);
+    for lane in Lane::ALL {
+        let bounds = lane.bounds(audit.view)?;
+        let mut next = bounds.first;
+        for entry in lane.queued(audit.view, 0) {
+            let number = entry?.0;
+            audit.compare(|| "number of a queued push".to_owned(), &number, &next);
+            next = number.saturating_add(1);
+        }
+        audit.compare(|| "end of the push queue".to_owned(), &bounds.next, &next);
     }
-    audit.compare(|| "end of the push queue".to_owned(), &bounds.next, &next);
     Ok(())
 }

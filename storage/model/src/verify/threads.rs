@@ -45,7 +45,7 @@ pub(super) fn comment<V: View>(
             &count,
         );
     }
-    Ok(())
+    super::ranking::comment(audit, key, record)
 }
 
 pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {

@@ -19,6 +19,7 @@ use crate::id::{UserId, VideoId};
 use crate::moderation;
 use crate::privacy::visibility::{self, Access, Audience};
 use crate::social::notification;
+use crate::social::post_alert::announcement;
 use crate::time::Timestamp;
 
 impl Publish {
@@ -143,6 +144,7 @@ impl Publish {
             moderation::track(tx, video, &record)?;
         }
         notification::shown(tx, video, &record)?;
+        announcement::uploaded(tx, video, &record)?;
         Ok((video, record.published))
     }
 

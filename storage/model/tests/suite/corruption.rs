@@ -178,6 +178,8 @@ fn add_interactions(world: &mut World, video: VideoId, carol: UserId) {
     crate::messages::add_data(world, carol);
     crate::saved::add_data(world, video);
     crate::comments::add_data(world, video);
+    crate::top_comments::add_data(world);
+    crate::post_alerts::add_data(world, video, carol);
     world.run("bob", crate::viewing::mute_words());
     world.run("bob", crate::admin::set_language("de"));
     crate::viewing::add_plays(world, video, carol);
@@ -351,6 +353,10 @@ const OPTIONAL: &[&str] = &[
     "SessionStart",
     "UnreadFrom",
     "UsedToday",
+    "LastAnnounced",
+    "QueuedAnnouncements",
+    "Unannounced",
+    "UnrankedFrom",
 ];
 
 fn found(memory: &Memory, change: (Vec<u8>, Option<Vec<u8>>)) -> Option<Report> {
@@ -474,6 +480,10 @@ fn wrong_threads_unread_counts_groups_and_avatars_are_found() {
     corrupt::<key::CommentOn>(memory, |it| it.reply_to = None);
     corrupt::<key::CommentOn>(memory, |it| it.like_count ^= 1);
     corrupt::<key::StatisticsOf>(memory, |it| it.plays.guests += 1);
+    corrupt::<key::QueuedAnnouncements>(memory, Vec::clear);
+    corrupt::<key::QueuedAnnouncements>(memory, |it| it[0].video.0 += 1);
+    corrupt::<key::LastAnnounced>(memory, |it| it.0 = u64::MAX);
+    corrupt::<key::UnrankedFrom>(memory, Vec::clear);
     corrupt::<key::UnreadFrom>(memory, |it| it.count += 1);
     corrupt::<key::UnreadFrom>(memory, |it| it.first += 1);
     corrupt::<key::GroupById>(memory, |it| it.members.truncate(1));

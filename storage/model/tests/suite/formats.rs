@@ -174,6 +174,8 @@ fn records_are_encoded_as_before() {
     crate::chat::records(&mut out);
     crate::remix::records(&mut out);
     crate::derived::records(&mut out);
+    crate::post_alerts::records(&mut out);
+    crate::site::follow_records(&mut out);
     for row in TABLE {
         let has_line = out
             .lines()

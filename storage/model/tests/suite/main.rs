@@ -6,6 +6,7 @@
 
 mod abuse;
 mod abuse_laws;
+mod access;
 mod acme;
 mod admin;
 mod approvals;
@@ -40,6 +41,7 @@ mod notifications;
 mod original;
 mod overlay;
 mod pins;
+mod post_alerts;
 mod privacy;
 mod provider;
 mod push;
@@ -55,6 +57,7 @@ mod secrets;
 mod site;
 mod theft_laws;
 mod time;
+mod top_comments;
 mod upload;
 mod viewing;
 mod withdrawals;

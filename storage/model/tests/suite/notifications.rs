@@ -39,7 +39,7 @@ pub(crate) fn operations() -> Vec<Operation> {
 
 /// `to` is named by the first word, and `video` by the option `video`.
 pub(crate) fn operation(word: &str, args: &Args, to: UserId, video: VideoId) -> Option<Operation> {
-    let kinds = [Kind::Like, Kind::Reply, Kind::Upload, Kind::Moderation].into_iter();
+    let kinds = Kind::ALL.into_iter();
     let kinds = kinds.filter_map(|it| Some((it, args.option(it.name())? == "yes")));
     let kinds = kinds.collect();
     let up_to = args.number("up_to");

@@ -8,8 +8,8 @@ use model::privacy::block::{SetBlock, SetMute};
 use model::social::conversation::MarkRead;
 use model::social::message::{DeleteMessage, SendMessage};
 use model::social::push::{
-    self, PushBounds, PushEntry, QUEUED_MAX, SETTLED_MAX, SUBSCRIPTIONS_MAX, SettlePushes, Subject,
-    SubscribePush, Subscription, Subscriptions, UnsubscribePush,
+    self, Lane, PushBounds, PushEntry, QUEUED_MAX, SETTLED_MAX, SUBSCRIPTIONS_MAX, SettlePushes,
+    Subject, SubscribePush, Subscription, Subscriptions, UnsubscribePush,
 };
 
 use crate::formats::line;
@@ -20,7 +20,7 @@ use crate::world::{World, token};
 pub(crate) fn operations() -> Vec<Operation> {
     let endpoint = "e".to_owned();
     let gone = vec![(UserId(1025), "e".to_owned())];
-    let settle = SettlePushes { until: 300, gone }.into();
+    let settle = settle(Lane::Main, 300, gone);
     vec![subscribe("e"), UnsubscribePush { endpoint }.into(), settle]
 }
 
@@ -43,13 +43,17 @@ pub(crate) fn operation(word: &str, args: &Args, user: UserId) -> Option<Operati
         "unsubscribe_push" => {
             Operation::from(endpoint.map(|endpoint| UnsubscribePush { endpoint })?)
         }
-        "settle_pushes" => SettlePushes {
-            until: args.number("until")?,
-            gone: Vec::from_iter(endpoint.map(|it| (user, it))),
+        "settle_pushes" => {
+            let gone = Vec::from_iter(endpoint.map(|it| (user, it)));
+            settle(Lane::Main, args.number("until")?, gone)
         }
-        .into(),
+        "settle_alert_pushes" => settle(Lane::Alerts, args.number("until")?, Vec::new()),
         _ => return None,
     })
+}
+
+pub(crate) fn settle(lane: Lane, until: u64, gone: Vec<(UserId, String)>) -> Operation {
+    SettlePushes { until, gone, lane }.into()
 }
 
 pub(crate) fn subscribe(endpoint: &str) -> Operation {
@@ -73,12 +77,13 @@ fn subscriptions_and_the_queue_are_bounded() {
     let changes = [(key::PushQueue {}.encode(), full)];
     world.memory.commit(changes.into());
     world.run("bob", message(alice, "newest"));
-    let numbers = push::queued(&world.memory, 0).map(|it| it.unwrap().0);
+    let numbers = Lane::Main.queued(&world.memory, 0).map(|it| it.unwrap().0);
     assert_eq!(Vec::from_iter(numbers), [QUEUED_MAX]);
-    let until = u64::MAX;
-    let gone = Vec::new();
-    world.run("", SettlePushes { until, gone }.into());
-    assert_eq!(push::bounds(&world.memory).unwrap().first, 1 + SETTLED_MAX);
+    world.run("", settle(Lane::Main, u64::MAX, Vec::new()));
+    assert_eq!(
+        Lane::Main.bounds(&world.memory).unwrap().first,
+        1 + SETTLED_MAX
+    );
 
     // The sessions have expired, but are not swept yet.
     world.now += 365 * 24 * 3_600_000;

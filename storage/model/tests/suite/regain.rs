@@ -283,6 +283,7 @@ fn a_recovery_code_ends_invitations_and_tickets() {
             lifetime_ms: INTERVAL_MS,
             note: String::new(),
             is_operator: false,
+            follows: false,
         }));
         let identity = ExternalIdentity {
             issuer: "https://i".to_owned(),

@@ -249,6 +249,8 @@ pub(crate) fn operations() -> Vec<Operation> {
     );
     operations.push(crate::details::edit_with_cover(VideoId(2)));
     operations.push(crate::derived::remake("r"));
+    operations.extend(crate::post_alerts::operations());
+    operations.extend(crate::site::follow_operations());
     operations
 }
 
@@ -630,7 +632,7 @@ pub(crate) fn rejections() -> Vec<Rejection> {
     all.push(Rejection::TooManyPins);
     all.extend(crate::chat::REJECTIONS);
     all.extend([Rejection::RemixNotAllowed, Rejection::TooManySources]);
-    all.push(Rejection::CaptionsChanged);
+    all.extend([Rejection::CaptionsChanged, Rejection::NotFollowing]);
     all
 }
 

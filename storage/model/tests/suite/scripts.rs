@@ -31,6 +31,7 @@ pub(crate) mod media;
 mod moderation;
 pub(crate) mod player;
 mod remix;
+mod social;
 
 use line::Line;
 use player::Player;
@@ -212,6 +213,7 @@ fn transcript(outcome: &Outcome, shows_all: bool) -> String {
         ", remix_count: 0",
         ", added_by: None",
         ", earlier: []",
+        ", follows: false",
         &format!(", standing: {:?}", Standing::default()),
         &format!(", access: {:?}", Access::default()),
         ", is_source_unavailable: false",

@@ -40,6 +40,32 @@ pub(crate) fn operations() -> Vec<Operation> {
     ]
 }
 
+/// The forms with which an inviter and a new user follow each other.
+pub(crate) fn follow_operations() -> [Operation; 2] {
+    let mut all = [invite("i1", 2, 300, false), join("Al", Some("i1"), None)];
+    for operation in &mut all {
+        match operation {
+            Operation::CreateInvitation(it) => it.follows = true,
+            Operation::Register(it) => it.follows_inviter = true,
+            _ => unreachable!(),
+        }
+    }
+    all
+}
+
+pub(crate) fn follow_records(out: &mut String) {
+    let invitation = Invitation {
+        code: CodeHash([1; 32]),
+        id: 300,
+        uses_left: 2,
+        expires: Timestamp(9),
+        note: "n".to_owned(),
+        creator: Some(UserId(1025)),
+        follows: true,
+    };
+    line(out, "Invitation", &invitation);
+}
+
 pub(crate) fn rejections() -> Vec<Rejection> {
     let quota = Daily::Comments;
     let limit = 2;
@@ -74,6 +100,7 @@ pub(crate) fn records(out: &mut String) {
             expires: time,
             note,
             creator: None,
+            follows: false,
         },
     );
     line(
@@ -122,14 +149,15 @@ pub(crate) fn operation(word: &str, args: &Args, user: UserId) -> Option<Operati
             forms: vec![form?],
         }
         .into(),
-        "create_invitation" => {
+        "create_invitation" | "invite_to_follow" => {
             let is_operator = args.option("by") == Some("operator");
             let uses = args.number("uses")?;
             let mut invitation = invite(args.word(0), uses, args.number("ms")?, is_operator);
-            if let Operation::CreateInvitation(it) = &mut invitation
-                && args.has("first_admin")
-            {
-                it.note = FIRST_ADMIN.to_owned();
+            if let Operation::CreateInvitation(it) = &mut invitation {
+                it.follows = word == "invite_to_follow";
+                if args.has("first_admin") {
+                    it.note = FIRST_ADMIN.to_owned();
+                }
             }
             invitation
         }
@@ -232,6 +260,7 @@ fn only_the_first_user_with_the_marked_invitation_becomes_an_admin() {
             lifetime_ms: 300,
             note: note.to_owned(),
             is_operator: true,
+            follows: false,
         };
         world.run("", invitation.into());
         for (name, role) in [("alice", first), ("bob", Role::User)] {
@@ -268,6 +297,7 @@ fn invite(label: &str, uses: u64, lifetime_ms: u64, is_operator: bool) -> Operat
         lifetime_ms,
         note,
         is_operator,
+        follows: false,
     }
     .into()
 }

@@ -17,6 +17,8 @@ use crate::id::{CommentId, NodeId, UserId, VideoId};
 use crate::moderation::FileHash;
 use crate::moderation::bar::Bar;
 use crate::privacy::hold::Kept;
+use crate::social::post_alert::announcement::Announcement;
+use crate::social::push::{PushBounds, PushEntry};
 use crate::time::Timestamp;
 use crate::video::job::Task;
 use crate::video::media::Rendition;
@@ -97,6 +99,28 @@ keys! {
     0xfe5e Optimized { video: VideoId, task: Task } => Option<Rendition> [Custom, Temporary, Bookkeeping];
     /// The time in milliseconds of the frame that the author has chosen for the present cover.
     0xfe5f CoverFrame { video: VideoId } => u64 [Video, Derived, Bookkeeping];
+
+    // Alerts for new posts.
+    /// `user` gets alerts for the posts of `author`; the value is the sequence number of the subscription.
+    0xfe60 SubscribedTo { user: UserId, author: UserId } => u64 [User, File("alerts.json"), Rule, List];
+    /// The same subscription under the author, who never sees it.
+    0xfe61 Subscriber { author: UserId, user: UserId } => u64 [User, Derived, Indirect, List];
+    /// A video from level 15 on that has never been visible, and so may still be announced.
+    0xfe62 Unannounced { video: VideoId } => () [Video, Temporary, Bookkeeping];
+    /// The videos of an author that are being announced, oldest first; absent: none.
+    0xfe63 QueuedAnnouncements { author: UserId } => Vec<Announcement> [User, Temporary, Bookkeeping, OneList];
+    /// The log time at which an announcement of the author last began to notify.
+    0xfe64 LastAnnounced { author: UserId } => Timestamp [User, Temporary, Bookkeeping];
+    /// The bounds of the push queue for alerts.
+    0xfe65 AlertPushQueue {} => PushBounds [Global, Temporary, Bookkeeping];
+    /// An alert that is pushed if it stays unread, oldest first.
+    0xfe66 QueuedAlertPush { number: u64 } => PushEntry [Global, Temporary, Bookkeeping];
+
+    // The ranking of comments.
+    /// A top-level comment that has likes, most liked first, and its author.
+    0xfe68 TopComment { video: VideoId, likes: Newest<u64>, comment: Newest<CommentId> } => UserId [Video, Derived, Indirect, List];
+    /// The `CommentLike` key from which comments that were liked before level 15 may lack their `TopComment`.
+    0xfe69 UnrankedFrom {} => Vec<u8> [Global, Temporary, Bookkeeping];
 
     /// The origin and the signing key of federation.
     0xfe70 FederationSite {} => site::Site [Global, Secret, Rule];

@@ -26,6 +26,7 @@ use crate::privacy::visibility::{Access, UserState, VideoState};
 use crate::social::comment::change;
 use crate::social::message;
 use crate::social::notification::{self, Notification};
+use crate::social::post_alert::announcement;
 use crate::social::saved::{self, Collection};
 use crate::social::{comment, favorite, relation};
 use crate::video::dates::Origin;
@@ -388,6 +389,7 @@ impl<V: View> Step<'_, '_, V> {
         video::upload::forget(&mut self.tx.db, user)?;
         self.tx.db.delete(&key::RecoveryOf { user });
         notification::forget_user(self.tx, user)?;
+        announcement::forget_user(self.tx, user)?;
         crate::account::quota::forget_user(self.tx, user)?;
         Ok(true)
     }

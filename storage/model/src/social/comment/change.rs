@@ -3,7 +3,7 @@
 //! A comment can have any number of likes, so its deletion leaves them. The purge of their video or user removes them.
 use serde::{Deserialize, Serialize};
 
-use super::{comment_key, commenter, visible};
+use super::{comment_key, commenter, ranking, visible};
 use crate::account::quota;
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
@@ -57,9 +57,8 @@ pub(crate) fn unlike(
     }
     tx.db.delete(like);
     tx.db.delete(&key::CommentLikeBy { user, comment });
-    if let Some(mut record) = tx.db.read(&comment_key(video, comment))? {
-        down(&mut record.like_count)?;
-        tx.db.put(&comment_key(video, comment), &record);
+    if let Some(record) = tx.db.read(&comment_key(video, comment))? {
+        ranking::count_like(tx, (video, comment), record, down)?;
     }
     Ok(true)
 }
@@ -102,10 +101,9 @@ impl LikeComment {
             return Ok(Reply::Done);
         }
         tx.visible_video(tx.active_actor()?, video, Context::Interaction)?;
-        let mut record = find(&tx.db, user, video, comment)?;
+        let record = find(&tx.db, user, video, comment)?;
         if is_on && !tx.db.has(&like)? {
-            up(&mut record.like_count)?;
-            tx.db.put(&comment_key(video, comment), &record);
+            ranking::count_like(tx, (video, comment), record, up)?;
             tx.db.put(&like, &());
             tx.db.put(&key::CommentLikeBy { user, comment }, &video);
         }

@@ -19,6 +19,7 @@ use crate::privacy::link;
 use crate::privacy::visibility::Role;
 use crate::privacy::visibility::{self, Context, VideoRef, Viewpoint};
 use crate::social::comment::CommentItem;
+use crate::social::post_alert;
 use crate::time::Timestamp;
 use crate::video::{self, VideoItem, remix};
 
@@ -143,9 +144,12 @@ pub(super) fn visible_actors(
     group: &Notification,
     limit: usize,
 ) -> Result<Option<Vec<Actor>>, Fault> {
-    if let Some(video) = group.topic.video
-        && !sees_video(view, user, video)?
-    {
+    let is_visible = match (group.topic.kind, group.topic.video) {
+        (_, None) => true,
+        (Kind::Post, Some(video)) => post_alert::may_show(view, user, video)?,
+        (_, Some(video)) => sees_video(view, user, video)?,
+    };
+    if !is_visible {
         return Ok(None);
     }
     let mut actors = Vec::new();

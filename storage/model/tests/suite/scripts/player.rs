@@ -25,7 +25,7 @@ use model::engine::level::RaiseLevel;
 use model::engine::sweep::{RetireBlob, Sweep};
 use model::id::{CommentId, MessageId, NodeId, UserId, VideoId};
 use model::social::chat::{self, Part};
-use model::social::comment::{self, AddComment, AddReply, DeleteComment};
+use model::social::comment::{AddComment, AddReply, DeleteComment};
 use model::social::conversation::MarkRead;
 use model::social::favorite::{self, Like, Unlike};
 use model::social::message::SendMessage;
@@ -218,7 +218,7 @@ impl Player {
         out
     }
 
-    fn user(&self, name: &str) -> UserId {
+    pub(super) fn user(&self, name: &str) -> UserId {
         self.users.get(name).copied().unwrap_or(UserId(999))
     }
 
@@ -245,7 +245,7 @@ impl Player {
         let video = || self.video(args.word(0));
         let user = || self.user(args.word(0));
         match word {
-            "register" => register(args).into(),
+            "register" | "register_following" => register(args, word).into(),
             "login" => self.login(args).into(),
             "logout" => Operation::Logout(Logout {
                 everywhere: args.words.iter().any(|it| it == "everywhere"),
@@ -304,7 +304,7 @@ impl Player {
             password_hash,
             token,
             ..
-        } = register(args);
+        } = register(args, "login");
         Login {
             user: self.user(args.word(0)),
             verified_hash: password_hash,
@@ -399,6 +399,7 @@ impl Player {
                 self.remix_operation(word, args, video)
                     .or_else(|| super::media::operation(word, args, video, author))
                     .or_else(|| crate::push::operation(word, args, self.user(name)))
+                    .or_else(|| self.alert_operation(word, args))
                     .or_else(|| crate::upload::operation(word, args))
                     .or_else(|| crate::remote::operation(word, args, post, user))
                     .or_else(|| crate::saved::operation(word, args, video))
@@ -520,6 +521,7 @@ impl Player {
                 format!("newest {newest:?}\n") + &list(Some(items), item_line)
             }
             "comments" => self.comments(args, viewer, limit),
+            "top" => self.top_comments(args, viewer),
             "following" => {
                 let after = after_user.and_then(|it| place(user(), it));
                 let page = relation::following(view, viewer, user(), after, limit);
@@ -556,6 +558,7 @@ impl Player {
                 |it| format!("{it:?}"),
             ),
             "notifications" => crate::notifications::query(view, self.user(args.word(0))),
+            "alerts" => self.alerts(self.user(args.word(0))),
             "bucket" => self.bucket(),
             "kept" => crate::moderation::holds::kept(view, self.user(args.word(0))),
             "cluster" => self.cluster(),
@@ -563,18 +566,6 @@ impl Player {
             "traffic" => self.traffic(args),
             other => panic!("there is no query `{other}`"),
         }
-    }
-
-    fn comments(&self, args: &Args, viewer: Option<UserId>, limit: usize) -> String {
-        let after = args.option("after").map(|name| self.comment(name));
-        let video = self.video(args.word(0));
-        let page = comment::of_video(&self.world.memory, viewer, video, after, limit);
-        list(page.unwrap(), |it| {
-            format!(
-                "{:?} {:?} by {} at {}",
-                it.id, it.text, it.author.name, it.created.0
-            )
-        })
     }
 
     fn chat(&self, args: &Args, limit: usize) -> String {
@@ -628,7 +619,7 @@ impl Player {
     }
 }
 
-fn register(args: &Args) -> Register {
+fn register(args: &Args, word: &str) -> Register {
     Register {
         name: args.word(0).to_owned(),
         password_hash: args.option("hash").unwrap_or("$old").to_owned(),
@@ -641,6 +632,7 @@ fn register(args: &Args) -> Register {
             conflicting: Vec::from_iter(args.number("form")),
         },
         identity: None,
+        follows_inviter: word == "register_following",
     }
 }
 
@@ -725,7 +717,7 @@ fn nth<T: Copy>(all: &[T], name: &str) -> Option<T> {
     all.get(number.checked_sub(1)?).copied()
 }
 
-fn list<T>(
+pub(super) fn list<T>(
     items: Option<impl std::ops::Deref<Target = [T]>>,
     line: impl Fn(&T) -> String,
 ) -> String {
