@@ -111,7 +111,9 @@ impl Oracle {
                 self.videos[index].is_barred = false;
             }
         }
-        self.moderation.reports.retain(|it| it.1 != owner);
+        let mut reports = std::mem::take(&mut self.moderation.reports);
+        reports.retain(|it| it.1 != owner || self.is_group_name(it.0));
+        self.moderation.reports = reports;
         self.release_avatars(owner);
         self.likes.retain(|it| it.0 != owner);
         self.comment_likes.retain(|it| it.0 != owner);

@@ -341,6 +341,7 @@ impl Oracle {
             ),
         };
         let stays_open = it.measure == M::Hold
+            || (matches!(it.measure, M::Suspend(_)) && self.is_group_name(subject))
             || (self.is_service(by) && it.measure != M::TakeDown)
             || (subject != Subject::User(user)
                 && (matches!(it.measure, M::ResetBio | M::ResetName)

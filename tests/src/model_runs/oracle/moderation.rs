@@ -228,6 +228,12 @@ impl Oracle {
         Ok(Reply::Recorded { id })
     }
 
+    /// Returns whether a reported subject is the name of a group, which outlasts a suspension of its author.
+    pub(super) fn is_group_name(&self, subject: Subject) -> bool {
+        let mut announcements = self.messages.iter().filter(|it| !it.is_ordinary);
+        announcements.any(|it| subject == Subject::Message(it.from, it.id))
+    }
+
     fn file_appeal(&mut self, id: u64, by: UserId) -> Expected {
         let mut actions = self.moderation.actions.iter_mut();
         let action = actions.find(|it| it.id == id && it.user == by && it.has_notice);
