@@ -6,6 +6,7 @@
 //! same bytes. An independent oracle must expect each reply ([`oracle`]), and queries must agree
 //! with it ([`queries`]). A restore of an earlier state must revive nothing ([`restores`]), and a
 //! legal hold must lose nothing ([`holds`]).
+mod alerts;
 mod friends;
 mod holds;
 mod notifications;
@@ -16,6 +17,7 @@ mod replicas;
 mod restores;
 mod saved;
 mod steps;
+mod top_comments;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -89,6 +91,8 @@ pub struct Stats {
     pub one_way_follows: u64,
     /// How often a user under legal hold lost something.
     pub kept: u64,
+    /// How many alerts for new posts were sent.
+    pub alerts: u64,
     /// The names of the operations that succeeded.
     succeeded: BTreeSet<&'static str>,
 }
@@ -109,6 +113,7 @@ impl AddAssign for Stats {
         self.friends += other.friends;
         self.one_way_follows += other.one_way_follows;
         self.kept += other.kept;
+        self.alerts += other.alerts;
         self.succeeded.extend(other.succeeded);
     }
 }
@@ -138,6 +143,7 @@ impl Stats {
             ("friends", self.friends),
             ("one-way follows", self.one_way_follows),
             ("kept by holds", self.kept),
+            ("alerts", self.alerts),
         ];
         let never = all.into_iter().filter(|(_, count)| *count == 0);
         never.map(|(name, _)| name).collect()
@@ -150,7 +156,7 @@ impl fmt::Display for Stats {
             f,
             "{} commands: {} done, {} rejected, {} repeats, {} expired, {} swept; \
              {} kills, {} power cuts, {} commands replayed, {} snapshots installed; {} queries; \
-             videos for friends: {} shown, {} hidden despite a one-way follow; {} kept by holds",
+             videos for friends: {} shown, {} hidden despite a one-way follow; {} kept by holds; {} alerts",
             self.commands,
             self.done,
             self.rejected,
@@ -164,7 +170,8 @@ impl fmt::Display for Stats {
             self.queries,
             self.friends,
             self.one_way_follows,
-            self.kept
+            self.kept,
+            self.alerts
         )
     }
 }
@@ -235,6 +242,7 @@ struct History {
     /// Likes and follows, derived from events alone.
     likes: Vec<(UserId, VideoId)>,
     follows: Vec<(UserId, UserId)>,
+    alerts: alerts::Sent,
     stats: Stats,
     /// The state after half of the steps, which is restored at the end.
     earlier: Memory,
@@ -249,6 +257,7 @@ impl History {
             replicas: Replicas::default(),
             likes: Vec::new(),
             follows: Vec::new(),
+            alerts: alerts::Sent::default(),
             stats: Stats::default(),
             earlier: Memory::default(),
             rng,
@@ -275,6 +284,7 @@ impl History {
         }
         check_no_effect(&command, &outcome, is_repeat, is_keyed_repeat)?;
         self.check_events(&outcome.events)?;
+        self.stats.alerts += self.alerts.check(&self.oracle, &command, &outcome.events)?;
         let reply = outcome.reply;
         if !matches!(reply, Reply::Rejected(_)) {
             self.stats.succeeded.insert(command.operation.name());

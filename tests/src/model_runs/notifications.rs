@@ -14,7 +14,7 @@ use super::replicas::faulty;
 use super::{Broken, same};
 
 pub(super) fn operation(rng: &mut Rng, to: UserId, video: VideoId) -> Operation {
-    let kind = [Kind::Like, Kind::Comment, Kind::Follow][rng.index(3)];
+    let kind = [Kind::Like, Kind::Comment, Kind::Follow, Kind::Post][rng.index(4)];
     let kinds = vec![(kind, rng.in_thousand(700))];
     let up_to = Some(rng.below(200));
     let message = SendMessage::text(to, String::new());
@@ -72,6 +72,7 @@ fn is_true(oracle: &Oracle, me: UserId, item: &NotificationItem) -> bool {
     let is_true_of = |actor: UserId| {
         let stands = match (item.kind, video) {
             (Kind::Like, Some(it)) => it.author == me && oracle.likes().contains(&(actor, it.id)),
+            (Kind::Post, Some(it)) => oracle.may_alert(me, actor, it.id),
             (Kind::Follow, _) => oracle.follows().contains(&(actor, me)),
             (Kind::FollowAccepted, _) => oracle.follows().contains(&(me, actor)),
             (Kind::FollowRequest, _) => oracle.relations.requests.contains(&(actor, me)),

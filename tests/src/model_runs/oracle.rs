@@ -3,6 +3,7 @@
 mod abuse;
 mod accounts;
 mod admin;
+mod alerts;
 mod bars;
 mod chat;
 mod cluster;
@@ -167,6 +168,8 @@ pub(super) struct Oracle {
     pub(super) sequence: u64,
     likes: Vec<(UserId, VideoId)>,
     follows: Vec<(UserId, UserId)>,
+    /// By subscriber and author.
+    pub(super) alerts: BTreeSet<(UserId, UserId)>,
     pub(super) relations: privacy::Relations,
     pub(super) bookmarks: Vec<(UserId, VideoId)>,
     /// Each with the number of videos at its time. User 0 stands for a schedule that has published the video.
@@ -261,8 +264,10 @@ impl Oracle {
             expired
         } else {
             let standings = self.users.iter().map(|it| (it.id, it.standing)).collect();
+            let follows = self.follows.clone();
             match self.act(command, now, request_time) {
                 Ok(reply) => {
+                    self.follow_follows(&follows);
                     self.follow_standings(standings);
                     self.follow_sources();
                     self.follow_identities();
@@ -316,6 +321,7 @@ impl Oracle {
             Operation::LikeComment(it) => self.like_comment(actor?, it),
             Operation::EditComment(it) => self.edit_comment(actor?, it),
             Operation::PinComment(it) => self.pin_comment(actor?, it),
+            Operation::RankComments(_) => Ok(Reply::Done),
             Operation::ChangeName(it) => self.change_name(actor?, it, now),
             Operation::LimitReach(_)
             | Operation::SetLanguage(_)
@@ -332,6 +338,7 @@ impl Oracle {
                 .or_else(|| self.act_on_details(other, &actor, request_time))
                 .or_else(|| self.act_on_remixes(other, &actor, now))
                 .or_else(|| self.act_on_chat(other, &actor, stamp))
+                .or_else(|| self.act_on_alerts(other, &actor))
                 .or_else(|| push::act(other, &actor))
                 .or_else(|| self.act_on_uploads(command, now, request_time))
                 .or_else(|| self.act_on_privacy(command, now, request_time))

@@ -30,6 +30,7 @@ pub(super) fn check(rng: &mut Rng, oracle: &Oracle, view: &Memory) -> Result<(),
     };
     if rng.in_thousand(100) && oracle.finds(Some(me), me) {
         super::saved::check(oracle, view, me)?;
+        super::alerts::check(oracle, view, me)?;
         return super::notifications::check(rng, oracle, view, me);
     }
     let viewer = rng.in_thousand(850).then_some(me);
@@ -475,6 +476,7 @@ impl Query<'_> {
         {
             return Ok(());
         }
+        super::top_comments::check(self.oracle, view, viewer, video)?;
         let after = rng.in_thousand(700).then_some(id);
         let top = all
             .iter()

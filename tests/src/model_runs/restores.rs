@@ -114,6 +114,7 @@ fn grants(state: &Memory, earlier: &Memory, users: &[UserId]) -> Result<BTreeSet
         }
         for &other in users {
             grant(state.has(&key::Follows { follower: user, followee: other })?, format!("{user} follows {other}"));
+            grant(state.has(&key::SubscribedTo { user, author: other })?, format!("{user} gets alerts of {other}"));
             grant(!state.read(&key::BarrierOf { user, other })?.unwrap_or_default().blocks, format!("{other} reaches {user}"));
         }
     }

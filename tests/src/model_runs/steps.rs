@@ -143,6 +143,8 @@ impl Steps {
             let video = video(rng, oracle);
             super::notifications::operation(rng, to, video)
         } else if rng.in_thousand(120) {
+            super::alerts::operation(rng, oracle, me)
+        } else if rng.in_thousand(120) {
             let others = (user(rng, oracle), video(rng, oracle));
             social::operation(rng, oracle, me, others)
         } else if rng.in_thousand(100) {

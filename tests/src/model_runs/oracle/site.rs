@@ -60,6 +60,7 @@ impl Oracle {
                     expires: Timestamp(now + it.lifetime_ms),
                     note: String::new(),
                     creator,
+                    follows: it.follows && creator.is_some(),
                 });
                 Ok(Reply::Done)
             }
@@ -186,7 +187,13 @@ impl Oracle {
     }
 
     pub(super) fn join(&mut self, it: &Register, now: u64) -> Expected {
-        let invitation = self.admission(it.invitation)?;
+        let introduction = self.site.invitations.iter().position(|other| {
+            it.follows_inviter
+                && other.follows
+                && Some(other.code) == it.invitation
+                && other.expires.0 > now
+        });
+        let invitation = self.admission(it.invitation)?.or(introduction);
         let name = fold_name(&it.name);
         let is_taken = self
             .users
@@ -205,6 +212,12 @@ impl Oracle {
         }
         let reply = self.register(it, now)?;
 
+        let inviter = introduction.and_then(|place| self.site.invitations[place].creator);
+        if let (Some(inviter), &Reply::Registered { user }) = (inviter, &reply)
+            && self.active(inviter).is_ok()
+        {
+            self.follows.extend([(user, inviter), (inviter, user)]);
+        }
         self.site.forms.extend(&it.forms.own);
         if let Some(place) = invitation {
             self.site.invitations[place].uses_left -= 1;

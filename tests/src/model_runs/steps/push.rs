@@ -2,7 +2,7 @@
 use harness::rng::Rng;
 use model::engine::command::Operation;
 use model::id::UserId;
-use model::social::push::{SettlePushes, SubscribePush, Subscription, UnsubscribePush};
+use model::social::push::{Lane, SettlePushes, SubscribePush, Subscription, UnsubscribePush};
 
 pub(super) fn operation(rng: &mut Rng, me: UserId) -> Operation {
     let endpoint = rng.below(3).to_string();
@@ -11,7 +11,8 @@ pub(super) fn operation(rng: &mut Rng, me: UserId) -> Operation {
         1 => {
             let until = rng.below(10);
             let gone = vec![(me, endpoint)];
-            SettlePushes { until, gone }.into()
+            let lane = Lane::ALL[rng.index(2)];
+            SettlePushes { until, gone, lane }.into()
         }
         _ => {
             let subscription = Subscription {

@@ -12,7 +12,8 @@ use model::social::comment::AddComment;
 
 use super::{DAY_MS, Oracle, Steps, change_setting, user, video};
 
-const SETTINGS: [(&str, &str); 10] = [
+const SETTINGS: [(&str, &str); 11] = [
+    ("site.access", "members"),
     ("registration", "invite"),
     ("registration", "invite"),
     ("registration", "closed"),
@@ -35,6 +36,7 @@ impl Steps {
         match rng.below(17) {
             0..3 => Register {
                 invitation: flag.then_some(code),
+                follows_inviter: rng.in_thousand(600),
                 forms: NameForms {
                     own: forms,
                     conflicting: vec![rng.below(8)],
@@ -52,7 +54,8 @@ impl Steps {
                 uses: 1 + rng.below(2),
                 lifetime_ms: [1_000, DAY_MS][rng.index(2)],
                 note: String::new(),
-                is_operator: flag,
+                is_operator: rng.in_thousand(400),
+                follows: rng.in_thousand(600),
             }
             .into(),
             6 | 7 => WithdrawInvitation {

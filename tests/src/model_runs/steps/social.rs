@@ -3,6 +3,7 @@ use harness::rng::Rng;
 use model::engine::command::Operation;
 use model::id::{CommentId, MessageId, UserId, VideoId};
 use model::social::comment::change::{EditComment, LikeComment, PinComment};
+use model::social::comment::ranking::RankComments;
 use model::social::conversation::ResolveMessageRequest;
 use model::social::message::DeleteMessage;
 use model::social::saved::{Collection, SetSaved};
@@ -41,6 +42,7 @@ pub(super) fn operation(
             personalize: Some(is_on),
         }
         .into(),
+        6 if rng.in_thousand(200) => RankComments {}.into(),
         6 | 7 => LikeComment {
             video,
             comment,
