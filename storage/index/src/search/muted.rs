@@ -30,6 +30,13 @@ impl MutedWords {
         self.tags.is_empty() && self.phrases.is_empty()
     }
 
+    /// Returns whether one of `entries` is in a video's title or description.
+    #[must_use]
+    pub fn any_in(entries: &[String], texts: [&str; 2]) -> bool {
+        let muted = Self::new(entries);
+        texts.iter().any(|text| muted.are_in(text))
+    }
+
     /// Returns whether a title or a description has one of the entries.
     #[must_use]
     pub fn are_in(&self, text: &str) -> bool {
