@@ -7,8 +7,12 @@ use api_video::delivery::maintenance::CacheKeeper;
 use api_video::transcode::jobs::MediaJobs;
 use api_video::transcode::{MediaProcessor, backlog};
 use api_video::upload::piece_cache;
+use index::search::MutedWords;
 use jobs::Job;
+use jobs::alerts::Announcer;
+use jobs::ranking::CommentRanker;
 use model::moderation::outbox::Hook;
+use model::social::push::Lane;
 
 use crate::federation::client::PublicClient;
 use crate::federation::outgoing::{Federation, Timing};
@@ -27,13 +31,16 @@ pub fn jobs(app: &App, media_jobs_max: usize) -> Vec<Box<dyn Job>> {
     let replica = || app.parts.replica.for_node();
     let media_url = app.current(|it| it.cdn_url.as_ref().or(it.public_url.as_ref()).cloned());
     let mut jobs = vec![
-        Push::job(replica(), app.current(|it| it.push_trusted_origins.clone())),
+        Box::new(Announcer::new(replica(), MutedWords::any_in)) as Box<dyn Job>,
+        Box::new(CommentRanker { replica: replica() }),
         MailAlerts::job(replica(), app.parts.mailer.clone()),
         Box::new(NameIndexer { replica: replica() }),
         piece_cache::job(app.uploads.clone(), replica()),
         backlog::metrics_job(replica()),
         status::metrics_job(replica()),
     ];
+    let trusted_origins = || app.current(|it| it.push_trusted_origins.clone());
+    jobs.extend(Lane::ALL.map(|lane| Push::job(lane, replica(), trusted_origins())));
     jobs.extend(Hook::ALL.map(|hook| Deliver::job(hook, replica(), media_url.clone())));
     jobs.extend(views::jobs(app.clone(), Duration::from_secs(1)));
     jobs.extend(federation(app).jobs(app));

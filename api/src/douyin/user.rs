@@ -13,9 +13,9 @@ use crate::service::account::user::{FirstMethod, NewSession};
 pub(crate) async fn register(call: DouyinCall) -> HandlerResult {
     let name = call.params.input("username")?;
     let password = call.params.input("password")?;
-    let session =
-        service::account::user::register(&call, name, FirstMethod::Password(password), None, &[])
-            .await?;
+    let method = FirstMethod::Password(password);
+    let invited = service::account::user::Invited::default();
+    let session = service::account::user::register(&call, name, method, invited, &[]).await?;
     respond_with_session(session)
 }
 

@@ -8,7 +8,7 @@ use utoipa::ToSchema;
 use crate::notify::mail::texts::Language;
 use crate::service::account;
 use crate::service::account::codes;
-use crate::service::account::user::FirstMethod;
+use crate::service::account::user::{FirstMethod, Invited};
 use crate::service::text::Input;
 use crate::v1::call::{V1Call, created};
 use crate::v1::me::respond_after;
@@ -22,9 +22,13 @@ struct NewUser {
     name: String,
     #[schema(min_length = 8, max_length = 128)]
     password: String,
-    /// The code of an invitation. Required if the site's `registration` is `invite`, and otherwise ignored.
+    /// The code of an invitation. Required if the site's `registration` is `invite`, and otherwise ignored unless
+    /// `follow_inviter` applies.
     #[schema(nullable = false)]
     invite: Option<String>,
+    /// If the invitation has `follow`, you and its creator follow each other.
+    #[schema(nullable = false)]
+    follow_inviter: Option<bool>,
 }
 
 /// A new account, logged in.
@@ -120,16 +124,15 @@ pub(super) async fn create_user(call: V1Call) -> HandlerResult {
         name,
         password,
         invite,
+        follow_inviter,
     } = call.json()?;
     let password = Input::new("password", &password);
     account::user::check_new_password(password)?;
-    register(
-        &call,
-        &name,
-        FirstMethod::Password(password),
-        invite.as_deref(),
-    )
-    .await
+    let invited = Invited {
+        code: invite.as_deref(),
+        follows_inviter: follow_inviter.unwrap_or_default(),
+    };
+    register(&call, &name, FirstMethod::Password(password), invited).await
 }
 
 /// Creates an account with recovery codes, and responds with its first session.
@@ -137,11 +140,11 @@ pub(super) async fn register(
     call: &V1Call,
     name: &str,
     method: FirstMethod<'_>,
-    invite: Option<&str>,
+    invited: Invited<'_>,
 ) -> HandlerResult {
     let name = Input::new("name", name);
     let recovery_codes = codes::recovery_set(&*call.app.parts.random);
-    let session = account::user::register(call, name, method, invite, &recovery_codes).await?;
+    let session = account::user::register(call, name, method, invited, &recovery_codes).await?;
     Ok(created(&Registration {
         user: User::logged_in(call, &session).await?,
         token: session.token,

@@ -1,13 +1,14 @@
 //! Comments, with one level of replies.
 use api_common::http::error::{Code, HandlerResult};
 use model::engine::command::Operation;
+use model::engine::level;
 use model::engine::view::View;
 use model::error::Fault;
 use model::federation::note;
 use model::id::{CommentId, UserId, VideoId};
 use model::privacy::visibility::VideoRef;
 use model::social::comment::change::{LikeComment, PinComment};
-use model::social::comment::{self, CommentItem, Continuation, DeleteComment};
+use model::social::comment::{self, CommentItem, Continuation, DeleteComment, top};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -17,8 +18,8 @@ use crate::service::call::session::Reader;
 use crate::service::text::Input;
 use crate::service::video::with_link;
 use crate::v1::call::{Link, V1Call, created, ok};
-use crate::v1::paging::{Paging, page};
-use crate::v1::scalar::{Id, Time, parse_id};
+use crate::v1::paging::{Paging, invalid_cursor, page};
+use crate::v1::scalar::{Id, Time, parse_id, parse_name};
 use crate::v1::user::{User, follows_viewer};
 use crate::v1::video::mentions;
 
@@ -56,6 +57,14 @@ pub(super) struct Comment {
 }
 
 page!(CommentPage of Comment);
+
+model::named! {
+    /// The order of a video's comments.
+    pub(super) enum CommentOrder {
+        Newest = "newest",
+        Top = "top": "the 50 with the most likes, and then the others, newest first; requires the feature `top_comments`",
+    }
+}
 
 /// A comment to post.
 #[derive(Deserialize, ToSchema)]
@@ -127,12 +136,44 @@ fn respond(
 
 /// List a video's top-level comments
 #[utoipa::path(
-    get, path = "/v1/videos/{id}/comments", tag = "comments", params(Paging, Link),
-    responses((status = 200, description = "The pinned comment, and then newest first", body = CommentPage))
+    get, path = "/v1/videos/{id}/comments", tag = "comments",
+    params(Paging, Link, ("sort" = Option<String>, Query, nullable = false,
+        description = "The default is `newest`. Known values: `{CommentOrder}`.")),
+    responses((status = 200, description = "The pinned comment, and then the others as `sort` says", body = CommentPage))
 )]
 pub(super) async fn list_comments(call: V1Call) -> HandlerResult {
     let video = call.video()?;
+    let order = match call.query("sort")? {
+        Some(name) => parse_name("sort", name)?,
+        None => CommentOrder::Newest,
+    };
     let paging = Paging::of(&call)?;
+    match order {
+        CommentOrder::Newest => list_newest(&call, video, &paging).await,
+        CommentOrder::Top => list_top(&call, video, &paging).await,
+    }
+}
+
+async fn list_top(call: &V1Call, video: VideoRef, paging: &Paging<'_>) -> HandlerResult {
+    call.require_level(level::V0_14).await?;
+    let (ids, rest) = paging.payload.as_chunks();
+    if !rest.is_empty() || ids.len() > top::TOP_MAX + 1 {
+        return Err(invalid_cursor());
+    }
+    let leading = ids.iter().map(|id| CommentId(u64::from_be_bytes(*id)));
+    let leading = leading.collect();
+    let from = paging.after.map(|after| top::Cursor { after, leading });
+    let reader = paging.read().await?;
+    let (items, next) = top::page(&reader.view, reader.viewer(), video, from, paging.limit)?
+        .ok_or(Code::VideoNotFound)?;
+    let next_cursor = next.map(|it| {
+        let payload = Vec::from_iter(it.leading.iter().flat_map(|id| id.0.to_be_bytes()));
+        paging.encode(it.after, reader.position.index, &payload)
+    });
+    respond(call, &reader, items, next_cursor)
+}
+
+async fn list_newest(call: &V1Call, video: VideoRef, paging: &Paging<'_>) -> HandlerResult {
     let reader = paging.read().await?;
     let first = paging
         .payload
@@ -151,7 +192,7 @@ pub(super) async fn list_comments(call: V1Call) -> HandlerResult {
     let next_cursor = page
         .next
         .map(|after| paging.encode(after, reader.position.index, &payload));
-    respond(&call, &reader, page.items, next_cursor)
+    respond(call, &reader, page.items, next_cursor)
 }
 
 /// Get a comment or a reply

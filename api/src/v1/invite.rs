@@ -1,7 +1,7 @@
-//! `/v1/invites`: invitations, for sites where registration needs one.
+//! `/v1/invites`: invitations, which admit to a site that needs one, and can make two users follow each other.
 use api_common::http::error::{ApiError, Code, HandlerResult};
 use model::account::registration::{self, CreateInvitation, Invitation, WithdrawInvitation};
-use model::privacy::visibility::Role;
+use model::privacy::visibility::{self, Role};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -25,6 +25,10 @@ struct NewInvite {
     /// Shown only to moderators.
     #[schema(max_length = 200, nullable = false)]
     note: Option<String>,
+    /// You and each new user follow each other, if that user sends `follow_inviter`. A private account gets no request.
+    /// Requires the feature `invite_follows`.
+    #[schema(nullable = false)]
+    follow: Option<bool>,
 }
 
 /// A right to register.
@@ -36,7 +40,8 @@ pub(super) struct Invite {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     code: Option<String>,
-    /// The web app's sign-up page with the code. Present only when the invitation is created.
+    /// The web app's sign-up page with the code, and with `follow` also the creator's name. Present only when the
+    /// invitation is created.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     url: Option<String>,
@@ -44,6 +49,8 @@ pub(super) struct Invite {
     #[schema(value_type = String, format = DateTime)]
     expires_at: Time,
     note: String,
+    /// Whether its creator and a new user follow each other, if that user agrees.
+    follow: bool,
     /// Absent for an operator. The invitation ends with the role of its creator.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>, nullable = false)]
@@ -61,6 +68,7 @@ impl From<Invitation> for Invite {
             uses_left: invitation.uses_left,
             expires_at: Time(invitation.expires),
             note: invitation.note,
+            follow: invitation.follows,
             creator_id: invitation.creator.map(|it| Id(it.0)),
         }
     }
@@ -86,14 +94,23 @@ pub(super) async fn create_invite(call: V1Call) -> HandlerResult {
         lifetime_ms: in_range("expires_in_ms", lifetime_ms, 365 * DAY_MS)?,
         note,
         is_operator: false,
+        follows: new.follow.unwrap_or_default(),
     };
     let written = call.write(Some(caller.token), create.into()).await?;
     let view = call.read_after(&written).await?.view;
     let stored = registration::invitation(&view, codes::hash(&code))?;
+    let stored = stored.ok_or(Code::InvitationNotFound)?;
+    let site = call.site().as_str();
+    let url = if stored.follows {
+        let inviter = visibility::user(&view, Some(caller.user), caller.user)?;
+        codes::follow_link(site, &code, &inviter.ok_or(Code::UserNotFound)?.name)
+    } else {
+        codes::invitation_link(site, &code)
+    };
     Ok(created(&Invite {
-        url: Some(codes::invitation_link(call.site().as_str(), &code)),
+        url: Some(url),
         code: Some(code),
-        ..stored.ok_or(Code::InvitationNotFound)?.into()
+        ..stored.into()
     }))
 }
 

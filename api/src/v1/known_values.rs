@@ -6,7 +6,7 @@ use index::feed::Reason;
 use model::account::alert::Alert;
 use model::account::api_token::Scope;
 use model::cluster::setting::SettingKind;
-use model::cluster::site::REGISTRATION;
+use model::cluster::site::{ACCESS, REGISTRATION};
 use model::federation::{member, policy};
 use model::moderation::Subject;
 use model::moderation::action::{AppealStatus, Measure};
@@ -20,7 +20,7 @@ use model::social::message::{Emoji, MessageKind};
 use model::social::notification;
 
 use crate::service::operator::{NodeRole, SettingGroup};
-use crate::v1::{action, admin, event, moderation, site, source, video_state};
+use crate::v1::{action, admin, comment, event, moderation, site, source, video_state};
 
 /// Names, each with a note that may be empty.
 type List = Vec<(&'static str, &'static str)>;
@@ -52,6 +52,7 @@ fn lists() -> Vec<(&'static str, List)> {
         ("Capability", all::<site::Capability>()),
         ("CaseStatus", all::<CaseStatus>()),
         ("Category", all::<Category>()),
+        ("CommentOrder", all::<comment::CommentOrder>()),
         ("Decider", all::<Decider>()),
         ("DiskState", all::<moderation::DiskState>()),
         ("Emoji", all::<Emoji>()),
@@ -82,6 +83,7 @@ fn lists() -> Vec<(&'static str, List)> {
         ("Role", all::<Role>()),
         ("Scope", all::<Scope>()),
         ("SettingGroup", all::<SettingGroup>()),
+        ("SiteAccess", words(ACCESS.kind)),
         ("SourceKind", all::<source::SourceKind>()),
         ("Subject", all::<Subject>()),
         ("TakedownScope", all::<action::TakedownScope>()),

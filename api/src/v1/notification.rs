@@ -140,6 +140,9 @@ pub(super) struct NotificationPreferences {
     follows: Option<bool>,
     #[schema(nullable = false)]
     uploads: Option<bool>,
+    /// New videos of the users whose alerts you have turned on. Changing it requires the feature `alerts`.
+    #[schema(nullable = false)]
+    posts: Option<bool>,
 }
 
 impl Notification {
@@ -180,6 +183,7 @@ impl From<notification::Summary> for NotificationPreferences {
             mentions: Some(summary.wants(Kind::Mention)),
             follows: Some(summary.wants(Kind::Follow)),
             uploads: Some(summary.wants(Kind::Upload)),
+            posts: Some(summary.wants(Kind::Post)),
         }
     }
 }
@@ -261,6 +265,7 @@ pub(super) async fn update_notification_preferences(call: V1Call) -> HandlerResu
         (Kind::Follow, wanted.follows),
         (Kind::FollowRequest, wanted.follows),
         (Kind::Upload, wanted.uploads),
+        (Kind::Post, wanted.posts),
     ];
     let kinds = kinds.into_iter().filter_map(|(kind, on)| Some((kind, on?)));
     let kinds = kinds.collect();

@@ -10,7 +10,7 @@ use utoipa::ToSchema;
 
 use crate::service::account::confirm_password;
 use crate::service::account::login::{self, oidc};
-use crate::service::account::user::FirstMethod;
+use crate::service::account::user::{FirstMethod, Invited};
 use crate::service::text::Input;
 use crate::v1::account::{self, Registration};
 use crate::v1::call::{V1Call, created};
@@ -73,6 +73,9 @@ struct OidcUser {
     name: String,
     #[schema(nullable = false)]
     invite: Option<String>,
+    /// As for an account with a password.
+    #[schema(nullable = false)]
+    follow_inviter: Option<bool>,
 }
 
 #[derive(Deserialize, ToSchema)]
@@ -143,7 +146,11 @@ pub(super) async fn create_oidc_user(call: V1Call) -> HandlerResult {
     let new: OidcUser = call.json()?;
     let (identity, challenge) = oidc::read_ticket(&call, &new.ticket).await?;
     let method = FirstMethod::Identity(identity, challenge);
-    account::register(&call, &new.name, method, new.invite.as_deref()).await
+    let invited = Invited {
+        code: new.invite.as_deref(),
+        follows_inviter: new.follow_inviter.unwrap_or_default(),
+    };
+    account::register(&call, &new.name, method, invited).await
 }
 
 /// Link your account to the identity in a ticket

@@ -112,6 +112,9 @@ impl<'a> Paging<'a> {
         if let Ok(Some(words)) = self.call.query("q") {
             hash.update(words);
         }
+        if self.call.query("sort").is_ok_and(|it| it == Some("top")) {
+            hash.update("?top");
+        }
         bytes.extend_from_slice(&hash.finalize()[..CHECKSUM_BYTES]);
         URL_SAFE_NO_PAD.encode(bytes)
     }

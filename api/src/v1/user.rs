@@ -5,8 +5,8 @@ use model::account::user::{self, Profile};
 use model::error::Fault;
 use model::id::UserId;
 use model::privacy::visibility::{MessagesFrom, UserState};
-use model::social::marks;
 use model::social::relation::{self, Follow, Unfollow};
+use model::social::{marks, post_alert};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -70,6 +70,11 @@ pub(super) struct User {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     followed: Option<bool>,
+    /// Whether the viewer gets alerts for this user's new videos. Only with a token, and only in `/v1/users/{id}` and in
+    /// lists of users.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    alerts: Option<bool>,
     /// Whether this user follows the viewer. Absent without a token.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -88,7 +93,7 @@ impl User {
     pub(super) fn new(call: &Call, profile: Profile, follows_you: Option<bool>) -> Self {
         Self {
             id: Id(profile.id.0),
-            avatar_url: url::avatar(call.base(), &profile),
+            avatar_url: call.avatar_url(&profile),
             share_url: profile
                 .remote_url
                 .clone()
@@ -109,6 +114,7 @@ impl User {
             muted: follows_you.map(|_| profile.barrier.mutes),
             requested: follows_you.map(|_| profile.is_requested),
             followed: follows_you.map(|_| profile.is_follow),
+            alerts: None,
             follows_you,
             messages_restricted: None,
         }
@@ -117,6 +123,15 @@ impl User {
     /// Adds `fediverse_address`, which lists omit because it takes further reads.
     pub(super) fn with_address(mut self, reader: &Reader) -> Result<Self, Fault> {
         self.fediverse_address = documents::address(&reader.view, UserId(self.id.0))?;
+        Ok(self)
+    }
+
+    /// Adds `alerts`, which the authors of videos and comments omit because it takes a read for each followed user.
+    fn with_alerts(mut self, reader: &Reader) -> Result<Self, Fault> {
+        if let Some((viewer, is_followed)) = reader.viewer().zip(self.followed) {
+            let author = UserId(self.id.0);
+            self.alerts = Some(is_followed && post_alert::is_on(&reader.view, viewer, author)?);
+        }
         Ok(self)
     }
 
@@ -163,8 +178,8 @@ pub(super) fn respond(
     let marks = follows_viewer(reader, &profiles, |it| it.id)?;
     let items = profiles.into_iter().zip(marks);
     let items = items
-        .map(|(profile, mark)| User::new(call, profile, mark))
-        .collect();
+        .map(|(profile, mark)| User::new(call, profile, mark).with_alerts(reader))
+        .collect::<Result<_, _>>()?;
     Ok(ok(&UserPage { items, next_cursor }))
 }
 
@@ -205,7 +220,8 @@ pub(super) async fn get_user(call: V1Call) -> HandlerResult {
     });
     let (reader, profile) = found.await?;
     let senders = profile.standing.privacy.messages_from;
-    let mut user = User::of(&call, &reader, profile)?.with_address(&reader)?;
+    let user = User::of(&call, &reader, profile)?.with_address(&reader)?;
+    let mut user = user.with_alerts(&reader)?;
     let is_restricted = match senders {
         MessagesFrom::Everyone => false,
         MessagesFrom::Following => user.follows_you == Some(false),

@@ -1,6 +1,7 @@
 //! The `/v1` API: one story per resource, and checks of all operations in the OpenAPI document.
 mod accounts;
 mod admin;
+mod alerts;
 mod appeals;
 mod captions;
 mod chat;
@@ -20,8 +21,10 @@ mod federation;
 mod fediverse;
 mod groups;
 mod inbox;
+mod invites;
 mod live;
 mod login;
+mod members;
 mod message_requests;
 mod moderation;
 mod muted_words;
@@ -38,6 +41,7 @@ mod saved;
 mod search;
 mod site;
 mod stories;
+mod top_comments;
 mod uploads;
 mod visibility;
 mod write_costs;

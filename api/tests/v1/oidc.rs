@@ -209,3 +209,22 @@ async fn tokens_and_streams_end_within_a_day_unless_the_provider_confirms_the_us
     );
     assert_eq!(scene.log_in("").await.id(), anna.id());
 }
+
+#[tokio::test]
+async fn a_new_user_of_the_provider_can_follow_the_inviter() {
+    let scene = Scene::start().await;
+    let guest = &scene.guest;
+    let host = guest
+        .register_as(&scene.cluster, "host", Role::Moderator)
+        .await;
+    let invite = host.send("POST /invites", json!({"follow": true})).await;
+    let new = json!({
+        "ticket": scene.ticket("").await.is(201)["ticket"],
+        "name": "anna",
+        "invite": invite.is(201)["code"],
+        "follow_inviter": true,
+    });
+    let user = &guest.send("POST /oidc/users", new).await.is(201)["user"];
+    assert_eq!([&user["follower_count"], &user["following_count"]], [1, 1]);
+    assert_eq!(scene.log_in("").await.id(), user["id"]);
+}

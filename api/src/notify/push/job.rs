@@ -2,6 +2,8 @@
 //!
 //! It starts a task for each entry of the [queue](model::social::push) and device, and removes an entry when the tasks of
 //! all entries up to it have ended. After a change of leader, a message may therefore be sent twice.
+//!
+//! Each [`Lane`] has its own job, with its own connections and concurrency limits.
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
 
@@ -13,12 +15,13 @@ use jobs::{Job, Progress, Spec};
 use model::account::alert::Alert;
 use model::account::user::Profile;
 use model::cluster;
+use model::engine::level;
 use model::id::UserId;
 use model::moderation::action::Measure;
 use model::privacy::visibility::Role;
 use model::social::group;
 use model::social::notification::{self, NotificationItem};
-use model::social::push::{self, PushEntry, SETTLED_MAX, SettlePushes, Subject};
+use model::social::push::{self, Lane, PushEntry, SETTLED_MAX, SettlePushes, Subject};
 use model::video::remix;
 use raft::interface::Consistency;
 use raft::replica::Replica;
@@ -29,6 +32,7 @@ use tokio::time::Instant;
 
 use crate::notify::push::VapidKey;
 use crate::notify::push::sender::Sender;
+use crate::service::entrance;
 
 /// How long something must stay unread. A user who has the app open reads it earlier.
 const DELAY: Duration = Duration::from_secs(10);
@@ -42,6 +46,7 @@ const TASKS_MAX: usize = 10_000;
 const CHARACTERS_MAX: usize = 200;
 
 pub(crate) struct Push {
+    lane: Lane,
     replica: Replica,
     /// `api.push_trusted_origins`.
     trusted_origins: Current<Vec<String>>,
@@ -87,14 +92,17 @@ pub(super) struct Payload {
 
 impl Job for Push {
     fn spec(&self) -> Spec {
-        let spec = Spec::leader("web-push");
+        let spec = match self.lane {
+            Lane::Main => Spec::leader("web-push"),
+            Lane::Alerts => Spec::leader("web-push-alerts").from_level(level::V0_14),
+        };
         spec.every(Duration::from_secs(1))
     }
 
     fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
         Box::pin(async move {
             let view = self.replica.read(Consistency::Local, TIMEOUT).await?.view;
-            let queue = push::bounds(&view)?;
+            let queue = self.lane.bounds(&view)?;
             if self.ends.back().map_or(self.due, |it| it.1) < queue.next {
                 self.ends.push_back((Instant::now(), queue.next));
             }
@@ -115,7 +123,8 @@ impl Job for Push {
                 self.covered.retain(|_, end| *end > self.next);
                 // If the proposal fails, the next message finds out again that they are dead.
                 let gone = self.gone.drain(..self.gone.len().min(BATCH_MAX)).collect();
-                let settle = SettlePushes { until, gone }.into();
+                let lane = self.lane;
+                let settle = SettlePushes { until, gone, lane }.into();
                 let settled = self.replica.propose(settle, TIMEOUT).await;
                 settled.context("removing entries from the push queue")?;
             }
@@ -126,8 +135,13 @@ impl Job for Push {
 }
 
 impl Push {
-    pub(crate) fn job(replica: Replica, trusted_origins: Current<Vec<String>>) -> Box<dyn Job> {
+    pub(crate) fn job(
+        lane: Lane,
+        replica: Replica,
+        trusted_origins: Current<Vec<String>>,
+    ) -> Box<dyn Job> {
         Box::new(Self {
+            lane,
             replica,
             trusted_origins,
             sender: None,
@@ -156,7 +170,7 @@ impl Push {
         };
         sender.forget_idle();
         let mut progress = Progress::Done;
-        for queued in push::queued(view, self.next).take(BATCH_MAX) {
+        for queued in self.lane.queued(view, self.next).take(BATCH_MAX) {
             let (number, entry) = queued?;
             if number >= self.due || self.tasks.len() >= TASKS_MAX {
                 return Ok(Progress::Done);
@@ -172,6 +186,9 @@ impl Push {
                 let Some(payload) = payload(view, user, entry)? else {
                     continue;
                 };
+                if payload.actor_name.is_some() && entrance::is_shut_out(view, user)? {
+                    continue;
+                }
                 self.covered.insert((user, tag), end);
                 for subscription in push::subscriptions(view, user)? {
                     let task = sender.send(user, subscription, &payload);
@@ -249,6 +266,9 @@ fn payload(view: &SharedView, user: UserId, entry: PushEntry) -> Result<Option<P
                             comment.id,
                             key.unwrap_or_default()
                         )
+                    }
+                    (Some(video), None) if it.kind == notification::Kind::Post => {
+                        format!("/#/video/{}", video.id)
                     }
                     _ => "/#/inbox".to_owned(),
                 };

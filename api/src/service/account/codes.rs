@@ -5,6 +5,7 @@
 use api_common::runtime;
 use api_common::runtime::Random;
 use model::account::CodeHash;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use sha2::{Digest, Sha256};
 
 use crate::notify::mail;
@@ -55,6 +56,13 @@ pub fn reset_link(public_url: &str, name: &str, code: &str) -> String {
 pub fn invitation_link(public_url: &str, code: &str) -> String {
     let base = public_url.trim_end_matches('/');
     format!("{base}/#/signup?invite={code}")
+}
+
+/// Like [`invitation_link`], for an invitation that offers to follow `inviter`. The app only displays that name.
+pub(crate) fn follow_link(public_url: &str, code: &str, inviter: &str) -> String {
+    let name = utf8_percent_encode(inviter, NON_ALPHANUMERIC);
+    let link = invitation_link(public_url, code);
+    format!("{link}&follow=1&inviter={name}")
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use model::account::registration::Register;
 use model::account::user::{self, LoginAccount, Profile};
 use model::account::{provider, registration, rename};
 use model::engine::command::Reply;
+use model::engine::level;
 use model::engine::view::View;
 use model::error::Fault;
 use model::federation::member;
@@ -43,6 +44,14 @@ pub(crate) struct NewSession {
 pub(crate) enum FirstMethod<'a> {
     Password(Input<'a>),
     Identity(ExternalIdentity, Challenge),
+}
+
+/// The invitation that a new user has sent.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Invited<'a> {
+    pub(crate) code: Option<&'a str>,
+    /// The user agrees that the inviter and the user follow each other.
+    pub(crate) follows_inviter: bool,
 }
 
 /// Returns the profile of the user with this name or federated handle, which may be any text from a client.
@@ -82,7 +91,7 @@ pub(crate) async fn register(
     call: &Call,
     name: Input<'_>,
     method: FirstMethod<'_>,
-    invitation: Option<&str>,
+    invited: Invited<'_>,
     recovery_codes: &[String],
 ) -> Result<NewSession, ApiError> {
     let app = &call.app;
@@ -92,7 +101,7 @@ pub(crate) async fn register(
     if let FirstMethod::Password(password) = method {
         check_password(password.field, password.value, PASSWORD_CHARACTERS_MAX)?;
     }
-    let invitation = invitation.filter(|it| !it.is_empty()).map(codes::hash);
+    let invitation = invited.code.filter(|it| !it.is_empty()).map(codes::hash);
     let identity = match &method {
         FirstMethod::Password(_) => None,
         FirstMethod::Identity(identity, _) => Some(identity),
@@ -113,6 +122,8 @@ pub(crate) async fn register(
     check_direction(field, name)?;
     names::check_allowed(app, &known.view, Input::new(field, name))?;
     let forms = names::forms(&known.view, name)?;
+    // Below that level, no invitation offers a follow.
+    let follows_inviter = invited.follows_inviter && level::of(&known.view)? >= level::V0_14;
     let token = NewToken::new(&*app.parts.random);
     let register = Register {
         name: name.to_owned(),
@@ -129,6 +140,7 @@ pub(crate) async fn register(
             FirstMethod::Password(_) => None,
             FirstMethod::Identity(identity, challenge) => Some((identity, challenge)),
         },
+        follows_inviter,
     };
     let written = call.write(None, register.into()).await?;
     let Reply::Registered { user } = written.reply else {

@@ -83,6 +83,9 @@ pub(super) const LISTS: &[(&str, List)] = &[
     ("followers.json", |view, user, from| {
         users::<key::Follower>(view, user, from, |_, other| Some(other))
     }),
+    ("alerts.json", |view, user, from| {
+        users::<key::SubscribedTo>(view, user, from, |key, _| Some(key.author))
+    }),
     ("requests-sent.json", |view, user, from| {
         users::<key::Requested>(view, user, from, |key, _| Some(key.followee))
     }),
@@ -376,6 +379,8 @@ fn decisions(view: &SharedView, user: UserId, from: Vec<u8>) -> Result<Page<Valu
 fn notifications(view: &SharedView, user: UserId, _: Vec<u8>) -> Result<Page<Value>, Fault> {
     // The number of notifications per user is limited.
     let items = notification::list(view, user, None, usize::MAX)?.into_iter();
+    let is_shut_out = crate::service::entrance::is_shut_out(view, user)?;
+    let items = items.filter(|it| !is_shut_out || it.actor.is_none());
     let items = items.map(|it| {
         json!({
             "kind": it.kind.name(),
