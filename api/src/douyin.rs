@@ -22,6 +22,7 @@ use std::sync::Arc;
 
 use api_common::http::error::ApiError;
 use api_common::http::response::JSON;
+use api_common::http::route::Entry::Anybody;
 use api_common::http::route::RouteClass::{Login, Read, Upload, Write};
 use api_common::http::route::{PUBLIC, READ, Route, Row, Tag, UPLOAD, WRITE, row};
 use axum::body::Body;
@@ -59,8 +60,8 @@ const NO_VIDEOS: &str = r#","video_list":[]"#;
 pub(crate) fn routes() -> Vec<Row<Douyin>> {
     vec![
         row(Read,   Method::GET,  "/douyin/feed",                   feed::feed).needs(READ).on_error(NO_FEED).tag(Tag::Feed),
-        row(Login,  Method::POST, "/douyin/user/register",          user::register).needs(PUBLIC).on_error(NO_SESSION).tag(Tag::Registration),
-        row(Login,  Method::POST, "/douyin/user/login",             user::login).needs(PUBLIC).on_error(NO_SESSION),
+        row(Login,  Method::POST, "/douyin/user/register",          user::register).needs(PUBLIC).on_error(NO_SESSION).tag(Tag::Registration).admits(Anybody),
+        row(Login,  Method::POST, "/douyin/user/login",             user::login).needs(PUBLIC).on_error(NO_SESSION).admits(Anybody),
         row(Read,   Method::GET,  "/douyin/user",                   user::profile).needs(READ).on_error(NO_USER),
         row(Upload, Method::POST, "/douyin/publish/action",         publish::action).needs(UPLOAD),
         row(Read,   Method::GET,  "/douyin/publish/list",           publish::list).needs(READ).on_error(NO_VIDEOS),

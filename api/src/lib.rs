@@ -56,12 +56,15 @@ pub fn check_options(options: &Options) -> Result<(), InvalidSetting> {
     service::live_options::parse(options, server::routes::all()).map(drop)
 }
 
+/// Returns the method and the path pattern of every route, for tests that must cover each one.
+pub fn routes() -> impl Iterator<Item = (&'static str, &'static str)> {
+    let routes = server::routes::all().iter();
+    routes.map(|it| (it.method.as_str(), it.path))
+}
+
 /// Returns the path patterns of all `GET` routes, such as `/v1/videos/{id}`, for tests that must cover each one.
 pub fn read_routes() -> impl Iterator<Item = &'static str> {
-    let routes = server::routes::all().iter();
-    routes
-        .filter(|route| route.method == http::Method::GET)
-        .map(|route| route.path)
+    routes().filter(|it| it.0 == "GET").map(|it| it.1)
 }
 
 /// Returns the method, the path pattern and the scope of each route of both APIs, for tests that must cover each one.

@@ -7,6 +7,7 @@ pub(crate) mod account;
 pub(crate) mod app;
 pub(crate) mod call;
 pub(crate) mod discovery;
+pub(crate) mod entrance;
 pub(crate) mod health;
 pub(crate) mod identity;
 pub mod import;

@@ -4,6 +4,7 @@
 mod account;
 mod action;
 mod admin;
+mod alert;
 mod api_token;
 mod call;
 mod caption;
@@ -50,6 +51,7 @@ mod video_state;
 use std::net::IpAddr;
 use std::sync::{Arc, LazyLock, OnceLock};
 
+use api_common::http::route::Entry::{Accounts, Anybody, Owner};
 use api_common::http::route::RouteClass::{File, Login, Read, Upload, Write};
 use api_common::http::route::{
     MODERATE, PUBLIC, READ, RECENT, Row, SESSION, Tag, UPLOAD, WRITE, row,
@@ -81,61 +83,64 @@ pub(crate) struct V1State {
 }
 
 /// The route table: limit class, authentication, scope and handler. Method and path come from the handler's
-/// `#[utoipa::path]`. `routes!` is for the few handlers that take more than a `V1Call`.
+/// `#[utoipa::path]`. `routes!` is for the few handlers that take more than a `V1Call`. `admits`
+/// opens a route of a members-only site.
 #[rustfmt::skip]
 static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
-    endpoint(Read,   Public,    PUBLIC,   || handler!(site::get_site)),
-    endpoint(Login,  Public,    PUBLIC,   || handler!(account::create_user)).tag(Tag::Registration),
+    endpoint(Read,   Public,    PUBLIC,   || handler!(site::get_site)).admits(Anybody),
+    endpoint(Login,  Public,    PUBLIC,   || handler!(account::create_user)).tag(Tag::Registration).admits(Anybody),
     // Not `Write`: an Idempotency-Key could not repeat the code, which is not stored.
     endpoint(Login,  Moderator, MODERATE, || handler!(invite::create_invite)),
     endpoint(Read,   Moderator, MODERATE, || handler!(invite::list_invites)),
     endpoint(Write,  Moderator, MODERATE, || handler!(invite::delete_invite)),
-    endpoint(Read,   Required,  READ,     || handler!(site::get_usage)),
-    endpoint(Read,   Required,  READ,     || handler!(me::get_me)),
+    endpoint(Read,   Required,  READ,     || handler!(site::get_usage)).admits(Accounts),
+    endpoint(Read,   Required,  READ,     || handler!(me::get_me)).admits(Accounts),
     endpoint(Write,  Required,  WRITE,    || handler!(me::update_me)),
     endpoint(Upload, Required,  WRITE,    || routes!(me::set_avatar)),
-    endpoint(Write,  Required,  WRITE,    || handler!(me::delete_avatar)),
-    endpoint(Write,  Required,  SESSION,  || handler!(me::set_language)),
+    endpoint(Write,  Required,  WRITE,    || handler!(me::delete_avatar)).admits(Accounts),
+    endpoint(Write,  Required,  SESSION,  || handler!(me::set_language)).admits(Accounts),
     endpoint(Login,  Required,  SESSION,  || handler!(account::change_name)),
-    endpoint(Login,  Required,  SESSION,  || handler!(account::change_password)),
-    endpoint(Login,  Required,  SESSION,  || handler!(account::create_recovery_codes)),
-    endpoint(Login,  Required,  SESSION,  || routes!(account::set_email)),
-    endpoint(Login,  Required,  SESSION,  || handler!(account::secure_account)),
-    endpoint(Login,  Required,  SESSION,  || handler!(export::create_export)),
-    endpoint(Login,  Required,  SESSION,  || handler!(account::delete_account)),
-    endpoint(Login,  Public,    PUBLIC,   || handler!(account::verify_email)),
-    endpoint(Login,  Public,    PUBLIC,   || routes!(account::request_password_reset)),
-    endpoint(Login,  Public,    PUBLIC,   || handler!(account::reset_password)),
-    endpoint(Login,  Public,    PUBLIC,   || handler!(session::create_session)),
-    endpoint(Read,   Required,  SESSION,  || handler!(session::list_sessions)),
-    endpoint(Write,  Required,  SESSION,  || handler!(session::delete_session)),
-    endpoint(Login,  Required,  SESSION,  || handler!(session::confirm_session)),
+    endpoint(Login,  Required,  SESSION,  || handler!(account::change_password)).admits(Accounts),
+    endpoint(Login,  Required,  SESSION,  || handler!(account::create_recovery_codes)).admits(Accounts),
+    endpoint(Login,  Required,  SESSION,  || routes!(account::set_email)).admits(Accounts),
+    endpoint(Login,  Required,  SESSION,  || handler!(account::secure_account)).admits(Accounts),
+    endpoint(Login,  Required,  SESSION,  || handler!(export::create_export)).admits(Accounts),
+    endpoint(Login,  Required,  SESSION,  || handler!(account::delete_account)).admits(Accounts),
+    endpoint(Login,  Public,    PUBLIC,   || handler!(account::verify_email)).admits(Anybody),
+    endpoint(Login,  Public,    PUBLIC,   || routes!(account::request_password_reset)).admits(Anybody),
+    endpoint(Login,  Public,    PUBLIC,   || handler!(account::reset_password)).admits(Anybody),
+    endpoint(Login,  Public,    PUBLIC,   || handler!(session::create_session)).admits(Anybody),
+    endpoint(Read,   Required,  SESSION,  || handler!(session::list_sessions)).admits(Accounts),
+    endpoint(Write,  Required,  SESSION,  || handler!(session::delete_session)).admits(Accounts),
+    endpoint(Login,  Required,  SESSION,  || handler!(session::confirm_session)).admits(Accounts),
     endpoint(Login,  Required,  SESSION,  || handler!(api_token::create_token)),
-    endpoint(Read,   Required,  SESSION,  || handler!(api_token::list_tokens)),
-    endpoint(Write,  Required,  SESSION,  || handler!(api_token::delete_token)),
-    endpoint(Login,  Required,  SESSION,  || handler!(login_method::begin_totp)),
-    endpoint(Login,  Required,  SESSION,  || handler!(login_method::activate_totp)),
-    endpoint(Login,  Required,  RECENT,   || handler!(login_method::delete_totp)),
-    endpoint(Login,  Required,  SESSION,  || handler!(login_method::begin_passkey)),
-    endpoint(Login,  Required,  SESSION,  || handler!(login_method::create_passkey)),
-    endpoint(Read,   Required,  SESSION,  || handler!(login_method::list_passkeys)),
-    endpoint(Login,  Required,  RECENT,   || handler!(login_method::delete_passkey)),
-    endpoint(Login,  Public,    PUBLIC,   || handler!(login_method::begin_passkey_login)),
-    endpoint(Login,  Public,    PUBLIC,   || handler!(login_method::create_passkey_session)),
-    endpoint(Login,  Public,    PUBLIC,   || handler!(oidc::begin_oidc)),
-    endpoint(Login,  Public,    PUBLIC,   || handler!(oidc::create_oidc_ticket)),
-    endpoint(Login,  Public,    PUBLIC,   || handler!(oidc::create_oidc_session)),
-    endpoint(Login,  Public,    PUBLIC,   || handler!(oidc::create_oidc_user)).tag(Tag::Registration),
-    endpoint(Login,  Required,  SESSION,  || handler!(oidc::link_identity)),
-    endpoint(Login,  Required,  RECENT,   || handler!(oidc::unlink_identity)),
-    endpoint(Write,  Required,  SESSION,  || handler!(push::subscribe_to_push)),
-    endpoint(Write,  Required,  SESSION,  || handler!(push::unsubscribe_from_push)),
+    endpoint(Read,   Required,  SESSION,  || handler!(api_token::list_tokens)).admits(Accounts),
+    endpoint(Write,  Required,  SESSION,  || handler!(api_token::delete_token)).admits(Accounts),
+    endpoint(Login,  Required,  SESSION,  || handler!(login_method::begin_totp)).admits(Accounts),
+    endpoint(Login,  Required,  SESSION,  || handler!(login_method::activate_totp)).admits(Accounts),
+    endpoint(Login,  Required,  RECENT,   || handler!(login_method::delete_totp)).admits(Accounts),
+    endpoint(Login,  Required,  SESSION,  || handler!(login_method::begin_passkey)).admits(Accounts),
+    endpoint(Login,  Required,  SESSION,  || handler!(login_method::create_passkey)).admits(Accounts),
+    endpoint(Read,   Required,  SESSION,  || handler!(login_method::list_passkeys)).admits(Accounts),
+    endpoint(Login,  Required,  RECENT,   || handler!(login_method::delete_passkey)).admits(Accounts),
+    endpoint(Login,  Public,    PUBLIC,   || handler!(login_method::begin_passkey_login)).admits(Anybody),
+    endpoint(Login,  Public,    PUBLIC,   || handler!(login_method::create_passkey_session)).admits(Anybody),
+    endpoint(Login,  Public,    PUBLIC,   || handler!(oidc::begin_oidc)).admits(Anybody),
+    endpoint(Login,  Public,    PUBLIC,   || handler!(oidc::create_oidc_ticket)).admits(Anybody),
+    endpoint(Login,  Public,    PUBLIC,   || handler!(oidc::create_oidc_session)).admits(Anybody),
+    endpoint(Login,  Public,    PUBLIC,   || handler!(oidc::create_oidc_user)).tag(Tag::Registration).admits(Anybody),
+    endpoint(Login,  Required,  SESSION,  || handler!(oidc::link_identity)).admits(Accounts),
+    endpoint(Login,  Required,  RECENT,   || handler!(oidc::unlink_identity)).admits(Accounts),
+    endpoint(Write,  Required,  SESSION,  || handler!(push::subscribe_to_push)).admits(Accounts),
+    endpoint(Write,  Required,  SESSION,  || handler!(push::unsubscribe_from_push)).admits(Accounts),
     endpoint(Read,   Optional,  READ,     || handler!(user::find_users)),
-    endpoint(Read,   Optional,  READ,     || handler!(user::get_user)),
+    endpoint(Read,   Optional,  READ,     || handler!(user::get_user)).admits(Owner),
     endpoint(Read,   Optional,  READ,     || handler!(user::list_followers)),
     endpoint(Read,   Optional,  READ,     || handler!(user::list_following)),
     endpoint(Write,  Required,  WRITE,    || handler!(user::follow_user)),
     endpoint(Write,  Required,  WRITE,    || handler!(user::unfollow_user)),
+    endpoint(Write,  Required,  WRITE,    || handler!(alert::enable_alerts)),
+    endpoint(Write,  Required,  WRITE,    || handler!(alert::disable_alerts)),
     endpoint(Write,  Required,  WRITE,    || handler!(privacy::update_privacy)),
     endpoint(Write,  Required,  WRITE,    || handler!(privacy::limit_reach)),
     endpoint(Write,  Required,  WRITE,    || handler!(privacy::unlimit_reach)),
@@ -203,10 +208,10 @@ static ENDPOINTS: LazyLock<Vec<Endpoint>> = LazyLock::new(|| vec![
     endpoint(Read,   Required,  READ,     || handler!(discovery::get_feed_preferences)),
     endpoint(Write,  Required,  WRITE,    || handler!(discovery::update_feed_preferences)),
     endpoint(Write,  Optional,  WRITE,    || handler!(report::create_report)),
-    endpoint(Read,   Public,    PUBLIC,   || handler!(report::get_report)),
-    endpoint(Read,   Required,  READ,     || handler!(report::list_my_reports)),
-    endpoint(Read,   Required,  READ,     || handler!(action::list_my_actions)),
-    endpoint(Write,  Required,  WRITE,    || handler!(action::create_appeal)),
+    endpoint(Read,   Public,    PUBLIC,   || handler!(report::get_report)).admits(Anybody),
+    endpoint(Read,   Required,  READ,     || handler!(report::list_my_reports)).admits(Accounts),
+    endpoint(Read,   Required,  READ,     || handler!(action::list_my_actions)).admits(Accounts),
+    endpoint(Write,  Required,  WRITE,    || handler!(action::create_appeal)).admits(Accounts),
     endpoint(Write,  Moderator, MODERATE, || handler!(action::create_action)),
     endpoint(Read,   Moderator, MODERATE, || handler!(action::list_actions)),
     endpoint(Write,  Admin,     RECENT,   || handler!(action::set_role)),
@@ -260,6 +265,7 @@ pub(crate) fn routes() -> Vec<Row<V1>> {
         row(File, Method::GET, "/v1/exports/{id}", export::download),
         row(File, Method::GET, "/v1/oidc/callback", oidc::callback),
     ];
+    let files = files.map(|row| row.admits(Anybody));
     let endpoints = ENDPOINTS.iter().map(Endpoint::row);
     endpoints.chain(upload::routes()).chain(files).collect()
 }

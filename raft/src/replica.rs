@@ -406,6 +406,12 @@ impl Replica {
         self.change(Admin::AcceptClocks)
     }
 
+    /// Returns the index of the last log entry that this node has applied.
+    #[must_use]
+    pub fn applied(&self) -> u64 {
+        self.shared.core.applied.progress.applied()
+    }
+
     /// Returns the cluster's feature level, as far as this node has applied the log.
     pub fn level(&self) -> Result<u32, Error> {
         self.shared.core.level()

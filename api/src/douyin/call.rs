@@ -87,7 +87,7 @@ impl DouyinCall {
     pub(crate) fn render_context(&self) -> RenderContext {
         RenderContext {
             base: self.base().clone(),
-            media: MediaUrls::public(self.base().clone()),
+            media: MediaUrls::of_published(self),
             zone: self.app.parsed.zone.clone(),
         }
     }

@@ -29,6 +29,7 @@ pub(crate) async fn feed(call: DouyinCall) -> HandlerResult {
     let (reader, bound) = settle(&call, reader, latest.map(Moment::before)).await?;
     let second = latest.and_then(Moment::second);
     if bound.is_none()
+        && !call.is_members_only()
         && let Some(page) = &*first_page(&call, &reader)?
         && page.videos.are_for(&reader.view, viewer)?
         && behind_second(&call, &reader, second, page.last)?.is_none()

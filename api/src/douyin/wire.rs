@@ -1,7 +1,6 @@
 //! The JSON of responses. It is frozen: clients depend on its names, units and quirks.
 use api_common::http::base_url::BaseUrl;
 use api_common::http::error::Code;
-use api_video::delivery::url;
 use bytes::{BufMut, Bytes, BytesMut};
 use jiff::tz::TimeZone;
 use model::account::user::Profile;
@@ -68,7 +67,7 @@ fn write_user(
     flag(json, profile.is_follow);
     json.raw(",\"avatar\":\"");
     if profile.avatar.is_some() {
-        json.raw(&url::avatar(&context.base, profile));
+        json.raw(&context.media.avatar(profile));
     } else {
         // The same as `url::avatar`, without an allocation.
         json.raw(base);

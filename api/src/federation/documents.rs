@@ -133,7 +133,7 @@ impl<'a, V: View> Documents<'a, V> {
             return Ok(Some(empty));
         }
         Ok(Some(Actor {
-            icon: Some(url::avatar(self.urls.base(), &profile)),
+            icon: Some(url::avatar(self.urls.base(), &profile, "")),
             name: match profile.display_name.is_empty() {
                 true => profile.name,
                 false => profile.display_name,

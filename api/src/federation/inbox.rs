@@ -124,8 +124,13 @@ async fn receive(app: &App, request: Request) -> Result<Outcome, ApiError> {
     let turn = limits.arrivals.acquire((client, actor.clone())).await;
     let _turn = turn.ok_or_else(busy)?;
     context.view = call.read_locally().await?.view;
-    check_parent(&context, &action)?;
-    if !is_relevant(&context, &actor, &action)? {
+    let is_relevant = if call.is_members_only() {
+        is_relevant_when_closed(&context, &actor, &action)?
+    } else {
+        check_parent(&context, &action)?;
+        is_relevant(&context, &actor, &action)?
+    };
+    if !is_relevant {
         return Ok(Outcome::Irrelevant);
     }
 
@@ -163,6 +168,20 @@ fn is_relevant(context: &Context, actor: &Url, action: &Action) -> Result<bool, 
     activity.map_or(Ok(false), |it| {
         it.is_relevant(&context.view, actor.as_str())
     })
+}
+
+/// A members-only site accepts only what withdraws or changes something of the actor. The result must not depend on
+/// the site's own videos and users, because the sender is not verified yet.
+fn is_relevant_when_closed(context: &Context, actor: &Url, action: &Action) -> Result<bool, Fault> {
+    match action {
+        Action::UndoFollow { .. } | Action::UndoLike { .. } | Action::UndoBlock { .. } => Ok(true),
+        Action::UndoById { .. }
+        | Action::Update(_)
+        | Action::UpdateById { .. }
+        | Action::UpdateActor(_)
+        | Action::Delete { .. } => is_relevant(context, actor, action),
+        _ => Ok(false),
+    }
 }
 
 /// Asks for a retry of a recent answer that may have overtaken the note which it answers.

@@ -6,7 +6,7 @@ use activitypub::{MEDIA_TYPE, discovery, outgoing};
 use api_common::http::error::{ApiError, Code, HandlerResult};
 use api_common::http::form::parameter;
 use api_common::http::route::RouteClass::Read;
-use api_common::http::route::{Row, row};
+use api_common::http::route::{Entry, Row, row};
 use axum::extract::State;
 use axum::response::{IntoResponse, Redirect, Response};
 use http::header::{ACCEPT, CACHE_CONTROL, CONTENT_TYPE, VARY, X_CONTENT_TYPE_OPTIONS};
@@ -39,7 +39,7 @@ type Site<'a> = Documents<'a, SharedView>;
 
 #[rustfmt::skip]
 pub(crate) fn routes() -> Vec<Row<App>> {
-    vec![
+    let rows = [
         row(Read, Method::GET, "/.well-known/webfinger",   webfinger),
         row(Read, Method::GET, "/.well-known/nodeinfo",    nodeinfo_links),
         row(Read, Method::GET, "/nodeinfo/2.0",            nodeinfo),
@@ -52,7 +52,8 @@ pub(crate) fn routes() -> Vec<Row<App>> {
         row(Read, Method::GET, "/ap/users/{id}/featured",  collection),
         row(Read, Method::GET, "/ap/videos/{id}/{publication}", object),
         row(Read, Method::GET, "/ap/videos/{id}/comments/{comment_id}/{publication}", object),
-    ]
+    ];
+    rows.map(|row| row.admits(Entry::Nobody)).into()
 }
 
 /// `GET /.well-known/webfinger?resource=`, with an address, an actor's id or the URL of a profile.
@@ -185,7 +186,8 @@ async fn serve(
 ) -> HandlerResult {
     let call = admit(app, head)?;
     let view = call.read_behind_barrier().await?.view;
-    let site = Documents::of(&view)?.ok_or(Code::PathUnknown)?;
+    let site = Documents::of(&view)?.filter(|_| !call.is_members_only());
+    let site = site.ok_or(Code::PathUnknown)?;
     let response = render(&site)?;
     hosts::note_fetch(&call, &view, head, site.copies.take())?;
     Ok(response)

@@ -185,6 +185,7 @@ impl Deliver {
                 ("appeal.created", data)
             }
             Subject::VideoHidden(video) => self.purge(video_paths(video)),
+            Subject::SiteClosed => self.purge(["/media/".to_owned()]),
             Subject::UserHidden(user) | Subject::AvatarRemoved(user) => {
                 self.purge([format!("/media/avatar/{user}-")])
             }

@@ -159,6 +159,9 @@ impl Content {
         if self.is_unlisted || !site.has_reach {
             self.meta("robots", "noindex");
         }
+        if site.is_members_only {
+            self.meta("yin-access", model::cluster::site::MEMBERS);
+        }
         // The app shows these before it has loaded `/v1/site`.
         let [small, large] = ICON_SIDES.map(|side| site.icon_path(side));
         let shown = serde_json::json!({"name": site.name, "color": site.color, "icon_url": small});

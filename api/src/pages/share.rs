@@ -45,7 +45,8 @@ pub(crate) async fn home(State(app): State<App>, head: Parts) -> HandlerResult {
     let first = async {
         let call = admit(&app, &head).ok()?;
         site::describe(&call, "", &mut content).await.ok()?;
-        let reader = call.read_locally().await.ok()?;
+        let reader = call.read_locally().await.ok();
+        let reader = reader.filter(|_| !call.is_members_only())?;
         let mut walk = ranking::Walk::default();
         let (ranked, _) = ranking::page(&app, &reader, true, &mut walk, 1)
             .await
@@ -88,7 +89,11 @@ pub(crate) async fn video(State(app): State<App>, head: Parts) -> HandlerResult 
     }
     let content = async {
         let call = admit(&app, &head)?;
-        let (reader, item) = find_video(&call, &head.uri.to_string()).await?;
+        let found = find_video(&call, &head.uri.to_string()).await;
+        if call.is_members_only() {
+            return for_members(&call).await;
+        }
+        let (reader, item) = found?;
         let urls = MediaUrls::of(&call, &reader.view, None, std::slice::from_ref(&item))?;
         let description = summary(&reader.view, &item)?;
         let mut content = Content {
@@ -143,11 +148,32 @@ pub(super) async fn find_video(
         [id, "v" | "embed" | "video"] => id.split('#').next().and_then(|id| id.parse().ok()),
         _ => None,
     };
+    let reader = call.read_locally().await?;
     let id = VideoId(id.ok_or(Code::VideoNotFound)?);
-    let found = call.find(call.read_locally().await?, |view, _| {
+    let found = find_public(call, reader, |view| {
         video::item(view, None, VideoRef { id, link })
     });
     Ok(found.await?.ok_or(Code::VideoNotFound)?)
+}
+
+/// Like [`Call::find`] for a guest. On a members-only site it finds nothing, and asks no other node.
+async fn find_public<T>(
+    call: &Call,
+    reader: Reader,
+    query: impl Fn(&SharedView) -> Result<Option<T>, Fault>,
+) -> Result<Option<(Reader, T)>, ApiError> {
+    if call.is_members_only() {
+        return Ok(None);
+    }
+    let found = call.find(reader, |view, _| query(view)).await?;
+    Ok(found.filter(|_| !call.is_members_only()))
+}
+
+/// Returns what every share page of a members-only site has. The app opens its object after the login.
+async fn for_members(call: &Call) -> Result<Content, ApiError> {
+    let mut content = Content::default();
+    site::describe(call, "/", &mut content).await?;
+    Ok(content)
 }
 
 /// Returns the description of a video, or else its author.
@@ -219,10 +245,12 @@ pub(crate) async fn profile(
     let content = async {
         let Path(name) = name.map_err(|_| Code::UserNotFound)?;
         let call = admit(&app, &head)?;
-        let found = call.find(call.read_locally().await?, |view, _| {
-            user::named(view, None, &name)
-        });
-        let (reader, profile) = found.await?.ok_or(Code::UserNotFound)?;
+        let reader = call.read_locally().await?;
+        let found = find_public(&call, reader, |view| user::named(view, None, &name)).await?;
+        if call.is_members_only() {
+            return for_members(&call).await;
+        }
+        let (reader, profile) = found.ok_or(Code::UserNotFound)?;
         let page = url::user_page(call.site(), &profile.name);
         let mut content = Content {
             title: Some(label(&profile)),
@@ -241,7 +269,7 @@ pub(crate) async fn profile(
         {
             content.alternate(activitypub::MEDIA_TYPE, &urls.id(Local::User(profile.id)));
         }
-        content.property("image", &url::avatar(call.base(), &profile));
+        content.property("image", &call.avatar_url(&profile));
         Ok(content)
     };
     respond(&app, &head, None, content.await).await

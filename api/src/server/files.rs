@@ -31,11 +31,11 @@ use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
 use model::id::{ID_MAX, UserId, VideoId};
 use model::video::BlobRef;
 use percent_encoding::{CONTROLS, utf8_percent_encode};
-use raft::interface::Consistency;
+use raft::interface::{Consistency, Reading};
 use storage::blob;
 use storage::breaker::OUTAGE_AFTER;
 
-use self::locate::{Located, find};
+use self::locate::{Located, Pass, find};
 use crate::service::app::{App, RequestSlot};
 use crate::service::video::media_access::{DOWNLOAD, Grant};
 
@@ -70,9 +70,9 @@ pub(crate) async fn media(
     let grant = uri
         .query()
         .and_then(|it| Grant::parse(it, app.parts.clock.now()));
-    let (stale_max, keep) = match grant {
-        Some(_) => (SIGNED_STALE_MAX, PRIVATE),
-        None => (Duration::from_secs(app.options().media_stale_s_max), PUBLIC),
+    let stale_max = match grant {
+        Some(_) => SIGNED_STALE_MAX,
+        None => Duration::from_secs(app.options().media_stale_s_max),
     };
     // A signed URL ends with its viewer's access, but videos must keep playing without a leader.
     if grant.is_some() {
@@ -83,8 +83,18 @@ pub(crate) async fn media(
     // replaced and deleted from the bucket.
     for consistency in [Consistency::Bounded(stale_max), Consistency::Session(None)] {
         let timeout = app.options().read_timeout();
-        let view = app.parts.replica.read(consistency, timeout).await?.view;
-        let located = find(&view, &kind, &file, grant.as_ref())?;
+        let Reading { view, position, .. } = app.parts.replica.read(consistency, timeout).await?;
+        let pass = Pass {
+            is_closed: app.entrance.is_closed(&view, position)?,
+            grant: grant.as_ref(),
+            query: uri.query().unwrap_or_default(),
+        };
+        let located = find(&view, &kind, &file, pass)?;
+        let keep = if pass.is_closed || grant.is_some() {
+            PRIVATE
+        } else {
+            PUBLIC
+        };
         let request = FileRequest {
             app: &app,
             permit: &permit,
@@ -96,44 +106,58 @@ pub(crate) async fn media(
             generation: Generation::of(&view)?,
         };
         drop(view);
-        let response = match located {
-            Some(Located::Current(blob, part)) if kind == "video" && part.is_none() => {
-                serve_video(request, VideoId(id), blob, &uri).await?
-            }
-            Some(Located::Current(blob, part)) => {
-                let owner = Some(match kind.as_str() {
-                    "avatar" => Owner::User(UserId(id)),
-                    _ => Owner::Video(VideoId(id)),
-                });
-                serve(request, request.file(owner, blob), part).await?
-            }
-            Some(Located::Superseded { old, best }) => {
-                let request = FileRequest {
-                    may_be_stale: true,
-                    ..request
-                };
-                let served = serve_video(request, VideoId(id), old, &uri).await?;
-                served.or_else(|| Some(redirect(VideoId(id), &best, &uri)))
-            }
-            Some(Located::Initialization(blob, part)) => {
-                Box::pin(hls::initialization(request, VideoId(id), blob, part)).await?
-            }
-            Some(Located::Playlist(playlist)) => Box::pin(playlist.respond(request)).await?,
-            Some(Located::ReplacedBy(blob)) => Some(redirect(VideoId(id), &blob, &uri)),
-            // Another tag is either outdated, or newer than this node's view.
-            Some(Located::Captions(current, vtt))
-                if u64::from_str_radix(tag, 16).ok() == current || !request.may_be_stale =>
-            {
-                let kind = "text/vtt; charset=utf-8";
-                Some(send(&method, &headers, (kind, vtt.into()), REVALIDATED)?)
-            }
-            Some(Located::Captions(..)) | None => None,
-        };
-        if let Some(response) = response {
+        if let Some(response) = respond(request, located, (&kind, id, tag), &uri).await? {
             return Ok(response);
         }
     }
     Err(Code::FileNotFound.into())
+}
+
+/// Responds with what the URL names. Returns `None` if a newer view may know better.
+async fn respond(
+    request: FileRequest<'_>,
+    located: Option<Located<'_>>,
+    (kind, id, tag): (&str, u64, &str),
+    uri: &Uri,
+) -> Result<Option<Response>, ApiError> {
+    Ok(match located {
+        Some(Located::Current(blob, part)) if kind == "video" && part.is_none() => {
+            serve_video(request, VideoId(id), blob, uri).await?
+        }
+        Some(Located::Current(blob, part)) => {
+            let owner = Some(match kind {
+                "avatar" => Owner::User(UserId(id)),
+                _ => Owner::Video(VideoId(id)),
+            });
+            serve(request, request.file(owner, blob), part).await?
+        }
+        Some(Located::Superseded { old, best }) => {
+            let request = FileRequest {
+                may_be_stale: true,
+                ..request
+            };
+            let served = serve_video(request, VideoId(id), old, uri).await?;
+            served.or_else(|| Some(redirect(VideoId(id), &best, uri)))
+        }
+        Some(Located::Initialization(blob, part)) => {
+            Box::pin(hls::initialization(request, VideoId(id), blob, part)).await?
+        }
+        Some(Located::Playlist(playlist)) => Box::pin(playlist.respond(request)).await?,
+        Some(Located::ReplacedBy(blob)) => Some(redirect(VideoId(id), &blob, uri)),
+        // Another tag is either outdated, or newer than this node's view.
+        Some(Located::Captions(current, vtt))
+            if u64::from_str_radix(tag, 16).ok() == current || !request.may_be_stale =>
+        {
+            let kind = "text/vtt; charset=utf-8";
+            Some(send(
+                request.method,
+                request.headers,
+                (kind, vtt.into()),
+                REVALIDATED,
+            )?)
+        }
+        Some(Located::Captions(..)) | None => None,
+    })
 }
 
 /// An authorised request.

@@ -1,5 +1,5 @@
-//! The middleware around every handler. It counts and logs requests, adds the `X-Yin-*` and CORS headers, turns
-//! panics and timeouts into errors, and has errors rendered.
+//! The middleware around every handler. It guards a members-only site, counts and logs requests, adds the `X-Yin-*`
+//! and CORS headers, turns panics and timeouts into errors, and has errors rendered.
 //!
 //! It is a single layer, because the router clones and boxes each layer for every request.
 use std::any::Any;
@@ -27,7 +27,7 @@ use futures_util::future::BoxFuture;
 use http::header::{CACHE_CONTROL, CONNECTION};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Version};
 use model::id::UserId;
-use tower::Service;
+use tower::{Service, ServiceExt as _};
 use tracing::Level;
 
 use crate::edge::hint;
@@ -35,6 +35,7 @@ use crate::server::streamed::{StreamedBody, StreamedRequest};
 use crate::server::{cors, nearest, probe, routes};
 use crate::service::app::App;
 use crate::service::call::session::POSITION_HEADER;
+use crate::service::entrance;
 use crate::{federation, v1};
 
 pub(crate) const NODE_HEADER: HeaderName = HeaderName::from_static("x-yin-node");
@@ -67,6 +68,7 @@ impl<S> Middleware<S> {
 impl<S> Service<Request> for Middleware<S>
 where
     S: Service<Request, Response: IntoResponse, Error = Infallible, Future: Send + 'static>,
+    S: Clone + Send + 'static,
 {
     type Response = Response;
     type Error = Infallible;
@@ -94,14 +96,23 @@ where
         let early = early.or_else(|| info.reject_viewer(request.uri().path()));
         let early = early.or_else(|| info.reject_upload(&app));
         // The router's services begin their work only when the future is polled.
-        let handled = match early {
-            Some(early) => Err(early),
-            None => Ok(self.handler.call(request)),
+        let guarded = info.route.filter(|it| entrance::is_guarded(&app, it));
+        let handled = match (early, guarded) {
+            (Some(early), _) => Err(early),
+            (None, None) => Ok(self
+                .handler
+                .call(request)
+                .map(IntoResponse::into_response)
+                .left_future()),
+            (None, Some(route)) => {
+                let handled = guard(app.clone(), route, request, self.handler.clone());
+                Ok(handled.boxed().right_future())
+            }
         };
         Box::pin(async move {
             let mut response = match handled {
                 Ok(handled) => {
-                    let handled = pin!(handled.map(IntoResponse::into_response));
+                    let handled = pin!(handled);
                     let handled = response_or_error(handled, info.abort(&app));
                     info.trace.within(handled).await
                 }
@@ -130,6 +141,20 @@ where
             Ok(response.map(|body| Body::new(GuardedBody::new(body, (in_flight, in_use)))))
         })
     }
+}
+
+/// Passes a request to `handler` only if the [`entrance`] admits it.
+async fn guard<S>(app: App, route: &Route, request: Request, handler: S) -> Response
+where
+    S: Service<Request, Response: IntoResponse, Error = Infallible>,
+{
+    let (head, body) = request.into_parts();
+    if let Err(error) = entrance::admit(&app, route, &head).await {
+        app.drain.leave(&head.headers, body);
+        return error.into_response();
+    }
+    let request = Request::from_parts(head, body);
+    handler.oneshot(request).await.into_response()
 }
 
 /// Returns a handler's response, or an error if the handler panics or `abort` completes first.

@@ -3,6 +3,7 @@ use std::sync::LazyLock;
 
 use api_common::http::error::{ApiError, Code};
 use api_common::http::route;
+use api_common::http::route::Entry::{Anybody, Nobody};
 use api_common::http::route::RouteClass::{File, Health, Read, Write};
 use api_common::http::route::{PUBLIC, Route, Row, Tag, row};
 use axum::Router;
@@ -20,43 +21,44 @@ use crate::server::{compression, files, health, nearest, probe};
 use crate::service::app::App;
 use crate::{douyin, v1};
 
-/// The routes that belong to no API.
+/// The routes that belong to no API. On a members-only site, share pages are blank, media need a signature, and the
+/// inbox takes only withdrawals.
 #[rustfmt::skip]
 fn own_routes() -> Vec<Row<App>> {
     // The app shares a slow link with the first video, and browsers load it only once. It therefore gets gzip's
     // default level instead of the fastest.
     let app_file = page::file.layer(CompressionLayer::new());
     vec![
-        row(Read, Method::GET,  "/edge/nearest",          nearest::nearest).on_error(r#","nodes":[]"#),
-        row(Read, Method::GET,  probe::PATH,              probe::probe),
-        row(Read, Method::POST, probe::PATH,              probe::report),
-        row(File, Method::GET,  "/",                      share::home).tag(Tag::Page),
-        row(File, Method::GET,  "/v/{id}",                share::video).tag(Tag::Page),
-        row(File, Method::GET,  "/@{name}",               share::profile).tag(Tag::Page),
-        row(File, Method::GET,  "/embed/{id}",            embed::page),
-        row(Read, Method::GET,  "/oembed",                embed::oembed),
-        row(Read, Method::GET,  "/@{name}/feed.xml",      lists::user_feed),
-        row(Read, Method::GET,  "/tags/{tag}/feed.xml",   lists::tag_feed),
-        row(Read, Method::GET,  "/sitemap.xml",           lists::sitemap),
-        row(File, Method::GET,  "/robots.txt",            lists::robots),
-        row(File, Method::GET,  "/about",                 site::text).tag(Tag::Page),
-        row(File, Method::GET,  "/terms",                 site::text).tag(Tag::Page),
-        row(File, Method::GET,  "/privacy",               site::text).tag(Tag::Page),
-        row(File, Method::GET,  "/manifest.webmanifest",  site::manifest),
-        row(File, Method::GET,  "/static/site/{file}",    site::icon),
-        row(File, Method::GET,  "/app/release.json",      page::release),
-        row(File, Method::GET,  "/app/{version}/{*file}", app_file),
-        row(File, Method::GET,  "/media/{kind}/{file}",   files::media).tag(Tag::Media),
-        row(File, Method::GET,  "/static/{kind}/{file}",  files::picture),
-        row(Write, Method::POST, "/ap/inbox",             inbox::post).needs(PUBLIC),
-        row(Write, Method::POST, "/ap/users/{id}/inbox",  inbox::post).needs(PUBLIC),
+        row(Read, Method::GET,  "/edge/nearest",          nearest::nearest).on_error(r#","nodes":[]"#).admits(Anybody),
+        row(Read, Method::GET,  probe::PATH,              probe::probe).admits(Anybody),
+        row(Read, Method::POST, probe::PATH,              probe::report).admits(Anybody),
+        row(File, Method::GET,  "/",                      share::home).tag(Tag::Page).admits(Anybody),
+        row(File, Method::GET,  "/v/{id}",                share::video).tag(Tag::Page).admits(Anybody),
+        row(File, Method::GET,  "/@{name}",               share::profile).tag(Tag::Page).admits(Anybody),
+        row(File, Method::GET,  "/embed/{id}",            embed::page).admits(Nobody),
+        row(Read, Method::GET,  "/oembed",                embed::oembed).admits(Nobody),
+        row(Read, Method::GET,  "/@{name}/feed.xml",      lists::user_feed).admits(Nobody),
+        row(Read, Method::GET,  "/tags/{tag}/feed.xml",   lists::tag_feed).admits(Nobody),
+        row(Read, Method::GET,  "/sitemap.xml",           lists::sitemap).admits(Nobody),
+        row(File, Method::GET,  "/robots.txt",            lists::robots).admits(Anybody),
+        row(File, Method::GET,  "/about",                 site::text).tag(Tag::Page).admits(Anybody),
+        row(File, Method::GET,  "/terms",                 site::text).tag(Tag::Page).admits(Anybody),
+        row(File, Method::GET,  "/privacy",               site::text).tag(Tag::Page).admits(Anybody),
+        row(File, Method::GET,  "/manifest.webmanifest",  site::manifest).admits(Anybody),
+        row(File, Method::GET,  "/static/site/{file}",    site::icon).admits(Anybody),
+        row(File, Method::GET,  "/app/release.json",      page::release).admits(Anybody),
+        row(File, Method::GET,  "/app/{version}/{*file}", app_file).admits(Anybody),
+        row(File, Method::GET,  "/media/{kind}/{file}",   files::media).tag(Tag::Media).admits(Anybody),
+        row(File, Method::GET,  "/static/{kind}/{file}",  files::picture).admits(Anybody),
+        row(Write, Method::POST, "/ap/inbox",             inbox::post).needs(PUBLIC).admits(Anybody),
+        row(Write, Method::POST, "/ap/users/{id}/inbox",  inbox::post).needs(PUBLIC).admits(Anybody),
     ]
 }
 
 fn health_routes() -> Vec<Row<App>> {
     vec![
-        row(Health, Method::GET, "/healthz", health::healthz),
-        row(Health, Method::GET, "/readyz", health::readyz),
+        row(Health, Method::GET, "/healthz", health::healthz).admits(Anybody),
+        row(Health, Method::GET, "/readyz", health::readyz).admits(Anybody),
     ]
 }
 

@@ -54,6 +54,7 @@ use crate::service::account::profile::AVATAR_BYTES_MAX;
 use crate::service::call::withdrawal::{Withdrawals, refund_recovered_accounts};
 use crate::service::discovery::feed::NewestVideos;
 use crate::service::discovery::search::Searcher;
+use crate::service::entrance::Entrance;
 use crate::service::health::Health;
 use crate::service::listeners::Listeners;
 use crate::service::live_options;
@@ -206,6 +207,7 @@ pub struct AppState {
     /// Chat polls that wait.
     pub(crate) poll_slots: Pool<IpAddr>,
     pub(crate) drain: Drain,
+    pub(crate) entrance: Entrance,
     pub(crate) pictures: Arc<Pictures>,
     pub fetcher: Fetcher,
     pub(crate) segments: SegmentCache,
@@ -284,6 +286,7 @@ impl App {
             bodies: Pool::new(parts.memory.bodies_bytes.max(bodies_bytes_min) as u64),
             poll_slots: Pool::new(options.chat_waiting_max as u64),
             drain: Drain::default(),
+            entrance: Entrance::default(),
             pictures,
             uploads: Arc::new(Uploads::new(&options.upload, &parts.spool, upload_parts)?),
             newest_videos: NewestVideos::new(fetcher.clone()),

@@ -1,6 +1,8 @@
 //! A request as all APIs see it: authentication, consistent reads, and writes through the log.
 pub(crate) mod admission;
+mod authentication;
 pub(crate) mod idempotency;
+pub(crate) mod members;
 pub(crate) mod precheck;
 pub(crate) mod role;
 pub(crate) mod session;
@@ -8,6 +10,7 @@ pub(crate) mod withdrawal;
 
 use std::net::IpAddr;
 use std::sync::OnceLock;
+use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
 use api_common::http::address::{ConnectionInfo, Origin};
@@ -31,7 +34,7 @@ use storage::state::SharedView;
 
 use crate::service::app::{App, RequestSlot};
 use crate::service::call::idempotency::idempotency_key;
-use crate::service::call::role::check_scope;
+use crate::service::call::members::Closed;
 use crate::service::call::session::{
     Caller, ConsistencyLevel, POSITION_HEADER, Reader, UnverifiedToken,
 };
@@ -57,6 +60,10 @@ pub(crate) struct Call {
     slot: Option<RequestSlot>,
     /// The rejection by the write limit, which only a withdrawal escapes.
     pub(super) exceeded_limit: OnceLock<Box<ApiError>>,
+    /// Set once a view has shown that the site is members-only.
+    closed: OnceLock<Box<Closed>>,
+    /// Whether the trace has the request's user, if there is one.
+    is_identified: AtomicBool,
 }
 
 /// The token of a request, not yet verified.
@@ -114,6 +121,8 @@ impl Call {
             body_memory: app.bodies.share(origin.client),
             slot: None,
             exceeded_limit: OnceLock::new(),
+            closed: OnceLock::new(),
+            is_identified: AtomicBool::new(false),
             app: app.clone(),
         };
         call.admit(head)?;
@@ -346,7 +355,7 @@ impl Call {
     }
 
     /// Fails with [`Code::UpgradeInProgress`] unless the cluster has reached the feature level `needed`.
-    async fn require_level(&self, needed: u32) -> Result<(), ApiError> {
+    pub(crate) async fn require_level(&self, needed: u32) -> Result<(), ApiError> {
         let is_reached = needed <= level::PREVIOUS
             || level::of(&self.read_locally().await?.view)? >= needed
             // This node may not have applied the new level yet.
@@ -381,73 +390,6 @@ impl Call {
         })
     }
 
-    async fn read_anonymously(&self) -> Result<Reader, ApiError> {
-        self.reader(session::consistency(self.level, self.sent, None))
-            .await
-    }
-
-    async fn read_with(&self, token: UnverifiedToken) -> Result<Reader, ApiError> {
-        let wanted = session::consistency(self.level, self.sent, Some(token.hash));
-        if let Consistency::Token(_) = wanted {
-            if let Some(reading) = self.app.parts.replica.read_at_once(token.hash)? {
-                return self.identify(self.see(reading, wanted), token).await;
-            }
-            // A forged token must not cost a query to the leader, or an entry in its lease table.
-            let local = self.reader(Consistency::Local).await?;
-            let local = self.identify(local, token).await?;
-            if local.caller.is_none() {
-                return Ok(local);
-            }
-        }
-        let reader = self.reader(wanted).await?;
-        self.identify(reader, token).await
-    }
-
-    fn token(&self) -> Result<UnverifiedToken, ApiError> {
-        match &self.credential {
-            Credential::Token(token) => Ok(*token),
-            Credential::Malformed => Err(Code::TokenInvalid.into()),
-            Credential::Missing(None) => Err(Code::TokenMissing.into()),
-            Credential::Missing(Some(error)) | Credential::Unreadable(error) => {
-                Err(ApiError::clone(error))
-            }
-        }
-    }
-
-    /// Finds the user of a token. A node that is older than the token catches up first.
-    async fn identify(
-        &self,
-        mut reader: Reader,
-        token: UnverifiedToken,
-    ) -> Result<Reader, ApiError> {
-        let mut record = model::account::token::valid(&reader.view, token.hash)?;
-        if record.is_none() && token.birth > reader.position.index {
-            let birth = Position {
-                index: token.birth,
-                ..reader.position
-            };
-            match self.reader(Consistency::Session(Some(birth))).await {
-                Ok(newer) => {
-                    reader = newer;
-                    record = model::account::token::valid(&reader.view, token.hash)?;
-                }
-                // Beyond the end of the log: the client invented it.
-                Err(error) if error.code == Code::PositionFuture => {}
-                Err(error) => return Err(error),
-            }
-        }
-        self.trace.set_user(record.map(|it| it.user));
-        reader.caller = record.map(|it| Caller {
-            user: it.user,
-            token: token.hash,
-            scopes: it.scopes,
-        });
-        if let Some(caller) = reader.caller.filter(|it| !it.scopes.is_session()) {
-            check_scope(caller, self.access())?;
-        }
-        Ok(reader)
-    }
-
     pub(super) async fn reader(&self, consistency: Consistency) -> Result<Reader, ApiError> {
         let timeout = self.app.options().read_timeout();
         let replica = &self.app.parts.replica;
@@ -462,23 +404,27 @@ impl Call {
         if let Some(began) = began {
             self.trace.read(began, reading.is_err());
         }
-        let reading = reading?;
-        Ok(self.see(reading, consistency))
+        self.see(reading?, consistency)
     }
 
-    fn see(&self, reading: Reading, consistency: Consistency) -> Reader {
+    pub(crate) fn see(
+        &self,
+        reading: Reading,
+        consistency: Consistency,
+    ) -> Result<Reader, ApiError> {
+        self.check_access(&reading)?;
         // The client never gets a position older than its own, even if a `local` read is older.
         let sent = self
             .sent
             .filter(|sent| sent.epoch == reading.position.epoch);
         let seen = sent.map_or(reading.position, |sent| sent.max(reading.position));
         self.trace.saw(seen, reading.complete_until);
-        Reader {
+        Ok(Reader {
             view: reading.view,
             position: reading.position,
             covers_session: !matches!(consistency, Consistency::Local | Consistency::Bounded(_)),
             caller: None,
-        }
+        })
     }
 }
 

@@ -16,6 +16,7 @@ pub(crate) struct Identity {
     pub(crate) color: Option<String>,
     /// Whether search engines may index the site.
     pub(crate) has_reach: bool,
+    pub(crate) is_members_only: bool,
     icon_tag: Option<u64>,
 }
 
@@ -26,6 +27,7 @@ impl Identity {
             description: site::value(view, &site::DESCRIPTION)?,
             color: site::value(view, &site::COLOR)?,
             has_reach: model::privacy::reach::of_site(view)?,
+            is_members_only: site::is_members_only(view)?,
             icon_tag: view.read(&key::IconTag {})?,
         })
     }
@@ -51,6 +53,7 @@ impl Default for Identity {
             description: None,
             color: None,
             has_reach: false,
+            is_members_only: false,
             icon_tag: None,
         }
     }

@@ -6,7 +6,7 @@ use api_common::list::{self, ListKind};
 use axum::extract::{Request, State};
 use model::account::{CODE_LIFETIME_MS, user};
 use model::cluster::setting::{self, SettingKind};
-use model::cluster::site;
+use model::cluster::{access, site};
 use model::engine::key;
 use model::engine::read::Read as _;
 use model::engine::view::View;
@@ -150,6 +150,9 @@ struct SettingUpdate {
     /// The `revision` that you saw. If it is not the latest, the request fails with `setting_changed`.
     #[schema(nullable = false)]
     revision: Option<u64>,
+    /// Must be true to open a members-only site. Otherwise the request fails with `confirmation_required`.
+    #[schema(nullable = false)]
+    confirm: Option<bool>,
 }
 
 /// A change of a community setting. An empty value is the default. To undo it, send `old_value` with its `id` as the
@@ -320,12 +323,17 @@ pub(super) async fn list_settings(call: V1Call) -> HandlerResult {
 pub(super) async fn update_setting(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_as(Role::Admin).await?;
     let name = call.path("name")?;
-    let SettingUpdate { value, revision } = call.json()?;
+    let SettingUpdate {
+        value,
+        mut revision,
+        confirm,
+    } = call.json()?;
     let mut rows = call.app.operator()?.settings().into_iter();
     let row = rows
         .find(|row| row.spec.name == name)
         .ok_or(Code::SettingNotFound)?;
-    let starting = setting::starting_values(&call.read_locally().await?.view)?;
+    let view = call.read_locally().await?.view;
+    let starting = setting::starting_values(&view)?;
     let restored = starting.get(name).filter(|_| value.trim().is_empty());
     let value = restored.cloned().unwrap_or(value);
     let support = LoginSupport {
@@ -334,9 +342,18 @@ pub(super) async fn update_setting(call: V1Call) -> HandlerResult {
     };
     let checked = support.check(name, value.trim());
     checked.map_err(|advice| ApiError::invalid(Code::ValueUnknown, "value", advice))?;
+    let value = stored_form(name, row.spec.kind, &value)?;
+    if name == site::ACCESS.name && confirm != Some(true) {
+        if access::opens(&view, name, &value)? {
+            return Err(Code::ConfirmationRequired.into());
+        }
+        // Otherwise this could undo a concurrent closing.
+        revision = revision.or(Some(setting::revision_of(&view, name)?));
+    }
+    drop(view);
     let change = Administer::Setting {
         name: name.to_owned(),
-        value: stored_form(name, row.spec.kind, &value)?,
+        value,
         seen: revision,
     };
     let written = match call.write(Some(caller.token), change.into()).await {

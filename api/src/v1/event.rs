@@ -231,10 +231,8 @@ impl Stream {
         let reading = app.parts.replica.read(recent, timeout).await?;
         model::account::token::user(&reading.view, self.caller.token)?.ok_or(Code::TokenInvalid)?;
         Ok(Reader {
-            view: reading.view,
-            position: reading.position,
-            covers_session: false,
             caller: Some(self.caller),
+            ..self.call.see(reading, recent)?
         })
     }
 }

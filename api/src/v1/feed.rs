@@ -98,7 +98,8 @@ pub(super) async fn latest_feed(call: V1Call) -> HandlerResult {
             newest.page(view, viewer, after.map(Timestamp), limit)
         })
     };
-    if paging.after.is_none() {
+    // Signed URLs differ for each viewer.
+    if paging.after.is_none() && !call.is_members_only() {
         let key = (call.base().clone(), call.site().clone(), paging.limit);
         let page = call.api.first_pages.get(reader.position, &key, || {
             let Page { items, next } = read(None)?;
@@ -195,7 +196,7 @@ impl RenderedVideos {
         for (index, mut item) in items.into_iter().enumerate() {
             text.extend((index > 0).then_some(b','));
             let marks = marks.next().flatten();
-            if item.has_public_media()
+            if !urls.signs(&item)
                 && reader.viewer() != Some(item.author.id)
                 && item.author.barrier == Barrier::default()
                 && !item.author.is_requested

@@ -206,7 +206,7 @@ impl Sender {
         let profile = user::profiles(&reader.view, None, &[message.from])?.remove(0);
         Ok(profile.map(|it| Self {
             id: Id(it.id.0),
-            avatar_url: url::avatar(call.base(), &it),
+            avatar_url: call.avatar_url(&it),
             name: it.name,
             display_name: it.display_name,
         }))

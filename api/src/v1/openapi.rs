@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 
 use api_common::http::error::HandlerResult;
 use api_common::http::response::json;
-use api_common::http::route::{Access, Route, RouteClass, Row, Tag};
+use api_common::http::route::{Access, Entry, Route, RouteClass, Row, Tag};
 use axum::response::Response;
 use axum::routing::MethodRouter;
 use futures_util::future::BoxFuture;
@@ -51,6 +51,7 @@ pub(super) enum Auth {
 pub(super) struct Endpoint {
     class: RouteClass,
     access: Access,
+    entry: Entry,
     tag: Option<Tag>,
     method: Method,
     path: String,
@@ -102,6 +103,7 @@ pub(super) fn endpoint(
     Endpoint {
         class,
         access,
+        entry: Entry::default(),
         tag: None,
         method,
         path,
@@ -119,12 +121,17 @@ impl Endpoint {
         }
     }
 
+    pub(super) fn admits(self, entry: Entry) -> Self {
+        Self { entry, ..self }
+    }
+
     pub(super) fn row(&'static self) -> Row<V1> {
         let row = Row {
             route: Route::new(self.class, self.method.clone(), &self.path),
             handler: self.handler.clone(),
         };
-        self.tag.into_iter().fold(row.needs(self.access), Row::tag)
+        let row = row.needs(self.access).admits(self.entry);
+        self.tag.into_iter().fold(row, Row::tag)
     }
 }
 

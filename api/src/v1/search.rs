@@ -1,7 +1,8 @@
 //! Search, suggestions, and the videos of a hashtag.
 use api_common::http::error::{ApiError, Code, HandlerResult};
 use index::search::Query;
-use model::account::user;
+use model::account::directory;
+use model::account::user::{self, Profile};
 use model::error::Fault;
 use model::id::UserId;
 use model::page::Page;
@@ -71,18 +72,70 @@ fn page_suggestions<T>(
     items: &mut Vec<T>,
     key: fn(&T) -> u64,
 ) -> Result<Option<String>, ApiError> {
-    let mut shown = Vec::<u64>::new();
-    if paging.after.is_some() {
+    let mut shown = Shown::of(paging)?;
+    let has_more = shown.take_next(paging, items, key);
+    Ok(has_more.then(|| shown.cursor(reader, paging, 0)))
+}
+
+/// The keys of the suggestions on earlier pages.
+struct Shown(Vec<u64>);
+
+impl Shown {
+    fn of(paging: &Paging<'_>) -> Result<Self, ApiError> {
+        if paging.after.is_none() {
+            return Ok(Self(Vec::new()));
+        }
         let decoded = postcard::from_bytes::<Vec<u64>>(&paging.payload).ok();
-        let valid = decoded.filter(|it| it.len() < SUGGESTIONS_MAX);
-        shown = valid.ok_or_else(invalid_cursor)?;
+        let valid = decoded.filter(|it| it.len() <= SUGGESTIONS_MAX);
+        valid.map(Self).ok_or_else(invalid_cursor)
     }
-    items.retain(|it| !shown.contains(&key(it)));
-    items.truncate(SUGGESTIONS_MAX - shown.len());
-    let has_more = paging.trim(items).is_some();
-    shown.extend(items.iter().map(key));
-    let payload = postcard::to_vec(&shown).expect("numbers can be encoded");
-    Ok(has_more.then(|| paging.encode(0, reader.position.index, &payload)))
+
+    /// Reduces `items` to the next page, and adds their keys. Returns whether more follow.
+    fn take_next<T>(
+        &mut self,
+        paging: &Paging<'_>,
+        items: &mut Vec<T>,
+        key: fn(&T) -> u64,
+    ) -> bool {
+        items.retain(|it| !self.0.contains(&key(it)));
+        items.truncate(SUGGESTIONS_MAX - self.0.len());
+        let has_more = paging.trim(items).is_some();
+        self.0.extend(items.iter().map(key));
+        has_more
+    }
+
+    fn cursor(&self, reader: &Reader, paging: &Paging<'_>, after: u64) -> String {
+        let payload = postcard::to_vec(&self.0).expect("numbers can be encoded");
+        paging.encode(after, reader.position.index, &payload)
+    }
+}
+
+/// Responds with the suggested authors, and then the other members. The cursor's sort key is 0 until those begin.
+async fn list_members(call: &V1Call, reader: &Reader, paging: &Paging<'_>) -> HandlerResult {
+    let mut shown = Shown::of(paging)?;
+    let after = paging.after.filter(|it| *it != 0);
+    let mut users = Vec::new();
+    if after.is_none() {
+        users = suggestions::users(&call.app, reader).await?;
+        if shown.take_next(paging, &mut users, |it| it.id.0) {
+            return v1::user::respond(call, reader, Some(shown.cursor(reader, paging, 0)), users);
+        }
+    }
+    let viewer = reader.viewer();
+    let is_new = |it: &Profile| {
+        let is_known = it.is_follow || Some(it.id) == viewer || shown.0.contains(&it.id.0);
+        !is_known && !it.barrier.mutes && !it.barrier.separates()
+    };
+    let next = match paging.limit - users.len() {
+        0 => Some(u64::MAX),
+        limit => {
+            let page = directory::page(&reader.view, viewer, after, limit, is_new)?;
+            users.extend(page.items);
+            page.next
+        }
+    };
+    let next_cursor = next.map(|it| shown.cursor(reader, paging, it));
+    v1::user::respond(call, reader, next_cursor, users)
 }
 
 /// Returns the request for the text of the parameter `name`.
@@ -209,6 +262,7 @@ pub(super) async fn list_tag_videos(call: V1Call) -> HandlerResult {
 /// Finds users by their names and display names, and by the pinyin of those or its initials.
 ///
 /// Without `q`, suggests at most 50 authors of your trending feed, in its order, except you and those you follow.
+/// On a members-only site, the other members follow, newest first.
 #[utoipa::path(
     get, path = "/v1/search/users", tag = "search", params(OptionalWords, Paging),
     responses((status = 200, description = "Exact matches first, then by followers", body = UserPage))
@@ -217,6 +271,9 @@ pub(super) async fn search_users(call: V1Call) -> HandlerResult {
     let paging = Paging::of(&call)?;
     let reader = paging.read().await?;
     if call.query("q")?.is_none() {
+        if call.is_members_only() {
+            return list_members(&call, &reader, &paging).await;
+        }
         let mut users = suggestions::users(&call.app, &reader).await?;
         let next_cursor = page_suggestions(&reader, &paging, &mut users, |it| it.id.0)?;
         return v1::user::respond(&call, &reader, next_cursor, users);

@@ -59,8 +59,21 @@ model::named! {
         Remixes = "remixes",
         Reach = "reach",
         CombinedEdits = "combined_edits": "one request can change a profile with its avatar, or a video with its cover",
+        MembersOnly = "members_only": "admins can close the site",
+        Alerts = "alerts",
+        TopComments = "top_comments",
+        InviteFollows = "invite_follows",
     }
 }
+
+/// The features that begin with the latest feature level.
+const AFTER_UPGRADE: [Capability; 5] = [
+    Capability::CombinedEdits,
+    Capability::MembersOnly,
+    Capability::Alerts,
+    Capability::TopComments,
+    Capability::InviteFollows,
+];
 
 /// This service's limits and features.
 #[derive(Serialize, ToSchema)]
@@ -89,6 +102,9 @@ struct Site {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     contact: Option<String>,
+    /// Who can watch. Known values: `{SiteAccess}`. With `members`, a request without a token fails with 401, except
+    /// those to sign up, log in and recover an account.
+    access: String,
     /// Known values: `{Registration}`.
     registration: String,
     /// The name of the OpenID provider, if users can log in with one.
@@ -207,7 +223,7 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
     let features = FEATURES.iter().filter(|name| has_mail || **name != "email");
     let text = |spec| site::lines(&view, spec);
     let identity = Identity::read(&view)?;
-    let federation = Urls::of(&view)?;
+    let federation = Urls::of(&view)?.filter(|_| !identity.is_members_only);
     let timeline = timeline::current(&view)?;
     let is_upgraded = model::engine::level::of(&view)? >= model::engine::level::V0_14;
     let is_restored = matches!(timeline.cause, Cause::Restore | Cause::Recover);
@@ -221,6 +237,7 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
         rules: text(&site::RULES)?,
         privacy: text(&site::PRIVACY)?,
         contact: text(&site::CONTACT)?,
+        access: text(&site::ACCESS)?.unwrap_or_default(),
         registration: text(&site::REGISTRATION)?.unwrap_or_default(),
         oidc_provider: call.app.parts.oidc.as_ref().map(|it| it.name.clone()),
         provider_only: model::account::provider::is_required(&view)?,
@@ -245,7 +262,12 @@ pub(super) async fn get_site(call: V1Call) -> HandlerResult {
             .chain(federation.map(|_| Capability::Federation.name()))
             .chain(can_convert.then_some(Capability::Conversion.name()))
             .chain(can_convert.then_some(Capability::Remixes.name()))
-            .chain(is_upgraded.then_some(Capability::CombinedEdits.name()))
+            .chain(
+                AFTER_UPGRADE
+                    .iter()
+                    .filter(|_| is_upgraded)
+                    .map(|it| it.name()),
+            )
             .chain(model::privacy::reach::of_site(&view)?.then_some(Capability::Reach.name()))
             .collect(),
     }))

@@ -11,7 +11,7 @@ use serde_json::json;
 use super::{Api, start};
 use crate::support::node::Cluster;
 
-/// A node that allows three settings.
+/// A node that allows four settings.
 struct Node;
 
 impl Operator for Node {
@@ -21,9 +21,14 @@ impl Operator for Node {
             group: SettingGroup::Identity,
             default: spec.default.unwrap_or_default().to_owned(),
         };
-        [site::NAME, site::PRIVACY, site::RESERVED_NAMES]
-            .map(row)
-            .into()
+        [
+            site::NAME,
+            site::PRIVACY,
+            site::RESERVED_NAMES,
+            site::ACCESS,
+        ]
+        .map(row)
+        .into()
     }
 
     fn nodes(&self) -> BoxFuture<'_, Vec<NodeSummary>> {

@@ -190,6 +190,26 @@ async fn a_deletion_reaches_every_server_that_fetched_even_if_it_is_verified_lat
 }
 
 #[tokio::test]
+async fn closing_the_site_deletes_its_posts_elsewhere_and_sends_no_new_ones() {
+    let sender = Sender::start().await;
+    let site = &sender.site;
+    let peer = sender.peer("a.example");
+    fetch(&peer, &format!("{}/outbox?page=first", site.actor)).await;
+    sender.await_host("a.example").await;
+    super::members::set_access(&site.cluster, "members").await;
+    site.mei.publish("for members").await;
+    sender.deliver_all().await;
+    let sent = site.cluster.internet.take_accepted(&inbox(&peer));
+    let kinds = Vec::from_iter(sent.iter().map(|it| it["type"].as_str().unwrap()));
+    assert!(
+        kinds.contains(&"Delete") && !kinds.contains(&"Create"),
+        "{kinds:?}"
+    );
+    let actor = peer.client.get(site.actor.trim_start_matches(ORIGIN));
+    assert_eq!(actor.await.status, 404);
+}
+
+#[tokio::test]
 async fn a_follow_is_answered_at_the_followers_own_inbox() {
     let sender = Sender::start().await;
     let site = &sender.site;

@@ -352,6 +352,27 @@ async fn a_node_that_is_cut_off_does_not_drop_an_undo() {
     assert_eq!(site.counts().await, [0, 0, 0]);
 }
 
+#[tokio::test]
+async fn a_members_only_site_takes_withdrawals_and_nothing_new() {
+    let site = Site::start(1).await;
+    let ann = site.remote("a.example", "ann");
+    let reply = ann.reply(1, &site.note, "Hello");
+    ann.gets(202, "Create", reply.clone()).await;
+    ann.gets(202, "Like", &*site.note).await;
+    let counts = async || {
+        let video = site.mei.get(&site.video).await;
+        ["like_count", "comment_count"].map(|it| video[it].as_u64().unwrap())
+    };
+    super::members::set_access(&site.cluster, "members").await;
+    ann.gets(202, "Create", ann.reply(2, &site.note, "Again"))
+        .await;
+    assert_eq!(counts().await, [1, 1]);
+    ann.gets(202, "Delete", reply["id"].clone()).await;
+    ann.gets(202, "Undo", ann.activity("Like", &*site.note))
+        .await;
+    assert_eq!(counts().await, [0, 0]);
+}
+
 /// Retries as a server would.
 async fn deliver(from: &Remote, kind: &str, object: &Value) {
     wait::until(kind, wait::TIMEOUT, || async {

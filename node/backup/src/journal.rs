@@ -6,11 +6,11 @@ use anyhow::Result;
 use model::cluster::timeline::TimelineId;
 use model::privacy::journal::{self, JournalEntry};
 
-use crate::manifest;
 use crate::new_cluster::Replayed;
 use crate::ownership::OwnedLocation;
 use crate::source::BackupSource;
 use crate::store::BackupStore;
+use crate::{latest, manifest};
 
 const JOURNAL: &str = "journal";
 /// The number of entries in one file: about 15 MB.
@@ -127,6 +127,35 @@ pub(crate) async fn prune(store: &BackupStore, start: (TimelineId, u64)) -> Resu
         store.delete(&file.path()).await?;
     }
     Ok(())
+}
+
+/// Returns the changes of the site's access that `state` lacks, for an exact restore. That must work whatever is
+/// missing, so an error only adds a line to `notes`.
+pub(crate) async fn later_access(
+    store: &BackupStore,
+    state: &Replayed,
+    notes: &mut Vec<String>,
+) -> Vec<JournalEntry> {
+    let mut later = Vec::new();
+    let reading = async {
+        let view = state.view()?;
+        let own = model::cluster::timeline::current(&view)?.id;
+        // All files, because a state that has continued on its own has reused their numbers.
+        for file in list(store)
+            .await?
+            .into_iter()
+            .filter(|it| it.timeline >= own)
+        {
+            for entry in read(store, file).await? {
+                if entry.change.is_access() && !journal::contains(&view, &entry)? {
+                    later.push(entry);
+                }
+            }
+        }
+        anyhow::Ok(())
+    };
+    notes.extend(reading.await.err().map(|it| latest::unknown_access(&it)));
+    later
 }
 
 /// Returns the entries that the restored `state` lacks, in order, and why some are missing. They come from

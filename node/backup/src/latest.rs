@@ -1,7 +1,7 @@
 //! Applies to a restored state what was deleted, revoked or restricted after its moment: see [`model::restore`].
 use anyhow::{Context as _, Result};
 use api_common::calendar::calendar_time;
-use model::cluster::{setting, timeline};
+use model::cluster::{setting, site, timeline};
 use model::moderation::admin;
 use model::privacy::journal::{self, JournalEntry};
 use model::restore::Comparison;
@@ -14,7 +14,9 @@ use crate::plan::{Plan, Selection};
 use crate::upgrade;
 
 /// The advice of commands that may lose the last writes, and have no later state to compare with.
-pub const LOST_REVOCATIONS: &str = "Lost writes may include password changes, revocations and privacy settings: ask users to repeat their recent ones, and repeat any recent `yin revoke`, `yin rotate-keys`, `yin token withdraw`, `yin user service-token` or `yin webhook set`, because the replaced secrets may work again";
+pub const LOST_REVOCATIONS: &str = "Lost writes may include password changes, revocations and privacy settings: ask users to repeat their recent ones, and repeat any recent `yin revoke`, `yin rotate-keys`, `yin token withdraw`, `yin user service-token` or `yin webhook set`, because the replaced secrets may work again. If you have just closed the site, check `site.access`";
+/// The line of a summary if the site was closed after the restored moment.
+pub const CLOSED: &str = "Repeated: the site is for members only. Releases before 0.14 would show it to anybody, so they cannot run on this state. Check that `registration` is not `open`.";
 /// The number of differing keys in one commit.
 pub(crate) const COMPARED_AT_ONCE: usize = 1_000;
 
@@ -24,6 +26,7 @@ pub enum Repeat {
     /// Deletions, moderation decisions, revocations and restrictions.
     All,
     ExceptDeletions,
+    /// Except the closing of the site.
     Nothing,
 }
 
@@ -76,18 +79,55 @@ pub(super) async fn select(
 /// operator. Blocks.
 pub(super) fn repeat(
     restored: &Replayed,
+    entries: Vec<JournalEntry>,
+    latest: Option<&SharedView>,
+    scope: Repeat,
+    keeps_level: bool,
+) -> Result<Vec<String>> {
+    let was_closed = site::is_members_only(&restored.view()?)?;
+    let mut lines = match scope {
+        Repeat::Nothing => repeat_closing(restored, entries, latest)?,
+        _ => repeat_changes(restored, entries, latest, scope, keeps_level)?,
+    };
+    let is_closed = site::is_members_only(&restored.view()?)?;
+    lines.extend((is_closed && !was_closed).then(|| CLOSED.to_owned()));
+    Ok(lines)
+}
+
+/// Returns the line for an exact restore that could not read the later history.
+pub(super) fn unknown_access(cause: &anyhow::Error) -> String {
+    format!(
+        "Not known: whether the site was closed later ({cause:#}). Check `site.access` before it serves."
+    )
+}
+
+/// Applies only the closing of the site, which no restore undoes.
+fn repeat_closing(
+    restored: &Replayed,
+    mut entries: Vec<JournalEntry>,
+    latest: Option<&SharedView>,
+) -> Result<Vec<String>> {
+    if let Some(latest) = latest {
+        entries = complete(entries, restored, latest)?;
+    }
+    entries.retain(|it| it.change.is_access());
+    if !entries.is_empty() {
+        restored.repeat(&entries)?;
+    }
+    Ok(vec![
+        "Not repeated (--exact): anything later. Revoked credentials work again, and deleted or restricted content \
+         is visible again."
+            .to_owned(),
+    ])
+}
+
+fn repeat_changes(
+    restored: &Replayed,
     mut entries: Vec<JournalEntry>,
     latest: Option<&SharedView>,
     scope: Repeat,
     keeps_level: bool,
 ) -> Result<Vec<String>> {
-    if scope == Repeat::Nothing {
-        return Ok(vec![
-            "Not repeated (--exact): anything later. Revoked credentials work again, and deleted or restricted content \
-             is visible again."
-                .to_owned(),
-        ]);
-    }
     if let Some(latest) = latest {
         entries = complete(entries, restored, latest)?;
         if restored.former_level.is_some() && restored.journal_length == 0 {

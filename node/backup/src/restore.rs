@@ -221,7 +221,10 @@ async fn repeat(
         if plan.chain.left_out.is_none() {
             warnings.extend(journal_after_log(&plan.store, &plan.log_end, replayed, order).await?);
         }
-        return latest::repeat(replayed, Vec::new(), None, order.repeat, order.keeps_level);
+        let entries = journal::later_access(&plan.store, replayed, warnings).await;
+        return block_in_place(|| {
+            latest::repeat(replayed, entries, None, order.repeat, order.keeps_level)
+        });
     }
     let (entries, gap) = journal::later_than(&plan.store, replayed).await?;
     warnings.extend(gap.map(|reason| order.tolerate(reason)).transpose()?);

@@ -72,6 +72,7 @@ pub(crate) async fn invite(
         lifetime_ms: request.lifetime_ms,
         note: request.note,
         is_operator: true,
+        follows: false,
     };
     admin.propose(create.into()).await?;
     tracing::info!(target: "audit", uses = request.uses, "an invitation was created");
@@ -132,6 +133,15 @@ pub(crate) async fn suggestions(replica: &Replica) -> Result<Vec<String>> {
     }
     let text = "anybody can register, and there are no quotas. For a public site, run `yin config preset public`";
     Ok(Vec::from_iter(is_exposed.then(|| text.to_owned())))
+}
+
+/// Warns if anybody can become a member of a members-only site.
+pub(crate) async fn warning(replica: &Replica) -> Result<Option<String>> {
+    let view = replica.read(Consistency::Local, TIMEOUT).await?.view;
+    let is_open = site::value(&view, &site::REGISTRATION)?.is_some_and(|it| it == "open");
+    let text = "the site is for members only, but registration is open, so anybody can join and watch: run `yin config \
+        set registration invite`";
+    Ok((is_open && site::is_members_only(&view)?).then(|| text.to_owned()))
 }
 
 /// Returns the job that updates the metrics of the queues.

@@ -91,6 +91,9 @@ pub(crate) struct ChangeRequest {
     pub(crate) edits: Vec<EditRequest>,
     pub(crate) author: String,
     pub(crate) reason: String,
+    /// Confirms that the change may publish a members-only site.
+    #[serde(default)]
+    pub(crate) opens_site: bool,
 }
 
 /// The new value of one setting.
@@ -236,6 +239,7 @@ pub(crate) async fn change(
         edits: mut requested,
         author,
         reason,
+        opens_site,
     } = request;
     resolve_resets(&view, &mut requested).map_err(unavailable)?;
     let members = admin.replica.status().addresses.into_keys();
@@ -245,6 +249,9 @@ pub(crate) async fn change(
     let checked = tokio::task::spawn_blocking(move || edits(&members, &requested, &stored));
     let checked = checked.await.map_err(unavailable)?;
     let edits = checked.map_err(|cause| failure(StatusCode::BAD_REQUEST, cause))?;
+    if !opens_site {
+        check_stays_closed(&view, &edits)?;
+    }
     let is_of_site = |edit: &SettingEdit| {
         model::cluster::site::SETTINGS
             .iter()
@@ -289,6 +296,19 @@ pub(crate) async fn change(
         "cluster settings were changed"
     );
     rollout(&state, &admin, Some(changes)).await
+}
+
+/// Rejects edits that would publish a members-only site. They name the revisions of `view`, so none can undo a later
+/// closing.
+fn check_stays_closed(view: &SharedView, edits: &[SettingEdit]) -> Result<(), Response> {
+    for SettingEdit { name, value, .. } in edits {
+        if model::cluster::access::opens(view, name, value).map_err(unavailable)? {
+            let reason = "this change opens a members-only site: anybody could see all that was posted for all members. \
+                Nothing was changed. To confirm it, add --open-site";
+            return Err(failure(StatusCode::CONFLICT, reason));
+        }
+    }
+    Ok(())
 }
 
 /// Makes each reset restore the value that the site began with. A rollback restores exactly what was stored.

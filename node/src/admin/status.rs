@@ -131,6 +131,7 @@ pub(crate) async fn show(
 async fn warnings_of_configuration(state: &AdminState, admin: &AdminContext) -> Vec<String> {
     let mut warnings = warnings_of_keys(admin).await;
     warnings.extend(if_readable(availability::setting_warnings(state, admin)).await);
+    warnings.extend(if_readable(community::warning(&admin.replica)).await);
     warnings
 }
 

@@ -129,6 +129,9 @@ pub(crate) struct ChangeNote {
     /// The author recorded in the history. Default: the current user.
     #[arg(long)]
     pub(crate) author: Option<String>,
+    /// Confirms a change that opens a members-only site, and so publishes what its members have posted.
+    #[arg(long)]
+    pub(crate) open_site: bool,
 }
 
 impl ChangeNote {
@@ -139,7 +142,11 @@ impl ChangeNote {
             own => format!("{}: {own}", setting::PRESET_REASON),
         };
         let author = self.author.clone();
-        Self { reason, author }
+        Self {
+            reason,
+            author,
+            ..*self
+        }
     }
 }
 
@@ -249,6 +256,7 @@ async fn change(admin: &AdminArgs, note: &ChangeNote, edits: Vec<EditRequest>) -
         edits,
         author: author.unwrap_or_else(|| format!("uid {}", rustix::process::getuid().as_raw())),
         reason: note.reason.clone(),
+        opens_site: note.open_site,
     };
     let rollout: RolloutResponse = client::post(&admin.data, "/config", &request).await?;
     output::print(admin, &rollout, nodes)
@@ -294,6 +302,7 @@ async fn rollback(admin: &AdminArgs, note: &ChangeNote, to: Option<u64>) -> Resu
         let note = ChangeNote {
             reason: config_changes::rollback_reason(target, &note.reason),
             author: note.author.clone(),
+            ..*note
         };
         return change(admin, &note, edits.collect()).await;
     }

@@ -215,7 +215,10 @@ pub(crate) async fn run(command: CliCommand) -> Result<Next> {
     match command {
         CliCommand::Init(flags) => init::run(&flags)?,
         CliCommand::Up(flags) => return serve(up::prepare(*flags)?).await,
-        CliCommand::Serve(flags) => return serve(Config::load(&flags)?).await,
+        CliCommand::Serve(flags) => {
+            crate::config::variables::check_serve()?;
+            return serve(Config::load(&flags)?).await;
+        }
         CliCommand::Token(flags) => token::run(flags).await?,
         CliCommand::User(command) => user::run(&command).await?,
         CliCommand::Video(command) => video::run(&command).await?,

@@ -76,8 +76,12 @@ pub(crate) async fn run(flags: &RollbackArgs) -> Result<()> {
     let summary = prepared.apply(&directory)?;
     drop(directory);
     DataDirectory::lock(&flags.data)?;
+    let releases = match summary.iter().any(|it| it == yin_backup::latest::CLOSED) {
+        true => "this release",
+        false => "this release or the previous one",
+    };
     println!(
-        "{}\nStart the node as before, with this release or the previous one.",
+        "{}\nStart the node as before, with {releases}.",
         summary.join("\n")
     );
     Ok(())

@@ -26,6 +26,9 @@ pub(crate) struct UpArgs {
     /// image sets this, so that a published port reaches the site.
     #[arg(long, env = "YIN_ALL_ADDRESSES", num_args = 0..=1, default_missing_value = "true")]
     all_addresses: Option<bool>,
+    /// Shows the site only to its members from the start. It has no effect once `site.access` has been set.
+    #[arg(long, env = "YIN_MEMBERS_ONLY", num_args = 0..=1, default_missing_value = "true")]
+    members_only: Option<bool>,
     #[command(flatten)]
     serve: ServeArgs,
 }
@@ -36,6 +39,7 @@ pub(crate) fn prepare(
         domain,
         behind_proxy,
         all_addresses,
+        members_only,
         mut serve,
     }: UpArgs,
 ) -> Result<Config> {
@@ -57,6 +61,7 @@ pub(crate) fn prepare(
     }
     let mut config = Config::load(&serve)?;
     config.is_up = true;
+    config.is_members_only = members_only == Some(true);
     let is_default =
         serve.http_listen.is_none() && config.http.listen == HttpConfig::default().listen;
     if all_addresses == Some(true) && is_default {

@@ -31,8 +31,8 @@ pub(crate) const COMMUNITY: [(SettingGroup, &[&str]); 6] = [
     (SettingGroup::Identity, &["site.name", "site.description", "site.color"]),
     (SettingGroup::Texts, &["site.rules", "site.privacy", "site.contact"]),
     (SettingGroup::Access, &[
-        "registration", "review", "login.staff_second_factor", "chat.friends_only", "site.reach", "names.reserved",
-        "names.confusable",
+        "site.access", "registration", "review", "login.staff_second_factor", "chat.friends_only", "site.reach",
+        "names.reserved", "names.confusable",
     ]),
     (SettingGroup::Quotas, &[
         "quota.stored_bytes", "api.upload.bytes_max", "api.upload.duration_s_max", "quota.uploads_per_day",

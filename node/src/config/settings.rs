@@ -57,6 +57,9 @@ pub(crate) struct Config {
     /// Whether the command is `yin up`.
     #[serde(skip)]
     pub(crate) is_up: bool,
+    /// Whether it has `--members-only`.
+    #[serde(skip)]
+    pub(crate) is_members_only: bool,
 }
 
 #[derive(Clone, Debug, Deserialize)]

@@ -66,6 +66,16 @@ pub(crate) fn notes() -> impl Iterator<Item = String> {
     notes.chain((!others.is_empty()).then_some(note))
 }
 
+/// Fails if `yin serve` would ignore the wish for a closed site.
+pub(crate) fn check_serve() -> anyhow::Result<()> {
+    anyhow::ensure!(
+        std::env::var_os("YIN_MEMBERS_ONLY").is_none_or(|it| it == "false"),
+        "only `yin up` reads YIN_MEMBERS_ONLY, so this site might be public: remove the variable, and run `yin config \
+         set site.access members` before anybody posts"
+    );
+    Ok(())
+}
+
 fn ignored_by_serve() -> impl Iterator<Item = String> {
     let is_serve = std::env::args_os().nth(1).is_some_and(|it| it == "serve");
     let names = ONLY_FOR_UP.into_iter();

@@ -10,6 +10,7 @@ use model::account::registration::{self, CreateInvitation};
 use model::cluster::setting::{self, ChangeSettings, SettingEdit};
 use model::cluster::site;
 use model::engine::command::{Operation, Reply};
+use model::engine::level;
 use raft::interface::Consistency;
 use raft::replica::Replica;
 use ring::hmac;
@@ -24,6 +25,9 @@ use crate::membership::init;
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The first admin's link is valid for this long after the latest start.
 const LINK_LIFETIME_H: u64 = 24;
+const CLOSED: &str = "Only its members can watch.\n";
+const PUBLIC: &str = "Anybody can watch, in spite of --members-only, because the site was made public. To close it, run \
+    `yin config set site.access members`.\n";
 
 /// Creates a cluster in a new data directory. Its videos are stored there, unless the settings name a bucket.
 ///
@@ -92,7 +96,14 @@ pub(crate) async fn welcome(
     });
     let mut text = format!("\nYour site is at {url}\n");
     // A node of a larger cluster must be able to start without a quorum.
-    if config.cluster.join.is_empty() && replica.status().addresses.len() <= 1 {
+    let is_alone = config.cluster.join.is_empty() && replica.status().addresses.len() <= 1;
+    if config.is_members_only {
+        text += close(replica, is_alone).await.context(
+            "--members-only could not close the site: start without it, and run `yin config set site.access members` \
+             once all nodes run this release",
+        )?;
+    }
+    if is_alone {
         let code = set_up(directory, replica).await;
         if let Some(code) = code.context("setting up the site")? {
             text += &format!(
@@ -109,6 +120,33 @@ pub(crate) async fn welcome(
     );
     // Not logged, because log files are collected.
     writeln!(std::io::stdout(), "{text}").context("printing the site's address")
+}
+
+/// Closes the site unless somebody has decided who can watch. Returns a line that says who can.
+async fn close(replica: &Replica, is_alone: bool) -> Result<&'static str> {
+    let name = site::ACCESS.name;
+    // The local state may lag behind the log after a crash.
+    for consistency in [Consistency::Local, Consistency::Linearizable] {
+        let view = replica.read(consistency, TIMEOUT).await?.view;
+        if site::is_members_only(&view)? {
+            return Ok(CLOSED);
+        }
+        if setting::revision_of(&view, name)? > 0
+            && (!is_alone || consistency != Consistency::Local)
+        {
+            return Ok(PUBLIC);
+        }
+    }
+    if is_alone {
+        // No other build has to support the level.
+        propose(replica, level::raise(level::LATEST)).await?;
+    }
+    let change = ChangeSettings {
+        author: "yin up".to_owned(),
+        ..ChangeSettings::one(name, site::MEMBERS, 0)
+    };
+    propose(replica, change.into()).await?;
+    Ok(CLOSED)
 }
 
 /// Returns the code of the first admin's invitation; `None` if the site has users, or needs no invitations.
@@ -159,6 +197,7 @@ async fn set_up(directory: &DataDirectory, replica: &Replica) -> Result<Option<S
         lifetime_ms: LINK_LIFETIME_H * 3_600_000,
         note: registration::FIRST_ADMIN.to_owned(),
         is_operator: true,
+        follows: false,
     };
     propose(replica, invitation.into()).await?;
     Ok(Some(code))

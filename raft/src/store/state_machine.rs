@@ -106,6 +106,11 @@ impl StateMachine {
         } else {
             self.applied.durability.work(move || work.run()).await?
         };
+        if done.events.iter().any(Event::needs_sync) {
+            let state = Arc::clone(&self.applied.state);
+            let sync = move || state.make_durable();
+            self.applied.durability.work(sync).await?;
+        }
         self.meta = SnapshotMeta {
             last_log_id: Some(last),
             last_membership: membership,

@@ -5,6 +5,7 @@
 //! the entry node verified it, and is rejected if that hash has changed since.
 pub mod alert;
 pub mod api_token;
+pub mod directory;
 pub mod export_link;
 pub mod former_identity;
 pub mod login;

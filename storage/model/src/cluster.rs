@@ -1,4 +1,5 @@
 //! What the cluster stores about itself: its identity, settings, join tokens and nodes.
+pub mod access;
 pub mod acme;
 pub mod backup;
 pub mod bucket;

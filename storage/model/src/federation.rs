@@ -24,7 +24,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use self::post::{Cause, Post};
 use self::review::Scope;
-use crate::cluster::site::REACH;
+use crate::cluster::site::{ACCESS, REACH};
 use crate::engine::event::Event;
 use crate::engine::key::{self, Key as _};
 use crate::engine::transaction::Transaction;
@@ -134,7 +134,8 @@ impl Input {
             }
             key::Configured::TAG => {
                 let name = key::Configured::decode(bytes)?.name;
-                return Ok((name == policy::MODE.name || name == REACH.name).then_some(Self::Site));
+                let inputs = [policy::MODE.name, REACH.name, ACCESS.name];
+                return Ok(inputs.contains(&name.as_str()).then_some(Self::Site));
             }
             _ => return Ok(None),
         }))

@@ -80,6 +80,7 @@ mod social {
     pub(crate) mod discovery;
     pub(crate) mod erasure;
     pub(crate) mod federation;
+    pub(crate) mod members;
     pub(crate) mod moderation;
     pub(crate) mod push;
 }

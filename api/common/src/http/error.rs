@@ -109,6 +109,7 @@ codes! {
     2017 ChallengeExpired      200 403 Rejection;
     2018 TooManyCredentials    200 409 Rejection;
     2020 Suspended             200 403 Rejection "your account is suspended: see the reason in your account, where you can also appeal";
+    2021 MembersOnly           200 403 "this site is for its members only, and your account is suspended: see the reason in your account, where you can also appeal";
     2030 PasskeysUnavailable   200 400 "passkeys need a domain name, not an IP address: use an authenticator app";
     2031 PasskeyUnknown        200 404 "no account on this site has this passkey: log in another way";
     2032 PasskeyRejected       200 403 "the passkey could not be verified: try again, or log in another way";
@@ -164,6 +165,7 @@ codes! {
     3034 RemixNotAllowed       200 403 Rejection;
     3035 TooManySources        200 403 Rejection;
     3036 CaptionsChanged       200 409 Rejection;
+    3037 NotFollowing          200 409 Rejection;
     3039 TooManyPins           200 409 Rejection;
     3040 MessageNotFound       200 404 Rejection;
     3041 ReportNotFound        200 404 "no such report";
@@ -177,6 +179,7 @@ codes! {
     3049 LongerSuspension      200 409 Rejection;
     3050 SettingNotFound       200 404 "no such community setting: the others are changed with `yin config set`";
     3051 SettingChanged        200 409 "the setting has changed since you loaded it: load it again";
+    3052 ConfirmationRequired  200 409 "this opens a members-only site, and publishes its videos, comments and profiles: repeat the request with `confirm`";
     3060 StorageQuota          200 403 Rejection "this video would exceed your storage quota: delete videos or upload a smaller one";
     3061 DailyQuota            200 429 Rejection "you have reached a daily quota: retry after 00:00 UTC";
     3062 RepeatedComment       200 429 Rejection "identical comments count as spam: write another text, or retry after 00:00 UTC";

@@ -16,6 +16,7 @@ pub struct Route {
     pub path: &'static str,
     tag: Option<Tag>,
     pub access: Access,
+    pub entry: Entry,
     /// JSON members that the route's error responses must contain, each preceded by a comma. Strict Douyin
     /// clients fail if a member is missing.
     pub error_members: &'static str,
@@ -78,6 +79,21 @@ impl Access {
     }
 }
 
+/// Who may use a route on a members-only site. A route that declares nothing admits only members.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Entry {
+    /// It responds with 404.
+    Nobody,
+    #[default]
+    Members,
+    /// Also a suspended user, if the path ends with their own id.
+    Owner,
+    /// Also suspended users. It must show nothing that others have posted.
+    Accounts,
+    /// Also guests. It must show nothing of any user, or demand a secret of its own.
+    Anybody,
+}
+
 /// Marks a route that gets special treatment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tag {
@@ -109,6 +125,7 @@ impl Route {
             path,
             tag: None,
             access: SESSION,
+            entry: Entry::default(),
             error_members: "",
         }
     }
@@ -188,6 +205,12 @@ impl<S> Row<S> {
     #[must_use]
     pub fn needs(mut self, access: Access) -> Self {
         self.route.access = access;
+        self
+    }
+
+    #[must_use]
+    pub fn admits(mut self, entry: Entry) -> Self {
+        self.route.entry = entry;
         self
     }
 

@@ -15,13 +15,12 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use http::{HeaderMap, HeaderValue, Method};
 use model::id::VideoId;
-use model::privacy::visibility::{self, Context};
 use model::video::details::{self, Track};
 use model::video::media::{Fragments, Media, Rendition, tag};
 use model::video::{BlobRef, popular};
 use storage::state::SharedView;
 
-use super::locate::{Located, granted};
+use super::locate::{Located, Pass, granted, public};
 use super::{FileRequest, PRIVATE, REVALIDATED, send, serve};
 use crate::service::video::media_access::Grant;
 
@@ -39,15 +38,15 @@ pub(super) struct Playlist<'a> {
     query: String,
 }
 
-/// Finds what `file` names, if a guest or the viewer of `grant` may fetch it.
+/// Finds what `file` names, if `pass` allows fetching it.
 pub(super) fn locate<'a>(
     view: &SharedView,
     video: VideoId,
     file: &'a str,
-    grant: Option<&Grant<'_>>,
+    pass: Pass<'_>,
 ) -> Result<Option<Located<'a>>, ApiError> {
     let name = Name::parse(file).ok_or(Code::FileNotFound)?;
-    let Some(record) = granted(view, video, grant)? else {
+    let Some(record) = granted(view, video, pass)? else {
         return Ok(None);
     };
     Ok(match name {
@@ -61,7 +60,7 @@ pub(super) fn locate<'a>(
         }),
         Name::Multivariant | Name::Media(..) | Name::Subtitles(_) => {
             // The grant of a public video has not been verified, so it must not reach the text.
-            let is_public = visibility::video(view, None, video, Context::Media)?.is_some();
+            let is_public = public(view, video, pass)?.is_some();
             let media = match name {
                 Name::Media(named, _) => with_rendition(view, video, record.media, named)?,
                 _ => record.media,
@@ -71,7 +70,8 @@ pub(super) fn locate<'a>(
                 video,
                 media,
                 tracks: details::get(view, video)?.tracks,
-                query: grant
+                query: pass
+                    .grant
                     .filter(|_| !is_public)
                     .map(Grant::query)
                     .unwrap_or_default(),

@@ -6,27 +6,37 @@ use api_video::captions;
 use api_video::delivery::url;
 use model::account::profile::{self, AvatarId};
 use model::engine::record;
+use model::error::Fault;
 use model::id::{UserId, VideoId};
 use model::privacy::visibility::{self, Context};
 use model::video::{BlobRef, popular};
 use storage::state::SharedView;
 
-use super::{hls, name};
+use super::{hls, name, sha256};
+use crate::service::entrance;
 use crate::service::video::media_access::Grant;
 
-/// Finds what the name `file` of this `kind` stands for, if a guest or the viewer of `grant` may fetch it.
+/// What a request presents, and whether the site is members-only.
+#[derive(Clone, Copy)]
+pub(super) struct Pass<'a> {
+    pub(super) is_closed: bool,
+    pub(super) grant: Option<&'a Grant<'a>>,
+    pub(super) query: &'a str,
+}
+
+/// Finds what the name `file` of this `kind` stands for, if `pass` allows fetching it.
 pub(super) fn find<'a>(
     view: &SharedView,
     kind: &str,
     file: &'a str,
-    grant: Option<&Grant<'_>>,
+    pass: Pass<'_>,
 ) -> Result<Option<Located<'a>>, ApiError> {
     let (id, tag) = name(file).ok_or(Code::FileNotFound)?;
     match kind {
-        "video" if tag == "hls" => hls::locate(view, VideoId(id), file, grant),
-        "video" | "cover" => locate(view, kind, VideoId(id), tag, grant),
-        "captions" => locate_captions(view, VideoId(id), file, grant),
-        "avatar" => locate_avatar(view, UserId(id), tag),
+        "video" if tag == "hls" => hls::locate(view, VideoId(id), file, pass),
+        "video" | "cover" => locate(view, kind, VideoId(id), tag, pass),
+        "captions" => locate_captions(view, VideoId(id), file, pass),
+        "avatar" => locate_avatar(view, UserId(id), tag, pass),
         _ => Err(Code::FileNotFound.into()),
     }
 }
@@ -47,16 +57,28 @@ pub(super) enum Located<'a> {
     Playlist(Box<hls::Playlist<'a>>),
 }
 
-/// Returns the record of a video if a guest, or the viewer of `grant`, may fetch its files.
+/// Returns the record of a video if `pass` allows fetching its files.
 pub(super) fn granted(
     view: &SharedView,
     id: VideoId,
-    grant: Option<&Grant<'_>>,
+    pass: Pass<'_>,
 ) -> Result<Option<record::Video>, ApiError> {
-    let public = visibility::video(view, None, id, Context::Media)?;
-    match grant {
-        Some(grant) if public.is_none() => grant.video(view, id),
-        _ => Ok(public),
+    match (public(view, id, pass)?, pass.grant) {
+        (None, Some(grant)) if pass.is_closed => grant.video_for_member(view, id),
+        (None, Some(grant)) => grant.video(view, id),
+        (public, _) => Ok(public),
+    }
+}
+
+/// Returns the record of a video whose files need no signature.
+pub(super) fn public(
+    view: &SharedView,
+    id: VideoId,
+    pass: Pass<'_>,
+) -> Result<Option<record::Video>, Fault> {
+    match pass.is_closed {
+        true => Ok(None),
+        false => visibility::video(view, None, id, Context::Media),
     }
 }
 
@@ -64,7 +86,14 @@ fn locate_avatar(
     view: &SharedView,
     user: UserId,
     tag: &str,
+    pass: Pass<'_>,
 ) -> Result<Option<Located<'static>>, ApiError> {
+    // Comparing hashes takes no time that depends on the key.
+    if pass.is_closed
+        && sha256(pass.query.as_bytes()) != sha256(&entrance::avatar_query(view)?.as_bytes()[1..])
+    {
+        return Ok(None);
+    }
     let tag = u64::from_str_radix(tag, 16).map_err(|_| Code::FileNotFound)?;
     let avatar = profile::current_avatar(view, AvatarId { user, tag })?;
     Ok(avatar.map(|it| Located::Current(it, None)))
@@ -74,9 +103,9 @@ fn locate_captions(
     view: &SharedView,
     id: VideoId,
     file: &str,
-    grant: Option<&Grant<'_>>,
+    pass: Pass<'_>,
 ) -> Result<Option<Located<'static>>, ApiError> {
-    let Some(language) = granted(view, id, grant)?.and(file.split('.').nth(1)) else {
+    let Some(language) = granted(view, id, pass)?.and(file.split('.').nth(1)) else {
         return Ok(None);
     };
     let published = captions::published(view, id, language)?;
@@ -89,9 +118,9 @@ fn locate(
     kind: &str,
     id: VideoId,
     tag: &str,
-    grant: Option<&Grant<'_>>,
+    pass: Pass<'_>,
 ) -> Result<Option<Located<'static>>, ApiError> {
-    let Some(record) = granted(view, id, grant)? else {
+    let Some(record) = granted(view, id, pass)? else {
         return Ok(None);
     };
     let is_named = |blob: &&BlobRef| url::tag(blob) == tag.as_bytes();

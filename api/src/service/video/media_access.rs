@@ -1,12 +1,14 @@
 //! Access to videos and covers that guests may not see.
 //!
 //! A `<video>` element sends no token, so the URLs of such files are signed: `?viewer=…&expires=…&signature=…`.
+//! On a members-only site, that holds for all videos.
 //! The signature only proves who the viewer is, and that the viewer had the video's current link. The visibility
 //! rule is applied to that viewer on every request, so a URL stops working as soon as its viewer loses access.
 use api_common::http::base_url::BaseUrl;
 use api_common::http::error::ApiError;
 use api_common::signing::SigningKey;
 use api_video::delivery::{playlist, url};
+use model::account::user::Profile;
 use model::cluster::secrets;
 use model::engine::record;
 use model::engine::view::View;
@@ -18,6 +20,7 @@ use model::video::media::Media;
 use model::video::{self, BlobRef, VideoItem};
 
 use crate::service::call::Call;
+use crate::service::entrance;
 
 /// The parameter of a video file's URL that makes the response an attachment.
 pub(crate) const DOWNLOAD: &str = "download=1";
@@ -39,6 +42,8 @@ struct Signer {
     site: BaseUrl,
     viewer: Option<UserId>,
     expires_s: u64,
+    /// Only a members-only site has one, and it signs the URLs of all videos.
+    avatar_query: Option<String>,
 }
 
 /// The query of a signed URL, not yet verified.
@@ -55,23 +60,36 @@ impl MediaUrls {
         Self { base, signer: None }
     }
 
+    /// For the videos that every user may see.
+    pub(crate) fn of_published(call: &Call) -> Self {
+        match call.closed() {
+            Some(it) => Self::with_key(call, it.media_key.clone(), call.trace.steps().user),
+            None => Self::public(call.base().clone()),
+        }
+    }
+
     /// For any video that was read for `viewer`.
     pub(crate) fn signing(
         call: &Call,
         view: &impl View,
         viewer: Option<UserId>,
     ) -> Result<Self, ApiError> {
+        Ok(Self::with_key(call, key(view)?, viewer))
+    }
+
+    fn with_key(call: &Call, key: SigningKey, viewer: Option<UserId>) -> Self {
         let now_s = call.app.parts.clock.now().0 / 1_000;
         let signer = Signer {
-            key: SigningKey::of(view, PURPOSE)?,
+            key,
             site: call.site().clone(),
             viewer,
             expires_s: (now_s / PERIOD_S + 2) * PERIOD_S,
+            avatar_query: call.closed().map(|it| it.avatar_query.clone()),
         };
-        Ok(Self {
+        Self {
             base: call.base().clone(),
             signer: Some(Box::new(signer)),
-        })
+        }
     }
 
     /// For `items`, which were read for `viewer`. It derives the key only if one of them needs it.
@@ -81,7 +99,7 @@ impl MediaUrls {
         viewer: Option<UserId>,
         items: &[VideoItem],
     ) -> Result<Self, ApiError> {
-        if items.iter().all(VideoItem::has_public_media) {
+        if !call.is_members_only() && items.iter().all(VideoItem::has_public_media) {
             return Ok(Self::public(call.base().clone()));
         }
         Self::signing(call, view, viewer)
@@ -141,8 +159,26 @@ impl MediaUrls {
         Some(format!("{base}/media/video/{}-hls.m3u8{query}", item.id))
     }
 
+    /// Returns the URL of a user's picture.
+    pub(crate) fn avatar(&self, profile: &Profile) -> String {
+        match self.signer.as_deref() {
+            Some(Signer {
+                site,
+                avatar_query: Some(query),
+                ..
+            }) => url::avatar(site, profile, query),
+            _ => url::avatar(&self.base, profile, ""),
+        }
+    }
+
+    /// Returns whether the URLs of `item` work only for this viewer.
+    pub(crate) fn signs(&self, item: &VideoItem) -> bool {
+        self.signer(item).is_some()
+    }
+
     fn signer(&self, item: &VideoItem) -> Option<&Signer> {
-        self.signer.as_deref().filter(|_| !item.has_public_media())
+        let signer = self.signer.as_deref();
+        signer.filter(|it| it.avatar_query.is_some() || !item.has_public_media())
     }
 
     /// Like [`Self::write`], as a string.
@@ -185,6 +221,18 @@ impl<'a> Grant<'a> {
         query(self.viewer, self.expires_s, self.signature)
     }
 
+    /// Like [`Self::video`], on a members-only site. A suspended user gets only their own videos.
+    pub(crate) fn video_for_member(
+        &self,
+        view: &impl View,
+        id: VideoId,
+    ) -> Result<Option<record::Video>, ApiError> {
+        let (Some(viewer), Some(record)) = (self.viewer, self.video(view, id)?) else {
+            return Ok(None);
+        };
+        Ok((viewer == record.author || entrance::is_member(view, viewer)?).then_some(record))
+    }
+
     /// Returns the record of a video if the signature is valid and its viewer may fetch the video's files.
     pub(crate) fn video(
         &self,
@@ -194,7 +242,7 @@ impl<'a> Grant<'a> {
         let link = video::record(view, id)?.map(|record| record.access.link);
         let signed = message(id, link.unwrap_or(0), self.viewer, self.expires_s);
         let is_signed_by = |key: SigningKey| key.verify(signed.as_flattened(), self.signature);
-        let is_valid = is_signed_by(SigningKey::of(view, PURPOSE)?)
+        let is_valid = is_signed_by(key(view)?)
             || secrets::playback_secret(view, id, self.received)?
                 .is_some_and(|it| is_signed_by(SigningKey::derive(&it.0, PURPOSE)));
         if !is_valid {
@@ -205,6 +253,11 @@ impl<'a> Grant<'a> {
         // Not even a moderator gets a cover or captions that may come from hidden parts.
         Ok(record.filter(|it| !it.is_undecided() || self.viewer == Some(it.author)))
     }
+}
+
+/// Returns the key that signs the URLs.
+pub(crate) fn key(view: &impl View) -> Result<SigningKey, ApiError> {
+    SigningKey::of(view, PURPOSE)
 }
 
 fn query(viewer: Option<UserId>, expires_s: u64, signature: &str) -> String {

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use storage::state::SharedView;
 
 use super::contents::{Page, page};
+use crate::service::entrance;
 use crate::v1::scalar::{Id, Time};
 
 /// Returns all users and groups with which `user` has or had a conversation. They come from one view, because each new
@@ -32,6 +33,7 @@ pub(super) fn conversations(
     user: UserId,
     from: Vec<u8>,
 ) -> Result<Page<Value>, Fault> {
+    let is_shut_out = entrance::is_shut_out(view, user)?;
     page::<key::ParticipationOf, _>(view, user, from, |key, own| {
         let mut item = json!({
             if key.peer.is_group() { "group_id" } else { "user_id" }: Id(key.peer.0),
@@ -41,7 +43,7 @@ pub(super) fn conversations(
         if key.peer.is_group() {
             item["member"] = json!(own.is_member());
         }
-        if let Some(record) = group::shown(view, user, key.peer)? {
+        if let Some(record) = group::shown(view, user, key.peer)?.filter(|_| !is_shut_out) {
             item["name"] = json!(record.name);
             item["member_ids"] = record.members.iter().map(|it| json!(Id(it.0))).collect();
         }
@@ -65,13 +67,15 @@ pub(super) fn messages(
         false => unread.map(|it| it.first),
     };
     let folder = conversation::folder(view, user, peer)?.name();
+    // A group goes on without a user whom a members-only site has suspended.
+    let sees_others = !peer.is_group() || !entrance::is_shut_out(view, user)?;
     let name = |id| Ok::<_, Fault>(visibility::user(view, Some(user), id)?.map(|it| it.name));
     page::<key::MessageIn, _>(view, (chat.id.low, chat.id.high), from, |key, stored| {
         let reaction = stored.reactions.iter().find(|it| it.user == user);
         let reaction = reaction.map(|it| it.emoji.name());
         let is_sent = stored.from == user;
         let other = if is_sent { peer } else { stored.from };
-        let is_seen = is_sent || reader.sees(&chat, key.number, other)?;
+        let is_seen = is_sent || (sees_others && reader.sees(&chat, key.number, other)?);
         let other_name = if is_seen { name(other)? } else { None };
         if !is_sent && other_name.is_none() {
             return Ok(reaction.map(|it| json!({"id": Id(stored.id.0), "reaction": it})));

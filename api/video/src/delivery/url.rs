@@ -42,15 +42,15 @@ fn write_file_name(id: VideoId, blob: &BlobRef, out: &mut Vec<u8>) {
     out.extend_from_slice(extension(&blob.content_type).as_bytes());
 }
 
-/// Returns the URL of the user's uploaded avatar, or of the generated one.
-pub fn avatar(base: &BaseUrl, profile: &Profile) -> String {
+/// Returns the URL of the user's uploaded avatar, which ends with `query`, or of the generated one.
+pub fn avatar(base: &BaseUrl, profile: &Profile, query: &str) -> String {
     let base = base.as_str();
     let mut id = itoa::Buffer::new();
     match profile
         .avatar
         .filter(|_| profile.standing.state == UserState::Active)
     {
-        Some(tag) => format!("{base}/media/avatar/{}-{tag:016x}.jpg", profile.id),
+        Some(tag) => format!("{base}/media/avatar/{}-{tag:016x}.jpg{query}", profile.id),
         None => [base, "/static/avatar/", id.format(profile.id.0), ".png"].concat(),
     }
 }

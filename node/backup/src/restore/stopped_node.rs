@@ -43,9 +43,15 @@ pub(super) async fn from_node(data: &Path, node: &Path, order: &RestoreParams) -
     let target = order.selection.target.unwrap_or(ReplayTarget::End);
     let replayed = directory.replay(identity.owner()?, &later, target).await?;
     let mut view = None;
-    if order.repeat != Repeat::Nothing && replayed.left_out.is_some() {
+    let mut unknown = None;
+    if replayed.left_out.is_some() {
         // Only the log may have the later entries, so the working copy applies all of it.
-        new_cluster::replay(stores.state.clone(), &later, ReplayTarget::End).await?;
+        match new_cluster::replay(stores.state.clone(), &later, ReplayTarget::End).await {
+            Err(error) if order.repeat == Repeat::Nothing => {
+                unknown = Some(latest::unknown_access(&error));
+            }
+            result => result.map(drop)?,
+        }
         block_in_place(|| upgrade::raise(&*stores.state))?;
         view = Some(stores.state.read()?.view);
     }
@@ -58,6 +64,7 @@ pub(super) async fn from_node(data: &Path, node: &Path, order: &RestoreParams) -
             order.keeps_level,
         )
     })?;
+    summary.extend(unknown);
     drop(view);
     stores.close().await;
     fs::remove_dir_all(&copy).with_context(|| format!("removing {}", copy.display()))?;

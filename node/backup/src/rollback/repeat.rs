@@ -29,13 +29,11 @@ impl Rollback<'_> {
     ) -> Result<()> {
         match later.branch {
             _ if self.repeat == Repeat::Nothing => {
-                summary.extend(latest::repeat(
-                    own,
-                    Vec::new(),
-                    None,
-                    self.repeat,
-                    self.keeps_level,
-                )?);
+                let store = later.root.folder(&self.identity.cluster_id);
+                let entries = crate::journal::later_access(&store, own, summary).await;
+                summary.extend(block_in_place(|| {
+                    latest::repeat(own, entries, None, self.repeat, self.keeps_level)
+                })?);
                 Ok(())
             }
             Branch::AtEnd => self.repeat_in(own, later, work, summary).await,

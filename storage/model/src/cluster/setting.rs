@@ -11,7 +11,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::site;
+use crate::cluster::{access, site};
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
 use crate::engine::key::{self, Newest};
@@ -224,6 +224,12 @@ pub fn is_set(view: &impl View, name: &str) -> Result<bool, Fault> {
     Ok(stored.is_some_and(|it| !it.value.is_empty()))
 }
 
+/// Returns the revision of the latest change of the setting `name`; 0 if there was none.
+pub fn revision_of(view: &impl View, name: &str) -> Result<u64, Fault> {
+    let stored = view.read(&key::Configured { name: name.into() })?;
+    Ok(stored.map_or(0, |it| it.revision))
+}
+
 /// Returns the values that were set when `revision` was the latest, by their stored names.
 pub fn as_of(view: &impl View, revision: u64) -> Result<BTreeMap<String, String>, Fault> {
     let mut values = BTreeMap::new();
@@ -347,6 +353,12 @@ impl ChangeSettings {
         }
     }
 
+    pub(crate) fn level(&self) -> u32 {
+        let edits = self.edits.iter();
+        let levels = edits.map(|it| access::level(&it.name, &it.value));
+        levels.max().unwrap_or_default()
+    }
+
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         // Author and reason are stored with each edit.
         let with_each = self.author.len() + self.reason.len();
@@ -372,6 +384,10 @@ impl ChangeSettings {
             let old = old.filter(|value| !value.is_empty());
             if new == old.as_deref().unwrap_or_default() {
                 continue;
+            }
+            let is_closing = access::closes(&name, &new);
+            if is_closing || access::opens(&tx.db, &name, &new)? {
+                access::announce(tx, is_closing)?;
             }
             let change = record::SettingChange {
                 name,

@@ -10,6 +10,15 @@ use crate::engine::view::View;
 use crate::error::Fault;
 use crate::federation::policy;
 
+pub const ACCESS: SettingSpec = SettingSpec {
+    name: "site.access",
+    kind: SettingKind::Word(&["public", MEMBERS]),
+    unit: "",
+    default: Some("public"),
+    purpose: "Who can watch: anybody, or only users who are logged in and not suspended. `members` also turns off embeds, RSS, the sitemap and federation.",
+};
+/// The value of [`ACCESS`] on a closed site.
+pub const MEMBERS: &str = "members";
 pub const REGISTRATION: SettingSpec = SettingSpec {
     name: "registration",
     kind: SettingKind::Word(&["open", "invite", "provider", "closed"]),
@@ -149,7 +158,8 @@ pub const PRIVACY: SettingSpec = text(
     "The privacy policy of the site, as plain text of several lines.",
 );
 
-pub static SETTINGS: [SettingSpec; 26] = [
+pub static SETTINGS: [SettingSpec; 27] = [
+    ACCESS,
     REGISTRATION,
     STAFF_SECOND_FACTOR,
     PROVIDER_ONLY,
@@ -187,6 +197,13 @@ pub fn value(view: &impl View, spec: &SettingSpec) -> Result<Option<String>, Fau
         Some(value) if level::of(view)? >= level::COMMUNITY => Ok(Some(value)),
         _ => Ok(spec.default.map(str::to_owned)),
     }
+}
+
+/// Returns whether the site is closed to guests. Only a state at level 15 or later can be.
+pub fn is_members_only(view: &impl View) -> Result<bool, Fault> {
+    let name = ACCESS.name.to_owned();
+    let stored = view.read(&key::Configured { name })?;
+    Ok(stored.is_some_and(|it| it.value == MEMBERS))
 }
 
 /// Returns whether the setting `name` is a text of several lines, which is stored as [`escape`] returns it.

@@ -105,6 +105,8 @@ pub enum Event {
     /// The issuer key, or the recorded keys of a node, have changed.
     NodeKeysChanged,
     SettingsChanged,
+    /// The site has become members-only.
+    SiteClosed,
 
     // Privacy.
     VideoAccessChanged {
@@ -168,6 +170,15 @@ pub enum Event {
     NotificationsChanged {
         user: UserId,
     },
+}
+
+impl Event {
+    /// Returns whether a replica must sync its state after this event. One that restarts without a leader serves an
+    /// older state otherwise, because it does not know that the last entries are committed.
+    #[must_use]
+    pub fn needs_sync(&self) -> bool {
+        matches!(self, Self::SiteClosed)
+    }
 }
 
 /// What has happened in an [`Event::ConversationChanged`].

@@ -7,9 +7,11 @@ use super::action::{Action, Measure};
 use super::{Subject, Target, enforce, role};
 use crate::account::alert::Alert;
 use crate::account::{self, CODE_LIFETIME_MS, CodeHash, IssueResetCode};
+use crate::cluster::access;
 use crate::cluster::setting::ChangeSettings;
 use crate::engine::command::Reply;
 use crate::engine::key;
+use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::slot;
 use crate::engine::transaction::{RuleResult, Transaction};
@@ -126,6 +128,13 @@ pub(crate) fn cancel_reset_links(
 }
 
 impl Administer {
+    pub(crate) fn level(&self) -> u32 {
+        match self {
+            Self::Setting { name, value, .. } => access::level(name, value),
+            _ => level::UNSET,
+        }
+    }
+
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
         let admin = tx.actor_with(Role::Admin)?;
         let account = |user| Target {

@@ -71,6 +71,8 @@ pub enum Subject {
     UserHidden(UserId),
     AvatarRemoved(UserId),
     CommentUpdated(VideoId, CommentId),
+    /// All videos and avatars.
+    SiteClosed,
 }
 
 /// The operator sets or removes the target of a webhook. Queued events stay.

@@ -6,7 +6,7 @@ use super::reversal::Prior;
 use super::{Subject, Target, bar, enforce, named};
 use crate::account::registration::UsedInvitation;
 use crate::account::user::{self, Profile};
-use crate::account::{methods, quota, rename};
+use crate::account::{directory, methods, quota, rename};
 use crate::engine::command::Reply;
 use crate::engine::key::Key;
 use crate::engine::key::{self};
@@ -100,26 +100,16 @@ pub fn accounts(
     after: Option<u64>,
     limit: usize,
 ) -> Result<Page<AccountItem>, Fault> {
-    let members_end = view.read(&key::Watermarks {})?.unwrap_or_default().users + 1;
     let last = after.map(|number| UserId(number.saturating_mul(1 << SLOT_BITS)));
-    let (mut end, first_remote) = match last.filter(|it| it.is_remote()) {
+    let (end, first_remote) = match last.filter(|it| it.is_remote()) {
         Some(last) => (0, last.0.saturating_add(1 << SLOT_BITS)),
-        None => (
-            after.unwrap_or(u64::MAX).min(members_end),
-            UserId::FIRST_REMOTE.0,
-        ),
+        None => (after.unwrap_or(u64::MAX), UserId::FIRST_REMOTE.0),
     };
     let remote = view
         .list_from::<key::UserById>((), key::UserById::prefix(first_remote))
         .take_while(|_| filter.invitation.is_none() && filter.role == Role::User)
         .map(|entry| entry.map(|(key, _)| (key.user.0 >> SLOT_BITS, key.user)));
-    let members = std::iter::from_fn(|| {
-        let found = last_before(view, end).transpose()?;
-        Some(found.map(|user| {
-            end = user.0 >> SLOT_BITS;
-            (end, user)
-        }))
-    });
+    let members = directory::before(view, end)?;
     let invitation = filter.invitation;
     let text = user::fold_name(filter.text);
     let owner = rename::owner(view, filter.text)?.filter(|_| filter.is_for_admin);
@@ -219,30 +209,4 @@ impl RemoveSpam {
         }
         Ok(Reply::Done)
     }
-}
-
-/// Returns the last user whose number is below `end`. Views scan only forwards, and a recovery leaves gaps in the
-/// numbers, so a gap is bisected.
-fn last_before(view: &impl View, mut end: u64) -> Result<Option<UserId>, Fault> {
-    let mut low = 0;
-    let mut probe = end.saturating_sub(1);
-    let mut found = None;
-    while probe > low {
-        let next = view
-            .list_from::<key::UserById>((), key::UserById::prefix(probe << SLOT_BITS))
-            .next()
-            .transpose()?;
-        match next
-            .map(|(key, _)| key.user)
-            .filter(|it| it.0 >> SLOT_BITS < end)
-        {
-            Some(user) => {
-                low = user.0 >> SLOT_BITS;
-                found = Some(user);
-            }
-            None => end = probe,
-        }
-        probe = low.midpoint(end);
-    }
-    Ok(found)
 }

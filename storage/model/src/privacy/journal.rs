@@ -1,5 +1,5 @@
-//! The journal of deletions, takedowns, suspensions and legal holds, of their reversals, of cleared histories, and of
-//! withdrawals from other servers.
+//! The journal of deletions, takedowns, suspensions and legal holds, of their reversals, of cleared histories, of
+//! withdrawals from other servers, and of the closing of the site.
 //!
 //! It is copied to the backup location, and a restore repeats the entries after its target. It contains ids
 //! only, and is kept permanently. Most entries derive from the events of commands.
@@ -8,6 +8,7 @@ use std::ops::RangeInclusive;
 use serde::{Deserialize, Serialize};
 
 use crate::account::{quota, user};
+use crate::cluster::access;
 use crate::engine::event::Event;
 use crate::engine::key::{self, Newest};
 use crate::engine::overlay::{Changes, Overlay};
@@ -76,6 +77,10 @@ pub enum Change {
     SearchEnded {
         user: UserId,
     },
+    /// The site became members-only, or public again. A restore repeats only the former.
+    SiteAccess {
+        is_closed: bool,
+    },
 }
 
 /// How many ids of each kind a state has assigned. In all histories that continue it, these ids mean the same objects.
@@ -118,6 +123,7 @@ impl AssignedIds {
             },
             Change::CommentDeleted { comment, .. } => (comment.0, self.comments),
             Change::MessageDeleted { message, .. } => (message.0, self.messages),
+            Change::SiteAccess { .. } => return true,
         };
         id >> SLOT_BITS <= count
     }
@@ -152,6 +158,9 @@ pub fn repeat(view: &impl View, entries: &[JournalEntry]) -> Result<Changes, Fau
     let mut tx = Transaction::new(Overlay::new(view), totals, stamp, None);
     federation::review::enqueue_site(&mut tx)?;
     video::remix::review::enqueue_site(&mut tx)?;
+    let mut entries = entries.to_vec();
+    let last_access = entries.iter().rfind(|it| it.change.is_access()).copied();
+    entries.retain(|it| !it.change.is_access() || Some(*it) == last_access);
     let repeated = entries.iter().try_for_each(|entry| {
         tx.db.set_savepoint();
         entry.change.apply(&mut tx)?;
@@ -215,8 +224,15 @@ impl Change {
             | Self::Bar { .. }
             | Self::OptedOut { .. }
             | Self::SearchEnded { .. }
+            | Self::SiteAccess { .. }
             | Self::Withdrawn { .. } => false,
         }
+    }
+
+    /// Returns whether it closes or opens the site.
+    #[must_use]
+    pub fn is_access(self) -> bool {
+        matches!(self, Self::SiteAccess { .. })
     }
 
     fn of(view: &impl View, event: &Event) -> Result<Option<Self>, Fault> {
@@ -278,6 +294,8 @@ impl Change {
                 }
                 _ => {}
             },
+            Self::SiteAccess { is_closed: true } => access::close_restored(tx)?,
+            Self::SiteAccess { is_closed: false } => {}
             Self::OptedOut { user } => federation::member::opt_out(tx, user)?,
             Self::SearchEnded { user } => federation::member::end_search(tx, user)?,
             Self::Withdrawn { video, sequence } => {

@@ -24,9 +24,12 @@ pub struct LimitReach {
     pub is_on: bool,
 }
 
-/// Returns the setting `site.reach`.
+/// Returns the setting `site.reach`; false on a members-only site.
 pub fn of_site(view: &impl View) -> Result<bool, Fault> {
-    Ok(site::value(view, &site::REACH)?.is_some_and(|it| it == "true"))
+    Ok(
+        site::value(view, &site::REACH)?.is_some_and(|it| it == "true")
+            && !site::is_members_only(view)?,
+    )
 }
 
 /// Returns whether `user` has opted out.

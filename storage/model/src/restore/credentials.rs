@@ -3,7 +3,7 @@
 use super::has_user;
 use crate::account::{self, methods, token};
 use crate::cluster::setting::{self, SettingSpec};
-use crate::cluster::site;
+use crate::cluster::{access, site};
 use crate::engine::key;
 use crate::engine::read::Read;
 use crate::engine::transaction::Transaction;
@@ -111,6 +111,9 @@ pub(super) fn setting<V: View>(
     latest: &V,
     key: key::Configured,
 ) -> Result<(), Error> {
+    if key.name == site::ACCESS.name && site::is_members_only(latest)? {
+        return access::close_restored(tx);
+    }
     let Some((spec, order)) = RESTRICTIONS.iter().find(|it| it.0.name == key.name) else {
         return Ok(());
     };

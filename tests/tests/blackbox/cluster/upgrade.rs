@@ -13,8 +13,10 @@ use serde_json::Value;
 use tests::cluster::Cluster;
 use tests::process::run_program;
 
+use crate::durability::backups;
 use crate::http::contract;
 use crate::load::Load;
+use crate::social::members::guest_gets;
 
 /// Returns the previous release, which `make test-long` compiles (`tests/scripts/old-yin.sh`).
 pub(crate) fn old_yin() -> PathBuf {
@@ -94,6 +96,41 @@ async fn the_douyin_contract_holds_at_every_step_of_an_upgrade() {
     println!("{} writes", load.ledger.lock().acknowledged_at.len());
     cluster.verify().await;
     rollback_is_rejected(&mut cluster, old).await;
+}
+
+#[tokio::test]
+#[ignore = "long: needs the previous release in YIN_OLD"]
+async fn a_site_cannot_be_closed_while_a_node_runs_the_previous_release() {
+    let old = old_yin();
+    let mut cluster = Cluster::start_with(3, |_, node| node.program = Some(old.clone())).await;
+    let data = cluster.nodes[0].data.clone();
+    let close = [
+        "config",
+        "set",
+        "site.access",
+        "members",
+        "--data",
+        path(&data),
+    ];
+    for n in [0, 1] {
+        restart(&mut cluster, n, None).await;
+    }
+    for leader in [2, 0] {
+        lead(&cluster.nodes[leader]).await;
+        let error = backups::run(&close)
+            .await
+            .expect_err("the old node would serve guests");
+        assert!(error.contains("must be upgraded"), "{error}");
+    }
+    assert_eq!(guest_gets(&cluster.nodes[0]).await, 200);
+    cluster.verify().await;
+    restart(&mut cluster, 2, None).await;
+    status_when(&cluster.nodes[0], "the new level", |it| {
+        it["level"] == LATEST
+    })
+    .await;
+    backups::run(&close).await.expect("closed");
+    assert_eq!(guest_gets(&cluster.nodes[0]).await, 401);
 }
 
 /// Checks that an older build now refuses to start, and to join.

@@ -1,6 +1,8 @@
 //! `yin up`: a site on one machine with its videos on the local disk, and its growth into a cluster.
 #[cfg(test)]
 mod backups;
+#[cfg(test)]
+mod members;
 
 use std::collections::BTreeMap;
 use std::path::Path;

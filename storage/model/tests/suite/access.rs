@@ -1,0 +1,69 @@
+//! Closing a site: its feature level, its webhook, and restores.
+use model::cluster::site::is_members_only;
+use model::engine::command::Reply;
+use model::engine::level;
+use model::error::Rejection;
+use model::moderation::outbox::{self, Hook, SetWebhook, Subject, Target};
+use model::restore::Comparison;
+
+use crate::world::World;
+
+fn set(world: &mut World, value: &str) -> Reply {
+    world.run("nobody", world.setting("site.access", value))
+}
+
+#[test]
+fn a_restore_of_an_earlier_level_is_closed_and_leaves_that_level() {
+    let mut world = World::at_level(1_000, level::PREVIOUS);
+    world.register("anna");
+    world.publish("anna", "ours");
+    let early = set(&mut world, "members");
+    assert!(matches!(
+        early,
+        Reply::Rejected(Rejection::LevelTooLow { .. })
+    ));
+    world.back_up();
+    world.run("nobody", level::raise(level::LATEST));
+    assert_eq!(set(&mut world, "members"), Reply::Done);
+
+    world.restore_by(Comparison::new(true), false);
+    assert!(is_members_only(&world.memory).unwrap());
+    assert_eq!(level::of(&world.memory).unwrap(), level::V0_14);
+}
+
+#[test]
+fn a_restore_is_closed_if_either_state_is() {
+    for (restored, later, expected) in [
+        ("public", &["members"][..], true),
+        ("public", &["members", ""], false),
+        ("public", &["members", "public", "members"], true),
+        ("members", &["public"], true),
+    ] {
+        let mut world = World::at_level(1_000, level::LATEST);
+        set(&mut world, restored);
+        world.back_up();
+        for value in later {
+            assert_eq!(set(&mut world, value), Reply::Done);
+        }
+        world.restore();
+        let is_closed = is_members_only(&world.memory).unwrap();
+        assert_eq!(is_closed, expected, "{restored} {later:?}");
+    }
+}
+
+#[test]
+fn each_closing_purges_the_cdn_once() {
+    let mut world = World::at_level(1_000, level::LATEST);
+    let target = Some(Target {
+        url: "https://cdn.example".to_owned(),
+        secret: Default::default(),
+    });
+    let hook = Hook::Cdn;
+    world.run("nobody", SetWebhook { hook, target }.into());
+    for value in ["public", "members", "members", "", "members"] {
+        assert_eq!(set(&mut world, value), Reply::Done);
+    }
+    let queued = outbox::queued(&world.memory, hook, 10).unwrap();
+    let subjects = Vec::from_iter(queued.iter().map(|it| it.1.subject));
+    assert_eq!(subjects, [Subject::SiteClosed; 2]);
+}
