@@ -94,7 +94,9 @@ export function ListEnd({ isComplete, failure, more }) {
     if (!isWaiting) return;
     let isLoading = false;
     let isOver = false;
-    const observer = new IntersectionObserver(async ([entry]) => {
+    const observer = new IntersectionObserver(async (entries) => {
+      // A busy page gets several changes at once.
+      const entry = entries.at(-1);
       if (!entry.isIntersecting || isLoading) return;
       isLoading = true;
       await latest.current();
