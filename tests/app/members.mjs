@@ -60,6 +60,7 @@ async function seesOnlyEntrance(person) {
 
 async function closing({ step, out, admin, visitor }) {
   await step("the admin closes the site, and a guest's open tab loses its content", async () => {
+    await configure({ registration: "invite" });
     await logIn(admin, "lin");
     await admin.link("Choose who can watch").click();
     await admin.page.getByRole("radio", { name: /^Only members/ }).check();
@@ -70,7 +71,6 @@ async function closing({ step, out, admin, visitor }) {
     await admin.press("Close the site");
     await admin.seesNotice("Saved");
     await admin.page.getByText("Visible to other sites").waitFor({ state: "detached" });
-    await configure({ registration: "invite" });
 
     await visitor.open("#/search");
     await visitor.sees("This site is for members only.");

@@ -136,7 +136,7 @@ async function readTimeline() {
  * @type {Send<"/v1/">}
  */
 export async function call(method, path, given) {
-  if (exclusion.value && method !== "DELETE" && OF_MEMBERS.test(path)) throw excluded();
+  if (exclusion.value && OF_MEMBERS.test(path)) throw excluded();
   const { signal } = presence;
   const query = { key: linkKeyOf(path), ...given?.query };
   const options = { ...given, query, signal };

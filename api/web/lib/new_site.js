@@ -44,13 +44,14 @@ export async function welcomeAdmin() {
 }
 
 /**
- * Stores the answer. It never opens a site that somebody has closed meanwhile, because it has no `confirm`.
+ * Stores the answer. "public" does not replace what somebody else has decided meanwhile.
  * @param {string} value
  */
 export function decideAccess(value) {
   return inOrder(ACCESS, async () => {
     try {
-      await call("PUT", `admin/settings/${ACCESS}`, { body: { value }, key: newKey() });
+      const revision = value === "public" ? 0 : undefined;
+      await call("PUT", `admin/settings/${ACCESS}`, { body: { value, revision }, key: newKey() });
     } finally {
       await loadSite({ isFresh: true });
     }
