@@ -187,8 +187,15 @@ impl Replica {
         timeout: Duration,
     ) -> BoxFuture<'_, Result<Reply, Error>> {
         Box::pin(async move {
+            let core = &self.shared.core;
+            // A leader of the previous release cannot check a level that it does not know.
+            let obstacle = || write::proposer::level_obstacle(core, operation.level());
+            if obstacle().is_some() {
+                self.read(Consistency::Session(None), timeout).await?;
+                obstacle().map_or(Ok(()), |reason| Err(core.unavailable(reason)))?;
+            }
             let proposal = Proposal {
-                request: self.shared.core.next_request(),
+                request: core.next_request(),
                 issued: None,
                 actor: None,
                 operation,

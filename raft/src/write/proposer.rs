@@ -196,18 +196,25 @@ fn check_upgraded(core: &Core, operation: &Operation) -> ControlFlow<WriteOutcom
 
 /// Keeps a command out of the log while some members may not know it.
 fn check_level(core: &Core, needed: u32) -> ControlFlow<WriteOutcome> {
-    if needed == level::UNSET {
-        return ControlFlow::Continue(());
+    match level_obstacle(core, needed) {
+        Some(reason) => ControlFlow::Break(core.rejected(&reason)),
+        None => ControlFlow::Continue(()),
     }
-    let reason = match core.level() {
-        Ok(level) if level >= needed => return ControlFlow::Continue(()),
-        Ok(level) => format!(
+}
+
+/// Returns why this node does not know the cluster to be at the level `needed`.
+pub(crate) fn level_obstacle(core: &Core, needed: u32) -> Option<String> {
+    if needed == level::UNSET {
+        return None;
+    }
+    match core.level() {
+        Ok(level) if level >= needed => None,
+        Ok(level) => Some(format!(
             "this operation requires feature level {needed}, but the cluster is at level \
              {level}: `yin status` shows which nodes must be upgraded"
-        ),
-        Err(error) => error.to_string(),
-    };
-    ControlFlow::Break(core.rejected(&reason))
+        )),
+        Err(error) => Some(error.to_string()),
+    }
 }
 
 /// Runs until the replica stops.
