@@ -38,6 +38,7 @@ impl EditVideo {
         } = self;
         tx.active_actor()?;
         let mut record = own(tx, video)?;
+        let was_scheduled = record.schedule.is_some();
         schedule::edit(tx, (video, &mut record), publish_at, &mut sharing)?;
 
         if let Some(title) = title {
@@ -56,6 +57,9 @@ impl EditVideo {
         set_access(tx, video, &mut record, access)?;
         remix::labels::set_chosen(tx, video, &mut record, chosen);
         moderation::bar::check_audience(tx, video, &record, old_audience)?;
+        if was_scheduled {
+            crate::social::post_alert::announcement::shown(tx, video)?;
+        }
         if let Some(time_ms) = cover_ms {
             ChooseCover { video, time_ms }.apply(tx)?;
         }

@@ -9,8 +9,8 @@ use crate::engine::record::Comment;
 use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::{CommentId, UserId, VideoId};
-use crate::page::Page;
 use crate::page::filter::{Filter, Rule, Subject};
+use crate::page::{Page, SKIPPED_MAX};
 use crate::privacy::visibility::{self, Context, VideoRef};
 
 /// The number of comments that are ordered by their likes.
@@ -137,10 +137,24 @@ impl<V: View> List<'_, V> {
             .filter(limit)
             .scan(self.view, self.video, after, subject);
         let entries = listed.map(|it| it.map(|(key, it)| (key.comment.0.0, (key.comment.0, it))));
-        // Also skips their replies. If only those remained, the last page would have a needless cursor.
-        let is_leading = |(_, (id, it)): &(u64, (CommentId, Comment))| {
-            leading.contains(&it.reply_to.unwrap_or(*id))
-        };
-        entries.filter(move |entry| !entry.as_ref().is_ok_and(is_leading))
+        // Also skips some of their replies. If only those remained, the last page would have a needless cursor.
+        let mut replies = 0;
+        entries.filter(move |entry| match entry {
+            Ok((
+                _,
+                (
+                    _,
+                    Comment {
+                        reply_to: Some(parent),
+                        ..
+                    },
+                ),
+            )) if leading.contains(parent) => {
+                replies += 1;
+                replies > SKIPPED_MAX
+            }
+            Ok((_, (id, _))) => !leading.contains(id),
+            Err(_) => true,
+        })
     }
 }

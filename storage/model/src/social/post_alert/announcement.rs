@@ -49,7 +49,7 @@ pub(crate) fn uploaded(
     Ok(())
 }
 
-/// A video was processed, approved or released by its schedule.
+/// A video was processed or approved, or its schedule has ended.
 pub(crate) fn shown(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Result<(), Fault> {
     match take_chance(tx, video)? {
         Some(record) => enqueue(tx, video, &record),

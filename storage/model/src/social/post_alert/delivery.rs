@@ -103,6 +103,12 @@ impl SendAlerts {
             queue[0] = current;
         } else {
             queue.remove(0);
+            let video = self.video;
+            let is_held = video::named(&tx.db, video)?.access.state == VideoState::Held;
+            if is_held && !current.has_notified {
+                // Its approval announces it.
+                tx.db.put(&key::Unannounced { video }, &());
+            }
         }
         match queue.is_empty() {
             true => tx.db.delete(&key),
