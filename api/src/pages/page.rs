@@ -327,7 +327,8 @@ fn language(name: &str) -> Option<&str> {
 /// Adds the English texts that `translation` lacks, so that the app needs only one file.
 fn complete_translation(english: &[u8], translation: &[u8]) -> serde_json::Result<Vec<u8>> {
     let mut texts: serde_json::Map<_, _> = serde_json::from_slice(english)?;
-    texts.append(&mut serde_json::from_slice(translation)?);
+    let translated: serde_json::Map<_, _> = serde_json::from_slice(translation)?;
+    texts.extend(translated.into_iter().filter(|(_, text)| text != ""));
     serde_json::to_vec(&texts)
 }
 

@@ -17,11 +17,13 @@ use model::moderation::admin::{self, Administer, ICON_SIDES};
 use model::privacy::visibility::Role;
 use model::video::{job, ladder};
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use utoipa::ToSchema;
 
 use crate::service::account::codes;
 use crate::service::account::login::settings::LoginSupport;
 use crate::service::account::profile::AVATAR_BYTES_MAX;
+use crate::service::call::idempotency::fingerprint_of;
 use crate::service::call::session::Reader;
 use crate::service::operator::CommunitySetting;
 use crate::v1::V1;
@@ -343,6 +345,8 @@ pub(super) async fn update_setting(call: V1Call) -> HandlerResult {
     let checked = support.check(name, value.trim());
     checked.map_err(|advice| ApiError::invalid(Code::ValueUnknown, "value", advice))?;
     let value = stored_form(name, row.spec.kind, &value)?;
+    // A retry has the same fingerprint, although it sees another revision.
+    let sent = fingerprint_of(&[json!([name, value, revision]).to_string().as_bytes()]);
     if name == site::ACCESS.name && confirm != Some(true) {
         if access::opens(&view, name, &value)? {
             return Err(Code::ConfirmationRequired.into());
@@ -356,7 +360,7 @@ pub(super) async fn update_setting(call: V1Call) -> HandlerResult {
         value,
         seen: revision,
     };
-    let written = match call.write(Some(caller.token), change.into()).await {
+    let written = match call.write_checked(caller, sent, Ok(change.into())).await {
         Err(error) if error.code == Code::SubjectChanged => Err(Code::SettingChanged.into()),
         result => result,
     }?;

@@ -350,6 +350,15 @@ async fn opening_needs_a_confirmation() {
     for value in ["public", "members", "members"] {
         assert_eq!(put(json!({"value": value})).await.is(200)["value"], value);
     }
+    put(json!({"value": "public", "confirm": true}))
+        .await
+        .is(200);
+    for _ in 0..2 {
+        let close = admin.request("PUT /admin/settings/site.access");
+        let close = close.header("idempotency-key", "close");
+        let close = close.body(r#"{"value": "members"}"#);
+        admin.client.send(close).await.is(200);
+    }
     for value in ["public", " public ", ""] {
         for body in [
             json!({"value": value}),

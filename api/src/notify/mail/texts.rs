@@ -99,6 +99,7 @@ impl Language {
         let template = self
             .0
             .and_then(|it| it.get(key))
+            .filter(|it| !it.is_empty())
             .or_else(|| ENGLISH.get(key));
         let mut parts = template.map_or(key, String::as_str).split('{');
         let mut text = String::from_iter(parts.next());
@@ -141,7 +142,7 @@ mod tests {
         }
         assert_eq!(TRANSLATIONS.len(), Files::iter().count());
         for (tag, texts) in &*TRANSLATIONS {
-            for (key, text) in texts {
+            for (key, text) in texts.iter().filter(|it| !it.1.is_empty()) {
                 assert_eq!(fixed(text), fixed(&ENGLISH[key]), "{tag}: {key}");
             }
         }
@@ -162,6 +163,15 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn an_empty_translation_is_a_gap() {
+        let texts = Texts::from([("subject.reset_password".to_owned(), String::new())]);
+        let language = Language(Some(Box::leak(Box::new(texts))));
+        let [own, english] =
+            [language, Language::default()].map(|it| it.code_mail(MailKind::ResetPassword, &[]));
+        assert_eq!(own, english);
     }
 
     #[test]
