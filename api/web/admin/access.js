@@ -2,7 +2,7 @@
 import { call } from "../lib/account.js";
 import { newKey } from "../lib/keys.js";
 import { ACCESS, isUndecided } from "../lib/new_site.js";
-import { loadSite } from "../lib/site.js";
+import { loadSite, site } from "../lib/site.js";
 import { language, t } from "../lib/texts.js";
 import { AccessChoice } from "../ui/access_choice.js";
 import { Dialog } from "../ui/dialog.js";
@@ -37,10 +37,15 @@ export async function changeAccess({ value: old, revision }, value, onChange) {
   const isOpening = old === "members" && value !== old;
   const run = () => store({ value, revision, confirm: isOpening || undefined }).finally(onChange);
   const count = value === old ? 0 : (await call("GET", "moderation/stats", { isFresh: true })).videos;
-  if (isOpening || count > 0) {
+  const mayAnybodyJoin = value === "members" && value !== old && site.value?.registration === "open";
+  if (isOpening || mayAnybodyJoin || count > 0) {
     const name = isOpening ? "openSite" : "closeSite";
-    const text =
-      count > 0 ? t(`${name}.videos`, { count, number: count.toLocaleString(language()) }) : t("openSite.empty");
+    const sentences = [
+      count > 0 && t(`${name}.videos`, { count, number: count.toLocaleString(language()) }),
+      count === 0 && isOpening && t("openSite.empty"),
+      mayAnybodyJoin && t("closeSite.openRegistration"),
+    ];
+    const text = sentences.filter(Boolean).join(" ");
     if (isHere()) confirmFirst({ title: t(`${name}.title`), text, action: t(name), run });
     return;
   }
