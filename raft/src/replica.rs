@@ -189,7 +189,7 @@ impl Replica {
         Box::pin(async move {
             let core = &self.shared.core;
             // A leader of the previous release cannot check a level that it does not know.
-            let obstacle = || write::proposer::level_obstacle(core, operation.level());
+            let obstacle = || proposer::level_obstacle(core, operation.level());
             if obstacle().is_some() {
                 self.read(Consistency::Session(None), timeout).await?;
                 obstacle().map_or(Ok(()), |reason| Err(core.unavailable(reason)))?;

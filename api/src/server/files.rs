@@ -83,18 +83,9 @@ pub(crate) async fn media(
     // replaced and deleted from the bucket.
     for consistency in [Consistency::Bounded(stale_max), Consistency::Session(None)] {
         let timeout = app.options().read_timeout();
-        let Reading { view, position, .. } = app.parts.replica.read(consistency, timeout).await?;
-        let pass = Pass {
-            is_closed: app.entrance.is_closed(&view, position)?,
-            grant: grant.as_ref(),
-            query: uri.query().unwrap_or_default(),
-        };
-        let located = find(&view, &kind, &file, pass)?;
-        let keep = if pass.is_closed || grant.is_some() {
-            PRIVATE
-        } else {
-            PUBLIC
-        };
+        let reading = app.parts.replica.read(consistency, timeout).await?;
+        let (located, keep, generation) =
+            look_up(&app, reading, &kind, &file, &uri, grant.as_ref())?;
         let request = FileRequest {
             app: &app,
             permit: &permit,
@@ -103,61 +94,69 @@ pub(crate) async fn media(
             headers: &headers,
             keep: &keep,
             may_be_stale: matches!(consistency, Consistency::Bounded(_)),
-            generation: Generation::of(&view)?,
+            generation,
         };
-        drop(view);
-        if let Some(response) = respond(request, located, (&kind, id, tag), &uri).await? {
+        let response = match located {
+            Some(Located::Current(blob, part)) if kind == "video" && part.is_none() => {
+                serve_video(request, VideoId(id), blob, &uri).await?
+            }
+            Some(Located::Current(blob, part)) => {
+                let owner = Some(match kind.as_str() {
+                    "avatar" => Owner::User(UserId(id)),
+                    _ => Owner::Video(VideoId(id)),
+                });
+                serve(request, request.file(owner, blob), part).await?
+            }
+            Some(Located::Superseded { old, best }) => {
+                let request = FileRequest {
+                    may_be_stale: true,
+                    ..request
+                };
+                let served = serve_video(request, VideoId(id), old, &uri).await?;
+                served.or_else(|| Some(redirect(VideoId(id), &best, &uri)))
+            }
+            Some(Located::Initialization(blob, part)) => {
+                Box::pin(hls::initialization(request, VideoId(id), blob, part)).await?
+            }
+            Some(Located::Playlist(playlist)) => Box::pin(playlist.respond(request)).await?,
+            Some(Located::ReplacedBy(blob)) => Some(redirect(VideoId(id), &blob, &uri)),
+            // Another tag is either outdated, or newer than this node's view.
+            Some(Located::Captions(current, vtt))
+                if u64::from_str_radix(tag, 16).ok() == current || !request.may_be_stale =>
+            {
+                let kind = "text/vtt; charset=utf-8";
+                Some(send(&method, &headers, (kind, vtt.into()), REVALIDATED)?)
+            }
+            Some(Located::Captions(..)) | None => None,
+        };
+        if let Some(response) = response {
             return Ok(response);
         }
     }
     Err(Code::FileNotFound.into())
 }
 
-/// Responds with what the URL names. Returns `None` if a newer view may know better.
-async fn respond(
-    request: FileRequest<'_>,
-    located: Option<Located<'_>>,
-    (kind, id, tag): (&str, u64, &str),
+/// Returns what a URL names, the `Cache-Control` of a file that never changes, and the generation of the view.
+fn look_up<'a>(
+    app: &App,
+    Reading { view, position, .. }: Reading,
+    kind: &str,
+    file: &'a str,
     uri: &Uri,
-) -> Result<Option<Response>, ApiError> {
-    Ok(match located {
-        Some(Located::Current(blob, part)) if kind == "video" && part.is_none() => {
-            serve_video(request, VideoId(id), blob, uri).await?
-        }
-        Some(Located::Current(blob, part)) => {
-            let owner = Some(match kind {
-                "avatar" => Owner::User(UserId(id)),
-                _ => Owner::Video(VideoId(id)),
-            });
-            serve(request, request.file(owner, blob), part).await?
-        }
-        Some(Located::Superseded { old, best }) => {
-            let request = FileRequest {
-                may_be_stale: true,
-                ..request
-            };
-            let served = serve_video(request, VideoId(id), old, uri).await?;
-            served.or_else(|| Some(redirect(VideoId(id), &best, uri)))
-        }
-        Some(Located::Initialization(blob, part)) => {
-            Box::pin(hls::initialization(request, VideoId(id), blob, part)).await?
-        }
-        Some(Located::Playlist(playlist)) => Box::pin(playlist.respond(request)).await?,
-        Some(Located::ReplacedBy(blob)) => Some(redirect(VideoId(id), &blob, uri)),
-        // Another tag is either outdated, or newer than this node's view.
-        Some(Located::Captions(current, vtt))
-            if u64::from_str_radix(tag, 16).ok() == current || !request.may_be_stale =>
-        {
-            let kind = "text/vtt; charset=utf-8";
-            Some(send(
-                request.method,
-                request.headers,
-                (kind, vtt.into()),
-                REVALIDATED,
-            )?)
-        }
-        Some(Located::Captions(..)) | None => None,
-    })
+    grant: Option<&Grant<'_>>,
+) -> Result<(Option<Located<'a>>, HeaderValue, Generation), ApiError> {
+    let is_closed = app.entrance.is_closed(&view, position)?;
+    let pass = Pass {
+        is_closed,
+        grant,
+        query: uri.query().unwrap_or_default(),
+    };
+    let keep = if is_closed || grant.is_some() {
+        PRIVATE
+    } else {
+        PUBLIC
+    };
+    Ok((find(&view, kind, file, pass)?, keep, Generation::of(&view)?))
 }
 
 /// An authorised request.

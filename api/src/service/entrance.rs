@@ -11,11 +11,9 @@ use api_common::http::route::{Entry, Route};
 use api_common::signing::SigningKey;
 use http::request::Parts;
 use model::account::token;
-use model::cluster::site;
+use model::cluster::{access, site};
 use model::engine::view::View;
-use model::error::Fault;
 use model::id::UserId;
-use model::privacy::visibility::{self, UserState};
 use raft::interface::{Consistency, Reading};
 use raft::position::Position;
 
@@ -106,20 +104,9 @@ pub(crate) fn check(view: &impl View, entry: Entry, user: Option<UserId>) -> Res
         (Entry::Nobody, _) => Err(Code::PathUnknown.into()),
         (Entry::Anybody, _) | (Entry::Accounts | Entry::Owner, Some(_)) => Ok(()),
         (_, None) => Err(ApiError::new(Code::TokenMissing, FOR_MEMBERS)),
-        (Entry::Members, Some(user)) if is_member(view, user)? => Ok(()),
+        (Entry::Members, Some(user)) if access::is_member(view, user)? => Ok(()),
         (Entry::Members, Some(_)) => Err(Code::MembersOnly.into()),
     }
-}
-
-/// Returns whether the account of `user` is neither suspended nor deleted.
-pub(crate) fn is_member(view: &impl View, user: UserId) -> Result<bool, Fault> {
-    let record = visibility::user(view, Some(user), user)?;
-    Ok(record.is_some_and(|it| it.standing.state == UserState::Active))
-}
-
-/// Returns whether `user` must learn nothing more about others, because the site is closed and they are no member.
-pub(crate) fn is_shut_out(view: &impl View, user: UserId) -> Result<bool, Fault> {
-    Ok(site::is_members_only(view)? && !is_member(view, user)?)
 }
 
 /// Returns the query of the URLs of uploaded avatars on a members-only site. It changes with each closing.

@@ -36,6 +36,7 @@ pub(crate) mod server;
 pub(crate) mod setting_warnings;
 pub(crate) mod settings;
 pub(crate) mod show;
+mod site_settings;
 pub(crate) mod socket;
 pub(crate) mod status;
 pub(crate) mod tokens;

@@ -19,7 +19,7 @@ use storage::state::SharedView;
 use crate::admin::config_changes::{Differences, RevisionInfo, backup_conflicts};
 use crate::admin::context::{AdminContext, AdminState, ReadyNode, failure, unavailable};
 use crate::admin::status::if_readable;
-use crate::admin::{availability, backups};
+use crate::admin::{availability, backups, site_settings};
 use crate::config::cluster_options::{self, ClusterOptions};
 use crate::config::cluster_settings::{self, SETTINGS};
 use crate::settings::UsedSettings;
@@ -249,29 +249,7 @@ pub(crate) async fn change(
     let checked = tokio::task::spawn_blocking(move || edits(&members, &requested, &stored));
     let checked = checked.await.map_err(unavailable)?;
     let edits = checked.map_err(|cause| failure(StatusCode::BAD_REQUEST, cause))?;
-    if !opens_site {
-        check_stays_closed(&view, &edits)?;
-    }
-    let is_of_site = |edit: &SettingEdit| {
-        model::cluster::site::SETTINGS
-            .iter()
-            .any(|it| it.name == edit.name)
-    };
-    if edits.iter().any(is_of_site) {
-        let support = api::LoginSupport {
-            has_provider: admin.oidc.is_some(),
-            has_public_url: admin.public_url.is_some(),
-        };
-        let is_new = |edit: &&SettingEdit| {
-            before
-                .get(&edit.name)
-                .is_none_or(|it| it.value != edit.value)
-        };
-        for SettingEdit { name, value, .. } in edits.iter().filter(is_new) {
-            let checked = support.check(name, value);
-            checked.map_err(|advice| failure(StatusCode::BAD_REQUEST, advice.to_owned()))?;
-        }
-    }
+    site_settings::check(&admin, &view, &before, &edits, opens_site)?;
     let probed = backups::check_settings(&admin, &edits).await;
     probed.map_err(|cause| failure(StatusCode::BAD_REQUEST, cause))?;
     let names: Vec<String> = edits.iter().map(|edit| edit.name.clone()).collect();
@@ -296,19 +274,6 @@ pub(crate) async fn change(
         "cluster settings were changed"
     );
     rollout(&state, &admin, Some(changes)).await
-}
-
-/// Rejects edits that would publish a members-only site. They name the revisions of `view`, so none can undo a later
-/// closing.
-fn check_stays_closed(view: &SharedView, edits: &[SettingEdit]) -> Result<(), Response> {
-    for SettingEdit { name, value, .. } in edits {
-        if model::cluster::access::opens(view, name, value).map_err(unavailable)? {
-            let reason = "this change opens a members-only site: anybody could see all that was posted for all members. \
-                Nothing was changed. To confirm it, add --open-site";
-            return Err(failure(StatusCode::CONFLICT, reason));
-        }
-    }
-    Ok(())
 }
 
 /// Makes each reset restore the value that the site began with. A rollback restores exactly what was stored.

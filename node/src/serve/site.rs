@@ -102,6 +102,10 @@ pub(crate) async fn welcome(
             "--members-only could not close the site: start without it, and run `yin config set site.access members` \
              once all nodes run this release",
         )?;
+    } else if is_alone
+        && site::is_members_only(&replica.read(Consistency::Local, TIMEOUT).await?.view)?
+    {
+        text += CLOSED;
     }
     if is_alone {
         let code = set_up(directory, replica).await;

@@ -32,7 +32,6 @@ use tokio::time::Instant;
 
 use crate::notify::push::VapidKey;
 use crate::notify::push::sender::Sender;
-use crate::service::entrance;
 
 /// How long something must stay unread. A user who has the app open reads it earlier.
 const DELAY: Duration = Duration::from_secs(10);
@@ -186,9 +185,6 @@ impl Push {
                 let Some(payload) = payload(view, user, entry)? else {
                     continue;
                 };
-                if payload.actor_name.is_some() && entrance::is_shut_out(view, user)? {
-                    continue;
-                }
                 self.covered.insert((user, tag), end);
                 for subscription in push::subscriptions(view, user)? {
                     let task = sender.send(user, subscription, &payload);

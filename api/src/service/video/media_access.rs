@@ -9,7 +9,7 @@ use api_common::http::error::ApiError;
 use api_common::signing::SigningKey;
 use api_video::delivery::{playlist, url};
 use model::account::user::Profile;
-use model::cluster::secrets;
+use model::cluster::{access, secrets};
 use model::engine::record;
 use model::engine::view::View;
 use model::id::{UserId, VideoId};
@@ -20,7 +20,6 @@ use model::video::media::Media;
 use model::video::{self, BlobRef, VideoItem};
 
 use crate::service::call::Call;
-use crate::service::entrance;
 
 /// The parameter of a video file's URL that makes the response an attachment.
 pub(crate) const DOWNLOAD: &str = "download=1";
@@ -230,7 +229,7 @@ impl<'a> Grant<'a> {
         let (Some(viewer), Some(record)) = (self.viewer, self.video(view, id)?) else {
             return Ok(None);
         };
-        Ok((viewer == record.author || entrance::is_member(view, viewer)?).then_some(record))
+        Ok((viewer == record.author || access::is_member(view, viewer)?).then_some(record))
     }
 
     /// Returns the record of a video if the signature is valid and its viewer may fetch the video's files.

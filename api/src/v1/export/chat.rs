@@ -1,4 +1,5 @@
 //! The conversations in an export: what the user sees or saw until leaving, and all that the user has written.
+use model::cluster::access;
 use model::engine::key;
 use model::engine::read::Read;
 use model::error::Fault;
@@ -10,7 +11,6 @@ use serde_json::{Value, json};
 use storage::state::SharedView;
 
 use super::contents::{Page, page};
-use crate::service::entrance;
 use crate::v1::scalar::{Id, Time};
 
 /// Returns all users and groups with which `user` has or had a conversation. They come from one view, because each new
@@ -33,7 +33,7 @@ pub(super) fn conversations(
     user: UserId,
     from: Vec<u8>,
 ) -> Result<Page<Value>, Fault> {
-    let is_shut_out = entrance::is_shut_out(view, user)?;
+    let is_shut_out = access::is_shut_out(view, user)?;
     page::<key::ParticipationOf, _>(view, user, from, |key, own| {
         let mut item = json!({
             if key.peer.is_group() { "group_id" } else { "user_id" }: Id(key.peer.0),
@@ -68,7 +68,7 @@ pub(super) fn messages(
     };
     let folder = conversation::folder(view, user, peer)?.name();
     // A group goes on without a user whom a members-only site has suspended.
-    let sees_others = !peer.is_group() || !entrance::is_shut_out(view, user)?;
+    let sees_others = !peer.is_group() || !access::is_shut_out(view, user)?;
     let name = |id| Ok::<_, Fault>(visibility::user(view, Some(user), id)?.map(|it| it.name));
     page::<key::MessageIn, _>(view, (chat.id.low, chat.id.high), from, |key, stored| {
         let reaction = stored.reactions.iter().find(|it| it.user == user);

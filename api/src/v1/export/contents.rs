@@ -379,7 +379,7 @@ fn decisions(view: &SharedView, user: UserId, from: Vec<u8>) -> Result<Page<Valu
 fn notifications(view: &SharedView, user: UserId, _: Vec<u8>) -> Result<Page<Value>, Fault> {
     // The number of notifications per user is limited.
     let items = notification::list(view, user, None, usize::MAX)?.into_iter();
-    let is_shut_out = crate::service::entrance::is_shut_out(view, user)?;
+    let is_shut_out = model::cluster::access::is_shut_out(view, user)?;
     let items = items.filter(|it| !is_shut_out || it.actor.is_none());
     let items = items.map(|it| {
         json!({

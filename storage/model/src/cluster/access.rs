@@ -1,4 +1,4 @@
-//! What follows from a change of [`site::ACCESS`].
+//! Who is a member of a closed site, and what follows from a change of [`site::ACCESS`].
 //!
 //! The setting is no input of the visibility rule, where a viewer of `None` also means "any user". The API checks it
 //! at its entrance.
@@ -9,8 +9,10 @@ use crate::engine::level::{self, RaiseLevel};
 use crate::engine::transaction::Transaction;
 use crate::engine::view::View;
 use crate::error::{Error, Fault};
+use crate::id::UserId;
 use crate::moderation::outbox::{self, Hook, Subject};
 use crate::privacy::journal::{self, Change};
+use crate::privacy::visibility::{self, UserState};
 
 /// Returns whether storing `value` under `name` makes a site members-only.
 #[must_use]
@@ -21,6 +23,17 @@ pub fn closes(name: &str, value: &str) -> bool {
 /// Returns whether storing `value` under `name` would publish this members-only site.
 pub fn opens(view: &impl View, name: &str, value: &str) -> Result<bool, Fault> {
     Ok(name == ACCESS.name && value != MEMBERS && site::is_members_only(view)?)
+}
+
+/// Returns whether the account of `user` is neither suspended nor deleted.
+pub fn is_member(view: &impl View, user: UserId) -> Result<bool, Fault> {
+    let record = visibility::user(view, Some(user), user)?;
+    Ok(record.is_some_and(|it| it.standing.state == UserState::Active))
+}
+
+/// Returns whether `user` must learn nothing more about others, because the site is closed and they are no member.
+pub fn is_shut_out(view: &impl View, user: UserId) -> Result<bool, Fault> {
+    Ok(site::is_members_only(view)? && !is_member(view, user)?)
 }
 
 /// Returns the level that storing `value` under `name` needs. An older node would go on serving guests.

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 pub use self::lane::Lane;
 use crate::account::token::{self, TokenHash};
 use crate::account::user::{self, Profile};
+use crate::cluster::access;
 use crate::engine::command::Reply;
 use crate::engine::event::{ConversationChange, Event};
 use crate::engine::key;
@@ -102,6 +103,25 @@ pub fn subscriptions(view: &impl View, user: UserId) -> Result<Vec<Subscription>
 
 /// Returns the users whom an entry may concern: its user, or the members of its group who have subscriptions.
 pub fn recipients(view: &impl View, entry: PushEntry) -> Result<Vec<UserId>, Fault> {
+    let mut users = Vec::new();
+    for user in addressees(view, entry)? {
+        if !access::is_shut_out(view, user)? || is_about_account(view, entry)? {
+            users.push(user);
+        }
+    }
+    Ok(users)
+}
+
+/// Returns whether `entry` is a notification that names no other user, such as a moderator's decision.
+fn is_about_account(view: &impl View, entry: PushEntry) -> Result<bool, Fault> {
+    let Subject::Notification { id } = entry.subject else {
+        return Ok(false);
+    };
+    let item = super::notification::get(view, entry.user, id)?;
+    Ok(item.is_some_and(|it| it.actor.is_none()))
+}
+
+fn addressees(view: &impl View, entry: PushEntry) -> Result<Vec<UserId>, Fault> {
     if !entry.user.is_group() {
         return Ok(vec![entry.user]);
     }

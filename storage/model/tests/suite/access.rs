@@ -4,7 +4,11 @@ use model::engine::command::Reply;
 use model::engine::level;
 use model::error::Rejection;
 use model::moderation::outbox::{self, Hook, SetWebhook, Subject, Target};
+use model::moderation::{self, Decide, action::Measure};
 use model::restore::Comparison;
+use model::social::notification::{self, Kind};
+use model::social::push::{self, PushEntry};
+use model::social::relation::Follow;
 
 use crate::world::World;
 
@@ -66,4 +70,34 @@ fn each_closing_purges_the_cdn_once() {
     let queued = outbox::queued(&world.memory, hook, 10).unwrap();
     let subjects = Vec::from_iter(queued.iter().map(|it| it.1.subject));
     assert_eq!(subjects, [Subject::SiteClosed; 2]);
+}
+
+#[test]
+fn a_suspended_user_gets_pushes_only_about_their_account() {
+    let mut world = World::at_level(1_000, level::LATEST);
+    let user = world.register("anna");
+    world.register("ben");
+    world.run("ben", Follow { user }.into());
+    let suspend = Decide {
+        subject: Some(moderation::Subject::User(user)),
+        appeal: None,
+        measure: Measure::Suspend(None),
+        reason: "r".to_owned(),
+        is_operator: true,
+        version: None,
+    };
+    world.run("nobody", suspend.into());
+    let pushed = |world: &World| {
+        let mut all = notification::list(&world.memory, user, None, 10)
+            .unwrap()
+            .items;
+        all.retain(|it| {
+            let subject = push::Subject::Notification { id: it.id };
+            push::recipients(&world.memory, PushEntry { user, subject }).unwrap() == [user]
+        });
+        Vec::from_iter(all.iter().map(|it| it.kind))
+    };
+    assert_eq!(pushed(&world), [Kind::Moderation, Kind::Follow]);
+    set(&mut world, "members");
+    assert_eq!(pushed(&world), [Kind::Moderation]);
 }
