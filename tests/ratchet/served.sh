@@ -68,8 +68,9 @@ measure() {
     stop
     # Only the tasks of connections count, not the node's background work. Without prctl, rustix takes the auxiliary
     # vector from valgrind; that of the kernel names a vDSO which valgrind has unmapped.
-    # The allocator's collections depend on time.
-    MALLOC_CONF=tcache_gc_incr_bytes:1073741824 start strace -D -f --seccomp-bpf -o /dev/null -e trace=prctl -e inject=prctl:error=EINVAL \
+    # The allocator's collections depend on time, and valgrind counts `rep movsb` once for each byte.
+    MALLOC_CONF=tcache_gc_incr_bytes:1073741824 GLIBC_TUNABLES=glibc.cpu.x86_rep_movsb_threshold=1073741824 \
+        start strace -D -f --seccomp-bpf -o /dev/null -e trace=prctl -e inject=prctl:error=EINVAL \
         valgrind --tool=callgrind --callgrind-out-file="$scratch/profile" --collect-atstart=no \
         --dump-before=api::server::routes::render_error \
         --toggle-collect='<core::pin::Pin<&mut hyper_util::server::conn::auto::Connection*::poll' "$yin"
