@@ -24,6 +24,8 @@ make bench NAME=… [OPTION=VALUE …]; see docs/guides/benchmarks.md
   playback      playback on slow and lossy links against the previous release; needs root
                   ONLY=transfer,0.8,2,10,lossy,first,memory TRACES="FILE:RTT_MS …" VISITS= SEED= KEEP=1 BINARY=
                   VIEWERS=phone,desktop CLIPS="FILE …"
+  crowd         the picture while a crowd fills the viewer's node, against the previous release; needs root
+                  ONLY=joins,none,arrives,opens,slow VISITS=3 KEEP=1 BINARY= BEFORE_BINARY=
   audience      the cost of a viewer-minute, of idle tabs and of stored views, against 0.12.0
                   ONLY=viewers,tabs,views VIEWERS=200 SECONDS=60 TABS=8000 TABS_AGAIN=3000 VIDEOS=25000
                   VIEWS=20000000 BEFORE_FILL=PATH
@@ -141,6 +143,13 @@ playback)
     pass_words "${TRACES:-}"
     browser=$(tests/scripts/chromium.sh)
     media unshare --net node tests/bench/media/playback.mjs --browser "$browser" ${KEEP:+--keep}
+    ;;
+crowd)
+    pass_yin debug test-deps build
+    pass_before
+    pass ONLY VISITS
+    browser=$(tests/scripts/chromium.sh)
+    media unshare --net node tests/bench/media/crowd.mjs --browser "$browser" ${KEEP:+--keep}
     ;;
 audience)
     build test-deps release-tools

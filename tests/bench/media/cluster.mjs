@@ -38,10 +38,11 @@ const freePort = () => Number(execFileSync(new URL("../../scripts/free-port.py",
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
 
 /** Starts one node that transcodes, with an author and a viewer. It continues with the data in `dir`, if there is any. */
-export async function startSite(yin, dir, address = "127.0.0.1") {
+export async function startSite(yin, dir, address = "127.0.0.1", publicHost = null) {
   const isNew = !existsSync(`${dir}/node1`);
   mkdirSync(dir, { recursive: true });
   const cluster = await Cluster.create(yin, dir, { address, settings: ["[api]", "trusted_proxies = ['127.0.0.1']"] });
+  cluster.publicHost = publicHost;
   const node = await cluster.add();
   const url = `http://127.0.0.1:${node.port}`;
   await until(
@@ -79,6 +80,8 @@ export async function poll(get, intervalMs) {
 
 export class Cluster {
   nodes = [];
+  /** The host at which clients reach the nodes, if that is not where they listen. */
+  publicHost = null;
   #children = new Set();
 
   /** Starts the S3 server in `dir`. The nodes will listen on `address`, and have the lines of TOML in `settings`. */
@@ -159,7 +162,9 @@ class Node {
 
   /** Waits until the node is ready. The `flags`, and the lines of TOML in `settings`, apply only to this start. */
   async start({ flags = [], settings = [] } = {}) {
-    writeFileSync(`${this.data}.toml`, [...this.cluster.settings, ...HTTPS, ...settings].join("\n"));
+    const { publicHost } = this.cluster;
+    const http = publicHost ? ["[http]", `advertise_url = 'https://${publicHost}:${this.port}'`] : [];
+    writeFileSync(`${this.data}.toml`, [...this.cluster.settings, ...HTTPS, ...http, ...settings].join("\n"));
     const files = ["--config", `${this.name}.toml`, "--data", this.name];
     const addresses = [
       "--http-listen",

@@ -2,6 +2,9 @@
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 
+/** Each port of this host leads through its link to the same port of ours. */
+export const LINKED_HOST = "10.0.0.2";
+
 const relay = spawn(new URL("link.py", import.meta.url).pathname, { stdio: ["pipe", "pipe", "inherit"] });
 relay.on("exit", () => process.exit(1));
 const lines = createInterface(relay.stdout)[Symbol.asyncIterator]();
@@ -14,5 +17,5 @@ export async function shape(port, { roundTrip, rates, loss = 0 }) {
     return Number((await lines.next()).value);
   };
   await restart();
-  return { url: `https://10.0.0.2:${port}`, end: restart };
+  return { url: `https://${LINKED_HOST}:${port}`, end: restart };
 }

@@ -3,8 +3,7 @@
 // A visit opens a share link with an empty cache, and swipes ten times. *Start* and *swipe* are the seconds until the
 // picture moves. *Total wait* is their sum plus the stalls, per visit.
 // *kB/s* is the bytes on the link, including the app, per second watched. bytes.mjs divides them by their purpose.
-import { execFileSync } from "node:child_process";
-import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { basename, resolve } from "node:path";
 import { parseArgs } from "node:util";
 
@@ -14,6 +13,7 @@ import { measureMemory } from "./memory.mjs";
 import { poll, startSite } from "./cluster.mjs";
 import { printHeader, printRow, quantile } from "./table.mjs";
 import { measureTransfers } from "./transfer.mjs";
+import { repeatFeed, synthesize } from "./videos.mjs";
 import { DESKTOP, PHONE, openBrowser } from "../../app/people.mjs";
 
 const text = (value) => ({ type: "string", default: value });
@@ -64,7 +64,7 @@ async function prepare([name, yin]) {
   const site = await startSite(resolve(yin), `${dir}/${name}`, "0.0.0.0");
   const latest = async () => (await site.author.call("GET", "feeds/latest")).items;
   if (site.isNew) {
-    const files = clips.length > 0 ? clips : [0, 1, 2].map(synthesize);
+    const files = clips.length > 0 ? clips : [0, 1, 2].map((number) => synthesize(dir, number));
     for (const [number, file] of files.entries()) await site.author.publish(`Video ${number}`, file);
   }
   await site.idle();
@@ -76,35 +76,6 @@ async function prepare([name, yin]) {
     await site.idle();
   }
   return { ...site, name, videos: await latest() };
-}
-
-/** Returns a 720p file of 1.6 to 2.8 Mbit/s. Its noise is coarse, so that small renditions reach their limits too. */
-function synthesize(number) {
-  const file = `${dir}/${number}.mp4`;
-  const kbps = 1_600 + 600 * number;
-  const recipe = `-v error -f lavfi -i testsrc2=180x320:r=30,noise=alls=18:allf=t,scale=720:1280 -f lavfi -i anoisesrc=seed=1
-    -t ${16 + 2 * number} -ac 2 -aac_coder fast -preset superfast -b:v ${kbps}k -maxrate ${kbps}k -bufsize ${kbps}k -g 60`;
-  if (!existsSync(file)) execFileSync("ffmpeg", [...recipe.split(/\s+/), file]);
-  return file;
-}
-
-/**
- * Runs in the page: repeats the feed's videos under new ids, which saves transcoding. The app caches no fragments.
- * Each URL ends with `#` and the video's place in the feed.
- */
-function repeatFeed() {
-  const original = fetch;
-  globalThis.fetch = async (url, options) => {
-    const response = await original(url, options);
-    if (!`${url}`.includes("v1/feeds/")) return response;
-    const videos = (await response.json()).items.sort((one, other) => other.id - one.id);
-    const items = Array.from({ length: 13 }, (_, place) => {
-      const video = videos[place % videos.length];
-      const id = place < videos.length ? video.id : `${video.id}00${place}`;
-      return { ...video, id, sources: video.sources.map((it) => ({ ...it, url: `${it.url}#${place}` })) };
-    });
-    return Response.json({ items });
-  };
 }
 
 async function measureVisits() {
