@@ -172,7 +172,8 @@
 
   const [, video, search = ""] = location.hash.match(/^#\/video\/(\d+)(\?.*)?$/) ?? [];
   const key = new URLSearchParams(search).get("key");
-  const isFeed = (video || /^(#\/?)?$/.test(location.hash)) && (!isMembersOnly || kept("account"));
+  const isFeed =
+    (video || /^(#\/?)?$/.test(location.hash)) && (!isMembersOnly || kept("account")) && !history.state?.isResumed;
   const isPlaying = kept("autoplay") ?? !matchMedia("(prefers-reduced-motion: reduce)").matches;
   const path = video ? `videos/${video}` : "feeds/for-you";
   const query = key ? `?${new URLSearchParams({ key })}` : video ? "" : "?limit=10";

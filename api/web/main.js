@@ -189,7 +189,8 @@ addEventListener("online", () => {
   }
 });
 
-textsLoaded.then(() => render(html`<${App} />`, document.getElementById("app")));
+const resuming = history.state?.isResumed && importModule("feed/resume.js").catch(console.warn);
+textsLoaded.then(() => resuming).then(() => render(html`<${App} />`, document.getElementById("app")));
 
 setTimeout(
   () =>

@@ -7,7 +7,7 @@ type Template<Pattern> = Pattern extends `${infer Head}{${string}}${infer Tail}`
   : Pattern;
 /** Any path with more segments. */
 type Deeper<Pattern> = Pattern extends `${string}/${infer Tail}` ? `${string}/${Deeper<Tail>}` : `${string}/${string}`;
-type Routes = paths & { "/edge/nearest": { get: { responses: { 200: Json<{ nodes: { url: string }[] }> } } } };
+type Routes = paths & { "/edge/nearest": { get: { responses: { 200: Json<NearestNodes> } } } };
 type Table = { [Pattern in keyof Routes]: [Template<Pattern>, Deeper<Pattern>, Routes[Pattern]] }[keyof Routes];
 type Route<Path, Row extends Table = Table> = Row extends unknown
   ? Path extends Row[0]
@@ -64,6 +64,11 @@ type Options<Sent> = {
 };
 
 declare global {
+  type NearestNodes = {
+    nodes: { url: string; load: number; round_trip_ms: number | null }[];
+    load: number;
+    cut_off: boolean;
+  };
   type Schemas = components["schemas"];
   /** A function that sends a request to a path below `Prefix`. The route, the body and the response are typed. */
   type Send<Prefix extends string> = <M extends string, P extends string>(

@@ -121,9 +121,10 @@ function freezeVideos() {
 
 /**
  * Runs in the page. All nodes of a test are equally near, but on a busy machine the app may measure otherwise. It would
- * then leave the node that a story is about to stop.
+ * then leave the node that a story is about to stop, as it would while several people load videos there.
  */
 function hideNearerNodes() {
+  addEventListener("readystatechange", () => document.querySelector("meta[name=yin-node]")?.remove(), true);
   const { fetch } = globalThis;
   globalThis.fetch = async (url, options) =>
     String(url).includes("edge/nearest") ? Response.json({ nodes: [] }) : fetch(url, options);

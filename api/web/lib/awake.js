@@ -1,7 +1,16 @@
 // Keeps the screen on during uploads, because a phone suspends the page when its screen turns off.
 
+/** @type {(() => boolean)[]} */
+const tests = [];
+
+/** Returns whether any of those uploads is running. */
+export function isUploading() {
+  return tests.some((isBusy) => isBusy());
+}
+
 /** Holds a wake lock while `isBusy()`, which is checked whenever `store` changes. */
 export function keepAwake(store, isBusy) {
+  tests.push(isBusy);
   let wakeLock = null;
   const update = () => {
     // The browser releases the lock when the page is hidden.

@@ -59,6 +59,10 @@ export class List {
     return this.#loading !== null;
   }
 
+  get cursor() {
+    return this.#cursor;
+  }
+
   get isEmpty() {
     return this.isComplete && this.items.length === 0;
   }
@@ -120,6 +124,13 @@ export class List {
   restart(kept = []) {
     this.#clear(kept);
     if (this.#watchers.size > 0) this.more();
+  }
+
+  /** Continues from a saved `page`. */
+  resume(page, place) {
+    this.#continueAfter(page);
+    this.firstPage = page;
+    this.#show(this.#keep(page.items, this.entries), place);
   }
 
   /** Loads pages until the list has this key. Returns its index, or -1. */

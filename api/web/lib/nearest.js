@@ -1,10 +1,10 @@
-// Selects the nearest node. Latency is measured after the first video has started, when the network changes, and
-// when a response names a nearer node.
+// Selects the nearest node that has room. Latency is measured after the first video has started, when the network
+// changes, and when a response names a nearer node.
 import { cutOffNodes } from "./outage.js";
 import { currentNode, failOverTo, nearerNode, nodes, request } from "./server.js";
 
 /** Another node must be nearer by so much, and by a quarter, to be worth a change. */
-const MARGIN_MS = 20;
+export const MARGIN_MS = 20;
 /** The first request to a node also opens the connection, so it does not count. */
 const PROBES = 4;
 const CANDIDATES = 3;
@@ -13,17 +13,40 @@ const TIMEOUT_MS = 2_000;
 /** The video that plays comes first. */
 const CALM_MS = 1_000;
 const PAUSE_MS = 60_000;
+/** How long the app does not return to a node that was too slow, however near it is. */
+const AVOID_MS = 600_000;
 
+/** When each such node was left. */
+const leftAt = new Map();
 let lookedAt = -Infinity;
 let timer;
+
+/** @param {string} node */
+export function avoid(node) {
+  leftAt.set(node, performance.now());
+}
+
+/**
+ * Returns the list of `node` itself, because its `load` is that of the node that responds. Each URL ends with a slash.
+ * @type {(node: string, limit: number, among?: string[]) => Promise<NearestNodes>}
+ */
+export async function nearestAt(node, limit, among = []) {
+  const query = new URLSearchParams({ limit: `${limit}`, among: among.join(" ") });
+  const signal = AbortSignal.timeout(TIMEOUT_MS);
+  const response = await fetch(`${node}edge/nearest?${query}`, { cache: "no-store", signal });
+  if (!response.ok) throw new Error(`status ${response.status}`);
+  const reply = await response.json();
+  return { ...reply, nodes: reply.nodes.map((it) => ({ ...it, url: `${it.url}/` })) };
+}
 
 /** Measures the ways to the nodes that the cluster calls the nearest, and changes to one that is clearly nearer. */
 async function lookForNearest() {
   if (nodes.length < 2) return;
   lookedAt = performance.now();
-  const reply = await request("GET", "edge/nearest", { query: { limit: CANDIDATES } });
-  // The policy of this page forbids nodes that have joined since.
-  const known = reply.nodes.map(({ url }) => `${url}/`).filter((url) => nodes.includes(url) && !cutOffNodes.has(url));
+  // The policy of this page forbids all others.
+  const among = nodes.filter((node) => !cutOffNodes.has(node) && !(lookedAt - leftAt.get(node) < AVOID_MS));
+  const reply = await request("GET", "edge/nearest", { query: { limit: CANDIDATES, among: among.join(" ") } });
+  const known = reply.nodes.map(({ url }) => `${url}/`).filter((url) => among.includes(url));
   const current = currentNode.value;
   const ways = await Promise.all([...new Set([current, ...known])].map(measure));
   const measured = ways.filter(({ time }) => time < Infinity).sort((one, other) => one.time - other.time);
@@ -32,7 +55,9 @@ async function lookForNearest() {
   const rank = (node) => measured.findIndex((way) => way.node === node) + 1 || nodes.length + 1;
   nodes.sort((one, other) => rank(one) - rank(other));
   const here = ways[0].time;
-  const [nearest] = measured;
+  // Of those that are about as near, the cluster lists the ones with room first.
+  const near = measured.filter(({ time }) => time < measured[0].time + MARGIN_MS);
+  const nearest = known.map((node) => near.find((way) => way.node === node)).find(Boolean) ?? near[0];
   const isNearer = here - nearest.time >= Math.max(MARGIN_MS, here / 4);
   if (isNearer && currentNode.value === current) {
     if (here === Infinity) failOverTo(nearest.node);

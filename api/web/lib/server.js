@@ -31,12 +31,12 @@ const PROVIDER_UNAVAILABLE = 5010;
 
 /** The URL of this page, with a slash at the end. */
 export const home = new URL("./", document.baseURI).href;
-/** All nodes, in the order in which they are asked: see lib/nearest.js. */
+/** The few nodes that the page names, in the order in which they are asked. */
 export const nodes = [...new Set([home, ...urlsIn("yin-nodes")])];
 /** This page's node as it calls itself in links, such as `localhost:8080` behind a proxy that replaces `Host`. */
 const [homeAlias = home] = urlsIn("yin-url");
-/** The node that is asked first. */
-export const currentNode = new Store(home);
+/** The node that is asked first. A crowded node names another. */
+export const currentNode = new Store(urlsIn("yin-node")[0] ?? home);
 /** Whether the app has left a node that failed for one that responds. */
 export const hasFailedOver = new Store(false);
 /** The node that the last response called nearer, or null. */

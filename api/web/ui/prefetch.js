@@ -2,12 +2,12 @@
 // pages, and a guest only the comments. The other files are then added to the copy of lib/copy.js.
 import { loadPage } from "./later.js";
 import "./taps.js";
+import "../feed/congestion.js";
 import { account } from "../lib/account.js";
 import { fetchModule, missingFor, sources } from "../lib/code.js";
 import { keepFile, keepFirstScreen, missingFromCopy } from "../lib/copy.js";
 import { locale } from "../lib/texts.js";
 import { conditions, shareLink, untilBuffered } from "../playback/scheduler.js";
-import "../lib/nearest.js";
 
 /** The dialogs and pages that these name are loaded too, except for those of staff. */
 const pages = new Set([

@@ -22,7 +22,8 @@ const { values: args } = parseArgs({
 const dir = resolve(args.dir, "crowd");
 /** That of each node. */
 const LINK = { roundTrip: 20, rates: [8] };
-const CROWD = { viewers: 20, requestBytes: 200_000, warmUpMs: 3_000 };
+/** A request is for a second of a small rendition. */
+const CROWD = { viewers: 20, requestBytes: 50_000, warmUpMs: 3_000 };
 const WATCHED_MS = 5_000;
 const SAMPLE_MS = 100;
 /** The videos that are measured. */

@@ -1,0 +1,162 @@
+// A viewer at a full node: when the app moves, stays and reloads. The page names the nodes a, b and c.
+import { strict as assert } from "node:assert";
+import { test } from "node:test";
+
+import { NODES, delay, elapse, load, loadAgain, network, picker, reply, serve, within } from "./browser.mjs";
+import { serveVideo } from "./media.mjs";
+
+globalThis.sessionStorage = Object.create(Object.getPrototypeOf(localStorage));
+const app = await load(
+  "feed/players",
+  "feed/videos",
+  "lib/account",
+  "lib/awake",
+  "lib/room",
+  "lib/route",
+  "lib/server",
+);
+const { Store } = await load("lib/store", "feed/congestion");
+const [A, B, C] = NODES;
+const JOINED = "http://d/";
+const SLOW = 75_000;
+const FAST = 2_500_000;
+const pick = picker(1);
+const FRACTIONS = Array.from({ length: 1_000 }, (_, at) => at / 1_000);
+Math.random = () => pick(FRACTIONS);
+let reloads = 0;
+location.reload = () => {
+  reloads += 1;
+};
+
+/** Responds to `/edge/nearest` as the node of `request` would. */
+function nearest({ node, query }, loads) {
+  const isListed = (url) => !query.get("among") || query.get("among").includes(url);
+  const urls = Object.keys(loads).filter(isListed);
+  const nodes = urls.map((url) => ({ url: url.slice(0, -1), load: loads[url], round_trip_ms: 10 }));
+  return reply(200, { nodes, load: loads[node], cut_off: false });
+}
+
+/** Adds to a response what a trial reads, at this rate. */
+async function timed(response, { headers }, rate) {
+  const size = Number(headers.Range?.match(/\d+$/)) + 1;
+  return { ...(await response), arrayBuffer: () => delay((1_000 * size) / rate) };
+}
+
+/** Plays a long video at the first node, on a good link. Returns the `rates` and `loads` by node, to be changed. */
+async function start() {
+  app.pauseAll();
+  await elapse(700_000);
+  app.currentNode.value = A;
+  dispatchEvent(new Event("online"));
+  const rates = { [A]: FAST, [B]: FAST, [C]: FAST };
+  const loads = { [A]: 1, [B]: 0, [C]: 0 };
+  const { video, requests } = serveVideo(120, {
+    get rate() {
+      return rates[app.currentNode.value];
+    },
+  });
+  const { handle } = network;
+  network.handle = (request) =>
+    request.path === "edge/nearest" ? nearest(request, loads) : timed(handle(request), request, rates[request.node]);
+  app.watch([video], 0);
+  app.playerAt(0).element.emit("playing");
+  await elapse(5_000);
+  requests.length = 0;
+  return { rates, loads, requests, looks: () => requests.filter((it) => it.path === "edge/nearest").length };
+}
+
+test("a video that plays well causes no request, however loaded its node is", async () => {
+  const { loads, looks } = await start();
+  loads[A] = 500;
+  await elapse(30_000);
+  assert.equal(looks(), 0);
+});
+
+test("a viewer leaves a full node, gets the large picture again, and is not led back", async () => {
+  const { rates, loads, requests } = await start();
+  rates[A] = SLOW;
+  loads[A] = 60;
+  await elapse(25_000);
+  const moved = app.currentNode.value;
+  assert.notEqual(moved, A);
+  const { shown } = app.playerAt(0).element;
+  await elapse(5_000);
+  shown.clear();
+  await elapse(5_000);
+  assert.deepEqual([...shown], [720]);
+  requests.length = 0;
+  app.nearerNode.value = A;
+  await elapse(61_000);
+  assert.deepEqual([...new Set(requests.filter((it) => it.path === "edge/probe").map((it) => it.node))].sort(), [B, C]);
+  assert.equal(app.currentNode.value, moved);
+});
+
+test("a viewer whose own link is slow stays, and looks ever more rarely", async () => {
+  const { rates, loads, looks } = await start();
+  Object.assign(rates, { [A]: SLOW, [B]: SLOW, [C]: SLOW });
+  Object.assign(loads, { [A]: 60, [JOINED]: 0 });
+  await elapse(60_000);
+  const early = looks();
+  assert.ok(early > 0);
+  await elapse(40_000);
+  assert.ok(looks() - early <= early / 2, `${early}, then ${looks() - early}`);
+  assert.equal(app.currentNode.value, A);
+});
+
+test("of a crowd, as many leave as make the loads equal, and they spread", async () => {
+  app.pauseAll();
+  const loads = { [A]: 300, [B]: 0, [C]: 0 };
+  serve((request) => (request.path === "edge/nearest" ? nearest(request, loads) : timed(reply(206), request, FAST)));
+  const counts = { [A]: 0, [B]: 0, [C]: 0 };
+  for (let viewer = 0; viewer < loads[A]; viewer++) {
+    app.currentNode.value = A;
+    await within(
+      200,
+      app.moveToRoom({ path: "720", bytes: 1e6, rate: SLOW }, () => {}),
+    );
+    counts[app.currentNode.value] += 1;
+  }
+  for (const count of Object.values(counts)) assert.ok(Math.abs(count - 100) < 30, JSON.stringify(counts));
+});
+
+test("a node that joined later is reached by one reload between videos, which loses nothing", async () => {
+  const { rates, loads } = await start();
+  const list = app.forYou;
+  const author = { id: "1" };
+  const items = FRACTIONS.slice(0, 20).map((_, id) => ({ id: `${id}`, author, share_url: A, reason: { kind: "new" } }));
+  list.resume({ items, next_cursor: "next" }, 0);
+  const swipe = async () => {
+    list.moveTo(list.place + 1);
+    await elapse(500);
+    return reloads;
+  };
+  rates[A] = SLOW;
+  Object.assign(loads, { [A]: 60, [B]: 60, [C]: 60, [JOINED]: 0 });
+  await elapse(40_000);
+  assert.equal(reloads, 0, "not within a video");
+
+  const isBusy = new Store(true);
+  app.keepAwake(isBusy, () => isBusy.value);
+  assert.equal(await swipe(), 0, "an upload");
+  isBusy.value = false;
+  app.panel.value = "comments";
+  assert.equal(await swipe(), 0, "the comments");
+  app.panel.value = null;
+  let hasUnsaved = true;
+  addEventListener("beforeunload", (event) => hasUnsaved && event.preventDefault());
+  assert.equal(await swipe(), 0, "unsaved work");
+  hasUnsaved = false;
+  app.lastWrite.value = delay(1_000);
+  assert.equal(await swipe(), 0, "a write");
+  await elapse(1_000);
+  list.items[5].liked = true;
+  assert.equal(await swipe(), 1);
+
+  list.restart();
+  await loadAgain("feed/resume");
+  assert.deepEqual([list.place, list.items.length, list.cursor], [5, 20, "next"]);
+  assert.deepEqual([list.entries.get("5").liked, list.entries.get("5").reason], [true, { kind: "new" }]);
+  assert.equal(history.state.isResumed, false);
+  await elapse(50_000);
+  assert.equal(await swipe(), 1, "no loop");
+});
