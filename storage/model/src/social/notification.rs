@@ -8,12 +8,14 @@
 mod actors;
 pub(crate) mod post;
 mod query;
-
-use std::collections::BTreeMap;
+mod trim;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::query::{NotificationItem, changed_since, get, head, list, settings, unread_count};
+pub use self::query::{
+    NotificationItem, changed_since, get, head, last_read, list, settings, unread_count,
+};
+pub(crate) use self::trim::forget_user;
 use crate::account::user;
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
@@ -31,9 +33,9 @@ use crate::social::post_alert::announcement;
 use crate::time::Timestamp;
 use crate::video::media::Status;
 
-/// Maximum number of notifications of one user. One more removes old ones, down to [`KEPT`].
+/// Maximum number of notifications of one user. One more removes the least important ones, down to [`KEPT`].
 pub const STORED_MAX: u64 = 128;
-/// The difference to [`STORED_MAX`] spreads the cost of finding the oldest over many notifications.
+/// The difference to [`STORED_MAX`] spreads the cost of choosing those over many notifications.
 pub const KEPT: usize = 100;
 /// The [`Topic::detail`] of an upload that reports an unavailable remix. It is shown only while that lasts.
 const HIDDEN_REMIX: u64 = 1;
@@ -362,22 +364,10 @@ fn join(
     let is_new = group.id == sequence;
     if !was_stored {
         up(&mut summary.count)?;
-        if summary.count > STORED_MAX {
-            trim(tx, user, &mut summary, KEPT)?;
-        }
+        trim::if_full(tx, user, topic.kind, &mut summary)?;
         tx.db.put(&key::NotificationSummary { user }, &summary);
     }
     tx.emit(Event::Notified { user, id, is_new });
-    Ok(())
-}
-
-/// Removes the notifications and the settings of a deleted user.
-pub(crate) fn forget_user(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
-    let key = key::NotificationSummary { user };
-    if let Some(mut summary) = tx.db.read(&key)? {
-        trim(tx, user, &mut summary, 0)?;
-        tx.db.delete(&key);
-    }
     Ok(())
 }
 
@@ -417,40 +407,6 @@ fn viewers(view: &impl View, video: VideoId, named: &[UserId]) -> Result<Vec<Use
         }
     }
     Ok(users)
-}
-
-/// Removes all but `kept` notifications. The kinds with the most lose their oldest first, so that a flood of one kind
-/// cannot remove the others.
-fn trim(
-    tx: &mut Transaction<'_, impl View>,
-    user: UserId,
-    summary: &mut Summary,
-    kept: usize,
-) -> Result<(), Fault> {
-    let mut all = query::stored(&tx.db, user)?;
-    let mut newer = BTreeMap::new();
-    let mut rank = |kind: Kind| {
-        *newer
-            .entry(kind as u64)
-            .and_modify(|it| *it += 1)
-            .or_insert(0)
-    };
-    let ranks: BTreeMap<_, u64> = all
-        .iter()
-        .map(|(it, _)| (it.id, rank(it.topic.kind)))
-        .collect();
-    all.sort_by_key(|(it, _)| ranks[&it.id]);
-    for (old, is_read) in all.into_iter().skip(kept) {
-        if is_read {
-            let id = Newest(old.id);
-            tx.db.delete(&key::ReadNotification { user, id });
-        } else {
-            tx.db.delete(&old.topic.key(user));
-        }
-        summary.trimmed = summary.trimmed.max(old.sequence);
-    }
-    summary.count = kept as u64;
-    Ok(())
 }
 
 impl ReadNotifications {

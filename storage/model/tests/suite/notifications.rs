@@ -1,4 +1,6 @@
 //! Notifications: samples, script syntax, and the bounds that are too high for a script.
+mod floods;
+
 use model::engine::command::{Operation, Reply};
 use model::engine::memory::Memory;
 use model::engine::{key, level, record};

@@ -5,9 +5,9 @@ use model::engine::level;
 use model::engine::record::Record as _;
 use model::id::{UserId, VideoId};
 use model::social::message::SendMessage;
-use model::social::notification::{self, Kind};
+use model::social::notification::{self, KEPT, Kind, STORED_MAX};
 use model::social::post_alert::SetAlerts;
-use model::social::post_alert::announcement::{Announcement, QUEUED_MAX};
+use model::social::post_alert::announcement::{Announcement, INTERVAL_MS, QUEUED_MAX};
 use model::social::post_alert::delivery::{self, STEP_MAX, SendAlerts};
 use model::social::push::{Lane, PushBounds, PushEntry, Subject};
 use model::social::relation::Follow;
@@ -220,4 +220,21 @@ fn alerts_and_messages_are_pushed_from_separate_queues() {
     assert_eq!(lengths(&world), [1, 2]);
     world.run("", crate::push::settle(Lane::Alerts, 9, Vec::new()));
     assert_eq!(lengths(&world), [1, 0]);
+}
+
+#[test]
+fn the_inboxes_of_subscribers_overflow_at_different_videos() {
+    let (mut world, _, fans) = start(20);
+    let mut overflows = Vec::new();
+    for number in 0..=STORED_MAX {
+        world.now += INTERVAL_MS;
+        world.publish("ann", &number.to_string());
+        world.run("", next_step(&world).unwrap().into());
+        let summary = |fan: &UserId| notification::settings(&world.memory, *fan).unwrap();
+        let summaries = fans.iter().map(summary);
+        let trimmed = summaries.filter(|it| it.trimmed > 0 && it.count == KEPT as u64);
+        overflows.push(trimmed.count());
+    }
+    assert_eq!(overflows.iter().sum::<usize>(), fans.len());
+    assert!(overflows.iter().all(|it| *it <= 4), "{overflows:?}");
 }

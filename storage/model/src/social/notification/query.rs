@@ -102,6 +102,12 @@ pub fn unread_count(view: &impl View, user: UserId) -> Result<u64, Fault> {
     Ok(count)
 }
 
+/// Returns the highest id that `user` has marked as read, or zero.
+pub fn last_read(view: &impl View, user: UserId) -> Result<u64, Fault> {
+    let latest = view.list::<key::ReadNotification>(user, None).next();
+    Ok(latest.transpose()?.map_or(0, |(_, group)| group.id))
+}
+
 /// Returns the settings of `user`, and how many notifications are stored.
 pub fn settings(view: &impl View, user: UserId) -> Result<Summary, Fault> {
     let summary = view.read(&key::NotificationSummary { user })?;
