@@ -2,6 +2,7 @@
 //! VAPID key (RFC 8292).
 mod encryption;
 pub(crate) mod job;
+mod limit;
 mod sender;
 
 use api_common::http::outgoing::is_public;

@@ -1,20 +1,16 @@
 //! Alerts for new posts.
-use std::time::Duration;
-
-use api_common::options::Options;
-use axum::http::{StatusCode, Uri};
 use jobs::{Job, Progress};
 use model::engine::level;
 use reqwest::multipart::{Form, Part};
 use serde_json::{Value, json};
-use tokio::sync::mpsc;
 
+use super::push::{PushService, pass_delay};
 use super::site::set;
 use super::{Api, id, start};
 use crate::support::clip::H264;
-use crate::support::node::{Cluster, TIMEOUT, options};
+use crate::support::node::{Cluster, TIMEOUT};
 
-fn job(cluster: &Cluster, name: &str) -> Box<dyn Job> {
+pub(super) fn job(cluster: &Cluster, name: &str) -> Box<dyn Job> {
     let mut jobs = api::background::jobs(&cluster.first().app, 0).into_iter();
     let found = jobs.find(|it| format!("{:?}", it.spec()).contains(&format!("{name:?}")));
     found.unwrap()
@@ -174,39 +170,16 @@ async fn alerts_wait_for_the_upgrade() {
     anna.send(route, json!({"likes": false})).await.is(200);
 }
 
-/// Starts a push service. Returns its origin, and the paths that it receives.
-async fn push_service() -> (String, mpsc::Receiver<String>) {
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let origin = format!("http://{}", listener.local_addr().unwrap());
-    let (sender, receiver) = mpsc::channel(8);
-    let router = axum::Router::new().fallback(move |uri: Uri| async move {
-        sender.send(uri.path().to_owned()).await.unwrap();
-        StatusCode::CREATED
-    });
-    tokio::spawn(axum::serve(listener, router).into_future());
-    (origin, receiver)
-}
-
 #[tokio::test]
 async fn a_message_is_pushed_without_waiting_for_earlier_alerts() {
-    let (origin, mut received) = push_service().await;
-    let options = Options {
-        push_trusted_origins: vec![origin.clone()],
-        ..options()
-    };
-    let cluster = Cluster::with(1, options).await;
+    let (cluster, mut service) = PushService::start().await;
     let guest = Api::new(cluster.client());
     let anna = guest.register("anna").await;
     let fan = guest.subscriber("fan", &anna).await;
     let peer = guest.register("peer").await;
     peer.run(format!("PUT /users/{}/follow", anna.id())).await;
-    let point = &guest.get("/site").await["push_public_key"];
-    for (user, path) in [(&fan, "alert"), (&peer, "message")] {
-        let keys = json!({"p256dh": point, "auth": "A".repeat(22)});
-        let body = json!({"endpoint": format!("{origin}/{path}"), "keys": keys});
-        let subscribed = user.send("POST /me/push-subscriptions", body).await;
-        assert!(subscribed.status.is_success(), "{}", subscribed.text);
-    }
+    service.subscribe(&fan, "alert").await;
+    service.subscribe(&peer, "message").await;
     anna.publish("news").await;
     deliver(&cluster).await;
     let route = format!("POST /conversations/{}/messages", peer.id());
@@ -217,13 +190,10 @@ async fn a_message_is_pushed_without_waiting_for_earlier_alerts() {
     for (job, _) in &mut jobs {
         job.work().await.unwrap();
     }
-    // Only what stays unread for 10 s is pushed.
-    tokio::time::pause();
-    tokio::time::advance(Duration::from_secs(10)).await;
-    tokio::time::resume();
+    pass_delay().await;
     for (job, path) in &mut jobs {
         job.work().await.unwrap();
-        let pushed = tokio::time::timeout(TIMEOUT, received.recv()).await;
+        let pushed = tokio::time::timeout(TIMEOUT, service.received.recv()).await;
         assert_eq!(pushed.unwrap().unwrap(), *path);
     }
 }

@@ -20,9 +20,10 @@ use model::id::UserId;
 use model::moderation::action::Measure;
 use model::privacy::visibility::Role;
 use model::social::group;
-use model::social::notification::{self, NotificationItem};
+use model::social::notification::{self, Kind, NotificationItem};
 use model::social::push::{self, Lane, PushEntry, SETTLED_MAX, SettlePushes, Subject};
-use model::video::remix;
+use model::video::media::{Media, Status};
+use model::video::{VideoItem, remix};
 use raft::interface::Consistency;
 use raft::replica::Replica;
 use serde::Serialize;
@@ -31,6 +32,7 @@ use tokio::task::{self, JoinSet};
 use tokio::time::Instant;
 
 use crate::notify::push::VapidKey;
+use crate::notify::push::limit::Limit;
 use crate::notify::push::sender::Sender;
 
 /// How long something must stay unread. A user who has the app open reads it earlier.
@@ -59,12 +61,16 @@ pub(crate) struct Push {
     next: u64,
     /// By user and tag: the end of the queue at the last push, which covered all entries up to there.
     covered: HashMap<(UserId, String), u64>,
+    limit: Limit<(UserId, Category)>,
     /// A task returns its subscription if that is dead.
     tasks: JoinSet<Option<(UserId, String)>>,
     /// The number of each task's entry.
     numbers: HashMap<task::Id, u64>,
     gone: Vec<(UserId, String)>,
 }
+
+/// The notifications that share a [`Limit`]: their kind, and a name for the rarer news within it.
+type Category = (u8, Option<&'static str>);
 
 /// What the device receives; see `docs/guides/push.md`.
 #[derive(Serialize)]
@@ -87,6 +93,9 @@ pub(super) struct Payload {
     url: String,
     /// A later message with the same tag replaces this one.
     pub(super) tag: String,
+    /// `None` if it is not limited.
+    #[serde(skip)]
+    category: Option<Category>,
 }
 
 impl Job for Push {
@@ -148,6 +157,7 @@ impl Push {
             due: 0,
             next: 0,
             covered: HashMap::new(),
+            limit: Limit::new(),
             tasks: JoinSet::new(),
             numbers: HashMap::new(),
             gone: Vec::new(),
@@ -185,6 +195,13 @@ impl Push {
                 let Some(payload) = payload(view, user, entry)? else {
                     continue;
                 };
+                if let Some(category) = payload.category {
+                    let last_read = notification::last_read(view, user)?;
+                    let now = Instant::now().into_std();
+                    if !self.limit.admits((user, category), last_read, now) {
+                        continue;
+                    }
+                }
                 self.covered.insert((user, tag), end);
                 for subscription in push::subscriptions(view, user)? {
                     let task = sender.send(user, subscription, &payload);
@@ -216,20 +233,32 @@ fn tag(entry: PushEntry) -> String {
 fn remix_kind(item: &NotificationItem, user: UserId) -> Option<remix::Kind> {
     let remix = item.video.as_ref()?.remix.as_ref()?;
     let (_, source_author) = remix.source.as_ref()?;
-    let is_reported = item.kind == notification::Kind::Mention
+    let is_reported = item.kind == Kind::Mention
         && item.comment.is_none()
         && source_author.id == user
         && remix.kind != remix::Kind::Sound;
     is_reported.then_some(remix.kind)
 }
 
+/// Returns `None` for an alert, which the user must not miss, and which the model repeats at a limited rate.
+fn category(item: &NotificationItem, user: UserId) -> Option<Category> {
+    let has_problem = |it: &VideoItem| {
+        let is_undecided = it.media.as_ref().is_some_and(Media::is_undecided);
+        matches!(it.status(), Status::Failed(_)) || it.access.is_source_unavailable || is_undecided
+    };
+    let variant = match item.kind {
+        Kind::Alert => return None,
+        Kind::Moderation => item.measure.map(Measure::name),
+        Kind::Mention if item.comment.is_some() => Some("comment"),
+        Kind::Mention => remix_kind(item, user).map(remix::Kind::name),
+        Kind::Upload if item.video.as_ref().is_some_and(has_problem) => Some("problem"),
+        _ => None,
+    };
+    Some((item.kind as u8, variant))
+}
+
 /// Returns what to push to `user` for an entry; `None` if it has been read or is no longer visible.
 fn payload(view: &SharedView, user: UserId, entry: PushEntry) -> Result<Option<Payload>> {
-    let cut = |text: &str| -> String { text.chars().take(CHARACTERS_MAX).collect() };
-    let name = |it: &Profile| match it.display_name.as_str() {
-        "" => cut(&it.name),
-        name => cut(name),
-    };
     Ok(match entry.subject {
         Subject::Message { from, id } => {
             let peer = peer(entry, from);
@@ -248,42 +277,56 @@ fn payload(view: &SharedView, user: UserId, entry: PushEntry) -> Result<Option<P
                 text: cut(&message.text),
                 url: format!("/#/messages/{peer}"),
                 tag: tag(entry),
+                category: None,
             })
         }
         Subject::Notification { id } => {
             let unread = notification::get(view, user, id)?.filter(|it| !it.is_read);
-            unread.map(|it| {
-                let url = match (&it.video, &it.comment) {
-                    (Some(video), Some(comment)) => {
-                        let key = url::key(video).map(|it| format!("&key={it}"));
-                        format!(
-                            "/#/video/{}?comment={}{}",
-                            video.id,
-                            comment.id,
-                            key.unwrap_or_default()
-                        )
-                    }
-                    (Some(video), None) if it.kind == notification::Kind::Post => {
-                        format!("/#/video/{}", video.id)
-                    }
-                    _ => "/#/inbox".to_owned(),
-                };
-                let remix_kind = remix_kind(&it, user).map(remix::Kind::name);
-                let comment = it.comment.map(|it| it.text);
-                let title = it.video.map(|it| it.title);
-                Payload {
-                    kind: it.alert.map_or(it.kind.name(), Alert::name),
-                    actor_name: it.actor.as_ref().map(name),
-                    group_name: None,
-                    actor_count: Some(it.actor_count),
-                    action_kind: it.measure.map(Measure::name),
-                    role: it.measure.and_then(Measure::role).map(Role::name),
-                    remix_kind,
-                    text: cut(&comment.or(title).unwrap_or_default()),
-                    url,
-                    tag: tag(entry),
-                }
-            })
+            unread.map(|it| notification_payload(it, user, tag(entry)))
         }
     })
+}
+
+fn notification_payload(item: NotificationItem, user: UserId, tag: String) -> Payload {
+    let url = match (&item.video, &item.comment) {
+        (Some(video), Some(comment)) => {
+            let key = url::key(video).map(|it| format!("&key={it}"));
+            format!(
+                "/#/video/{}?comment={}{}",
+                video.id,
+                comment.id,
+                key.unwrap_or_default()
+            )
+        }
+        (Some(video), None) if item.kind == Kind::Post => format!("/#/video/{}", video.id),
+        _ => "/#/inbox".to_owned(),
+    };
+    let category = category(&item, user);
+    let remix_kind = remix_kind(&item, user).map(remix::Kind::name);
+    let comment = item.comment.map(|it| it.text);
+    let title = item.video.map(|it| it.title);
+    Payload {
+        kind: item.alert.map_or(item.kind.name(), Alert::name),
+        actor_name: item.actor.as_ref().map(name),
+        group_name: None,
+        actor_count: Some(item.actor_count),
+        action_kind: item.measure.map(Measure::name),
+        role: item.measure.and_then(Measure::role).map(Role::name),
+        remix_kind,
+        text: cut(&comment.or(title).unwrap_or_default()),
+        url,
+        tag,
+        category,
+    }
+}
+
+fn cut(text: &str) -> String {
+    text.chars().take(CHARACTERS_MAX).collect()
+}
+
+fn name(user: &Profile) -> String {
+    match user.display_name.as_str() {
+        "" => cut(&user.name),
+        name => cut(name),
+    }
 }
