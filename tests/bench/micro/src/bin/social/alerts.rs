@@ -19,7 +19,7 @@ use super::{compare, cpu_time, median};
 
 /// The numbers of subscribers of users 0 and 1.
 const SUBSCRIBERS: [usize; 2] = [10, 10_000];
-/// With this many videos, each subscriber's list of notifications overflows once, and all do so for the same video.
+/// With this many videos, each subscriber's list of notifications overflows.
 const VIDEOS: usize = 130;
 
 pub(super) fn print(filler: &mut Filler) -> Result<()> {
