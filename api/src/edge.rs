@@ -1,12 +1,13 @@
 //! Finds the nearest node for a client, for `/edge/nearest` and the `X-Yin-Nearest` header.
 //!
 //! [`Edge`] holds the inputs: the cluster's nodes, and measured latencies between them and clients. `estimate`
-//! derives a client's latency to each node.
+//! derives a client's latency to each node, and `ranking` chooses the nodes that it learns of.
 pub(crate) mod estimate;
 pub(crate) mod handshake;
 pub(crate) mod hint;
 pub mod measurements;
 pub mod nodes;
+pub(crate) mod ranking;
 mod recent_table;
 
 use std::collections::BTreeMap;

@@ -32,10 +32,11 @@ pub use crate::service::account::login::attempts as login_attempts;
 pub use crate::service::account::login::oidc::provider::{OidcOptions, OidcProvider};
 pub use crate::service::account::login::settings::LoginSupport;
 pub use crate::service::account::{codes, names};
-pub use crate::service::app::{ApiMemory, App, Load, NodeParts};
+pub use crate::service::app::{ApiMemory, App, NodeParts};
 pub use crate::service::call::role::service_token;
 pub use crate::service::discovery::search;
 pub use crate::service::health::{Health, Readiness, ReadyFor, knows_lag, staleness};
+pub use crate::service::load::{Load, LoadMeter};
 pub use crate::service::video::views;
 pub use crate::service::{import, operator};
 

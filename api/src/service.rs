@@ -13,6 +13,7 @@ pub(crate) mod identity;
 pub mod import;
 pub(crate) mod listeners;
 pub(crate) mod live_options;
+pub(crate) mod load;
 pub(crate) mod message;
 pub mod operator;
 pub(crate) mod reasons;

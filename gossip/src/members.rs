@@ -23,7 +23,7 @@ pub struct NodeReport {
     pub version: String,
     /// Index of the last applied log entry.
     pub applied: u64,
-    /// Requests in flight.
+    /// Requests in flight, plus video requests per second.
     pub load: u32,
     /// Free bytes on the data disk.
     pub disk_free_bytes: u64,

@@ -142,6 +142,7 @@ impl ChatQuery {
         let Some(_place) = app.poll_slots.slot(call.origin.client) else {
             return Ok(Vec::new());
         };
+        let _waiting = app.parts.load.wait();
         let poll = app
             .listeners
             .listen(&app.parts.replica, self.user, Some(self.peer));

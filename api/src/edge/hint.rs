@@ -17,6 +17,9 @@ pub(crate) const NEAREST_HEADER: HeaderName = HeaderName::from_static("x-yin-nea
 /// changes the node pays one round trip more for its next read, so less is not worth it.
 pub(crate) const MARGIN: Duration = Duration::from_millis(20);
 
+/// Loads that differ by less are equal, however small they are.
+const LOAD_MARGIN: u32 = 16;
+
 /// How often the hint for a client is computed again.
 const DECIDED_FOR: Duration = Duration::from_secs(10);
 /// Clients whose hints are remembered: some 10 MB (calculated).
@@ -63,7 +66,7 @@ impl ClientHints {
 ///
 /// Only what is certain counts: the shortest possible way to this node, and the longest one to the others.
 /// `last` is the choice before. It stays while it has at least half of the advantage that a new choice needs,
-/// so that the hint does not alternate.
+/// so that the hint does not alternate. A node is skipped while one that is about as near has much less load.
 pub(crate) fn choose(
     last: Option<NodeId>,
     me: NodeId,
@@ -76,8 +79,15 @@ pub(crate) fn choose(
     let others = nodes
         .serving(lag_max)
         .filter(|other| other.id != me && Some(&other.node.url) != own_url)
-        .filter_map(|other| Some((estimates.get(&other.id)?.longest, other.id)));
-    let others: Vec<(Duration, NodeId)> = others.collect();
+        .filter_map(|other| Some((estimates.get(&other.id)?.longest, other)));
+    let others: Vec<_> = others.collect();
+    let nearest = others.iter().map(|(time, _)| *time).min()?;
+    let near = others.iter().filter(|(time, _)| *time < nearest + MARGIN);
+    let least = near.map(|(_, other)| other.node.load).min()?;
+    let others = others
+        .iter()
+        .filter(|(_, other)| !is_crowded(other.node.load, least));
+    let others: Vec<_> = others.map(|(time, other)| (*time, other.id)).collect();
     let &(nearest, node) = others.iter().min()?;
     let last = others.iter().find(|(_, node)| Some(*node) == last);
     if let Some(&(time, last)) = last
@@ -87,6 +97,11 @@ pub(crate) fn choose(
         return Some(last);
     }
     is_nearer(nearest, here, MARGIN, 4).then_some(node)
+}
+
+/// Returns whether clients should avoid a node with this `load`, if one with the load `least` is about as near.
+pub(crate) fn is_crowded(load: u32, least: u32) -> bool {
+    load >= least.saturating_mul(2).saturating_add(LOAD_MARGIN)
 }
 
 /// Returns whether one round trip is shorter than another by `margin`, and by a fraction of it. `part`: 4 is a quarter.
@@ -142,6 +157,19 @@ mod tests {
         let second = nodes.nodes.get_mut(&NodeId(2)).unwrap();
         second.availability = Availability::Unready;
         assert_eq!(choice(&nodes), None);
+    }
+
+    #[test]
+    fn of_two_near_nodes_the_one_with_room_is_named() {
+        let times = [(1, 80), (2, 5), (3, 9)];
+        let estimates = times.map(|(id, millis)| (NodeId(id), exactly(millis)));
+        let estimates = BTreeMap::from(estimates);
+        let mut nodes = map(&[(1, &[]), (2, &[]), (3, &[])]);
+        for (load, named) in [(15, 2), (16, 3)] {
+            nodes.nodes.get_mut(&NodeId(2)).unwrap().load = load;
+            let choice = choose(Some(NodeId(2)), NodeId(1), &estimates, &nodes, 100);
+            assert_eq!(choice, Some(NodeId(named)));
+        }
     }
 
     #[test]

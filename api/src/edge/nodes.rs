@@ -27,7 +27,7 @@ pub struct EdgeNode {
     pub availability: Availability,
     /// Index of the last applied log entry.
     pub applied: u64,
-    /// Requests in flight.
+    /// See [`crate::LoadMeter`].
     pub load: u32,
     /// Smoothed round trips from this node to others.
     pub round_trips: BTreeMap<NodeId, Duration>,
@@ -118,13 +118,16 @@ impl NodeMap {
         })
     }
 
-    /// Returns the members that this node cannot reach. Their `lag` has no meaning.
+    /// Returns all members whose URLs may be given to clients. Their `lag` has no meaning.
+    pub(crate) fn offered(&self) -> impl Iterator<Item = ServingNode<'_>> {
+        let offered = self.nodes.iter().filter(|(_, node)| node.is_offered());
+        offered.map(|(&id, node)| ServingNode { id, node, lag: 0 })
+    }
+
+    /// Returns those of [`Self::offered`] that this node cannot reach.
     pub(crate) fn unreachable(&self) -> impl Iterator<Item = ServingNode<'_>> {
-        let all = self
-            .nodes
-            .iter()
-            .map(|(&id, node)| ServingNode { id, node, lag: 0 });
-        all.filter(|it| it.node.availability == Availability::Gone && it.node.is_offered())
+        self.offered()
+            .filter(|it| it.node.availability == Availability::Gone)
     }
 
     /// Returns the round trip between two nodes, if one of them has measured it.
@@ -157,18 +160,6 @@ impl NodeMap {
         }
     }
 
-    /// Returns the addresses of the other members, for a client that reached this one at `own`. Addresses
-    /// that the client cannot use are omitted. Unreachable members come last: this node may be the one that is cut off.
-    pub(crate) fn others(&self, own: &str) -> Vec<String> {
-        let is_usable = self.usable_from(own);
-        let nodes = self.living().chain(self.unreachable().map(|it| it.node));
-        let usable = nodes.filter(|node| is_usable(node) && node.is_offered());
-        // Several nodes can share an address.
-        let mut seen = BTreeSet::from([canonical(own)]);
-        let others = usable.filter(|node| seen.insert(canonical(&node.url)));
-        others.map(|node| node.url.clone()).collect()
-    }
-
     /// Returns the nodes that a client calls `name`: an id or an address.
     pub(crate) fn named(&self, name: &str) -> Vec<NodeId> {
         if let Ok(id) = name.parse() {
@@ -192,7 +183,7 @@ impl NodeMap {
 
 /// Returns the form in which URLs are compared; `None` if `url` is invalid. It has a host in lower case without a final
 /// dot, no default port, no trailing slash, and `localhost` for each usual name of the loopback interface.
-fn canonical(url: &str) -> Option<Url> {
+pub(super) fn canonical(url: &str) -> Option<Url> {
     let mut url = Url::parse(url.trim_end_matches('/')).ok()?;
     let host = match url.host_str()?.trim_end_matches('.') {
         "127.0.0.1" | "[::1]" | "0.0.0.0" | "[::]" => LOCALHOST,
@@ -217,6 +208,21 @@ pub(crate) mod tests {
     use std::iter::repeat;
 
     use super::*;
+    use crate::edge::ranking::Ranking;
+
+    impl NodeMap {
+        /// Returns what the page names that a client has requested at `own`.
+        fn others(&self, own: &str) -> Vec<String> {
+            let ranking = Ranking {
+                nodes: self,
+                me: NodeId(0),
+                estimates: &BTreeMap::new(),
+                is_cut_off: false,
+                seed: 0,
+            };
+            ranking.offer(own, usize::MAX, 100).urls
+        }
+    }
 
     pub(crate) fn serving_node(round_trips: BTreeMap<NodeId, Duration>) -> EdgeNode {
         EdgeNode {
@@ -397,7 +403,9 @@ pub(crate) mod tests {
                 "https://one.example http://127.0.0.1:4",
             ),
         ] {
-            assert_eq!(map.others(own).join(" "), others, "{own}");
+            let mut named = map.others(own);
+            named.sort_by(|one, other| other.cmp(one));
+            assert_eq!(named.join(" "), others, "{own}");
         }
     }
 

@@ -15,6 +15,7 @@ use model::video::{VideoItem, details};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::json;
 
+use crate::pages::offer::other_nodes;
 use crate::pages::page::{Content, policy_sources};
 use crate::pages::share::{author_name, document, find_video, label, measures};
 use crate::service::app::App;
@@ -36,8 +37,7 @@ pub(crate) async fn page(State(app): State<App>, head: Parts) -> Response {
         let (reader, item) = find_embeddable(&call, &head.uri.to_string()).await?;
         let reached = BaseUrl::of_request(&head.uri, &head.headers, &call.origin);
         let reached = reached.as_ref().map_or("", BaseUrl::as_str);
-        let mut fallbacks = app.parts.edge.nodes().others(reached);
-        fallbacks.truncate(FALLBACKS_MAX);
+        let fallbacks = other_nodes(&app, &head, &call.origin, reached, FALLBACKS_MAX).urls;
         let own = [call.base().as_str(), call.site().as_str()];
         let urls = own.into_iter().chain(fallbacks.iter().map(String::as_str));
         let hosts = format!("'self'{}", policy_sources(urls, reached));
@@ -162,11 +162,11 @@ fn is_own(call: &Call, address: &str) -> bool {
         return address.starts_with('/') && !address.starts_with("//");
     };
     let site = call.site().as_str();
-    let mut bases = call.app.parts.edge.nodes().others(site);
-    bases.push(site.to_owned());
-    let mut paths = bases
-        .iter()
-        .filter_map(|base| rest.strip_prefix(base.split_once("://")?.1));
+    let nodes = call.app.parts.edge.nodes();
+    let is_usable = nodes.usable_from(site);
+    let usable = nodes.offered().filter(|it| is_usable(it.node));
+    let bases = usable.map(|it| it.node.url.as_str()).chain([site]);
+    let mut paths = bases.filter_map(|base| rest.strip_prefix(base.split_once("://")?.1));
     paths.any(|path| path.starts_with('/'))
 }
 

@@ -23,6 +23,7 @@ use rust_embed::Embed;
 use sha2::{Digest, Sha256};
 
 use crate::edge::nodes::check_url;
+use crate::pages::offer::other_nodes;
 use crate::service::app::App;
 use crate::service::identity::Identity;
 
@@ -32,6 +33,9 @@ struct WebFiles;
 
 /// Files that have no URL of their own. `boot.js` is inlined in the page.
 const NOT_SERVED: [&str; 4] = ["README.md", "boot.js", "index.html", "types.d.ts"];
+
+/// How many other nodes the page and its policy name. This also bounds the app's attempts at failover.
+const NODES_MAX: usize = 8;
 
 const CHARSET: &str = r#"<meta charset="utf-8">"#;
 
@@ -107,6 +111,8 @@ pub(crate) struct Content {
     pub(crate) body: Option<String>,
     /// Search engines must not index the page.
     pub(crate) is_unlisted: bool,
+    /// The browser keeps the page for a later outage, when the loads of the nodes will be different.
+    pub(crate) is_copy: bool,
 }
 
 impl Content {
@@ -210,8 +216,10 @@ pub(crate) fn render(
 pub(crate) async fn release(State(app): State<App>, head: Parts) -> HandlerResult {
     let page = Page::current()?;
     let site = Identity::of(&app).await?;
-    let mut content = Content::default();
-    content.meta("yin-copy", "");
+    let content = Content {
+        is_copy: true,
+        ..Content::default()
+    };
     let (html, policy) = complete(&page, &app, &head, Some("./"), &site, content);
     let files = WebFiles::iter().filter(|name| !NOT_SERVED.contains(&&**name));
     let release = serde_json::json!({
@@ -241,8 +249,13 @@ fn complete(
     let me = map.nodes.get(&app.parts.node);
     let me = me.filter(|me| me.has_origin_of(reached) && check_url(&me.url).is_ok());
     let own_url = me.map_or("", |me| &me.url);
-    let mut nodes = own.as_ref().map_or_else(Vec::new, |_| map.others(reached));
-    nodes.retain(|url| url != own_url);
+    let offer = other_nodes(app, head, &origin, reached, NODES_MAX);
+    let nodes = offer.urls;
+    if content.is_copy {
+        content.meta("yin-copy", "");
+    } else if offer.is_first_better {
+        content.meta("yin-node", &nodes[0]);
+    }
     // Without a public URL, links repeat the request's host, which a proxy may have replaced.
     let alias = match app.parsed.public {
         Some(_) => own_url,

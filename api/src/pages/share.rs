@@ -100,8 +100,8 @@ pub(crate) async fn video(State(app): State<App>, head: Parts) -> HandlerResult 
             title: Some(labelled_title(&item)),
             description: Some(description.clone()),
             tags: Vec::from_iter(first_video(&app, &urls, &item)),
-            body: None,
             is_unlisted: !reach::is_listed(&reader.view, &item)?,
+            ..Content::default()
         };
         content.property("type", "video.other");
         content.url(&url::video_page(call.site(), &item));

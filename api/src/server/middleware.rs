@@ -85,6 +85,9 @@ where
         let is = |tag| info.route.is_some_and(|route| route.is(tag));
         let in_flight = (!is(Tag::Events)).then(|| app.parts.load.enter());
         let kind = if is(Tag::Media) {
+            if request.uri().path().starts_with("/media/video/") {
+                app.parts.load.count_video_request();
+            }
             RequestKind::Download
         } else if is(Tag::Events) {
             RequestKind::EventStream

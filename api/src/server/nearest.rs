@@ -7,6 +7,7 @@ use api_common::http::base_url::BaseUrl;
 use api_common::http::error::{ApiError, Code, HandlerResult};
 use api_common::http::route::Route;
 use api_common::options::READY_LAG_ENTRIES_MAX;
+use api_common::runtime;
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse, Response};
 use http::header::{CACHE_CONTROL, LOCATION};
@@ -18,15 +19,16 @@ use serde::Serialize;
 use crate::douyin::call::respond;
 use crate::douyin::params::Params;
 use crate::edge::ClientLocation;
-use crate::edge::estimate::{Estimate, EstimateSource};
+use crate::edge::estimate::EstimateSource;
 use crate::edge::nodes::{Availability, ServingNode};
+use crate::edge::ranking::Ranking;
 use crate::service::app::App;
 use crate::service::call::Call;
 
 /// How many nodes are named, unless the client requests another number.
 const LIMIT: u64 = 3;
-/// Round trips that differ by less are the same, so a client need not move for them.
-const SAME: Duration = Duration::from_millis(2);
+/// A higher limit counts as this.
+const LIMIT_MAX: usize = 16;
 /// A node that cannot confirm that its state is this recent counts as cut off.
 const STALENESS_MAX: Duration = Duration::from_secs(2);
 /// This word in the query marks a client that was redirected, so that it is not sent any further.
@@ -37,13 +39,15 @@ struct NearestNodes<'a> {
     nodes: Vec<NearestNode<'a>>,
     /// This node reaches no quorum, so it cannot tell which nodes work.
     cut_off: bool,
+    /// That of this node, which the list may omit.
+    load: u32,
 }
 
 /// One node in the response.
 #[derive(Serialize)]
 struct NearestNode<'a> {
     node: NodeId,
-    url: &'a str,
+    url: String,
     zone: &'a str,
     /// `None` if nothing is known.
     round_trip_ms: Option<f64>,
@@ -58,13 +62,9 @@ pub(crate) async fn nearest(State(app): State<App>, request: Request) -> Handler
     let (head, _) = request.into_parts();
     let mut call = Call::of_head(&app, &head)?;
     call.take_slot()?;
-    let limit = match Params::of_query(head.uri.query())?.number("limit")? {
-        Some(0) => {
-            let reason = "limit must be at least 1";
-            return Err(ApiError::new(Code::NumberInvalid, reason));
-        }
-        limit => usize::try_from(limit.unwrap_or(LIMIT)).unwrap_or(usize::MAX),
-    };
+    let params = Params::of_query(head.uri.query())?;
+    let limit = limit(&params)?;
+    let among = params.text("among")?;
     let timeout = Duration::from_millis(app.options().ready_timeout_ms);
     let replica = &app.parts.replica;
     let timeout = replica.optional_wait(timeout);
@@ -81,48 +81,64 @@ pub(crate) async fn nearest(State(app): State<App>, request: Request) -> Handler
     let is_usable = |found: &ServingNode<'_>| is_open(found.node);
     let serving = nodes.serving(READY_LAG_ENTRIES_MAX);
     let serving = serving.chain(nodes.unreachable().filter(|_| cut_off));
+    let is_wanted = |found: &ServingNode<'_>| among.is_none_or(|urls| is_among(found, urls));
     // A client that cannot use the address of this node learns that it is right where it is.
-    let usable = serving.filter(|found| is_usable(found) || found.id == me);
-    let mut ranked: Vec<(ServingNode<'_>, Option<Estimate>)> = usable
-        .map(|found| (found, estimates.get(&found.id).copied()))
-        .collect();
-    ranked.sort_by_key(|(found, estimate)| rank(*found, *estimate, me));
+    let usable = serving.filter(|found| found.id == me || is_usable(found) && is_wanted(found));
+    let ranking = Ranking {
+        nodes: &nodes,
+        me,
+        estimates: &estimates,
+        is_cut_off: cut_off,
+        seed: u64::from_le_bytes(runtime::id(&*app.parts.random)),
+    };
+    let mut ranked = ranking.rank(usable);
     if cut_off {
         // The nodes that this one reaches are probably cut off with it.
-        ranked.sort_by_key(|(it, _)| (it.id == me, it.node.availability != Availability::Gone));
+        let is_reached = |found: ServingNode<'_>| found.node.availability != Availability::Gone;
+        ranked.sort_by_key(|it| (it.found.id == me, is_reached(it.found)));
     }
-    let named = ranked.into_iter().map(|(found, estimate)| NearestNode {
-        node: found.id,
-        url: if is_usable(&found) {
-            &found.node.url
-        } else {
-            own.as_str()
-        },
-        zone: &found.node.zone,
-        round_trip_ms: estimate.map(|estimate| millis(estimate.probable)),
-        source: estimate.map(|estimate| estimate.source),
-        lag_entries: (!cut_off).then_some(found.lag),
-        load: found.node.load,
-    });
+    let url_of = |found: ServingNode<'_>| match is_usable(&found) {
+        true => found.node.url.clone(),
+        false => own.as_str().to_owned(),
+    };
     // Several nodes can share an address, for example that of their zone.
     let mut urls = BTreeSet::new();
-    let named = named.filter(|node| urls.insert(node.url)).take(limit);
+    let mut selected = ranking.select(&ranked, limit, |found| urls.insert(url_of(found)));
+    selected.sort_unstable();
+    let named = selected.into_iter().map(|index| {
+        let found = ranked[index].found;
+        let estimate = estimates.get(&found.id);
+        NearestNode {
+            node: found.id,
+            url: url_of(found),
+            zone: &found.node.zone,
+            round_trip_ms: estimate.map(|estimate| millis(estimate.probable)),
+            source: estimate.map(|estimate| estimate.source),
+            lag_entries: (!cut_off).then_some(found.lag),
+            load: found.node.load,
+        }
+    });
     respond(&NearestNodes {
         nodes: named.collect(),
         cut_off,
+        load: nodes.nodes.get(&me).map_or(0, |node| node.load),
     })
 }
 
-/// Returns a key to sort by: nearest nodes first, of equally near ones this node, then the one with the
-/// fewest requests.
-fn rank(
-    found: ServingNode<'_>,
-    estimate: Option<Estimate>,
-    me: NodeId,
-) -> (u128, bool, u32, NodeId) {
-    let steps = estimate.map(|estimate| estimate.probable.as_micros() / SAME.as_micros());
-    let distance = steps.unwrap_or(u128::MAX);
-    (distance, found.id != me, found.node.load, found.id)
+fn limit(params: &Params) -> Result<usize, ApiError> {
+    match params.number("limit")?.unwrap_or(LIMIT) {
+        0 => {
+            let reason = "limit must be at least 1";
+            Err(ApiError::new(Code::NumberInvalid, reason))
+        }
+        limit => Ok(usize::try_from(limit).map_or(LIMIT_MAX, |it| it.min(LIMIT_MAX))),
+    }
+}
+
+/// Returns whether one of `urls`, which are separated by spaces, is that of the node.
+fn is_among(found: &ServingNode<'_>, urls: &str) -> bool {
+    urls.split(' ')
+        .any(|url| url.trim_end_matches('/') == found.node.url)
 }
 
 /// One digit behind the point is more than the estimate is worth.

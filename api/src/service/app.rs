@@ -2,7 +2,7 @@
 use std::net::IpAddr;
 use std::ops::Deref;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use api_common::http::address::Origin;
@@ -59,6 +59,7 @@ use crate::service::health::Health;
 use crate::service::listeners::Listeners;
 use crate::service::live_options;
 use crate::service::live_options::{LiveOptions, ParsedOptions};
+use crate::service::load::Load;
 use crate::service::operator::Operator;
 use crate::service::video::views::Views;
 
@@ -137,33 +138,6 @@ impl Default for ApiMemory {
             bodies_bytes: 256 << 20,
             fetch_bytes: 512 << 20,
         }
-    }
-}
-
-/// Counts the requests in flight, without event streams. Clones share the counter.
-#[derive(Clone, Debug, Default)]
-pub struct Load(Arc<AtomicU64>);
-
-impl Load {
-    /// Returns the number of requests whose response is incomplete.
-    #[must_use]
-    pub fn in_flight(&self) -> u64 {
-        self.0.load(Ordering::Relaxed)
-    }
-
-    pub(crate) fn enter(&self) -> InFlight {
-        self.0.fetch_add(1, Ordering::Relaxed);
-        InFlight(self.clone())
-    }
-}
-
-/// One request in flight.
-#[derive(Debug)]
-pub(crate) struct InFlight(Load);
-
-impl Drop for InFlight {
-    fn drop(&mut self) {
-        self.0.0.fetch_sub(1, Ordering::Relaxed);
     }
 }
 

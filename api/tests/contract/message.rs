@@ -295,10 +295,10 @@ async fn got(poll: JoinHandle<Vec<serde_json::Value>>) -> Vec<serde_json::Value>
     tokio::time::timeout(SOON, poll).await.unwrap().unwrap()
 }
 
-/// Waits until `count` requests are in flight. Only a waiting poll stays in flight.
+/// Waits until `count` requests are in flight. Only a waiting poll stays in flight, and it is no load.
 async fn until_in_flight(node: &Node, count: u64) {
     let reached = async {
-        while node.load.in_flight() != count {
+        while node.load.in_flight() != count || api::LoadMeter::default().measure(&node.load) > 0 {
             tokio::task::yield_now().await;
         }
     };

@@ -9,6 +9,7 @@ mod forms;
 mod hostile;
 mod https;
 mod idempotency;
+mod large_cluster;
 mod limits;
 mod lists;
 mod logins;

@@ -44,6 +44,7 @@ impl GossipReporter {
         let spec = Spec::every_node("report-to-gossip").every(REPORT_EVERY);
         let mut round_trips = BTreeMap::new();
         let mut age = 0;
+        let mut meter = api::LoadMeter::default();
         spec.run(move || {
             // They always change slightly, and each change reaches every node. So a longer list is updated less often.
             let current = self.round_trips();
@@ -52,15 +53,17 @@ impl GossipReporter {
                 round_trips = current;
                 age = 0;
             }
-            self.gossip.report(self.node_report(round_trips.clone()));
+            let load = meter.measure(&self.load);
+            self.gossip
+                .report(self.node_report(round_trips.clone(), load));
             std::future::ready(Ok(()))
         })
     }
 
-    fn node_report(&self, round_trips: BTreeMap<PeerId, Duration>) -> NodeReport {
+    fn node_report(&self, round_trips: BTreeMap<PeerId, Duration>, load: u32) -> NodeReport {
         let status = self.replica.status();
-        let load = u32::try_from(self.load.in_flight()).unwrap_or(u32::MAX);
-        metrics::gauge!("yin_http_in_flight").set(load);
+        let in_flight = u32::try_from(self.load.in_flight()).unwrap_or(u32::MAX);
+        metrics::gauge!("yin_http_in_flight").set(in_flight);
         NodeReport {
             http_url: self.http_url.clone(),
             http_url_source: url_source_name(self.url_source).to_owned(),

@@ -120,7 +120,7 @@ struct NodeOverview {
     /// How many log entries it has not applied that another node has. `None` for a dead node, and if this node is
     /// cut off.
     lag: Option<u64>,
-    /// Requests in flight.
+    /// Requests in flight, plus video requests per second.
     load: u32,
     disk_free_bytes: u64,
     /// Its requests in the last hour; `None` if it did not report them.
