@@ -9,8 +9,6 @@ const LAST_RESORT_MS: u64 = 60_000;
 const SNAPSHOT_TIMEOUT_MS: u64 = 600_000;
 /// Entries in one append; the log store's reader limits the bytes.
 const APPEND_ENTRIES_MAX: u64 = 1_024;
-/// A follower that lags by no more than this catches up from the log.
-const LAG_MAX: u64 = 100_000;
 /// Entries are purged in groups, because each purge costs a write.
 const PURGE_BATCH: u64 = 256;
 const CHANNEL: u64 = 4_096;
@@ -35,7 +33,6 @@ pub(crate) fn config(options: &Options) -> Result<Config, String> {
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: options.limits.keep_entries,
         purge_batch_size: PURGE_BATCH.min(options.limits.keep_entries.max(1)),
-        replication_lag_threshold: LAG_MAX.max(4 * options.limits.keep_entries),
         max_payload_entries: APPEND_ENTRIES_MAX,
         install_snapshot_timeout: SNAPSHOT_TIMEOUT_MS,
         api_channel_size: Some(CHANNEL),

@@ -170,7 +170,7 @@ impl Core {
             disk: DiskMonitor::default(),
         };
         let started = parts.clock.since_boot().as_nanos();
-        let sessions = SessionLeases::new(options.limits.lease, Arc::clone(&parts.clock), sessions);
+        let sessions = SessionLeases::new(&options.limits, Arc::clone(&parts.clock), sessions);
         Self {
             write_permits: Semaphore::new(options.limits.writes_max.min(Semaphore::MAX_PERMITS)),
             election_timer: Mutex::new(ElectionTimer::new(options.timing.clone(), parts.start)),

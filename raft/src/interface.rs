@@ -11,6 +11,7 @@ use model::id::NodeId;
 use model::time::Timestamp;
 use storage::state::SharedView;
 
+pub use crate::members::change::MembershipId;
 use crate::read::position::Position;
 
 /// A write request.
@@ -105,6 +106,8 @@ pub struct Status {
     pub applied_index: u64,
     pub snapshot_index: u64,
     pub purged_index: u64,
+    /// The version of `voters`, `learners` and `addresses`.
+    pub membership: MembershipId,
     pub voters: Vec<NodeId>,
     /// Whether joint consensus is in progress: `voters` then has both the old and the new voters.
     pub is_changing: bool,
@@ -146,6 +149,7 @@ impl Status {
             applied_index: 0,
             snapshot_index: 0,
             purged_index: 0,
+            membership: MembershipId::default(),
             voters: Vec::new(),
             is_changing: false,
             learners: Vec::new(),

@@ -1,4 +1,5 @@
 //! Cluster membership: membership changes, placement of voters and the leader, and health checks.
+pub(crate) mod change;
 pub(crate) mod health;
 pub mod leader_placement;
 pub(crate) mod maintenance;

@@ -50,6 +50,10 @@ pub(crate) mod service {
     pub(crate) const SNAPSHOT_KEPT: Service =
         service(24, TrafficClass::Urgent, "raft-snapshot-kept");
     pub(crate) const SNAPSHOT_REST: Service = service(25, TrafficClass::Bulk, "raft-snapshot-rest");
+    /// Like [`ADMIN`], with a precondition after the request. From feature level 15.
+    pub(crate) const ADMIN_IF: Service = service(26, TrafficClass::Forward, "raft-admin-if");
+    /// Asks a holder how long ago each of these sessions was read. From feature level 15.
+    pub(crate) const IDLE_SESSIONS: Service = service(27, TrafficClass::Bulk, "raft-idle-sessions");
 
     const fn service(number: u8, class: TrafficClass, name: &'static str) -> Service {
         Service {

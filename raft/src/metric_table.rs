@@ -20,10 +20,16 @@ pub fn describe() {
          returns from another node. Clients that stay on this node cause none"
     );
     describe_counter!(
+        "yin_raft_session_misses_total",
+        Unit::Count,
+        "A lower bound of the reads that queried the leader because this node had no room for their \
+         sessions. If it keeps rising, raise `memory_bytes`"
+    );
+    describe_counter!(
         "yin_raft_session_revocations_total",
         Unit::Count,
         "Session lease revocations that this leader sent to other nodes because clients moved \
-         away from them"
+         away from them, or to evict idle sessions"
     );
     describe_counter!(
         "yin_raft_lease_renewals_total",
@@ -181,6 +187,7 @@ fn begin() {
     counter!("yin_raft_leader_changes_total").absolute(0);
     counter!("yin_raft_lease_renewals_total").absolute(0);
     counter!("yin_raft_proposals_failed_total").absolute(0);
+    counter!("yin_raft_session_misses_total").absolute(0);
     counter!("yin_raft_session_revocations_total").absolute(0);
     counter!("yin_raft_session_rounds_total").absolute(0);
     counter!("yin_raft_slow_leaders_total").absolute(0);

@@ -58,6 +58,9 @@ impl Options {
     }
 }
 
+/// The memory for each of [`Limits::sessions_max`], in the tables of the leader and of a holder together.
+pub const SESSION_BYTES: usize = 210;
+
 /// The default thresholds of the leader's circuit breaker.
 pub const BREAKER_RULES: BreakerRules = BreakerRules::new(1_000, 20);
 
@@ -156,6 +159,8 @@ pub struct Limits {
     /// How long a leader waits for a node that may still serve a client's session. It must be the
     /// same on all nodes, because a leader also waits for the leases that its predecessor granted.
     pub lease: Duration,
+    /// The sessions that this node holds, and those of all nodes that it tracks as the leader. Nodes may differ.
+    pub sessions_max: usize,
 }
 
 impl Limits {
@@ -193,6 +198,7 @@ impl Default for Limits {
             events_waiting_max: 1_024,
             // Shorter than any election after a crash, so that the next leader need not wait.
             lease: Duration::from_secs(1),
+            sessions_max: 250_000,
         }
     }
 }

@@ -17,9 +17,10 @@ use transport::network::Handlers;
 use crate::core::{Core, Running};
 use crate::election::{self, leader_check};
 use crate::gauges;
-use crate::interface::{Consistency, Error, Proposal, Reading, Status, Written};
+use crate::interface::{Consistency, Error, MembershipId, Proposal, Reading, Status, Written};
 use crate::leader_breaker;
 use crate::leader_breaker::RequestOrigin;
+use crate::members::change::Change;
 use crate::members::health;
 use crate::members::member_survey::{self, Survey};
 use crate::members::membership;
@@ -107,6 +108,7 @@ impl Replica {
             tokio::spawn(session_lease::leader::run(Arc::clone(&core))),
             tokio::spawn(session_lease::member::run(Arc::clone(&core), requested)),
             tokio::spawn(session_lease::member::keep(Arc::clone(&core))),
+            tokio::spawn(core.until_stopped(session_lease::eviction::run(Arc::clone(&core)))),
             tokio::spawn(health::run(Arc::clone(&core))),
             tokio::spawn(core.until_stopped(member_survey::watch_learners(Arc::clone(&core)))),
             tokio::spawn(snapshot_schedule::run(Arc::clone(&core))),
@@ -247,6 +249,13 @@ impl Replica {
         session_lease::member::read_at_once(&self.shared.core, token)
     }
 
+    /// Returns whether many reads of the last 20 minutes queried the leader only because this node had reached
+    /// `Limits::sessions_max`.
+    #[must_use]
+    pub fn lacks_room_for_sessions(&self) -> bool {
+        self.shared.core.sessions.lacks_room()
+    }
+
     /// Returns the staleness bound of a response that is sent now from a view with this
     /// [`Reading::complete_until`]; `None` if it is unknown.
     ///
@@ -338,52 +347,59 @@ impl Replica {
         address: SocketAddr,
     ) -> BoxFuture<'_, Result<(), Error>> {
         let node = node.0;
-        self.change(Admin::AddLearner { node, address })
+        self.change(Admin::AddLearner { node, address }.into())
     }
 
     /// Makes exactly `voters` the voters, by joint consensus. They must be members already. Former voters
     /// become learners.
     ///
     /// # Errors
-    /// As [`Replica::add_learner`].
-    pub fn set_voters(&self, voters: BTreeSet<NodeId>) -> BoxFuture<'_, Result<(), Error>> {
+    /// As [`Replica::add_learner`]; also when the membership is not the one that this was `planned_from`.
+    pub fn set_voters(
+        &self,
+        voters: BTreeSet<NodeId>,
+        planned_from: MembershipId,
+    ) -> BoxFuture<'_, Result<(), Error>> {
         let voters = voters.into_iter().map(|node| node.0).collect();
-        self.change(Admin::SetVoters { voters })
+        self.change(Admin::SetVoters { voters }.planned(planned_from))
     }
 
     /// Removes a voter or learner from the cluster's membership.
     ///
     /// # Errors
-    /// As [`Replica::add_learner`].
-    pub fn remove(&self, node: NodeId) -> BoxFuture<'_, Result<(), Error>> {
-        self.change(Admin::Remove { node: node.0 })
+    /// As [`Replica::set_voters`].
+    pub fn remove(
+        &self,
+        node: NodeId,
+        planned_from: MembershipId,
+    ) -> BoxFuture<'_, Result<(), Error>> {
+        self.change(Admin::Remove { node: node.0 }.planned(planned_from))
     }
 
     /// Sets the address of a member.
     ///
     /// # Errors
-    /// As [`Replica::add_learner`].
+    /// As [`Replica::set_voters`].
     pub fn set_address(
         &self,
         node: NodeId,
         address: SocketAddr,
+        planned_from: MembershipId,
     ) -> BoxFuture<'_, Result<(), Error>> {
         let node = node.0;
-        self.change(Admin::SetAddress { node, address })
+        self.change(Admin::SetAddress { node, address }.planned(planned_from))
     }
 
     /// Makes `node` a member with this `address`. Does nothing if it is one already.
     ///
     /// # Errors
-    /// As [`Replica::add_learner`].
+    /// As [`Replica::add_learner`]; also when another request changes its address, or removes it, first.
     pub fn settle(&self, node: NodeId, address: SocketAddr) -> BoxFuture<'_, Result<(), Error>> {
-        Box::pin(async move {
-            match self.status().addresses.get(&node) {
-                Some(known) if *known == address => Ok(()),
-                Some(_) => self.set_address(node, address).await,
-                None => self.add_learner(node, address).await,
-            }
-        })
+        let known = self.status().addresses.get(&node).copied();
+        if known == Some(address) {
+            return Box::pin(async { Ok(()) });
+        }
+        self.change(Change::settle(node.0, known, address))
     }
 
     /// Hands leadership to `to`, or to the voter that has replicated most. Returns when another node leads.
@@ -392,7 +408,7 @@ impl Replica {
     /// As [`Replica::add_learner`].
     pub fn transfer_leader(&self, to: Option<NodeId>) -> BoxFuture<'_, Result<(), Error>> {
         let to = to.map(|node| node.0);
-        self.change(Admin::TransferLeader { to })
+        self.change(Admin::TransferLeader { to }.into())
     }
 
     /// Prepares a planned stop. Call it after the last client request, and after any transfer of leadership.
@@ -410,7 +426,7 @@ impl Replica {
     /// # Errors
     /// As [`Replica::add_learner`].
     pub fn accept_clocks(&self) -> BoxFuture<'_, Result<(), Error>> {
-        self.change(Admin::AcceptClocks)
+        self.change(Admin::AcceptClocks.into())
     }
 
     /// Returns the index of the last log entry that this node has applied.
@@ -476,7 +492,7 @@ impl Replica {
         })
     }
 
-    fn change(&self, admin: Admin) -> BoxFuture<'_, Result<(), Error>> {
-        Box::pin(membership::change(&self.shared.core, admin))
+    fn change(&self, change: Change) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(membership::change(&self.shared.core, change))
     }
 }

@@ -17,11 +17,12 @@ use transport::network::{
 use crate::codec;
 use crate::core::{Core, Raft};
 use crate::election::{self, leader_check};
+use crate::members::change::Change;
 use crate::members::membership;
 use crate::members::pacing;
 use crate::members::voter_check::{self, Voters};
 use crate::message::{
-    Admin, Appended, NodeInfo, ReadIndex, Revocation, SnapshotHead, SnapshotRest, SnapshotTaken,
+    Appended, NodeInfo, ReadIndex, Revocation, SnapshotHead, SnapshotRest, SnapshotTaken,
     StartAnnouncement, Transfer, Transferred, WireVoteRequest, WireVoteResponse, Write,
     decode_append, service,
 };
@@ -57,6 +58,7 @@ pub(crate) fn handlers(core: &Arc<Core>) -> Handlers {
             service::WRITES,
             service::READ_INDEX,
             service::ADMIN,
+            service::ADMIN_IF,
             service::TRANSFER,
             service::PEEK,
             service::START,
@@ -64,6 +66,7 @@ pub(crate) fn handlers(core: &Arc<Core>) -> Handlers {
             service::SNAPSHOT_KEPT,
             service::SESSIONS,
             service::REVOKE,
+            service::IDLE_SESSIONS,
             service::YIELD,
             service::AWAIT_REVOCATION,
             service::REPORT,
@@ -138,9 +141,9 @@ impl ServiceHandler {
                     None => Err(HandlerError("this replica is stopping".to_owned())),
                 }
             }
-            service::ADMIN => {
-                let admin: Admin = codec::decode(self.service.name, &body)?;
-                let outcome = membership::change_as_leader(&core, admin, left).await;
+            service::ADMIN | service::ADMIN_IF => {
+                let change = Change::decode(self.service, &body)?;
+                let outcome = membership::change_as_leader(&core, change, left).await;
                 Ok(codec::encode(&outcome))
             }
             service::TRANSFER => self.transfer(&core, from, &body).await,
@@ -219,6 +222,10 @@ impl ServiceHandler {
                 let revoked = session_lease::member::revoke(core, &revocation);
                 let revoked = revoked.map_err(|error| HandlerError(error.to_string()))?;
                 Ok(codec::encode(&revoked))
+            }
+            service::IDLE_SESSIONS => {
+                let sessions: Vec<SessionKey> = codec::decode(self.service.name, body)?;
+                Ok(codec::encode(&core.sessions.idle_times(&sessions)))
             }
             service::YIELD => {
                 let term: u64 = codec::decode(self.service.name, body)?;

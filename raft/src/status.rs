@@ -7,7 +7,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Instant, RaftMetrics, ServerState};
 
 use crate::core::Core;
-use crate::interface::{Role, Status};
+use crate::interface::{MembershipId, Role, Status};
 use crate::options::DiskSpace;
 use crate::types::{Types, index_of};
 
@@ -106,6 +106,7 @@ fn of(me: u64, metrics: &RaftMetrics<Types>) -> Status {
         applied_index: index_of(metrics.last_applied.as_ref()),
         snapshot_index: index_of(metrics.snapshot.as_ref()),
         purged_index: index_of(metrics.purged.as_ref()),
+        membership: MembershipId::of(&metrics.membership_config),
         voters: voters.into_iter().map(NodeId).collect(),
         is_changing: metrics.membership_config.get_joint_config().len() > 1,
         learners: membership.non_write_voter_ids().map(NodeId).collect(),

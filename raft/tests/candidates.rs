@@ -66,13 +66,21 @@ async fn a_node_that_was_away_follows_a_leader_that_it_does_not_know() {
     let asleep = cluster.kill(3).await;
     let voters: BTreeSet<NodeId> = [3, 4, 5].map(NodeId).into();
     let requested = &cluster.node(4).replica;
-    requested.set_voters(voters).await.unwrap();
+    requested
+        .set_voters(voters, cluster.membership().await)
+        .await
+        .unwrap();
     for gone in [1, 2] {
         until("a new leader", &cluster.node(4).replica, |it| {
             it.leader.is_some_and(|leader| leader.0 > 3)
         })
         .await;
-        cluster.node(4).replica.remove(NodeId(gone)).await.unwrap();
+        cluster
+            .node(4)
+            .replica
+            .remove(NodeId(gone), cluster.membership().await)
+            .await
+            .unwrap();
         cluster.kill(gone).await;
     }
     cluster.kill(5).await;

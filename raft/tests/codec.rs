@@ -13,6 +13,7 @@ use openraft::entry::RaftEntry;
 use openraft::raft::{AppendEntriesRequest, AppendError, VoteRequest, VoteResponse};
 
 use crate::codec::{self, Malformed, SequenceBuilder};
+use crate::members::change::{MembershipId, Precondition};
 use crate::message::{
     Admin, AdminOutcome, Appended, NodeInfo, ReadIndex, Revocation, Revoked, SessionGrant,
     SessionResponse, SnapshotHead, SnapshotRest, SnapshotTaken, StartAnnouncement, StartResponse,
@@ -383,4 +384,19 @@ fn invalid_bytes_are_rejected_with_a_reason() {
     let mut cut = batch().0.to_vec();
     cut.pop();
     assert!(codec::decode_batch(&CommandBatch(cut.into())).is_err());
+}
+
+#[test]
+fn preconditions_and_idle_times_keep_their_bytes() {
+    let stored = StoredMembership::new(Some(log_id(3, 300)), membership());
+    let unchanged = Precondition::Membership(MembershipId::of(&stored));
+    let removal = (Admin::Remove { node: 4 }, unchanged);
+    assert_eq!(hex(&codec::encode(&removal)), "010204000103ac02");
+    let absent = Precondition::Address {
+        node: 4,
+        address: None,
+    };
+    assert_eq!(hex(&codec::encode(&absent)), "01010400");
+    let idle_times = vec![None, Some(std::time::Duration::new(9, 300))];
+    assert_eq!(hex(&codec::encode(&idle_times)), "0102000109ac02");
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use crate::message::{Revocation, SessionGrant, SessionResponse};
 use crate::read::session_lease::SessionKey;
 use crate::read::session_lease::holder::{HeldSessions, ReadPermission};
-use crate::read::session_lease::table::{LeaseTable, ReceivedRequest, Revocations};
+use crate::read::session_lease::table::{Candidate, LeaseTable, ReceivedRequest, Revocations};
 
 const SESSION: SessionKey = SessionKey(1);
 const TERM: u64 = 1;
@@ -37,6 +37,16 @@ enum InjectedBug {
     None,
     /// A write is acknowledged while another node still holds the session.
     NotRevoked,
+    /// The leader takes an eviction for confirmed, but the holder has not heard of it.
+    EvictedSilently,
+}
+
+/// How the leader's eviction of the session proceeds.
+#[derive(Clone, Hash)]
+enum Eviction {
+    None,
+    Due,
+    Revoking(Revocations),
 }
 
 #[derive(Clone, Hash)]
@@ -53,6 +63,7 @@ struct ModelState {
     losses: u8,
     /// How many more entries other users write.
     others: u8,
+    eviction: Eviction,
     clients: [Client; 2],
 }
 
@@ -119,8 +130,8 @@ impl ModelState {
             actions: actions.iter().rev().copied().collect(),
             step: Step::Idle,
         };
-        let mut table = LeaseTable::new(ms(WAIT));
-        let mut held = [(); 2].map(|()| HeldSessions::new(ms(trust)));
+        let mut table = LeaseTable::new(ms(WAIT), 1);
+        let mut held = [(); 2].map(|()| HeldSessions::new(ms(trust), 1));
         let request = held[0].request(vec![SESSION], ms(0));
         let taken = table.request(id(0), &[SESSION], true, ms(0));
         let response = respond(&mut table, id(0), &taken, 1, true, ms(0));
@@ -135,7 +146,41 @@ impl ModelState {
             seen: 1,
             losses: 1,
             others: 1,
+            eviction: Eviction::None,
             clients: [reader(first), reader(second)],
+        }
+    }
+
+    /// The leader will evict the session, and node 1 has no room for it.
+    fn with_full_tables(mut self) -> Self {
+        self.eviction = Eviction::Due;
+        self.held[1] = HeldSessions::new(ms(TRUST), 0);
+        self
+    }
+
+    fn evict(&self, bug: InjectedBug, next: &mut Vec<Self>) {
+        let mut model = self.clone();
+        match &self.eviction {
+            Eviction::None => {}
+            Eviction::Due => {
+                let victim = Candidate {
+                    session: SESSION,
+                    idle: Duration::MAX,
+                };
+                model.eviction = Eviction::Revoking(model.table.evict(&[victim], ms(self.now)));
+                next.push(model);
+            }
+            Eviction::Revoking(revocations) => {
+                model.eviction = Eviction::None;
+                if bug == InjectedBug::EvictedSilently {
+                    model.table.confirm(id(0), revocations);
+                } else {
+                    // A lost revocation changes nothing, like one that is still under way.
+                    model = model.revoke(revocations).swap_remove(0).0;
+                }
+                model.table.forget([SESSION], ms(self.now));
+                next.push(model);
+            }
         }
     }
 
@@ -153,6 +198,7 @@ impl ModelState {
             model.committed += 1;
             next.push(model);
         }
+        self.evict(bug, &mut next);
         for (client, reader) in self.clients.iter().enumerate() {
             match reader.step.clone() {
                 Step::Idle => self.begin(client, &mut next),
@@ -225,7 +271,9 @@ impl ModelState {
         let mut model = self.clone();
         let revocations = match bug {
             InjectedBug::NotRevoked => Revocations::default(),
-            InjectedBug::None => model.table.write(id(node), &[SESSION], ms(model.now)),
+            InjectedBug::None | InjectedBug::EvictedSilently => {
+                model.table.write(id(node), &[SESSION], ms(model.now))
+            }
         };
         if revocations.is_empty() {
             model.applied[node] = model.applied[node].max(index);
@@ -474,4 +522,18 @@ fn slow_the_explorer_notices_mistakes() {
     assert!(is_noticed(InjectedBug::NotRevoked, TRUST));
     // Nodes trust a response for longer than the leader waits.
     assert!(is_noticed(InjectedBug::None, WAIT + 2));
+}
+
+#[test]
+fn slow_full_tables_show_no_client_less_than_before() {
+    let explore = |(first, second), bug| {
+        explore(
+            ModelState::new(first, second, TRUST).with_full_tables(),
+            bug,
+        )
+    };
+    for story in [STORIES[1], STORIES[2], STORIES[10]] {
+        assert!(explore(story, InjectedBug::None).is_some(), "{story:?}");
+    }
+    assert!(explore(STORIES[1], InjectedBug::EvictedSilently).is_none());
 }

@@ -242,7 +242,12 @@ async fn a_node_has_no_lease_when_it_is_removed() {
     cluster.join(4).await;
     stay(&cluster, 4).await;
     let leader = cluster.leader().await;
-    let removed = cluster.node(leader).replica.remove(NodeId(4)).await;
+    let planned_from = cluster.membership().await;
+    let removed = cluster
+        .node(leader)
+        .replica
+        .remove(NodeId(4), planned_from)
+        .await;
     removed.unwrap();
     cluster.send_message(leader, "without it").await.unwrap();
     let late = cluster.node(4).replica.read(SESSION, SOON).await;

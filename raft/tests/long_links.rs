@@ -13,16 +13,16 @@ use crate::options::{BREAKER_RULES, Limits, Options, Timing, WAN_ROUND_TRIP_MS};
 use crate::tests::support::cluster::{Cluster, TIMEOUT};
 use crate::tests::support::commands;
 
-type Profile = fn(NodeId) -> Options;
+pub(super) type Profile = fn(NodeId) -> Options;
 
-const LAN: Profile = Options::new;
-const WAN: Profile = |node| Options {
+pub(super) const LAN: Profile = Options::new;
+pub(super) const WAN: Profile = |node| Options {
     timing: Timing::wan(),
     limits: Limits::for_round_trip(WAN_ROUND_TRIP_MS),
     ..Options::new(node)
 };
 
-fn set_round_trips(cluster: &Cluster, id: u64, ms: u64) {
+pub(super) fn set_round_trips(cluster: &Cluster, id: u64, ms: u64) {
     let link = Link {
         delay: Duration::from_millis(ms / 2),
         ..Link::default()
@@ -34,7 +34,7 @@ fn set_round_trips(cluster: &Cluster, id: u64, ms: u64) {
 }
 
 /// Starts voters that are all `round_trip_ms` apart. Node 1 leads.
-async fn spread(voters: u64, profile: Profile, round_trip_ms: u64) -> Cluster {
+pub(super) async fn spread(voters: u64, profile: Profile, round_trip_ms: u64) -> Cluster {
     let cluster = Cluster::with(voters, profile).await;
     for id in 1..=voters {
         set_round_trips(&cluster, id, round_trip_ms);
@@ -50,7 +50,7 @@ fn delay_leader(cluster: &Cluster, ms: u64) {
     }
 }
 
-async fn elections_within(cluster: &Cluster, seconds: u64) -> u64 {
+pub(super) async fn elections_within(cluster: &Cluster, seconds: u64) -> u64 {
     let term = || cluster.node(2).replica.status().term;
     let before = term();
     sleep(Duration::from_secs(seconds)).await;

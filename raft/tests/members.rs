@@ -29,7 +29,10 @@ async fn a_learner_catches_up_reads_and_becomes_a_voter() {
     // Asked of a node that does not lead.
     let voters: BTreeSet<NodeId> = [2, 3, 4].map(NodeId).into();
     let requested = &cluster.node(4).replica;
-    requested.set_voters(voters.clone()).await.unwrap();
+    requested
+        .set_voters(voters.clone(), cluster.membership().await)
+        .await
+        .unwrap();
     for id in [2, 3, 4] {
         let replica = &cluster.node(id).replica;
         until("the new voters", replica, |it| {
@@ -50,9 +53,10 @@ async fn a_removed_node_is_outside() {
     let leader = cluster.leader().await;
     let gone = cluster.follower().await;
     let replica = &cluster.node(leader).replica;
-    replica.remove(NodeId(gone)).await.unwrap();
+    let planned_from = cluster.membership().await;
+    replica.remove(NodeId(gone), planned_from).await.unwrap();
     // A second call changes nothing.
-    replica.remove(NodeId(gone)).await.unwrap();
+    replica.remove(NodeId(gone), planned_from).await.unwrap();
     let status = replica.status();
     assert_eq!(status.voters.len(), 2);
     assert!(!status.addresses.contains_key(&NodeId(gone)));
@@ -66,7 +70,10 @@ async fn a_leader_may_be_removed() {
     let old = cluster.leader().await;
     let others = cluster.others(old);
     let requested = &cluster.node(*others.first().unwrap()).replica;
-    requested.remove(NodeId(old)).await.unwrap();
+    requested
+        .remove(NodeId(old), cluster.membership().await)
+        .await
+        .unwrap();
     let new = cluster.leader_among(&others).await;
     cluster.send_message(new, "without it").await.unwrap();
 }
@@ -77,7 +84,10 @@ async fn a_changed_address_is_reported_to_every_network() {
     let moved = cluster.follower().await;
     let address: SocketAddr = "[fd00::77]:7".parse().unwrap();
     let requested = &cluster.node(moved).replica;
-    requested.set_address(NodeId(moved), address).await.unwrap();
+    requested
+        .set_address(NodeId(moved), address, cluster.membership().await)
+        .await
+        .unwrap();
     for other in cluster.others(moved) {
         let node = cluster.node(other);
         eventually("the new address", || async {
@@ -85,7 +95,9 @@ async fn a_changed_address_is_reported_to_every_network() {
         })
         .await;
     }
-    let unknown = requested.set_address(NodeId(9), address).await;
+    let unknown = requested
+        .set_address(NodeId(9), address, cluster.membership().await)
+        .await;
     assert!(matches!(unknown, Err(Error::Unavailable { .. })));
 }
 
@@ -175,7 +187,15 @@ async fn a_change_waits_for_the_end_of_another() {
     leave_half_way(&mut cluster, old, &voters).await;
     let leaves = *voters.first().unwrap();
     let requested = &cluster.node(5).replica;
-    requested.remove(NodeId(leaves)).await.unwrap();
+    // What is planned half way is stale once the first change has ended.
+    let early = requested
+        .remove(NodeId(leaves), cluster.membership().await)
+        .await;
+    assert!(early.is_err());
+    requested
+        .remove(NodeId(leaves), cluster.membership().await)
+        .await
+        .unwrap();
     until("the members", requested, |it| {
         it.voters == [NodeId(4), NodeId(5)] && it.learners.contains(&NodeId(stays))
     })
@@ -197,7 +217,11 @@ async fn leave_half_way(cluster: &mut Cluster, leader: u64, voters: &BTreeSet<u6
     let changing = {
         let replica = cluster.node(leader).replica.clone();
         let voters = voters.iter().copied().map(NodeId).collect();
-        tokio::spawn(async move { replica.set_voters(voters).await })
+        tokio::spawn(async move {
+            replica
+                .set_voters(voters, replica.status().membership)
+                .await
+        })
     };
     // The old and the new voters together: another node has got the first half.
     let all = cluster.nodes.len();

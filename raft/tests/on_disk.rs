@@ -95,7 +95,7 @@ async fn slow_a_cluster_on_disk_writes_restarts_and_continues() {
         first.add_learner(NodeId(id), address).await.unwrap();
     }
     first
-        .set_voters((1..=3).map(NodeId).collect())
+        .set_voters((1..=3).map(NodeId).collect(), first.status().membership)
         .await
         .unwrap();
     let mut users = Vec::new();

@@ -48,7 +48,10 @@ async fn a_new_cluster_begins_at_the_chosen_entry_of_the_old_log() {
     })
     .await;
     let address = address_of(PeerId(1));
-    replica.set_address(NodeId(1), address).await.unwrap();
+    replica
+        .set_address(NodeId(1), address, cluster.membership().await)
+        .await
+        .unwrap();
     let output = cluster.messages(1, Consistency::Linearizable).await;
     assert_eq!(output, ["one", "two"]);
     cluster.send_message(1, "four").await.unwrap();

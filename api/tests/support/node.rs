@@ -160,7 +160,7 @@ impl Cluster {
         }
         if count > 1 {
             first
-                .set_voters((1..=count).map(NodeId).collect())
+                .set_voters((1..=count).map(NodeId).collect(), first.status().membership)
                 .await
                 .unwrap();
         }

@@ -14,7 +14,7 @@ pub(crate) fn status(admin: &AdminContext) -> Option<MemoryStatus> {
     measure(admin).inspect_err(log).ok()
 }
 
-/// Warns if this node uses more than its budget, or has recently rejected viewers.
+/// Warns if this node uses more than its budget, or has recently lacked room for viewers or sessions.
 pub(crate) fn warnings(state: &AdminState, admin: &AdminContext) -> Vec<String> {
     let mut warnings = Vec::from_iter(status(admin).as_ref().and_then(warning_of_budget));
     if state.rejections().is_some_and(|it| it.has_any(NODE_FULL)) {
@@ -23,6 +23,13 @@ pub(crate) fn warnings(state: &AdminState, admin: &AdminContext) -> Vec<String> 
              `memory_bytes`, the open file limit or `api.connections_max`, whichever it has reached"
                 .to_owned(),
         );
+    }
+    if admin.replica.lacks_room_for_sessions() {
+        warnings.push(format!(
+            "this node has room for {} sessions, and more were in use in the last 20 minutes, so reads had to wait \
+             for the leader: add memory and raise `memory_bytes`",
+            admin.budget.sessions
+        ));
     }
     warnings
 }

@@ -9,6 +9,7 @@ use axum::response::Response;
 use model::cluster::{Node, RetireNode, WithdrawJoinToken};
 use model::engine::command::{Operation, Reply};
 use model::id::NodeId;
+use raft::interface::MembershipId;
 use serde::{Deserialize, Serialize};
 
 use crate::admin::access_review::AccessReview;
@@ -65,7 +66,7 @@ pub(crate) async fn revoke(
     } else {
         withdraw_tokens(&admin).await?
     };
-    let rotation = remove(&admin, node).await?;
+    let rotation = remove(&admin, node, members.standing.membership).await?;
     let view = admin.current_view().await.map_err(|_| {
         unavailable(format!(
             "node {node} is revoked, but the subsequent checks failed: run the command again"
@@ -109,8 +110,12 @@ async fn withdraw_tokens(admin: &AdminContext) -> Result<Vec<String>, Response> 
     Ok(withdrawn)
 }
 
-/// Removes the node, and replaces the keys.
-async fn remove(admin: &AdminContext, node: NodeId) -> Result<RotationResponse, Response> {
+/// Removes the node from the `checked` membership, and replaces the keys.
+async fn remove(
+    admin: &AdminContext,
+    node: NodeId,
+    checked: MembershipId,
+) -> Result<RotationResponse, Response> {
     if admin.replica.status().leader == Some(node)
         && let Err(error) = admin.replica.transfer_leader(None).await
     {
@@ -125,18 +130,22 @@ async fn remove(admin: &AdminContext, node: NodeId) -> Result<RotationResponse, 
             "node {node} is retired, but its keys may still be valid: run the command again"
         ))
     })?;
-    if let Err(reason) = remove_member(admin, node).await {
+    if let Err(reason) = remove_member(admin, node, checked).await {
         // The membership plan removes it, and the rotation waits for that.
         tracing::warn!("{reason}");
     }
     rotation::wait(admin, https_file).await.map_err(unavailable)
 }
 
-async fn remove_member(admin: &AdminContext, node: NodeId) -> Result<(), String> {
+async fn remove_member(
+    admin: &AdminContext,
+    node: NodeId,
+    checked: MembershipId,
+) -> Result<(), String> {
     if !admin.replica.status().addresses.contains_key(&node) {
         return Ok(());
     }
-    admin.replica.remove(node).await.map_err(|error| {
+    admin.replica.remove(node, checked).await.map_err(|error| {
         format!(
             "node {node} is retired, but still a member with a valid certificate ({error}): `yin status` shows when \
              it has been removed"

@@ -6,6 +6,7 @@ use api::{ApiMemory, Coverage};
 use api_common::limits::memory::MemoryLimit;
 use api_common::limits::scheduler::parallel;
 use api_common::options::Options;
+use raft::options::SESSION_BYTES;
 use yin_data::config::StorageMemory;
 
 use crate::config::memory_limit;
@@ -13,7 +14,7 @@ use crate::config::memory_limit;
 const MIB: usize = 1 << 20;
 /// An empty node and the cache of its log.
 const BASE_BYTES: usize = 32 * MIB;
-/// The least for the views and all caches, memtables and buffers together.
+/// The least for the sessions, the views and all caches, memtables and buffers together.
 const BUFFERS_BYTES_MIN: usize = 29 * MIB;
 /// One media job with 4K HEVC. Further jobs and threads use what the node leaves free.
 const MEDIA_JOB_BYTES: usize = 384 * MIB;
@@ -21,6 +22,8 @@ const MEDIA_JOB_BYTES: usize = 384 * MIB;
 const BESIDE_JOBS_BYTES_MIN: usize = 256 * MIB;
 /// One upload is inspected at a time for each such part of the budget.
 const BYTES_PER_COVER: usize = 256 * MIB;
+/// Larger tables of sessions would delay a new leader, because every node empties its table then.
+const SESSIONS_MAX: usize = 2_000_000;
 
 /// A memory budget, and the limits that follow from it.
 #[derive(Clone, Debug, Default)]
@@ -32,6 +35,8 @@ pub(crate) struct MemoryBudget {
     pub(crate) hashes: usize,
     /// Concurrent inspections of uploads; at least 1.
     pub(crate) covers: usize,
+    /// Sessions whose reads need no request to the leader.
+    pub(crate) sessions: usize,
     /// Concurrent media jobs.
     pub(crate) media_jobs: usize,
     /// Why there are fewer media jobs than configured, and what to do.
@@ -68,7 +73,9 @@ impl MemoryBudget {
         let indexes = Coverage::within(own as u64 / 4);
         // For the reserved connections, uploads, compactions, and what the allocator retains.
         let headroom = own / 8;
-        let taken = BASE_BYTES + headroom + hashes * hash_bytes + usize::try_from(indexes.bytes())?;
+        let sessions = (own / 16 / SESSION_BYTES).min(SESSIONS_MAX);
+        let tables = sessions * SESSION_BYTES + usize::try_from(indexes.bytes())?;
+        let taken = BASE_BYTES + headroom + hashes * hash_bytes + tables;
         let views_bytes = (own - taken) / 4;
         let percent = (own - taken - views_bytes) / 100;
         // Only the two caches gain from more than these. Larger memtables would prolong the replay after a crash.
@@ -94,6 +101,7 @@ impl MemoryBudget {
             },
             hashes,
             covers,
+            sessions,
             media_jobs,
             media_problem,
         })
@@ -128,6 +136,7 @@ mod tests {
                     budget.api.fetch_bytes,
                     budget.api.indexes.bytes().try_into().unwrap(),
                     budget.api.indexes.views_bytes().try_into().unwrap(),
+                    budget.sessions * SESSION_BYTES,
                     budget.hashes * hash_mib as usize * MIB,
                 ];
                 assert!(shares.iter().all(|it| *it >= MIB), "{budget:?}");
@@ -135,6 +144,12 @@ mod tests {
                 assert!(sum < budget.bytes, "{budget:?}");
             }
         }
+    }
+
+    #[test]
+    fn sessions_follow_the_budget() {
+        let sessions = [128, 384, 3_072, 65_536].map(|mib| divide(mib, 19, 1).unwrap().sessions);
+        assert_eq!(sessions, [39_945, 119_837, 838_860, SESSIONS_MAX]);
     }
 
     #[test]

@@ -12,7 +12,7 @@ use jobs::{Job, Progress, Spec};
 use model::engine::level;
 use model::id::NodeId;
 use raft::interface::Role;
-use raft::plan::{self, Step};
+use raft::plan::{self, Standing, Step};
 use raft::replica::Replica;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -77,28 +77,44 @@ impl Membership {
 
     async fn take_step(self, seal: SealExchange) -> Result<()> {
         let standing = self.observer.standing().await?;
-        match plan::next(&standing) {
-            None => Ok(()),
-            Some(Step::Remove(node)) => {
+        let Some(step) = plan::next(&standing) else {
+            return Ok(());
+        };
+        match self.execute(step, &standing, &seal).await {
+            Err(error) if self.replica.status().membership != standing.membership => {
+                tracing::info!(
+                    error = format!("{error:#}"),
+                    "the membership has changed: planning again"
+                );
+                Ok(())
+            }
+            result => result,
+        }
+    }
+
+    async fn execute(&self, step: Step, standing: &Standing, seal: &SealExchange) -> Result<()> {
+        let planned_from = standing.membership;
+        match step {
+            Step::Remove(node) => {
                 tracing::info!(
                     peer = node.0,
                     "removing a lost or retired node from the membership"
                 );
-                Ok(self.replica.remove(node).await?)
+                Ok(self.replica.remove(node, planned_from).await?)
             }
-            Some(Step::SetVoters { voters, promoted }) => {
+            Step::SetVoters { voters, promoted } => {
                 for node in &promoted {
                     let address = standing.addresses[node];
                     if !self.reachability.is_dialable(*node, address).await {
                         tracing::warn!(peer = node.0, %address, "not promoting a learner that a voter cannot dial");
                         return Ok(self
                             .replica
-                            .set_address(*node, outbound_only(address))
+                            .set_address(*node, outbound_only(address), planned_from)
                             .await?);
                     }
                 }
-                // The dials may have taken seconds.
-                if self.replica.status().voters != Vec::from_iter(standing.voters) {
+                // The dials may have taken seconds, and only a node that will vote should get the key.
+                if self.replica.status().membership != planned_from {
                     return Ok(());
                 }
                 for node in promoted {
@@ -107,7 +123,7 @@ impl Membership {
                         .context("sending the seal key")?;
                 }
                 tracing::info!(?voters, "changing the voters");
-                Ok(self.replica.set_voters(voters).await?)
+                Ok(self.replica.set_voters(voters, planned_from).await?)
             }
         }
     }

@@ -105,6 +105,7 @@ pub(crate) fn replica_options(config: &Config, identity: &StoredIdentity) -> Rep
         limits: Limits {
             snapshot_entries: config.raft.snapshot_entries,
             keep_entries: config.raft.keep_entries,
+            sessions_max: config.budget.sessions,
             snapshot_bytes: config.storage.snapshot_bytes(limits.snapshot_bytes),
             ..limits
         },

@@ -5,24 +5,27 @@
 //!
 //! 1. A probe is slow if it exceeds what this voter's own [`links`], disk and stalls would explain, or if the leader
 //!    reports that it has no quorum.
-//! 2. Slow probes must persist ([`suspicion`]).
+//! 2. Slow probes must persist ([`suspicion`]). [`sampling`] times them so that they meet recurring stalls.
 //! 3. A quorum must agree, and this voter must have the bandwidth for the current load.
 //! 4. Attempts that do not help are repeated less and less often.
 //!
 //! So the leader stays if all nodes or links are equally slow, or if the load would saturate any leader.
 pub(crate) mod links;
+mod sampling;
 mod suspicion;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use bytes::Bytes;
 use openraft::async_runtime::watch::WatchReceiver as _;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep_until};
-use transport::network::PeerId;
+use transport::network::{PeerId, Service};
 
 use self::links::{Limits, Links};
+use self::sampling::{Sample, Sampling};
 use self::suspicion::{Action, Suspicion};
 use super::{is_active, may_stand, poll_quorum};
 use crate::codec::{self, Raw};
@@ -31,7 +34,7 @@ use crate::message::service;
 use crate::store::disk_monitor::STALL_AFTER;
 use crate::types::index_of;
 
-/// The time from the start of one probe to the next, while the leader is not under suspicion.
+/// The longest time from the start of one probe to the next.
 const INTERVAL_HEARTBEATS: u32 = 2;
 /// A slow leader is tolerated for the election timeout plus this time: about as long as a silent one.
 const GRACE: Duration = Duration::from_millis(500);
@@ -65,6 +68,7 @@ pub(crate) struct ProbeResponse {
 struct LeaderCheck {
     leadership: Leadership,
     links: Links,
+    sampling: Sampling,
     suspicion: Suspicion,
     /// The lowest round trip to this leader, up to what the profile allows. Leader placement may have chosen it.
     distance: Duration,
@@ -88,7 +92,8 @@ pub(crate) async fn run(core: Arc<Core>) {
     let mut check = LeaderCheck {
         leadership: Leadership::default(),
         links: Links::default(),
-        suspicion: Suspicion::new(grace_period(&core)),
+        sampling: Sampling::new(interval(&core), grace_period(&core)),
+        suspicion: Suspicion::new(interval(&core), grace_period(&core)),
         distance: core.heartbeat(),
         baseline: (Instant::now(), 0),
     };
@@ -102,9 +107,7 @@ pub(crate) async fn run(core: Arc<Core>) {
                 () = leader_replaced(&mut leadership, leader) => {}
                 () = check.step(&core, leader, limits) => {}
             }
-            if !check.suspicion.is_clear() {
-                next = began + short_interval(&core, limits);
-            }
+            next = began + check.sample(&core, limits).period;
         }
         report_lost_quorum(&core);
         sleep_until(next).await;
@@ -181,19 +184,41 @@ impl LeaderCheck {
         Some((leader, limits))
     }
 
+    fn sample(&self, core: &Core, limits: Limits) -> Sample {
+        let timeout = limits.response + allowance(core);
+        self.sampling
+            .sample(limits.response, timeout, !self.suspicion.is_clear())
+    }
+
     async fn step(&mut self, core: &Core, leader: u64, limits: Limits) {
+        let Ok(raft) = core.raft() else { return };
+        let sample = self.sample(core, limits);
         let began = Instant::now();
-        let verdict = tokio::select! {
-            biased;
-            () = core.leader_lost_quorum.notified() => Verdict::Slow,
-            verdict = probe(core, leader, limits) => verdict,
+        let probing = async {
+            let verdict = tokio::select! {
+                biased;
+                () = core.leader_lost_quorum.notified() => Verdict::Slow,
+                verdict = probe(core, leader, limits) => verdict,
+            };
+            (verdict, began.elapsed())
         };
+        let control =
+            async { !sample.has_control || self.reaches_quorum(core, &raft, limits).await };
+        let ((verdict, took), is_connected) = tokio::join!(biased; probing, control);
+        if !is_connected {
+            self.sampling.on_own_stall();
+        }
         // A slow probe counts for a whole interval, even if the next one follows sooner.
-        let time = began.elapsed().max(interval(core));
+        let time = took.max(interval(core));
         let action = match verdict {
             Verdict::Fast => {
+                self.sampling.on_fast(took, limits.response);
                 self.suspicion
-                    .on_fast(began.elapsed().max(short_interval(core, limits)));
+                    .on_fast(took.max(sample.period), sample.is_dense);
+                Action::Wait
+            }
+            Verdict::Slow if !is_connected => {
+                self.suspicion.on_excused();
                 Action::Wait
             }
             Verdict::Slow => self.suspicion.on_slow(time, false),
@@ -205,7 +230,6 @@ impl LeaderCheck {
             0
         };
         core.slow_term.store(slow_term, Ordering::Relaxed);
-        let Ok(raft) = core.raft() else { return };
         if core.leader() != self.leadership || !may_stand(core, &raft) {
             return;
         }
@@ -273,21 +297,46 @@ impl LeaderCheck {
         };
         let body = &codec::encode(probe);
         let agrees = |node| async move {
-            if Some(node) == self.leadership.leader {
-                return None;
-            }
-            let response = core
-                .network
-                .request(PeerId(node), service, body.clone(), timeout);
-            Some(decode(&response.await.ok()?)?.wants_leader)
+            let response = self
+                .ask_follower(core, node, service, body, timeout)
+                .await?;
+            Some(response.wants_leader)
         };
         poll_quorum(core, raft, agrees).await
     }
+
+    /// Returns whether a quorum without the leader responds as fast as the leader has to.
+    async fn reaches_quorum(&self, core: &Core, raft: &Raft, limits: Limits) -> bool {
+        let body = &codec::encode(&Probe::Measure(Raw(&[])));
+        let timeout = limits.response + allowance(core);
+        let responds = |node| async move {
+            let response = self.ask_follower(core, node, service::PROBE, body, timeout);
+            Some(response.await.is_some())
+        };
+        poll_quorum(core, raft, responds).await
+    }
+
+    async fn ask_follower(
+        &self,
+        core: &Core,
+        node: u64,
+        service: Service,
+        body: &Bytes,
+        timeout: Duration,
+    ) -> Option<ProbeResponse> {
+        if Some(node) == self.leadership.leader {
+            return None;
+        }
+        let response = core
+            .network
+            .request(PeerId(node), service, body.clone(), timeout);
+        decode(&response.await.ok()?)
+    }
 }
 
-/// Probes `leader` once. It may exceed `limits` by a multiple of this node's own delay.
+/// Probes `leader` once.
 async fn probe(core: &Core, leader: u64, limits: Limits) -> Verdict {
-    let allowance = own_delay(core).min(STALL_AFTER * ADVANTAGE) * ADVANTAGE;
+    let allowance = allowance(core);
     let timeout = limits.response + allowance;
     let body = codec::encode(&Probe::Measure(Raw(&[])));
     let response = core
@@ -352,10 +401,12 @@ fn test_bytes(applied: u64, elapsed: Duration, timeout: Duration) -> Option<usiz
     (bytes <= TEST_BYTES_MAX).then_some(bytes.max(TEST_BYTES_MIN))
 }
 
-/// Returns what this node's disk or its stalls would add to a write, which needs the CPU twice.
-fn own_delay(core: &Core) -> Duration {
+/// Returns by how much the leader may exceed its limits: a multiple of what this node's disk or its stalls would add
+/// to a write, which needs the CPU twice.
+fn allowance(core: &Core) -> Duration {
     let stall = core.election_timer.lock().stall() * 2;
-    stall.max(core.applied.disk.latency())
+    let own_delay = stall.max(core.applied.disk.latency());
+    own_delay.min(STALL_AFTER * ADVANTAGE) * ADVANTAGE
 }
 
 fn decode(response: &[u8]) -> Option<ProbeResponse> {
@@ -367,11 +418,6 @@ fn decode(response: &[u8]) -> Option<ProbeResponse> {
 
 fn interval(core: &Core) -> Duration {
     core.heartbeat() * INTERVAL_HEARTBEATS
-}
-
-/// Returns the interval under suspicion. At the usual one, probes would miss half of the stalls of a flapping link.
-fn short_interval(core: &Core, limits: Limits) -> Duration {
-    interval(core).min(limits.response / 2)
 }
 
 /// Returns how long a leader is under suspicion, at least, before it is replaced.

@@ -158,7 +158,7 @@ async fn hand_over(core: &Arc<Core>, raft: &Raft, reason: &str, fit: &BTreeSet<u
     };
     tracing::warn!(reason, to, "this node is stepping down as leader");
     let transfer = Admin::TransferLeader { to: Some(to) };
-    match membership::change_as_leader(core, transfer, HAND_OVER_TIMEOUT).await {
+    match membership::change_as_leader(core, transfer.into(), HAND_OVER_TIMEOUT).await {
         AdminOutcome::Done | AdminOutcome::NotLeader { .. } => {}
         AdminOutcome::Rejected { reason }
         | AdminOutcome::Later { reason }

@@ -1,37 +1,43 @@
 //! Membership changes and leadership transfers. The leader performs them; other nodes forward requests to it.
 //!
-//! Each request specifies the desired result, so it can safely be retried after a lost response.
+//! Each request specifies the desired result, so it can safely be retried after a lost response. It is
+//! rejected if the membership does not meet its [precondition](super::change).
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::Arc;
 use std::time::Duration;
 
+use model::engine::level;
 use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, InitializeError, RaftError};
+use openraft::raft::Precondition;
 use tokio::time::Instant;
 use transport::network::{Error as NetworkError, PeerId};
 
 use crate::codec;
 use crate::core::{Core, Raft};
 use crate::election;
-use crate::interface::Error;
+use crate::interface::{Consistency, Error};
+use crate::leader_breaker::RequestOrigin;
+use crate::members::change::Change;
 use crate::members::maintenance;
 use crate::members::member_survey::{self, Members};
 use crate::message::{Admin, AdminOutcome, service};
-use crate::read::session_lease;
+use crate::read::{self, session_lease};
 use crate::store::snapshot_schedule;
 use crate::time::stamp::ClockReading;
-use crate::types::{Member, Types, index_of};
+use crate::types::{Member, StoredMembership, Types, index_of};
 
 /// How long a change may take: a new voter first needs the entries that it lacks.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Has the leader carry out `admin`.
+/// Has the leader carry out `change`.
 ///
 /// # Errors
 /// As [`crate::replica::Replica::add_learner`].
-pub(crate) async fn change(core: &Arc<Core>, admin: Admin) -> Result<(), Error> {
+pub(crate) async fn change(core: &Arc<Core>, change: Change) -> Result<(), Error> {
     let deadline = Instant::now() + TIMEOUT;
     let mut leadership = core.leadership.subscribe();
     let mut doubt = None;
@@ -41,9 +47,9 @@ pub(crate) async fn change(core: &Arc<Core>, admin: Admin) -> Result<(), Error> 
         let outcome = match leader {
             Some(leader) if leader == core.me() => {
                 let timeout = deadline.saturating_duration_since(Instant::now());
-                change_as_leader(core, admin.clone(), timeout).await
+                change_as_leader(core, change.clone(), timeout).await
             }
-            Some(leader) => forward_to_leader(core, leader, &admin, deadline).await,
+            Some(leader) => forward_to_leader(core, leader, &change, deadline).await,
             None => {
                 if let Some(reason) = core.stopped() {
                     return Err(Error::Stopped { reason });
@@ -53,6 +59,10 @@ pub(crate) async fn change(core: &Arc<Core>, admin: Admin) -> Result<(), Error> 
         };
         match outcome {
             AdminOutcome::Done => return Ok(()),
+            // An earlier attempt may have taken effect before another change replaced it.
+            AdminOutcome::Rejected { reason } if doubt.is_some() => {
+                return Err(Error::Unknown { reason });
+            }
             AdminOutcome::Rejected { reason } => return Err(core.unavailable(reason)),
             AdminOutcome::NotLeader { .. } => {}
             AdminOutcome::Later { reason } => obstacle = reason,
@@ -102,14 +112,22 @@ pub(crate) async fn bootstrap(core: &Core, address: SocketAddr) -> Result<(), Er
 async fn forward_to_leader(
     core: &Core,
     leader: u64,
-    admin: &Admin,
+    change: &Change,
     deadline: Instant,
 ) -> AdminOutcome {
+    let (service, body) = match change.precondition {
+        None => (service::ADMIN, codec::encode(&change.admin)),
+        Some(precondition) if core.level().is_ok_and(|it| it >= level::V0_14) => (
+            service::ADMIN_IF,
+            codec::encode(&(&change.admin, precondition)),
+        ),
+        Some(_) => match check_before_forwarding(core, change).await {
+            Some(outcome) => return outcome,
+            None => (service::ADMIN, codec::encode(&change.admin)),
+        },
+    };
     let timeout = deadline.saturating_duration_since(Instant::now());
-    let body = codec::encode(admin);
-    let request = core
-        .network
-        .request(PeerId(leader), service::ADMIN, body, timeout);
+    let request = core.network.request(PeerId(leader), service, body, timeout);
     match request.await {
         Ok(response) => codec::decode("an admin response", &response).unwrap_or_else(|error| {
             AdminOutcome::Unknown {
@@ -125,11 +143,30 @@ async fn forward_to_leader(
     }
 }
 
-/// Carries out `admin` if this node leads, even if the caller goes away: a change that stopped half
+/// Checks `change` against the latest committed membership, because a leader of 0.13 knows no preconditions. Only a
+/// change that overtakes this one on its way there escapes the check.
+async fn check_before_forwarding(core: &Core, change: &Change) -> Option<AdminOutcome> {
+    let later = |reason| Some(AdminOutcome::Later { reason });
+    let current = read::read(
+        core,
+        RequestOrigin::Node,
+        Consistency::Linearizable,
+        core.election(),
+    );
+    if let Err(error) = current.await {
+        return later(error.to_string());
+    }
+    match core.applied.durability.membership() {
+        Ok(applied) => change.outcome_on(&applied, &applied),
+        Err(error) => later(error.to_string()),
+    }
+}
+
+/// Carries out `change` if this node leads, even if the caller goes away: a change that stopped half
 /// way would leave two majorities in force.
 pub(crate) async fn change_as_leader(
     core: &Arc<Core>,
-    admin: Admin,
+    change: Change,
     timeout: Duration,
 ) -> AdminOutcome {
     let raft = match core.raft() {
@@ -142,7 +179,7 @@ pub(crate) async fn change_as_leader(
     }
     let doing = {
         let core = Arc::clone(core);
-        tokio::spawn(async move { run(&core, &raft, admin).await })
+        tokio::spawn(async move { run(&core, &raft, change).await })
     };
     match tokio::time::timeout(timeout, doing).await {
         Ok(Ok(outcome)) => outcome,
@@ -155,144 +192,153 @@ pub(crate) async fn change_as_leader(
     }
 }
 
-async fn run(core: &Core, raft: &Raft, admin: Admin) -> AdminOutcome {
-    tracing::info!(?admin, "membership change");
-    // This may take a while, so the next check comes after it.
-    if let Admin::AddLearner { node, .. } = admin
-        && member_of(raft, node).is_none()
-    {
-        snapshot_schedule::before_newcomer(core).await;
-    }
-    if let Some(obstacle) = not_now(core, raft, &admin) {
-        return obstacle;
-    }
-    let done = match admin {
-        Admin::TransferLeader { to } => return transfer(core, raft, to).await,
+async fn run(core: &Core, raft: &Raft, change: Change) -> AdminOutcome {
+    tracing::info!(admin = ?change.admin, "membership change");
+    let (Break(outcome) | Continue(outcome)) = try_run(core, raft, &change).await;
+    outcome
+}
+
+async fn try_run(
+    core: &Core,
+    raft: &Raft,
+    change: &Change,
+) -> ControlFlow<AdminOutcome, AdminOutcome> {
+    let check = || check(core, raft, change);
+    let done = match change.admin {
+        Admin::TransferLeader { to } => return Break(transfer(core, raft, to).await),
         Admin::AcceptClocks => {
-            return maintenance::accept_clocks(core, &members_of(raft)).await;
+            return Break(maintenance::accept_clocks(core, &members_of(raft)).await);
         }
         Admin::AddLearner { node, address } => {
-            // openraft would keep the old address of a member.
-            let member = Member { address };
-            match member_of(raft, node) {
-                Some(known) if known == member => return AdminOutcome::Done,
-                Some(_) => set_address(raft, node, member).await,
-                None => raft.add_learner(node, member, false).await,
+            // This may take a while, so the check comes after it.
+            if member_of(raft, node).is_none() {
+                snapshot_schedule::before_newcomer(core).await;
             }
+            set_address(raft, &*check()?, node, address).await
         }
-        Admin::SetVoters { voters } => {
-            let is_leaving = !voters.contains(&core.me());
-            let done = raft.change_membership(voters, true).await;
-            if done.is_ok() && is_leaving {
+        Admin::SetVoters { ref voters } => {
+            let done = propose(raft, &*check()?, voters.clone().into(), true).await;
+            if done.is_ok() && !voters.contains(&core.me()) {
                 step_down(core, raft).await;
             }
             done
         }
         Admin::Remove { node } => {
-            if member_of(raft, node).is_none() {
-                return AdminOutcome::Done;
-            }
+            check()?;
             if !session_lease::leader::dismiss(core, node).await {
-                return AdminOutcome::Later {
+                return Break(AdminOutcome::Later {
                     reason: "this node has only just become the leader".to_owned(),
-                };
+                });
             }
             // That may have taken a second, in which another change may have begun.
-            let obstacle = not_now(core, raft, &Admin::Remove { node });
-            if let Some(obstacle) = obstacle {
-                session_lease::leader::readmit(core, node);
-                return obstacle;
-            }
-            let removed = remove(raft, node).await;
+            let removed = async { Continue(remove(raft, &*check()?, node).await) }.await;
             session_lease::leader::readmit(core, node);
-            removed
+            removed?
         }
         Admin::SetAddress { node, address } => {
-            let member = Member { address };
-            match member_of(raft, node) {
-                None => {
-                    return AdminOutcome::Rejected {
-                        reason: format!("node {node} is not a member"),
-                    };
-                }
-                Some(known) if known == member => return AdminOutcome::Done,
-                Some(_) => set_address(raft, node, member).await,
+            let observed = check()?;
+            if observed.get_node(&node).is_none() {
+                return Break(AdminOutcome::Rejected {
+                    reason: format!("node {node} is not a member"),
+                });
             }
+            set_address(raft, &observed, node, address).await
         }
     };
-    match done {
-        Ok(_) => AdminOutcome::Done,
-        Err(error) => not_done(error),
-    }
+    Continue(done.map_or_else(not_done, |()| AdminOutcome::Done))
 }
 
-/// Returns why this leader must not change the members now, if there is a reason.
+/// Returns the membership on top of which this leader may propose `change`, or else the outcome.
 ///
 /// Suppose that a change is half way, and that its new voters do not include this leader. Another
 /// change would remove it from the membership while it still leads, which openraft does not allow
 /// for.
-fn not_now(core: &Core, raft: &Raft, admin: &Admin) -> Option<AdminOutcome> {
-    if matches!(admin, Admin::TransferLeader { .. } | Admin::AcceptClocks) {
-        return None;
-    }
+fn check(
+    core: &Core,
+    raft: &Raft,
+    change: &Change,
+) -> ControlFlow<AdminOutcome, Arc<StoredMembership>> {
     if !election::is_active(core, raft) {
-        return Some(AdminOutcome::NotLeader { leader: None });
+        return Break(AdminOutcome::NotLeader { leader: None });
     }
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
-    let config = &metrics.membership_config;
-    if config.get_joint_config().len() > 1 {
-        // The leader that began it is still at work, or `finish` will end it.
-        return Some(AdminOutcome::Later {
-            reason: "a previous membership change is still in progress".to_owned(),
-        });
+    let current = &metrics.membership_config;
+    if current.get_node(&core.me()).is_none() {
+        // This node was removed a moment ago. The next leader can do it.
+        return Break(AdminOutcome::NotLeader { leader: None });
     }
-    // This node was removed a moment ago. The next leader can do it.
-    let is_member = config.get_node(&core.me()).is_some();
-    (!is_member).then_some(AdminOutcome::NotLeader { leader: None })
+    match change.outcome_on(current, &metrics.committed_membership_config) {
+        Some(outcome) => Break(outcome),
+        None => Continue(Arc::clone(current)),
+    }
 }
 
-type Changed =
-    Result<openraft::raft::ClientWriteResponse<Types>, RaftError<Types, ClientWriteError<Types>>>;
+type Changed = Result<(), RaftError<Types, ClientWriteError<Types>>>;
 
-async fn remove(raft: &Raft, node: u64) -> Changed {
+/// Commits `edit`, unless the membership differs from the `observed` one. Returns once this node's status shows it,
+/// so that the caller can plan the next change.
+async fn propose(
+    raft: &Raft,
+    observed: &StoredMembership,
+    edit: ChangeMembers<u64, Member>,
+    keeps_learners: bool,
+) -> Changed {
+    let unchanged = Precondition::LastMembershipLogId {
+        last_membership_log_id: *observed.log_id(),
+    };
+    let done = raft
+        .change_membership_if(edit, keeps_learners, [unchanged])
+        .await?;
+    let mut metrics = raft.metrics();
+    loop {
+        let shown = *metrics.borrow_watched().membership_config.log_id();
+        if shown >= Some(done.log_id) || metrics.changed().await.is_err() {
+            return Ok(());
+        }
+    }
+}
+
+async fn remove(raft: &Raft, observed: &StoredMembership, node: u64) -> Changed {
     let nodes = BTreeSet::from([node]);
-    let change = if voters_of(raft).contains(&node) {
-        // The node does not stay as a learner.
+    let edit = if observed.voter_ids().any(|voter| voter == node) {
         ChangeMembers::RemoveVoters(nodes)
     } else {
         ChangeMembers::RemoveNodes(nodes)
     };
-    raft.change_membership(change, false).await
+    propose(raft, observed, edit, false).await
 }
 
-async fn set_address(raft: &Raft, node: u64, member: Member) -> Changed {
-    let nodes = BTreeMap::from([(node, member)]);
-    raft.change_membership(ChangeMembers::SetNodes(nodes), true)
-        .await
+/// A node that is not a member becomes a learner.
+async fn set_address(
+    raft: &Raft,
+    observed: &StoredMembership,
+    node: u64,
+    address: SocketAddr,
+) -> Changed {
+    let nodes = BTreeMap::from([(node, Member { address })]);
+    propose(raft, observed, ChangeMembers::SetNodes(nodes), true).await
 }
 
 /// Ends a change of the voters that a dead leader left half way. Until then, a majority of the old
 /// voters has to agree as well, so the loss of one more node may stop the cluster. `seen` is the
 /// index of the change at the last check: if it has moved since, a leader is still at work.
 pub(crate) async fn finish(core: &Core, raft: &Raft, seen: &mut Option<u64>) {
-    let (index, voters) = {
-        let metrics = raft.metrics();
-        let metrics = metrics.borrow_watched();
-        let config = &metrics.membership_config;
-        let configs = config.get_joint_config();
-        let voters = configs.last().filter(|_| configs.len() > 1).cloned();
-        let index = config.log_id().map(|id| index_of(Some(&id)));
-        (index.filter(|_| voters.is_some()), voters)
-    };
+    let observed = Arc::clone(&raft.metrics().borrow_watched().membership_config);
+    let configs = observed.get_joint_config();
+    let voters = configs.last().filter(|_| configs.len() > 1).cloned();
+    let index = observed
+        .log_id()
+        .filter(|_| voters.is_some())
+        .map(|id| index_of(Some(&id)));
     let is_stuck = std::mem::replace(seen, index) == index;
     let Some(voters) = voters.filter(|_| is_stuck) else {
         return;
     };
     tracing::warn!(?voters, "completing an interrupted membership change");
-    let finishing = raft.change_membership(voters, true);
+    let finishing = propose(raft, &observed, voters.into(), true);
     match tokio::time::timeout(core.election() * 4, finishing).await {
-        Ok(Ok(_)) => {}
+        Ok(Ok(())) => {}
         Ok(Err(error)) => tracing::warn!(%error, "the membership change is still incomplete"),
         Err(_) => tracing::warn!("the membership change is still incomplete: no quorum"),
     }
@@ -311,12 +357,17 @@ fn not_done(error: RaftError<Types, ClientWriteError<Types>>) -> AdminOutcome {
         )) => AdminOutcome::Later {
             reason: error.to_string(),
         },
-        RaftError::APIError(
-            error @ (ClientWriteError::ChangeMembershipError(_)
-            | ClientWriteError::PreconditionFailed(_)),
-        ) => AdminOutcome::Rejected {
-            reason: error.to_string(),
-        },
+        // The next attempt checks the request against the newer membership.
+        RaftError::APIError(error @ ClientWriteError::PreconditionFailed(_)) => {
+            AdminOutcome::Later {
+                reason: error.to_string(),
+            }
+        }
+        RaftError::APIError(error @ ClientWriteError::ChangeMembershipError(_)) => {
+            AdminOutcome::Rejected {
+                reason: error.to_string(),
+            }
+        }
         RaftError::APIError(error @ ClientWriteError::LogEntryDiscarded(_)) => {
             AdminOutcome::Unknown {
                 reason: error.to_string(),

@@ -11,7 +11,7 @@ use model::error::Fault;
 use model::id::NodeId;
 use transport::address::is_outbound_only;
 
-use crate::interface::{Role, Status};
+use crate::interface::{MembershipId, Role, Status};
 use crate::members::round_trips::RoundTrips;
 
 /// The liveness and location of the members, as reported by gossip.
@@ -42,6 +42,8 @@ pub struct MemberLiveness {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Standing {
     pub leader: Option<NodeId>,
+    /// The membership that a step is planned from.
+    pub membership: MembershipId,
     pub voters: BTreeSet<NodeId>,
     /// Whether joint consensus is in progress: `voters` then has both the old and the new voters.
     pub is_changing: bool,
@@ -132,6 +134,7 @@ impl Standing {
         let zones = nodes.into_iter().map(|(id, node)| (id, node.info.zone));
         Ok(Self {
             leader: status.leader,
+            membership: status.membership,
             voters: status.voters.into_iter().collect(),
             is_changing: status.is_changing,
             learners: status.learners.into_iter().collect(),

@@ -21,6 +21,7 @@
 //! - [`table`], [`holder`] and [`opening`] make the decisions. They are pure, so a test can explore their
 //!   interleavings.
 //! - [`leader`] and [`member`] send requests, respond and wait.
+//! - [`capacity`] and [`eviction`] keep the tables within their memory.
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
@@ -30,12 +31,16 @@ use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, mpsc, watch};
 
+use self::capacity::Shortage;
 use self::holder::HeldSessions;
 use self::member::QueuedSession;
 use self::opening::HeardLeaders;
 use self::table::LeaseTable;
+use crate::options::Limits;
 use crate::time::clock::Clock;
 
+mod capacity;
+pub(crate) mod eviction;
 pub(crate) mod holder;
 pub(crate) mod leader;
 pub(crate) mod member;
@@ -62,6 +67,7 @@ pub(crate) struct LeaseTiming {
 /// What this node knows of leases, as leader and as holder.
 pub(crate) struct SessionLeases {
     pub(crate) timing: LeaseTiming,
+    sessions_max: usize,
     clock: Arc<dyn Clock>,
     state: Mutex<LeaseState>,
     /// The latest term that this node leads or led.
@@ -79,6 +85,8 @@ pub(crate) struct SessionLeases {
     confirmed: Notify,
     /// Notified whenever the leader has responded to this node.
     renewed: Notify,
+    /// Wakes [`eviction::run`].
+    crowded: Notify,
 }
 
 struct LeaseState {
@@ -86,6 +94,7 @@ struct LeaseState {
     heard: HeardLeaders,
     /// The table of the latest term in which this node could open one.
     table: Option<TermTable>,
+    shortage: Shortage,
 }
 
 struct TermTable {
@@ -133,18 +142,20 @@ impl LeaseTiming {
 
 impl SessionLeases {
     pub(crate) fn new(
-        lease: Duration,
+        limits: &Limits,
         clock: Arc<dyn Clock>,
         waiting: mpsc::Sender<QueuedSession>,
     ) -> Self {
-        let timing = LeaseTiming::new(lease);
+        let timing = LeaseTiming::new(limits.lease);
         let state = LeaseState {
-            held: HeldSessions::new(timing.trust),
+            held: HeldSessions::new(timing.trust, limits.sessions_max),
             heard: HeardLeaders::begin(clock.since_boot()),
             table: None,
+            shortage: Shortage::default(),
         };
         Self {
             timing,
+            sessions_max: limits.sessions_max,
             clock,
             state: Mutex::new(state),
             led: watch::Sender::default(),
@@ -155,6 +166,7 @@ impl SessionLeases {
             wanted: Notify::new(),
             confirmed: Notify::new(),
             renewed: Notify::new(),
+            crowded: Notify::new(),
         }
     }
 
@@ -179,15 +191,49 @@ impl SessionLeases {
         });
     }
 
+    /// See [`crate::replica::Replica::lacks_room_for_sessions`].
+    pub(crate) fn lacks_room(&self) -> bool {
+        self.lock().shortage.is_recent(self.clock.since_boot())
+    }
+
+    /// Returns how long ago each of these `sessions` was last read here; `None` if this node does not hold it.
+    pub(crate) fn idle_times(&self, sessions: &[SessionKey]) -> Vec<Option<Duration>> {
+        let state = self.lock();
+        let now = self.clock.since_boot();
+        sessions
+            .iter()
+            .map(|it| state.held.idle_time(*it, now))
+            .collect()
+    }
+
     fn lock(&self) -> MutexGuard<'_, LeaseState> {
         self.state.lock()
+    }
+}
+
+impl LeaseState {
+    /// Returns the table, unless this node has told a later leader that it grants nothing any more.
+    fn table_of(&mut self, term: u64) -> Option<&mut LeaseTable> {
+        let is_over = self.held.term() > term;
+        let table = self.table.as_mut().filter(|it| it.term == term && !is_over);
+        table.map(|it| &mut it.table)
+    }
+
+    /// Counts the reads that had to query the leader because a table of this node was full.
+    fn count_misses(&mut self, now: Duration) {
+        let as_leader = self.table.as_mut().map_or(0, |it| it.table.take_misses());
+        let misses = as_leader + self.held.take_misses();
+        if misses > 0 {
+            metrics::counter!("yin_raft_session_misses_total").increment(misses);
+            self.shortage.record(misses, now);
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::options::{Limits, Timing};
+    use crate::options::Timing;
 
     #[test]
     fn after_a_crash_a_lease_delays_the_next_leader_by_at_most_a_heartbeat() {

@@ -17,7 +17,7 @@ use super::clock::TestClock;
 use super::commands;
 use super::flaky::{Builds, FlakyState};
 use super::wait::{eventually, until};
-use crate::interface::{Consistency, Error, Reading, Role, Written};
+use crate::interface::{Consistency, Error, MembershipId, Reading, Role, Written};
 use crate::options::{DiskProbe, DiskSpace, Options, Parts};
 use crate::replica::Replica;
 
@@ -105,7 +105,12 @@ impl Cluster {
             cluster.join(id).await;
         }
         let voters = (1..=count).map(NodeId).collect();
-        cluster.node(1).replica.set_voters(voters).await.unwrap();
+        cluster
+            .node(1)
+            .replica
+            .set_voters(voters, cluster.membership().await)
+            .await
+            .unwrap();
         for node in cluster.nodes.values() {
             let is_voter = |role| matches!(role, Role::Leader | Role::Voter);
             until("a voter", &node.replica, |it| {
@@ -151,6 +156,16 @@ impl Cluster {
             let (leader, _) = statuses.iter().find(|(_, it)| it.role == Role::Leader)?;
             let agreed = |it: &crate::interface::Status| it.leader == Some(NodeId(*leader));
             statuses.iter().all(|(_, it)| agreed(it)).then_some(*leader)
+        })
+        .await
+    }
+
+    /// Returns the membership that the leader of the latest term has, once there is one.
+    pub(crate) async fn membership(&self) -> MembershipId {
+        eventually("a leader", || async {
+            let statuses = self.nodes.values().map(|node| node.replica.status());
+            let leaders = statuses.filter(|it| it.role == Role::Leader);
+            leaders.max_by_key(|it| it.term).map(|it| it.membership)
         })
         .await
     }

@@ -7,10 +7,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::SessionKey;
+use super::capacity::{ACTIVE, Cursor, Displaced};
 use crate::message::{Revocation, SessionGrant, SessionResponse};
 
-/// With more sessions, this node forgets some, and queries the leader at their next read.
-const HELD_MAX: usize = 50_000;
+/// A full table compares this many sessions to find one that it can forget.
+const SAMPLE: usize = 16;
 
 /// What this node holds, and the requests that it has in progress.
 #[derive(Debug)]
@@ -25,6 +26,9 @@ pub(crate) struct HeldSessions {
     /// When the lease has ended.
     until: Duration,
     sessions: BTreeMap<SessionKey, HeldSession>,
+    sessions_max: usize,
+    sampled: Cursor,
+    displaced: Displaced,
     requests: BTreeMap<u64, PendingRequest>,
     last_request: u64,
     /// When a session was last read.
@@ -38,6 +42,8 @@ pub(crate) struct HeldSessions {
 struct HeldSession {
     number: u64,
     index: u64,
+    /// When it was last read.
+    used: Duration,
 }
 
 #[derive(Debug)]
@@ -69,13 +75,16 @@ enum Basis {
 }
 
 impl HeldSessions {
-    pub(crate) fn new(trust: Duration) -> Self {
+    pub(crate) fn new(trust: Duration, sessions_max: usize) -> Self {
         Self {
             trust,
             term: 0,
             began: 0,
             until: Duration::ZERO,
             sessions: BTreeMap::new(),
+            sessions_max,
+            sampled: Cursor::default(),
+            displaced: Displaced::new(sessions_max),
             requests: BTreeMap::new(),
             last_request: 0,
             used: Duration::ZERO,
@@ -89,22 +98,29 @@ impl HeldSessions {
         session: SessionKey,
         now: Duration,
     ) -> Option<ReadPermission> {
-        let permission = self.last_permission(session).filter(|_| now < self.until)?;
+        let held = self.sessions.get_mut(&session)?;
+        held.used = now;
+        if now >= self.until {
+            return None;
+        }
         self.used = now;
-        Some(permission)
+        Some(held.permission(self.term))
     }
 
     /// As [`HeldSessions::permission`], even if the lease has expired here. If the leader has renewed it without
     /// interruption, a later response makes the permission valid for the time in between.
     pub(crate) fn last_permission(&self, session: SessionKey) -> Option<ReadPermission> {
-        let held = self.sessions.get(&session)?;
-        Some(ReadPermission {
-            index: held.index,
-            term: self.term,
-            basis: Basis::Holder {
-                number: held.number,
-            },
-        })
+        Some(self.sessions.get(&session)?.permission(self.term))
+    }
+
+    /// Returns how long ago `session` was last read, if this node holds it.
+    pub(super) fn idle_time(&self, session: SessionKey, now: Duration) -> Option<Duration> {
+        Some(now.saturating_sub(self.sessions.get(&session)?.used))
+    }
+
+    /// Returns how many sessions were requested since the last call because this node had no room for them.
+    pub(super) fn take_misses(&mut self) -> u64 {
+        self.displaced.take_misses()
     }
 
     /// Returns whether `permission` covers a view that was taken by the time `viewed`. Then no other node can have shown
@@ -133,6 +149,9 @@ impl HeldSessions {
     /// Records a request about these sorted `sessions` before it is sent. Returns its number, for
     /// [`HeldSessions::on_response`].
     pub(crate) fn request(&mut self, sessions: Vec<SessionKey>, now: Duration) -> u64 {
+        for session in &sessions {
+            self.displaced.on_request(*session);
+        }
         self.last_request += 1;
         let request = PendingRequest {
             sent: now,
@@ -187,8 +206,11 @@ impl HeldSessions {
                         if number < self.began || revoked.is_some_and(|by| *by >= number) {
                             return None;
                         }
-                        self.hold(*session, number, *index);
-                        Basis::Holder { number }
+                        if self.hold(*session, number, *index, now) {
+                            Basis::Holder { number }
+                        } else {
+                            Basis::Once { until }
+                        }
                     }
                 };
                 Some(ReadPermission {
@@ -252,14 +274,47 @@ impl HeldSessions {
         self.until = self.until.max(until);
     }
 
-    fn hold(&mut self, session: SessionKey, number: u64, index: u64) {
-        if self.sessions.len() >= HELD_MAX && !self.sessions.contains_key(&session) {
-            self.sessions.pop_first();
+    /// Returns whether there is room for `session`. The leader need not know if there is none, or that this node
+    /// forgets another: it then only revokes more than it has to.
+    fn hold(&mut self, session: SessionKey, number: u64, index: u64, now: Duration) -> bool {
+        let is_full = self.sessions.len() >= self.sessions_max;
+        if is_full && !self.sessions.contains_key(&session) && !self.evict(now) {
+            self.displaced.insert(session, Duration::ZERO);
+            return false;
         }
-        let new = HeldSession { number, index };
+        let new = HeldSession {
+            number,
+            index,
+            used: now,
+        };
         let held = self.sessions.entry(session).or_insert(new);
         if held.number < number {
             *held = new;
+        }
+        true
+    }
+
+    /// Forgets an idle session. Returns whether it found one.
+    fn evict(&mut self, now: Duration) -> bool {
+        let sample = self.sampled.advance(&self.sessions, SAMPLE).into_iter();
+        let idle_times = sample.map(|(session, held)| (now.saturating_sub(held.used), session));
+        let Some((idle, session)) = idle_times.max().filter(|(idle, _)| *idle >= ACTIVE) else {
+            return false;
+        };
+        self.sessions.remove(&session);
+        self.displaced.insert(session, idle);
+        true
+    }
+}
+
+impl HeldSession {
+    fn permission(self, term: u64) -> ReadPermission {
+        ReadPermission {
+            index: self.index,
+            term,
+            basis: Basis::Holder {
+                number: self.number,
+            },
         }
     }
 }
@@ -295,7 +350,7 @@ mod tests {
 
     /// Holds the session of ANN by decision 5 of term 1. The request was sent at 100 ms.
     fn holder() -> (HeldSessions, ReadPermission) {
-        let mut held = HeldSessions::new(TRUST);
+        let mut held = HeldSessions::new(TRUST, 2);
         let request = held.request(vec![ANN], ms(100));
         let granted = respond(1, 4, &[SessionGrant::Holder { number: 5 }]);
         let permission = held.on_response(request, Some(&granted), ms(300))[0].unwrap();
@@ -361,7 +416,7 @@ mod tests {
 
     #[test]
     fn without_a_response_every_session_is_requested_again() {
-        let mut held = HeldSessions::new(TRUST);
+        let mut held = HeldSessions::new(TRUST, 2);
         let request = held.request(vec![ANN, BOB], ms(0));
         assert_eq!(held.on_response(request, None, ms(10)), [None, None]);
         assert!(held.requests.is_empty());

@@ -56,7 +56,7 @@ pub(crate) async fn revoke_leases(
             biased;
             // An earlier revocation may be confirmed first.
             () = core.sessions.until_released(node, sessions) => return true,
-            taken = revoke(core, term, &revocations) => taken,
+            taken = revoke(core, term, &revocations, LeaseTable::end) => taken,
         };
         if Instant::now() >= deadline {
             return false;
@@ -87,7 +87,7 @@ fn spawn_revoke(
         tokio::select! {
             biased;
             _ = stopping.wait_for(|is_stopping| *is_stopping) => None,
-            taken = revoke(&core, term, &revocations) => Some(taken),
+            taken = revoke(&core, term, &revocations, LeaseTable::end) => Some(taken),
         }
     }))
 }
@@ -249,7 +249,12 @@ impl super::SessionLeases {
         // This leader is one of the voters that will confirm the response.
         state.heard.note(term, now);
         let table = state.table_of(term)?;
-        Some(table.request(node, sessions, may_hold, now))
+        let taken = table.request(node, sessions, may_hold, now);
+        if table.is_crowded() {
+            self.crowded.notify_one();
+        }
+        state.count_misses(now);
+        Some(taken)
     }
 
     fn grants(
@@ -273,15 +278,6 @@ impl super::SessionLeases {
     }
 }
 
-impl super::LeaseState {
-    /// Returns the table, unless this node has told a later leader that it grants nothing any more.
-    fn table_of(&mut self, term: u64) -> Option<&mut LeaseTable> {
-        let is_over = self.held.term() > term;
-        let table = self.table.as_mut().filter(|it| it.term == term && !is_over);
-        table.map(|it| &mut it.table)
-    }
-}
-
 /// Waits until this leader may acknowledge writes. Returns its term.
 async fn until_open(core: &Core, deadline: Instant) -> Option<u64> {
     let known = *core.sessions.led.borrow();
@@ -301,15 +297,20 @@ fn may_hold(core: &Core, node: u64) -> bool {
 
 /// What came of revocations.
 #[derive(Default)]
-struct RevocationResults {
+pub(super) struct RevocationResults {
     /// How much of the log the old holders may have shown.
     applied: u64,
     /// Sessions that some node did not give up.
     kept: BTreeSet<SessionKey>,
 }
 
-/// Has all nodes give up what `revocations` name.
-async fn revoke(core: &Core, term: u64, revocations: &Revocations) -> RevocationResults {
+/// Has all nodes give up what `revocations` name. Calls `on_silence` for each node that does not confirm.
+pub(super) async fn revoke(
+    core: &Core,
+    term: u64,
+    revocations: &Revocations,
+    on_silence: fn(&mut LeaseTable, u64),
+) -> RevocationResults {
     let nodes = revocations.nodes.iter();
     let pending = nodes.map(|(node, sessions)| async move {
         let revocation = Revocation {
@@ -333,7 +334,7 @@ async fn revoke(core: &Core, term: u64, revocations: &Revocations) -> Revocation
         } else {
             taken.kept.extend(sessions);
             if let Some(it) = table {
-                it.table.end(node);
+                on_silence(&mut it.table, node);
             }
         }
     }
@@ -396,7 +397,7 @@ async fn open(core: &Core, term: u64) {
     let mut state = core.sessions.lock();
     state.table = Some(TermTable {
         term,
-        table: LeaseTable::new(wait),
+        table: LeaseTable::new(wait, core.sessions.sessions_max),
     });
     drop(state);
     core.sessions.led.send_modify(|led| {

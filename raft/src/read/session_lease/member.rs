@@ -330,7 +330,12 @@ async fn request(core: &Arc<Core>, sessions: Vec<SessionKey>) -> Vec<Option<Read
     let mut leadership = core.leadership.subscribe();
     let led = *leadership.borrow_and_update();
     let sent = core.clock.since_boot();
-    let request = core.sessions.lock().held.request(sessions.clone(), sent);
+    let request = {
+        let mut state = core.sessions.lock();
+        let request = state.held.request(sessions.clone(), sent);
+        state.count_misses(sent);
+        request
+    };
     let response = tokio::select! {
         response = query_leader(core, led, &sessions) => response,
         // The old leader may not reach a quorum any more.

@@ -7,18 +7,14 @@
 //! Every decision has a sequence number. A node's lease starts at such a number, and sessions with lower
 //! numbers are invalid: they expired with the node's previous lease.
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
 use std::time::Duration;
 
 use super::SessionKey;
+use super::capacity::{ACTIVE, Cursor, Displaced};
 use crate::message::SessionGrant;
 
-/// Sessions in the table, about 100 bytes each. The reads of others query the leader every time.
-const SESSIONS_MAX: usize = 100_000;
-/// With more sessions, the leader lets the oldest node lease end. Sessions that are still in use come back.
-const SESSIONS_MANY: usize = SESSIONS_MAX / 4 * 3;
-/// A younger lease is not ended for that reason.
-const OLD: Duration = Duration::from_secs(600);
+/// Eviction keeps one of this many places free, for new sessions.
+const PLACES_PER_SPARE: usize = 16;
 /// How many sessions each request checks for whether they can be forgotten.
 const SWEPT_AT_ONCE: usize = 64;
 
@@ -30,10 +26,13 @@ pub(crate) struct LeaseTable {
     last_number: u64,
     nodes: BTreeMap<u64, NodeLease>,
     sessions: BTreeMap<SessionKey, SessionOwner>,
+    /// The reads of further sessions query the leader every time.
+    sessions_max: usize,
+    displaced: Displaced,
     /// Until then, nodes may finish reads of sessions that are not in the table.
     untracked_until: Duration,
-    /// The last session that was checked for whether it can be forgotten.
-    swept: Option<SessionKey>,
+    swept: Cursor,
+    sampled: Cursor,
     /// Nodes that are being removed from the cluster: they get no lease.
     barred: BTreeSet<u64>,
 }
@@ -44,14 +43,12 @@ pub(crate) struct LeaseTable {
 struct NodeLease {
     /// The decision with which it began.
     began: u64,
-    since: Duration,
     /// It is over at this time, unless the node renews it.
     until: Duration,
     /// When the node last asked.
     requested: Duration,
-    /// It is not renewed any more. When it has ended, the node can get a new one.
-    is_ending: bool,
-    /// The node did not confirm a revocation.
+    /// The node did not confirm a revocation, so the lease is not renewed. When it has ended, the node can get a new
+    /// one.
     is_silent: bool,
 }
 
@@ -92,16 +89,27 @@ pub(crate) struct Revocations {
     pub(crate) nodes: BTreeMap<u64, Vec<SessionKey>>,
 }
 
+/// A session that might be evicted.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Candidate {
+    pub(crate) session: SessionKey,
+    /// The time since its last known use.
+    pub(crate) idle: Duration,
+}
+
 impl LeaseTable {
     /// Begins a term.
-    pub(crate) fn new(wait: Duration) -> Self {
+    pub(crate) fn new(wait: Duration, sessions_max: usize) -> Self {
         Self {
             wait,
             last_number: 0,
             nodes: BTreeMap::new(),
             sessions: BTreeMap::new(),
+            sessions_max,
+            displaced: Displaced::new(sessions_max),
             untracked_until: Duration::ZERO,
-            swept: None,
+            swept: Cursor::default(),
+            sampled: Cursor::default(),
             barred: BTreeSet::new(),
         }
     }
@@ -176,7 +184,6 @@ impl LeaseTable {
     /// Renews the lease of `node` no more, because the node did not confirm a revocation.
     pub(crate) fn end(&mut self, node: u64) {
         if let Some(lease) = self.nodes.get_mut(&node) {
-            lease.is_ending = true;
             lease.is_silent = true;
         }
     }
@@ -206,14 +213,67 @@ impl LeaseTable {
         nodes.map(|(node, _)| *node).collect()
     }
 
+    /// Returns whether sessions should be evicted.
+    pub(super) fn is_crowded(&self) -> bool {
+        self.sessions.len() >= self.sessions_max - self.sessions_max / PLACES_PER_SPARE
+    }
+
+    /// Returns those of the next `count` sessions that were not requested recently, by their owner.
+    pub(super) fn sample(&mut self, count: usize, now: Duration) -> BTreeMap<u64, Vec<Candidate>> {
+        let mut owners: BTreeMap<u64, Vec<Candidate>> = BTreeMap::new();
+        for (session, owner) in self.sampled.advance(&self.sessions, count) {
+            let idle = now.saturating_sub(owner.requested);
+            if idle >= ACTIVE {
+                owners
+                    .entry(owner.node)
+                    .or_default()
+                    .push(Candidate { session, idle });
+            }
+        }
+        owners
+    }
+
+    /// Takes the `victims` from their holders. Returns what those have to give up before [`LeaseTable::forget`]
+    /// succeeds.
+    pub(crate) fn evict(&mut self, victims: &[Candidate], now: Duration) -> Revocations {
+        for victim in victims {
+            let owner = self.sessions.get_mut(&victim.session);
+            if let Some(owner) = owner.filter(|it| it.is_held(&self.nodes, now)) {
+                self.last_number += 1;
+                owner.release(self.last_number, &self.nodes, now);
+                self.displaced.insert(victim.session, victim.idle);
+            }
+        }
+        self.revocations(&Vec::from_iter(victims.iter().map(|it| it.session)), now)
+    }
+
+    /// Removes those of `sessions` in which no node can read without asking again. Returns their number.
+    pub(crate) fn forget(
+        &mut self,
+        sessions: impl IntoIterator<Item = SessionKey>,
+        now: Duration,
+    ) -> usize {
+        let before = self.sessions.len();
+        for session in sessions {
+            let is_free = |owner: &SessionOwner| owner.is_free(&self.nodes, self.wait, now);
+            if self.sessions.get(&session).is_some_and(is_free) {
+                self.sessions.remove(&session);
+            }
+        }
+        before - self.sessions.len()
+    }
+
+    /// Returns how many sessions were requested since the last call because the table had no room for them.
+    pub(super) fn take_misses(&mut self) -> u64 {
+        self.displaced.take_misses()
+    }
+
     fn renew(&mut self, node: u64, may_hold: bool, now: Duration) -> Option<u64> {
         self.last_number += 1;
         let next = NodeLease {
             began: self.last_number,
-            since: now,
             until: now,
             requested: now,
-            is_ending: false,
             is_silent: false,
         };
         let may_hold = may_hold && !self.barred.contains(&node);
@@ -222,7 +282,7 @@ impl LeaseTable {
         if now >= lease.until {
             *lease = next;
         }
-        if !may_hold || lease.is_ending {
+        if !may_hold || lease.is_silent {
             return None;
         }
         lease.until = now + self.wait;
@@ -240,7 +300,9 @@ impl LeaseTable {
         self.last_number += 1;
         let number = self.last_number;
         let Some(owner) = self.sessions.get_mut(&session) else {
-            if self.sessions.len() >= SESSIONS_MAX {
+            self.displaced.on_request(session);
+            if self.sessions.len() >= self.sessions_max {
+                self.displaced.insert(session, Duration::ZERO);
                 self.untracked_until = self.untracked_until.max(now + self.wait);
                 return None;
             }
@@ -313,30 +375,17 @@ impl LeaseTable {
         }
     }
 
-    /// Forgets some of the sessions in which no node can read without asking again. Makes space if there are
-    /// many.
+    /// Forgets some unused sessions, and the nodes whose leases have ended.
     fn sweep(&mut self, now: Duration) {
-        let from = self.swept.map_or(Bound::Unbounded, Bound::Excluded);
-        let checked = self.sessions.range((from, Bound::Unbounded));
-        let checked: Vec<SessionKey> = checked
-            .take(SWEPT_AT_ONCE)
-            .map(|(session, _)| *session)
-            .collect();
-        self.swept = checked.last().copied();
-        for session in checked {
-            let is_free = |owner: &SessionOwner| owner.is_free(&self.nodes, self.wait, now);
-            if self.sessions.get(&session).is_some_and(is_free) {
-                self.sessions.remove(&session);
-            }
-        }
+        let checked = self
+            .swept
+            .advance(&self.sessions, SWEPT_AT_ONCE)
+            .into_iter();
+        let free = checked.filter(|(_, owner)| owner.is_free(&self.nodes, self.wait, now));
+        let free = Vec::from_iter(free.map(|(session, _)| session));
+        self.forget(free, now);
         self.nodes
             .retain(|_, lease| now < lease.requested + self.wait);
-        if self.sessions.len() > SESSIONS_MANY && !self.nodes.values().any(|it| it.is_ending) {
-            let oldest = self.nodes.values_mut().min_by_key(|lease| lease.since);
-            if let Some(oldest) = oldest.filter(|lease| now >= lease.since + OLD) {
-                oldest.is_ending = true;
-            }
-        }
     }
 }
 
@@ -356,16 +405,21 @@ impl SessionOwner {
         wait: Duration,
         now: Duration,
     ) {
+        self.release(number, nodes, now);
+        self.others_until = self.others_until.max(self.requested + wait);
+        self.node = node;
+        self.requested = now;
+    }
+
+    /// Leaves the session without a holder, by the decision `number`.
+    fn release(&mut self, number: u64, nodes: &BTreeMap<u64, NodeLease>, now: Duration) {
         if self.is_holder {
             self.unconfirmed.push((self.node, self.number));
         }
         let is_open = |(holder, by): &(u64, u64)| !is_over(nodes, *holder, *by, now);
         self.unconfirmed.retain(is_open);
-        self.others_until = self.others_until.max(self.requested + wait);
-        self.node = node;
         self.number = number;
         self.is_holder = false;
-        self.requested = now;
     }
 
     fn is_held(&self, nodes: &BTreeMap<u64, NodeLease>, now: Duration) -> bool {
@@ -421,7 +475,7 @@ mod tests {
 
     #[test]
     fn a_client_that_moves_takes_its_session_along() {
-        let mut table = LeaseTable::new(WAIT);
+        let mut table = LeaseTable::new(WAIT, 1);
         let (grant, holders) = request(&mut table, 2, ms(0));
         assert!(is_holder(grant) && holders.is_empty());
         for renewed in [500, 1_000] {
@@ -439,7 +493,7 @@ mod tests {
 
     #[test]
     fn a_silent_holder_keeps_its_session_until_its_lease_is_over() {
-        let mut table = LeaseTable::new(WAIT);
+        let mut table = LeaseTable::new(WAIT, 1);
         request(&mut table, 2, ms(0));
         table.request(2, &[], true, ms(700));
         let silent = table.write(3, &[ANN], ms(1_000));
@@ -459,7 +513,7 @@ mod tests {
 
     #[test]
     fn only_another_nodes_write_revokes_a_session() {
-        let mut table = LeaseTable::new(WAIT);
+        let mut table = LeaseTable::new(WAIT, 1);
         request(&mut table, 2, ms(0));
         assert!(table.write(2, &[ANN], ms(10)).is_empty());
         assert!(table.write(3, &[SessionKey(9)], ms(10)).is_empty());
@@ -474,7 +528,7 @@ mod tests {
 
     #[test]
     fn nodes_without_a_lease_read_once() {
-        let mut table = LeaseTable::new(WAIT);
+        let mut table = LeaseTable::new(WAIT, 1);
         table.untracked_until = ms(100);
         assert_eq!(request(&mut table, 2, ms(50)).0, SessionGrant::Once);
         assert!(is_holder(request(&mut table, 2, ms(100)).0));
@@ -487,25 +541,24 @@ mod tests {
     }
 
     #[test]
-    fn a_full_table_rejects_sessions_and_idle_ones_make_space() {
-        let mut table = LeaseTable::new(WAIT);
-        let all: Vec<SessionKey> = (0..=SESSIONS_MAX as u64).map(SessionKey).collect();
-        let taken = table.request(2, &all, true, ms(0));
-        let grants = table.respond(2, &all, &taken, ms(0));
-        assert!(is_holder(grants[0]));
-        assert_eq!(grants.last(), Some(&SessionGrant::Once));
-        assert_eq!(table.sessions.len(), SESSIONS_MAX);
-        // The node renews its lease until that is old, and then lets it end.
-        let mut now = ms(0);
-        while table.request(2, &[], true, now).lease == taken.lease {
-            now += WAIT / 2;
-        }
-        assert!((OLD..OLD + WAIT).contains(&now));
-        for _ in 0..2 * SESSIONS_MAX / SWEPT_AT_ONCE {
-            now += WAIT / 2;
-            table.request(2, &[], true, now);
-        }
-        assert!(table.sessions.is_empty());
-        assert!(is_holder(request(&mut table, 2, now).0));
+    fn an_evicted_session_stays_until_its_holder_confirms() {
+        let mut table = LeaseTable::new(WAIT, 1);
+        let bob = [SessionKey(2)];
+        request(&mut table, 2, ms(0));
+        let taken = table.request(2, &bob, true, ms(500));
+        assert_eq!(
+            table.respond(2, &bob, &taken, ms(500)),
+            [SessionGrant::Once]
+        );
+        let victim = Candidate {
+            session: ANN,
+            idle: ACTIVE,
+        };
+        let revocations = table.evict(&[victim], ms(1_000));
+        assert_eq!(table.forget([ANN], ms(1_000)), 0);
+        assert!(!table.write(3, &[ANN], ms(1_000)).is_empty());
+        assert_eq!(table.evict(&[victim], ms(1_000)).nodes, revocations.nodes);
+        table.confirm(2, &revocations);
+        assert_eq!(table.forget([ANN], ms(1_000)), 1);
     }
 }

@@ -153,7 +153,9 @@ impl ClientContext {
         }
         self.on(1, move |replica| async move {
             let voters = (1..=voters).map(NodeId).collect();
-            replica.set_voters(voters).await
+            replica
+                .set_voters(voters, replica.status().membership)
+                .await
         })
         .await
     }

@@ -236,6 +236,7 @@ impl World {
             let sent = order.clone();
             let done = endpoints.on(node, move |replica| async move {
                 let timeout = Duration::from_secs(15);
+                let membership = replica.status().membership;
                 let doing = async {
                     match sent {
                         Order::HandOver => replica.transfer_leader(None).await,
@@ -247,9 +248,9 @@ impl World {
                         }
                         Order::Voters(voters) => {
                             let voters = voters.into_iter().map(NodeId).collect();
-                            replica.set_voters(voters).await
+                            replica.set_voters(voters, membership).await
                         }
-                        Order::Remove(id) => replica.remove(NodeId(id)).await,
+                        Order::Remove(id) => replica.remove(NodeId(id), membership).await,
                     }
                 };
                 tokio::time::timeout(timeout, doing).await

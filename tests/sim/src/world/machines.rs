@@ -308,13 +308,16 @@ impl World {
                 continue;
             };
             note!(self.trace, "n{node} plans {step:?}");
+            let planned_from = standing.membership;
             let endpoints = self.context.endpoints.clone();
             let trace = self.trace.clone();
             let stepping = self.outside.spawn(async move {
                 let done = endpoints.on(node, move |replica| async move {
                     match step {
-                        Step::Remove(node) => replica.remove(node).await,
-                        Step::SetVoters { voters, .. } => replica.set_voters(voters).await,
+                        Step::Remove(node) => replica.remove(node, planned_from).await,
+                        Step::SetVoters { voters, .. } => {
+                            replica.set_voters(voters, planned_from).await
+                        }
                     }
                 });
                 note!(trace, "n{node} took a step: {:?}", done.await);
