@@ -3,7 +3,7 @@
 import { players } from "./players.js";
 import { cancelReload, reloadBetweenVideos } from "./resume.js";
 import { GAIN, isReloadUseful, moveToRoom } from "../lib/room.js";
-import { pathInSite } from "../lib/server.js";
+import { currentNode, pathInSite } from "../lib/server.js";
 import { chooseSource, sourcesOf } from "../playback/policy.js";
 import { conditions, link, retry, shareLink } from "../playback/scheduler.js";
 
@@ -17,7 +17,7 @@ const SETTLE_MS = 30_000;
 
 let badChecks = 0;
 let pauseMs = PAUSE_MS.min;
-/** The time of the next look, and the time before which not even a new problem causes one. */
+/** The time of the next look, and the time before which not even a new problem causes one: infinite during a look. */
 let dueAt = 0;
 let settledAt = 0;
 /** The link's rate at the last look. */
@@ -66,4 +66,10 @@ async function isStillUseful() {
   return badChecks >= CHECKS_MIN && (await isReloadUseful());
 }
 
+// After a failover, what was learned at the previous node does not hold.
+currentNode.subscribe(() => {
+  if (settledAt === Infinity) return;
+  settledAt = dueAt = 0;
+  pauseMs = PAUSE_MS.min;
+});
 setInterval(check, CHECK_MS);

@@ -3,7 +3,6 @@
 // The loads of the nodes only suggest one. A short download from it decides, because the viewer's own link may be the
 // slow part.
 import { MARGIN_MS, avoid, nearestAt } from "./nearest.js";
-import { cutOffNodes } from "./outage.js";
 import { currentNode, home, nodes } from "./server.js";
 
 /** A node has room if the current one has twice its load, and this much more. */
@@ -28,7 +27,8 @@ const WARM_UP_MS = 3_000;
 export async function moveToRoom(download, shareLink) {
   const current = currentNode.value;
   const reply = await nearestAt(current, CANDIDATES, nodes);
-  const roomy = withRoom(reply, reply.load).filter(({ url }) => nodes.includes(url) && !cutOffNodes.has(url));
+  // `cutOffNodes` does not count here: an idle node's first response can look stale, and this list is newer.
+  const roomy = withRoom(reply, reply.load).filter(({ url }) => nodes.includes(url));
   const near = roomy.filter((it) => it.round_trip_ms < roomy[0].round_trip_ms + MARGIN_MS);
   const tried = near[Math.floor(Math.random() * near.length)];
   if (tried) {

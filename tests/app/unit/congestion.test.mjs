@@ -15,7 +15,7 @@ const app = await load(
   "lib/route",
   "lib/server",
 );
-const { Store } = await load("lib/store", "feed/congestion");
+const { Store, cutOffNodes } = await load("lib/store", "lib/outage", "feed/congestion");
 const [A, B, C] = NODES;
 const JOINED = "http://d/";
 const SLOW = 75_000;
@@ -89,6 +89,20 @@ test("a viewer leaves a full node, gets the large picture again, and is not led 
   await elapse(61_000);
   assert.deepEqual([...new Set(requests.filter((it) => it.path === "edge/probe").map((it) => it.node))].sort(), [B, C]);
   assert.equal(app.currentNode.value, moved);
+});
+
+test("a viewer whom a failover brings back leaves again, also for nodes that once looked stale", async () => {
+  const { rates, loads } = await start();
+  rates[A] = SLOW;
+  loads[A] = 60;
+  for (let ms = 0; ms < 25_000 && app.currentNode.value === A; ms += 500) await elapse(500);
+  assert.notEqual(app.currentNode.value, A);
+  await elapse(1_000);
+  cutOffNodes.add(B).add(C);
+  app.failOverTo(A);
+  await elapse(25_000);
+  assert.notEqual(app.currentNode.value, A);
+  cutOffNodes.clear();
 });
 
 test("a viewer whose own link is slow stays, and looks ever more rarely", async () => {
