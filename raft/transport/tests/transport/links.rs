@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use quinn_proto::TransportConfig;
 use transport::activity::Activity;
 use transport::tls;
 
@@ -71,7 +72,12 @@ fn simulate(steps: &str, seed: u64) -> Result<Results, String> {
             "transfer" => world.flows[0].unwritten = usize::MAX,
             "send" => world.flows[0].unwritten += value.parse::<usize>().unwrap() * 1_000,
             "silent" => world.flows[0].is_silent = true,
-            "neighbour" => world.add_neighbour(),
+            "neighbour" => world.add_transfer(Arc::default()),
+            "peers" => {
+                for _ in 0..value.parse().unwrap() {
+                    world.add_transfer(tls::transport(Activity::Busy));
+                }
+            }
             "loss_out" => world.links[0].shape.loss = number() / 100.0,
             "loss_back" => world.links[1].shape.loss = number() / 100.0,
             _ => {
@@ -106,13 +112,13 @@ struct World {
     now: Instant,
     /// To the receivers, and back.
     links: [Link; 2],
-    /// The tested connection, and its neighbour if it has one.
+    /// The tested connection, and then the others.
     flows: Vec<Flow>,
 }
 
 impl World {
-    fn add_neighbour(&mut self) {
-        let mut flow = Flow::new(self.flows.len(), self.now, Arc::default());
+    fn add_transfer(&mut self, config: Arc<TransportConfig>) {
+        let mut flow = Flow::new(self.flows.len(), self.now, config);
         flow.unwritten = usize::MAX;
         flow.is_silent = true;
         self.flows.push(flow);
@@ -125,10 +131,16 @@ impl World {
         let offered = f64::from(self.links[0].offered - offered_before);
         let dropped = f64::from(self.links[0].dropped - dropped_before);
         let mut results = Results::from([("dropped", 100.0 * dropped / offered)]);
-        for (name, flow) in ["rate", "neighbour"].into_iter().zip(&mut self.flows) {
+        let mut total = 0.0;
+        for (index, flow) in self.flows.iter_mut().enumerate() {
             let mbit = std::mem::take(&mut flow.received) as f64 / BYTES_PER_MBIT;
-            results.insert(name, mbit / time.as_secs_f64());
+            let rate = mbit / time.as_secs_f64();
+            let name = if index == 0 { "rate" } else { "neighbour" };
+            let slowest = results.entry(name).or_insert(rate);
+            *slowest = slowest.min(rate);
+            total += rate;
         }
+        results.insert("total", total);
         let delays = self.flows[0].take_delays(self.now);
         if let Some(longest) = delays.last() {
             results.insert("longest", longest.as_secs_f64());

@@ -1,0 +1,211 @@
+//! Tells the loss that a sender causes from random loss.
+//!
+//! Random loss takes the same share at any rate, whereas an overflow of the bottleneck ends when the sender slows
+//! down. So loss far above the known random share starts a trial at a lower rate. If the trial loses as much, the
+//! loss is random. Otherwise the sender holds a rate below the bottleneck's for a while.
+use std::time::Duration;
+
+/// A round is expected to lose at most twice the random share, up to this, plus [`TOLERANCE_MARGIN`].
+const TOLERANCE_MAX: f64 = 0.4;
+const TOLERANCE_MARGIN: f64 = 0.01;
+/// This many unexpected losses start a trial on a path without loss.
+const ALARM_PACKETS: f64 = 2.5;
+/// Lossy paths vary more, so they need up to this many more, which they reach at [`NOISY_SHARE`].
+const NOISE_PACKETS: f64 = 6.0;
+const NOISY_SHARE: f64 = 0.15;
+/// The part of an alarm that one round can supply. One burst of loss is thus never enough, but the two rounds of a
+/// probe are.
+const PROBE_EVIDENCE_MAX: f64 = 0.67;
+const EVIDENCE_MAX: f64 = 0.4;
+const TRIAL_ROUNDS: u32 = 5;
+/// The first rounds of a trial still report the losses of earlier packets.
+const SETTLING_ROUNDS: u32 = 2;
+/// The length of a hold without random loss, in which Cubic finds the fair share.
+const HOLD: Duration = Duration::from_secs(6);
+/// Random loss stops Cubic, so it shortens a hold: this share halves it.
+const HOLD_SHORTENING_SHARE: f64 = 0.05;
+/// The part of the bottleneck's rate that a hold keeps. The rest is room for other flows.
+const HOLD_PERCENT: u64 = 90;
+/// Probes stay small for this many rounds after a hold, unless the rate exceeds [`OUTGROWN_PERCENT`] of the limit.
+const CAUTIOUS_ROUNDS: u32 = 64;
+const OUTGROWN_PERCENT: u64 = 150;
+/// In an average, a larger round counts as this many packets, so that one overshoot does not dominate it.
+const WEIGHT_PACKETS_MAX: f64 = 20.0;
+
+/// What happened in a round. Rates are in bytes per second.
+#[derive(Clone, Copy)]
+pub(super) struct Sample {
+    pub(super) packets: Packets,
+    pub(super) elapsed: Duration,
+    /// Delivered or lost.
+    pub(super) sent_rate: u64,
+    /// The higher delivery rate of this round and the previous one.
+    pub(super) recent_rate: u64,
+    /// The estimate before this round.
+    pub(super) estimated_rate: u64,
+    pub(super) follows_probe: bool,
+    pub(super) has_grown_fast: bool,
+    /// The sender had too little data to fill its window.
+    pub(super) is_light: bool,
+}
+
+/// How the estimated rate must change.
+pub(super) enum Finding {
+    /// A trial begins. The path delivers this rate at most.
+    Suspected(u64),
+    /// The sender has caused the loss, and must stay below this rate.
+    Confirmed(u64),
+    /// The loss was random, so this rate from before the trial is valid.
+    Refuted(u64),
+}
+
+#[derive(Clone, Copy, Default)]
+pub(super) struct Packets {
+    pub(super) sent: f64,
+    pub(super) lost: f64,
+}
+
+impl Packets {
+    fn lost_share(self) -> f64 {
+        self.lost / self.sent.max(f64::MIN_POSITIVE)
+    }
+
+    /// Adds a round to a moving average, in which the earlier ones keep the part `memory` of their weight.
+    fn record(&mut self, round: Self, memory: f64) {
+        let weight = round.sent.min(WEIGHT_PACKETS_MAX);
+        self.sent = self.sent * memory + weight;
+        self.lost = self.lost * memory + weight * round.lost_share();
+    }
+}
+
+#[derive(Clone, Copy)]
+struct Trial {
+    rounds: u32,
+    /// The share that the two rounds before it lost.
+    suspect_share: f64,
+    earlier_rate: u64,
+}
+
+#[derive(Clone, Copy, Default)]
+pub(super) struct OverflowDetector {
+    /// The rounds that sent too little to cause loss.
+    harmless: Packets,
+    all: Packets,
+    previous: Packets,
+    /// The cumulative sum (CUSUM) of unexpected losses. At 1, a trial begins.
+    evidence: f64,
+    trial: Option<Trial>,
+    /// The delivery rate when the last trial began.
+    limit: u64,
+    hold_left: Duration,
+    cautious_rounds_left: u32,
+}
+
+impl OverflowDetector {
+    pub(super) fn end_round(&mut self, sample: &Sample) -> Option<Finding> {
+        self.all.record(sample.packets, 0.98);
+        let finding = match self.trial {
+            Some(trial) => self.continue_trial(trial, sample),
+            None => self.watch(sample),
+        };
+        self.previous = sample.packets;
+        finding
+    }
+
+    /// Returns the share of packets that the path loses at any rate. The average of all rounds is an upper bound, which
+    /// corrects a trial that other flows have disturbed.
+    pub(super) fn random_share(&self) -> f64 {
+        self.harmless.lost_share().min(self.all.lost_share())
+    }
+
+    pub(super) fn is_in_trial(&self) -> bool {
+        self.trial.is_some()
+    }
+
+    pub(super) fn is_holding(&self) -> bool {
+        !self.hold_left.is_zero()
+    }
+
+    /// Returns whether the rate is near one that has recently overflowed the bottleneck.
+    pub(super) fn is_cautious(&self) -> bool {
+        self.cautious_rounds_left > 0
+    }
+
+    pub(super) fn limit(&self) -> u64 {
+        self.limit
+    }
+
+    fn tolerated_share(&self) -> f64 {
+        (2.0 * self.random_share()).min(TOLERANCE_MAX) + TOLERANCE_MARGIN
+    }
+
+    fn record_harmless(&mut self, sample: &Sample) {
+        self.harmless.record(sample.packets, 0.9);
+    }
+
+    fn watch(&mut self, sample: &Sample) -> Option<Finding> {
+        self.weigh(sample);
+        if self.evidence > 1.0 {
+            let suspects = Packets {
+                sent: self.previous.sent + sample.packets.sent,
+                lost: self.previous.lost + sample.packets.lost,
+            };
+            self.evidence = 0.0;
+            self.limit = sample.recent_rate;
+            self.trial = Some(Trial {
+                rounds: 0,
+                suspect_share: suspects.lost_share(),
+                earlier_rate: sample.estimated_rate,
+            });
+            return Some(Finding::Suspected(self.limit));
+        }
+        if sample.is_light || (self.is_holding() && sample.sent_rate <= self.limit) {
+            self.record_harmless(sample);
+        }
+        if sample.estimated_rate > self.limit / 100 * OUTGROWN_PERCENT {
+            self.hold_left = Duration::ZERO;
+            self.cautious_rounds_left = 0;
+        } else if self.is_holding() {
+            let speed = 1.0 + self.random_share() / HOLD_SHORTENING_SHARE;
+            self.hold_left = self.hold_left.saturating_sub(sample.elapsed.mul_f64(speed));
+        } else {
+            self.cautious_rounds_left = self.cautious_rounds_left.saturating_sub(1);
+        }
+        None
+    }
+
+    fn weigh(&mut self, sample: &Sample) {
+        // A full bottleneck would not deliver much more. Near a known limit, though, the gain is other flows' loss.
+        if sample.is_light || (sample.has_grown_fast && !self.is_cautious()) {
+            self.evidence = 0.0;
+            return;
+        }
+        let unexpected = sample.packets.lost - sample.packets.sent * self.tolerated_share();
+        let noise = NOISE_PACKETS * (self.all.lost_share() / NOISY_SHARE).min(1.0);
+        let most = match sample.follows_probe {
+            true => PROBE_EVIDENCE_MAX,
+            false => EVIDENCE_MAX,
+        };
+        let added = (unexpected / (ALARM_PACKETS + noise)).min(most);
+        self.evidence = (self.evidence + added).max(0.0);
+    }
+
+    fn continue_trial(&mut self, mut trial: Trial, sample: &Sample) -> Option<Finding> {
+        trial.rounds += 1;
+        // Cubic's window may still be too large.
+        if trial.rounds > SETTLING_ROUNDS && sample.sent_rate <= self.limit {
+            self.record_harmless(sample);
+        }
+        self.trial = (trial.rounds < TRIAL_ROUNDS).then_some(trial);
+        if self.is_in_trial() {
+            return None;
+        }
+        // After a recent overflow, the loss of a trial is more likely that of other flows.
+        if trial.suspect_share <= self.tolerated_share() && !self.is_cautious() {
+            return Some(Finding::Refuted(trial.earlier_rate));
+        }
+        self.hold_left = HOLD;
+        self.cautious_rounds_left = CAUTIOUS_ROUNDS;
+        Some(Finding::Confirmed(self.limit / 100 * HOLD_PERCENT))
+    }
+}
