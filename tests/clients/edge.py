@@ -21,7 +21,7 @@ import urllib.parse
 import urllib.request
 
 from cluster import OPENER, TIMEOUT_S, Cluster, call, publish, register, until, v1, without_media_jobs
-from network import Link, LongLink, Network, Throttle, require_own_namespace
+from network import Link, LongLink, Network, Policer, Throttle, require_own_namespace
 
 READY_S = 10
 GAP_S = 2
@@ -35,6 +35,7 @@ PAGE = 20
 # Half as long as release 0.12.0 takes. The usual time is 20 s, but it depends on which packets are lost.
 LOSSY_JOIN_S = 45
 NEIGHBOUR_SHARE = 0.25
+POLICED_SHARE = 0.2
 NO_WRITE_LIMITS = """[api.limits]
 write_per_address = { per_second = 0, burst = 0 }
 write_per_user = { per_second = 0, burst = 0 }
@@ -246,6 +247,22 @@ def lossy(yin, work):
         assert seconds <= LOSSY_JOIN_S, f"the join exceeds {LOSSY_JOIN_S} s"
 
 
+def policed(yin, work):
+    """A learner copies 5 MB through a policer of 4 Mbit/s with a round trip of 40 ms, which drops at most a fifth."""
+    with site(yin, work, voters=1, learners=1, config=NO_WRITE_LIMITS) as cluster:
+        write_messages(cluster, megabytes=5)
+        policer = Policer(LINE_BYTES_PER_S, burst_s=0.1)
+        cluster.network.links[0, 1] = Link(delay=0.02, throttle=policer)
+        cluster.network.links[1, 0] = Link(delay=0.02)
+        cluster.spawn_node(1, *cluster.join_flags())
+        began = time.monotonic()
+        cluster.wait_until_ready(1, 3 * TIMEOUT_S)
+        share = policer.dropped / policer.offered
+        print(f"  ready after {time.monotonic() - began:.1f} s; {share:.1%} of {policer.offered} packets were dropped")
+        assert policer.offered - policer.dropped > 5e6 / 1500, "the data did not cross the link"
+        assert share <= POLICED_SHARE, f"that is more than {POLICED_SHARE:.0%}"
+
+
 def neighbour(yin, work):
     """While a learner copies the log over a line of 4 Mbit/s, a download with CUBIC keeps a quarter of that line."""
     with site(yin, work, voters=1, learners=1, config=NO_WRITE_LIMITS) as cluster, contextlib.ExitStack() as stack:
@@ -281,7 +298,8 @@ def neighbour(yin, work):
 
 
 def main():
-    cases = {case.__name__: case for case in [private, moved, floating, pair, firewall, narrow, lossy, neighbour]}
+    functions = [private, moved, floating, pair, firewall, narrow, lossy, policed, neighbour]
+    cases = {case.__name__: case for case in functions}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--yin", required=True)
     parser.add_argument("--only", nargs="+", choices=cases, default=cases)

@@ -74,6 +74,26 @@ class Throttle:
         return self.began + sent
 
 
+class Policer:
+    """A token bucket, for use in place of a `Throttle`. It holds `burst_s` at its rate, and delays nothing."""
+
+    def __init__(self, bytes_per_s, burst_s):
+        self.bytes_per_s = bytes_per_s
+        self.burst_s = burst_s
+        self.full_at = 0
+        self.offered = 0
+        self.dropped = 0
+
+    def departure(self, size):
+        now = time.monotonic()
+        self.offered += 1
+        if self.full_at - now > self.burst_s:
+            self.dropped += 1
+            return None
+        self.full_at = max(self.full_at, now) + size / self.bytes_per_s
+        return now
+
+
 class Link:
     """One direction between two hosts. Times are in seconds. `loss` is a probability, so 1 cuts the link."""
 
