@@ -61,7 +61,7 @@ pub(super) fn messages(
 ) -> Result<Page<Value>, Fault> {
     let mut reader = ChatReader::new(view, user);
     let chat = reader.load(peer)?;
-    let unread = view.read(&key::UnreadFrom { user, peer })?;
+    let unread = conversation::unread_from(view, user, peer)?;
     let first_unread = match peer.is_group() {
         true => Some(chat.participation.read + 1),
         false => unread.map(|it| it.first),

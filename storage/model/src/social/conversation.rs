@@ -1,15 +1,17 @@
-//! A user's list of conversations, message requests, and unread counts.
-//!
-//! Imported messages count as read.
+//! A user's list of conversations, and message requests.
+mod unread;
+
 use serde::{Deserialize, Serialize};
 
+pub use self::unread::{MARK_SCAN_MAX, MarkRead, unread_counts, unread_from, unread_total};
+pub(crate) use self::unread::{
+    count_unread, mark_all_read, mark_read_before, set_unread, uncount_unread,
+};
 use crate::account::user::{self, Profile};
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
 use crate::engine::key::{self, Newest};
-use crate::engine::level;
 use crate::engine::read::Read;
-use crate::engine::record::{self, Unread};
 use crate::engine::transaction::{RuleResult, Transaction};
 use crate::engine::view::View;
 use crate::error::{Fault, Rejection};
@@ -22,22 +24,10 @@ use crate::social::group::{self, GroupItem};
 use crate::social::message::ConversationId;
 use crate::social::participation;
 
-/// Maximum number of messages that one [`MarkRead`] reads.
-pub const MARK_SCAN_MAX: u64 = 1_000;
 /// Maximum number of conversations that [`unread_total`] and [`messages_since`] read.
 pub const CONVERSATIONS_MAX: usize = 200;
 /// Maximum number of messages from which [`messages_since`] selects the first.
 pub const BACKLOG_MAX: usize = 500;
-
-/// The actor marks the messages from `peer`, a user or a group, as read. The mark never moves backwards.
-///
-/// If more than [`MARK_SCAN_MAX`] messages between two users follow `up_to`, the mark advances by at most that many.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct MarkRead {
-    pub peer: UserId,
-    /// The last message that was read. `None`: all.
-    pub up_to: Option<MessageId>,
-}
 
 crate::named! {
     /// Where a user finds a conversation. The order of variants is a stored format: append only.
@@ -150,36 +140,6 @@ pub fn inbox(
     Ok(Page { items, next })
 }
 
-/// Returns the number of unread messages in the conversations that [`of_user`] lists, unless they are muted. It counts at most
-/// [`CONVERSATIONS_MAX`] of them.
-pub fn unread_total(view: &impl View, user: UserId, wanted: Folder) -> Result<u64, Fault> {
-    Ok(unread_counts(view, user, wanted)?.iter().sum())
-}
-
-/// Returns the terms of [`unread_total`]: one for each conversation that has unread messages.
-pub fn unread_counts(view: &impl View, user: UserId, wanted: Folder) -> Result<Vec<u64>, Fault> {
-    let listed = Filter::new(Some(user), Rule::Senders(Some(wanted)), 0).scan::<key::UnreadFrom>(
-        view,
-        user,
-        None,
-        |key, _| Subject::User(key.peer),
-    );
-    let entries = listed.map(|entry| entry.map(|(key, it)| (0, (key.peer, it.count))));
-    let counts = Page::collect(entries, CONVERSATIONS_MAX, |batch| {
-        let mut counts = Vec::new();
-        for (peer, count) in batch {
-            if folder(view, user, peer)? == wanted
-                && !participation::of(view, user, peer)?.is_muted
-                && is_listed(view, user, peer)?
-            {
-                counts.push(count);
-            }
-        }
-        Ok(counts)
-    })?;
-    Ok(counts.items)
-}
-
 /// Returns the id up to which `peer` has read the conversation with `user`. `None` if `peer` has read nothing, is
 /// hidden, or is a group.
 pub fn read_by(view: &impl View, user: UserId, peer: UserId) -> Result<Option<MessageId>, Fault> {
@@ -204,7 +164,7 @@ pub fn read_mark(view: &impl View, user: UserId, peer: UserId) -> Result<Option<
     let Some(head) = view.read(&pair.head())? else {
         return Ok(None);
     };
-    Ok(match view.read(&key::UnreadFrom { user, peer })? {
+    Ok(match unread_from(view, user, peer)? {
         Some(unread) => view.read(&pair.message(unread.first - 1))?.map(|it| it.id),
         None => Some(head.last),
     })
@@ -278,13 +238,12 @@ fn with_peers(
     let mut reader = ChatReader::new(view, user);
     let chats = reader.with_visible(&peers)?;
     let last = reader.last_of(&chats)?;
-    let unread = view.read_many(peers.iter().map(|&peer| key::UnreadFrom { user, peer }))?;
     let mut items = Vec::new();
-    for (((peer, chat), last), unread) in profiles.into_iter().zip(chats).zip(last).zip(unread) {
+    for ((peer, chat), last) in profiles.into_iter().zip(chats).zip(last) {
         if let Some(last) = last {
             items.push(ConversationItem {
                 last,
-                unread_count: unread.map_or(0, |unread| unread.count),
+                unread_count: unread_from(view, user, peer.id)?.map_or(0, |it| it.count),
                 folder: folder(view, user, peer.id)?,
                 is_muted: chat.participation.is_muted,
                 peer,
@@ -292,108 +251,6 @@ fn with_peers(
         }
     }
     Ok(items)
-}
-
-/// Counts message `number`, which `peer` has just sent, as unread for `user`.
-pub(crate) fn count_unread(
-    tx: &mut Transaction<'_, impl View>,
-    user: UserId,
-    peer: UserId,
-    number: u64,
-) -> Result<(), Fault> {
-    let key = key::UnreadFrom { user, peer };
-    let unread = match tx.db.read(&key)? {
-        // The count must include every message after the mark, even an imported one.
-        Some(Unread { first, count }) => Unread {
-            first,
-            count: count + 1,
-        },
-        None if tx.is_import() || !tx.has(level::UNREAD_COUNTS) => return Ok(()),
-        None => Unread {
-            first: number,
-            count: 1,
-        },
-    };
-    tx.db.put(&key, &unread);
-    Ok(())
-}
-
-/// Removes message `number`, which `peer` has just deleted, from the unread ones of `user`.
-pub(crate) fn uncount_unread(
-    tx: &mut Transaction<'_, impl View>,
-    user: UserId,
-    peer: UserId,
-    number: u64,
-) -> Result<(), Fault> {
-    let key = key::UnreadFrom { user, peer };
-    match tx.db.read(&key)?.filter(|it| it.first <= number) {
-        Some(Unread { first, count }) if count > 1 => tx.db.put(
-            &key,
-            &Unread {
-                first,
-                count: count - 1,
-            },
-        ),
-        Some(_) => tx.db.delete(&key),
-        None => {}
-    }
-    Ok(())
-}
-
-/// Marks all messages from `peer` as read by `user`.
-pub(crate) fn mark_all_read(
-    tx: &mut Transaction<'_, impl View>,
-    user: UserId,
-    peer: UserId,
-) -> Result<(), Fault> {
-    let key = key::UnreadFrom { user, peer };
-    if tx.db.has(&key)? {
-        tx.db.delete(&key);
-        tx.emit(Event::MessagesRead { user, peer });
-    }
-    Ok(())
-}
-
-/// Marks the messages from the user `peer` before the number `first` as read, and also those that have more than
-/// [`MARK_SCAN_MAX`] messages after them.
-pub(crate) fn mark_read_before(
-    tx: &mut Transaction<'_, impl View>,
-    user: UserId,
-    peer: UserId,
-    head: record::Conversation,
-    first: u64,
-) -> Result<(), Fault> {
-    let unread = tx.db.read(&key::UnreadFrom { user, peer })?;
-    if unread.is_some_and(|it| it.first < first) {
-        let end = head.messages + 1;
-        let first = first.max(end.saturating_sub(MARK_SCAN_MAX));
-        let count = count_from(&tx.db, user, peer, first..end)?;
-        store_unread(tx, user, peer, Unread { first, count });
-    }
-    Ok(())
-}
-
-/// Returns how many of the messages with these numbers are from `peer`, and are not deleted.
-fn count_from(
-    view: &impl View,
-    user: UserId,
-    peer: UserId,
-    numbers: std::ops::Range<u64>,
-) -> Result<u64, Fault> {
-    let pair = ConversationId::of(user, peer);
-    let messages = view.read_many(numbers.map(|it| pair.message(it)))?;
-    let is_counted = |it: &&record::Message| it.from == peer && !it.is_deleted();
-    Ok(messages.iter().flatten().filter(is_counted).count() as u64)
-}
-
-fn store_unread(tx: &mut Transaction<'_, impl View>, user: UserId, peer: UserId, unread: Unread) {
-    let key = key::UnreadFrom { user, peer };
-    if unread.count == 0 {
-        tx.db.delete(&key);
-    } else {
-        tx.db.put(&key, &unread);
-    }
-    tx.emit(Event::MessagesRead { user, peer });
 }
 
 /// Moves the conversation of `user` with `peer` to the folder `new`.
@@ -408,6 +265,7 @@ pub(crate) fn move_to(
             Folder::Accepted => tx.db.delete(&key::FolderOf { user, peer }),
             Folder::Requests | Folder::Declined => tx.db.put(&key::FolderOf { user, peer }, &new),
         }
+        unread::follow_folder(tx, user, peer)?;
         tx.emit(Event::FolderChanged { user, peer });
     }
     Ok(())
@@ -432,34 +290,6 @@ impl ResolveMessageRequest {
                 Folder::Declined
             },
         )?;
-        Ok(Reply::Done)
-    }
-}
-
-impl MarkRead {
-    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        let user = tx.actor()?;
-        let peer = self.peer;
-        let chat = ChatReader::new(&tx.db, user).open(peer)?;
-        let chat = chat.ok_or(Rejection::UserNotFound)?;
-        let mut first = chat.number_after(&tx.db, self.up_to)?;
-        if peer.is_group() {
-            participation::mark_read(tx, user, peer, first - 1)?;
-            return Ok(Reply::Done);
-        }
-        let unread = tx.db.read(&key::UnreadFrom { user, peer })?;
-        let Some(unread) = unread.filter(|it| it.first < first) else {
-            return Ok(Reply::Done);
-        };
-        let end = chat.end();
-        let count = if end - first <= MARK_SCAN_MAX {
-            count_from(&tx.db, user, peer, first..end)?
-        } else {
-            first = first.min(unread.first + MARK_SCAN_MAX);
-            let read = count_from(&tx.db, user, peer, unread.first..first)?;
-            unread.count.saturating_sub(read)
-        };
-        store_unread(tx, user, peer, Unread { first, count });
         Ok(Reply::Done)
     }
 }

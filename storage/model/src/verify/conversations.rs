@@ -6,10 +6,11 @@ use super::Audit;
 use super::cursor::Cursor;
 use crate::engine::key::{self, Key as _, Newest};
 use crate::engine::read::Read;
-use crate::engine::record::{Conversation, Message};
+use crate::engine::record::{Conversation, Message, Unread};
 use crate::engine::slot;
 use crate::engine::view::View;
 use crate::error::Fault;
+use crate::id::UserId;
 use crate::social::message::{ConversationId, MessageKind};
 use crate::social::participation;
 
@@ -95,22 +96,44 @@ fn deleted_messages<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
 fn unread_counts<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list((), None) {
         let (key::UnreadFrom { user, peer }, unread) = entry?;
-        let is_in_range = participation::of(audit.view, user, peer)?.includes(unread.first);
-        let what = || format!("user {user} may read the unread messages from {peer}");
-        audit.compare(what, &(is_in_range && !peer.is_group()), &true);
-        let first = ConversationId::of(user, peer).message(unread.first);
-        let mut count = 0;
-        for entry in audit
-            .view
-            .list_from::<key::MessageIn>((first.low, first.high), first.encode())
-        {
-            let (_, message) = entry?;
-            count += u64::from(message.from == peer && !message.is_deleted());
-        }
-        let what = || format!("user {user} unread messages from {peer}");
-        // A count of zero is not stored.
-        audit.compare(what, &Some(unread.count), &(count > 0).then_some(count));
+        unread_count(audit, user, peer, unread)?;
     }
+    for entry in audit.view.list((), None) {
+        let (key @ key::UnreadRequest { user, peer }, unread) = entry?;
+        let folder = key::FolderOf { user, peer };
+        audit.expect_that(&key, &folder, "a folder", |_| true)?;
+        let what = || format!("user {user} has two counts of unread messages from {peer}");
+        audit.compare(
+            what,
+            &audit.view.has(&key::UnreadFrom { user, peer })?,
+            &false,
+        );
+        unread_count(audit, user, peer, unread)?;
+    }
+    Ok(())
+}
+
+fn unread_count<V: View>(
+    audit: &mut Audit<'_, V>,
+    user: UserId,
+    peer: UserId,
+    unread: Unread,
+) -> Result<(), Fault> {
+    let is_in_range = participation::of(audit.view, user, peer)?.includes(unread.first);
+    let what = || format!("user {user} may read the unread messages from {peer}");
+    audit.compare(what, &(is_in_range && !peer.is_group()), &true);
+    let first = ConversationId::of(user, peer).message(unread.first);
+    let mut count = 0;
+    for entry in audit
+        .view
+        .list_from::<key::MessageIn>((first.low, first.high), first.encode())
+    {
+        let (_, message) = entry?;
+        count += u64::from(message.from == peer && !message.is_deleted());
+    }
+    let what = || format!("user {user} unread messages from {peer}");
+    // A count of zero is not stored.
+    audit.compare(what, &Some(unread.count), &(count > 0).then_some(count));
     Ok(())
 }
 

@@ -19,6 +19,7 @@ use model::engine::record::{Conversation, Record, UserCounts, VideoCounts};
 use model::engine::sweep::RetireBlob;
 use model::id::{NodeId, UserId, VideoId};
 use model::social::comment::{AddComment, AddReply};
+use model::social::conversation::ResolveMessageRequest;
 use model::social::favorite::{Like, Unlike};
 use model::social::message::SendMessage;
 use model::social::relation::{Follow, Unfollow};
@@ -176,6 +177,11 @@ fn a_replaced_blob_that_is_in_use_or_retired_is_found() {
 /// `video` is by alice and has comments. Carol has written to her.
 fn add_interactions(world: &mut World, video: VideoId, carol: UserId) {
     crate::messages::add_data(world, carol);
+    let declined = ResolveMessageRequest {
+        peer: carol,
+        is_accepted: false,
+    };
+    assert_eq!(world.run("bob", declined.into()), Reply::Done);
     crate::saved::add_data(world, video);
     crate::comments::add_data(world, video);
     crate::top_comments::add_data(world);
@@ -352,6 +358,7 @@ const OPTIONAL: &[&str] = &[
     "ServiceAccount",
     "SessionStart",
     "UnreadFrom",
+    "UnreadRequest",
     "UsedToday",
     "LastAnnounced",
     "QueuedAnnouncements",
@@ -486,6 +493,7 @@ fn wrong_threads_unread_counts_groups_and_avatars_are_found() {
     corrupt::<key::UnrankedFrom>(memory, Vec::clear);
     corrupt::<key::UnreadFrom>(memory, |it| it.count += 1);
     corrupt::<key::UnreadFrom>(memory, |it| it.first += 1);
+    corrupt::<key::UnreadRequest>(memory, |it| it.count += 1);
     corrupt::<key::GroupById>(memory, |it| it.members.truncate(1));
     corrupt::<key::GroupById>(memory, |it| it.members.extend(it.members.clone()));
     corrupt::<key::GroupById>(memory, |it| it.recent.0.truncate(1));

@@ -10,7 +10,7 @@ use crate::account::token::TokenHash;
 use crate::cluster::backup::ReportTime;
 use crate::cluster::secrets::{NodeKey, Rotation};
 use crate::engine::command::RequestId;
-use crate::engine::record::Record;
+use crate::engine::record::{Record, Unread};
 use crate::federation::receive::{edge, ended, recheck};
 use crate::federation::{change, delivery, member, note, post, remote, review, site};
 use crate::id::{CommentId, NodeId, UserId, VideoId};
@@ -121,6 +121,9 @@ keys! {
     0xfe68 TopComment { video: VideoId, likes: Newest<u64>, comment: Newest<CommentId> } => UserId [Video, Derived, Indirect, List];
     /// The `CommentLike` key from which comments that were liked before level 15 may lack their `TopComment`.
     0xfe69 UnrankedFrom {} => Vec<u8> [Global, Temporary, Bookkeeping];
+
+    /// What `UnreadFrom` holds, for a conversation that is not accepted, from level 15 on.
+    0xfe6f UnreadRequest { user: UserId, peer: UserId } => Unread [User, File("messages/"), Undone, List];
 
     /// The origin and the signing key of federation.
     0xfe70 FederationSite {} => site::Site [Global, Secret, Rule];

@@ -166,7 +166,7 @@ keys! {
     0x51 MessageIn { low: UserId, high: UserId, number: u64 } => Message [Custom, File("messages/"), Rule];
     /// A user's conversations with other users by their last message, latest first.
     0x52 Inbox { user: UserId, last: Newest<MessageId> } => UserId [Custom, File("messages/"), Undone, List];
-    /// The messages from `peer` that `user` has not read; absent: none.
+    /// The messages from `peer` that `user` has not read, unless `UnreadRequest` has them.
     0x53 UnreadFrom { user: UserId, peer: UserId } => Unread [User, File("messages/"), Undone, List];
     /// Which messages `user` may read in the conversation with a user or a group; absent: all, and in a group none.
     0x54 ParticipationOf { user: UserId, peer: UserId } => Participation [User, File("conversations.json"), Rule];

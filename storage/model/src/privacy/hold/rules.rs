@@ -42,6 +42,7 @@ pub(super) fn of<V: View>(row: &Row) -> Rule<V> {
         | key::StoredBy::TAG
         | key::UsedToday::TAG
         | key::UnreadFrom::TAG
+        | key::UnreadRequest::TAG
         | key::UnreadNotification::TAG
         | key::ReadNotification::TAG
         // Indexes of records that are kept.

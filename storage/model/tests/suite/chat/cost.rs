@@ -3,10 +3,12 @@ use std::cell::Cell;
 
 use model::engine::apply::apply;
 use model::engine::command::{Operation, Reply};
+use model::engine::level;
 use model::engine::memory::Memory;
 use model::engine::view::{Pair, View};
 use model::error::Fault;
 use model::id::UserId;
+use model::social::conversation::{self, Folder, ResolveMessageRequest};
 use model::social::group::{
     AddMember, CreateGroup, MEMBERS_MAX, RECENT_MAX, RemoveMember, RenameGroup,
 };
@@ -186,4 +188,58 @@ fn no_command_grows_the_state_faster_than_a_message_to_a_stranger() {
         println!("{what}: {growth}");
         assert!(growth <= bound, "{what}: {growth} bytes, above {bound}");
     }
+}
+
+/// Lets the stranger with this number send a message to `user`, and returns the stranger.
+fn request(world: &mut World, user: UserId, number: usize) -> UserId {
+    let name = format!("stranger{number}");
+    let stranger = world.register(&name);
+    world.run(&name, SendMessage::text(user, "hi".to_owned()).into());
+    stranger
+}
+
+/// Returns the unread messages in each folder, and how many keys were read to count them.
+fn unread(world: &World, user: UserId) -> ([u64; 3], usize) {
+    let view = Counting {
+        memory: &world.memory,
+        reads: Cell::new(0),
+    };
+    let count = |folder| conversation::unread_total(&view, user, folder).unwrap();
+    let counts = [count(Folder::Accepted), count(Folder::Requests)];
+    let declined = conversation::unread_total(&world.memory, user, Folder::Declined).unwrap();
+    ([counts[0], counts[1], declined], view.reads.get())
+}
+
+#[test]
+fn counting_unread_messages_costs_the_same_with_more_requests() {
+    let mut world = World::at_level(1_000, level::LATEST);
+    let star = world.register("star");
+    let counted = [0..210, 210..420].map(|numbers| {
+        for number in numbers {
+            request(&mut world, star, number);
+        }
+        unread(&world, star)
+    });
+    assert_eq!(counted[0].0, [0, 200, 0]);
+    assert_eq!(counted[0], counted[1]);
+}
+
+#[test]
+fn unread_requests_of_both_levels_follow_their_conversations() {
+    let mut world = World::at_level(1_000, level::PREVIOUS);
+    let star = world.register("star");
+    let old = [0, 1, 2].map(|number| request(&mut world, star, number));
+    world.run("", level::raise(level::LATEST));
+    let new = [3, 4, 5].map(|number| request(&mut world, star, number));
+    for sender in ["stranger2", "stranger5"] {
+        world.run(sender, SendMessage::text(star, "again".to_owned()).into());
+    }
+    assert_eq!(unread(&world, star).0, [0, 8, 0]);
+    for peers in [old, new] {
+        for (peer, is_accepted) in peers.into_iter().zip([true, false]) {
+            world.run("star", ResolveMessageRequest { peer, is_accepted }.into());
+        }
+    }
+    assert_eq!(unread(&world, star).0, [2, 4, 2]);
+    assert_eq!(world.recount().differences, []);
 }

@@ -22,7 +22,7 @@ impl<V: View> Step<'_, '_, V> {
             let pair = ConversationId::of(user, peer);
             let last = self.referenced(&pair.head())?.messages;
             for (user, peer) in [(user, peer), (peer, user)] {
-                self.tx.db.delete(&key::UnreadFrom { user, peer });
+                conversation::set_unread(self.tx, user, peer, None)?;
                 conversation::move_to(self.tx, user, peer, Folder::Accepted)?;
             }
             if self.remove_user(pair, last, user)? {
