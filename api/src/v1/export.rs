@@ -7,9 +7,11 @@ mod chat;
 mod contents;
 #[cfg(test)]
 mod coverage;
+mod history;
 
 use std::io::{self, Write};
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use api_common::http::address::Origin;
@@ -28,6 +30,7 @@ use flate2::Compression;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use http::Method;
 use http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE};
+use index::feed::UserBatches;
 use model::account::export_link::{self, CreateExportLink};
 use model::account::{self, CodeHash};
 use model::error::Fault;
@@ -38,6 +41,7 @@ use raft::interface::Consistency;
 use serde::Serialize;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
+use storage::blob;
 use storage::state::SharedView;
 use utoipa::ToSchema;
 
@@ -178,6 +182,9 @@ impl Download {
         for &(path, list) in LISTS {
             self.add_list(&mut archive, path, list).await?;
         }
+        let batches = Arc::new(self.view_batches().await?);
+        let list = move |view: &SharedView, user, from| history::page(view, user, &batches, from);
+        self.add_list(&mut archive, history::PATH, list).await?;
         for peer in self.read(chat::peers).await? {
             let list = move |view: &SharedView, user, from| chat::messages(view, user, peer, from);
             self.add_list(&mut archive, &format!("messages/{peer}.json"), list)
@@ -211,24 +218,35 @@ impl Download {
         Ok(archive)
     }
 
+    /// Returns what this node's index knows about the batches with the user's views.
+    async fn view_batches(&self) -> io::Result<UserBatches> {
+        let replica = &self.app.parts.replica;
+        let reading = replica.read(Consistency::Local, PAGE_TIMEOUT).await;
+        let position = reading.map_err(io::Error::other)?.position;
+        let index = &self.app.views.index;
+        let known = index.read(position, |it| it.batches_of(self.user)).await;
+        Ok(known.unwrap_or_default())
+    }
+
     /// Adds a JSON array with one element per line.
     async fn add_list<L>(&self, archive: &mut Archive, path: &str, list: L) -> io::Result<()>
     where
-        L: Fn(&SharedView, UserId, Vec<u8>) -> Result<Page<Value>, Fault> + Copy + Send + 'static,
+        L: Fn(&SharedView, UserId, Vec<u8>) -> Result<Page<Value>, Fault> + Clone + Send + 'static,
     {
         let pages = stream::try_unfold(
-            (Some(Vec::new()), ""),
-            move |(from, mut comma)| async move {
+            (list, Some(Vec::new()), ""),
+            move |(list, from, mut comma)| async move {
                 let Some(from) = from else {
                     return Ok(None);
                 };
-                let page = self.read(move |view, user| list(view, user, from)).await?;
+                let read = list.clone();
+                let page = self.read(move |view, user| read(view, user, from)).await?;
                 let mut text = Vec::new();
                 for item in page.items {
                     write!(text, "{comma}\n{item}")?;
                     comma = ",";
                 }
-                Ok(Some((text.into(), (page.next, comma))))
+                Ok(Some((text.into(), (list, page.next, comma))))
             },
         );
         let literal = |text: &'static str| stream::iter([Ok(Bytes::from(text))]);
@@ -247,12 +265,6 @@ impl Download {
             .add_text(&format!("{folder}{name}"), format!("{json:#}\n"))
             .await?;
         for (name, blob) in files {
-            // One such file must not cost the user the whole export.
-            if let Err(error) = self.app.check_intact(&blob) {
-                let note = format!("{folder}{name}.missing.txt");
-                archive.add_text(&note, error.message + "\n").await?;
-                continue;
-            }
             // Without a video, the file bypasses the media cache.
             let range = 0..blob.bytes;
             let file = MediaFile {
@@ -264,14 +276,23 @@ impl Download {
                 client: self.origin.client,
                 slot: None,
             };
-            let content = Player::new(&self.app.fetcher, file, range, viewer)
+            let path = format!("{folder}{name}");
+            match Player::new(&self.app.fetcher, file, range, viewer)
                 .play()
                 .await
-                .map_err(io::Error::other)?
-                .map_err(io::Error::other);
-            archive
-                .add(&format!("{folder}{name}"), Compression::none(), content)
-                .await?;
+            {
+                // One such file must not cost the user the whole export.
+                Err(blob::Error::NotFound { .. }) => {
+                    let note =
+                        "The stored file is missing or corrupt: ask the operator to restore it.\n";
+                    let path = path + ".missing.txt";
+                    archive.add_text(&path, note.to_owned()).await?;
+                }
+                played => {
+                    let content = played.map_err(io::Error::other)?.map_err(io::Error::other);
+                    archive.add(&path, Compression::none(), content).await?;
+                }
+            }
         }
         Ok(())
     }

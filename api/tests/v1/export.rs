@@ -290,9 +290,7 @@ async fn slow_an_export_url_needs_the_password_and_can_be_revoked() {
 
     let url = anna.export_url("secret-new").await;
     Export::of(&guest, &url).await;
-    for key in cluster.blobs.keys() {
-        cluster.blobs.delete(&key).await.unwrap();
-    }
+    cluster.blobs.set_rejecting(true);
     assert_aborted(guest.download_export(&url).await).await;
     let deletion = anna.send("POST /me/deletion", json!({"password": "secret-new"}));
     assert_eq!(deletion.await.status, 202);
@@ -370,4 +368,22 @@ async fn an_export_has_the_pins_and_the_permission_to_save() {
     assert_eq!(video["downloads_enabled"], true);
     let account = export.json("account.json");
     assert_eq!(account["pinned_video_ids"], json!([video["id"]]));
+}
+
+#[tokio::test]
+async fn an_export_names_the_files_that_the_bucket_has_lost() {
+    let (cluster, guest) = start(1).await;
+    let anna = guest.register("anna").await;
+    let own = anna.publish("mine").await;
+    for key in cluster.blobs.keys() {
+        cluster.blobs.delete(&key).await.unwrap();
+    }
+    let folder = own.trim_start_matches('/');
+    let names = anna.exported_names("secret-anna", folder).await;
+    let expected = [
+        "cover.jpg.missing.txt",
+        "video.json",
+        "video.mp4.missing.txt",
+    ];
+    assert_eq!(names, expected);
 }

@@ -6,6 +6,7 @@
 //!
 //! The signals of suspended and deleted users have no weight, nor have those for one's own videos.
 #![expect(clippy::cast_possible_truncation, reason = "all are below 2^32")]
+mod batches;
 mod capacity;
 mod catalog;
 mod count;
@@ -27,6 +28,7 @@ use model::video::following::Source;
 use model::video::viewing::{Group, Signal};
 use smallvec::SmallVec;
 
+pub use self::batches::UserBatches;
 pub use self::catalog::Description;
 use self::catalog::{Catalog, Video};
 pub use self::count::Uncounted;
@@ -67,6 +69,8 @@ pub struct FeedIndex {
     epoch: Timestamp,
     /// Each user's signals, oldest first.
     users: HashMap<UserId, Vec<Entry>>,
+    /// For each user with more than [`USER_INDEXED_MAX`] signals, the latest batch of which some were ignored.
+    truncated: HashMap<UserId, Timestamp>,
     /// The number of entries in `users`.
     signals: u64,
     /// The number of signals in the state.
@@ -133,6 +137,9 @@ impl FeedIndex {
         for group in groups {
             let mut entries = self.users.remove(&group.user).unwrap_or_default();
             let count = group.signals.len().min(USER_INDEXED_MAX - entries.len());
+            if count < group.signals.len() {
+                self.truncated.insert(group.user, batch);
+            }
             // Doubling would waste a quarter of their memory.
             entries.reserve_exact(count);
             self.signals += count as u64;
@@ -171,6 +178,7 @@ impl FeedIndex {
             entries.shrink_to(entries.len() + entries.len() / 4);
             !entries.is_empty()
         });
+        self.truncated.retain(|_, batch| *batch > expired);
         self.excluded.retain(|user| self.users.contains_key(user));
         self.likes.retain(|user, _| self.users.contains_key(user));
     }

@@ -114,6 +114,40 @@ fn counts_are_exact_whatever_the_memory_of_the_leader() {
 }
 
 #[test]
+fn only_batches_without_the_user_are_skipped() {
+    let mut state = latest_state();
+    let user = UserId(1);
+    let add = |state: &mut Memory, number: u64| {
+        let viewer = if number.is_multiple_of(50) {
+            user
+        } else {
+            UserId(2)
+        };
+        let view = record(viewer, vec![(VideoId(number), Signal::Watched)]);
+        apply(state, 1_000 * number, view);
+    };
+    (1..=500).for_each(|number| add(&mut state, number));
+    // The second holds about a hundred views, and neither has the last hundred.
+    let indexes = [Coverage::FULL, Coverage::FULL.with_views(63_000)];
+    let indexes = indexes.map(|it| FeedIndex::build(&state, it).unwrap());
+    (501..=600).for_each(|number| add(&mut state, number));
+    let read = indexes.map(|index| {
+        let known = index.batches_of(user);
+        let mut after = Timestamp(0);
+        let mut users = Vec::new();
+        while let Some(entry) = viewing::batches(&state, after).next() {
+            let (key, batch) = entry.unwrap();
+            users.push(batch.groups[0].user);
+            after = Timestamp(known.next_after(key.id).0 - 1);
+        }
+        assert_eq!(users.iter().filter(|it| **it == user).count(), 12);
+        users.len()
+    });
+    assert_eq!(read[0], 1 + 10 + 100);
+    assert!((500..520).contains(&read[1]), "{read:?}");
+}
+
+#[test]
 fn a_small_index_holds_the_newest_views_also_after_a_restart() {
     let mut state = latest_state();
     // About a hundred views, each of a video that only this view keeps in the index.

@@ -29,7 +29,7 @@ use crate::v1::scalar::{Id, Time};
 use crate::v1::statistics::VideoStats;
 
 /// The number of keys that one page visits.
-const PAGE_KEYS: usize = 500;
+pub(super) const PAGE_KEYS: usize = 500;
 
 /// Reads the page of a user's list that begins at an encoded key, which is empty for the first page.
 pub(super) type List = fn(&SharedView, UserId, Vec<u8>) -> Result<Page<Value>, Fault>;
@@ -75,7 +75,6 @@ pub(super) const LISTS: &[(&str, List)] = &[
             ))
         })
     }),
-    ("history.json", history),
     ("comments.json", comments),
     ("following.json", |view, user, from| {
         users::<key::Following>(view, user, from, |_, other| Some(other))
@@ -305,23 +304,6 @@ fn sessions(view: &SharedView, user: UserId, _: Vec<u8>) -> Result<Page<Value>, 
         items: items.collect(),
         next: None,
     })
-}
-
-/// Scans the batches of all users, because the state has no index of views by user.
-fn history(view: &SharedView, user: UserId, from: Vec<u8>) -> Result<Page<Value>, Fault> {
-    let own = (user, viewing::preferences(view, user)?.generation);
-    let Page { items, next } = page::<key::ViewBatch, Vec<_>>(view, (), from, |_, batch| {
-        let groups = batch
-            .groups
-            .iter()
-            .filter(|it| (it.user, it.generation) == own);
-        let signals = groups.flat_map(|it| &it.signals).map(|(video, signal)| {
-            json!({"video_id": Id(video.0), "kind": variant_name(signal), "created_at": Time(batch.created)})
-        });
-        Ok(Some(signals.collect()))
-    })?;
-    let items = items.concat();
-    Ok(Page { items, next })
 }
 
 fn comments(view: &SharedView, user: UserId, from: Vec<u8>) -> Result<Page<Value>, Fault> {

@@ -8,7 +8,7 @@ fn the_readme_describes_every_file() {
         _ => None,
     });
     let lists = super::contents::LISTS.iter().map(|(path, _)| *path);
-    for path in declared.chain(lists) {
+    for path in declared.chain(lists).chain([super::history::PATH]) {
         assert!(
             include_str!("README.txt").contains(&format!("\n{path} ")),
             "{path}"
