@@ -14,6 +14,7 @@ pub mod import;
 pub(crate) mod listeners;
 pub(crate) mod live_options;
 pub(crate) mod load;
+pub(crate) mod long_list;
 pub(crate) mod message;
 pub mod operator;
 pub(crate) mod reasons;

@@ -154,6 +154,8 @@ pub struct RateLimits {
     pub per_route: String,
     pub read_per_address: Rate,
     pub read_per_user: Rate,
+    /// Long lists of the Douyin API, in hundreds of elements. They count as that many reads too.
+    pub list_per_address: Rate,
     pub register_per_address: Rate,
     /// Also limits the successful logins and password changes of one account, from all addresses.
     pub login_per_address: Rate,
@@ -265,6 +267,7 @@ impl Default for RateLimits {
             per_route: String::new(),
             read_per_address: rate(0, 0),
             read_per_user: rate(0, 0),
+            list_per_address: rate(200, 10_000),
             register_per_address: rate(20, 2_000),
             login_per_address: rate(20, 2_000),
             upload_per_address: rate(5, 500),

@@ -4,7 +4,7 @@
 //! The first page is read inline; most lists have no more. The remaining pages are read from the same view on
 //! low-priority threads, each when the client has consumed the previous one. Long lists therefore delay each other,
 //! but little else. Clients can paginate with the optional parameters `limit` and `cursor` (the id of their last
-//! element).
+//! element). A list is [charged](long_list::charge) before it begins, so no rate limit cuts it.
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,6 @@ use api_common::http::error::{ApiError, Code, HandlerResult};
 use api_common::http::response::json;
 use api_common::limits::fair_share::Share;
 use api_common::limits::queue::{LISTS, QueueTimer};
-use api_common::limits::scheduler::Permit;
 use api_common::runtime;
 use axum::body::Body;
 use bytes::Bytes;
@@ -31,6 +30,7 @@ use crate::douyin::call::DouyinCall;
 use crate::douyin::json::Json;
 use crate::douyin::wire::{self, RenderContext, Shape};
 use crate::service::app::App;
+use crate::service::long_list;
 use crate::service::video::media_access::MediaUrls;
 
 /// Read on the async thread: a few milliseconds at most.
@@ -41,27 +41,6 @@ const PERMIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// A view keeps old data on the disk, so a slower client is cut off. A phone that gets 20 kB a second has 12
 /// MB by then, some 6,000 long comments.
 const VIEW_TIME_MAX: Duration = Duration::from_secs(600);
-
-/// Waits until this client may read a list that is expensive to compute.
-///
-/// # Errors
-/// [`Code::Overloaded`] if the client has reached its concurrency limit, or the wait times out.
-pub(crate) async fn permit(call: &DouyinCall) -> Result<(Share<IpAddr>, Permit), ApiError> {
-    let full = || ApiError::from(Code::Overloaded).by(LISTS);
-    let slot = call
-        .app
-        .list_slots
-        .slot(call.origin.client)
-        .ok_or_else(full)?;
-    let _waiting = QueueTimer::start(LISTS);
-    let timeout = call.app.options().read_timeout();
-    let permit = call
-        .app
-        .list_scheduler
-        .next(call.origin.address, timeout)
-        .await;
-    Ok((slot, permit.ok_or_else(full)?))
-}
 
 /// One kind of list.
 pub(crate) trait Listing: Send + Sync + 'static {
@@ -156,6 +135,8 @@ pub(crate) async fn respond<L: Listing>(
         text.raw(wire::LIST_END);
         return Ok(json(text.into_bytes()));
     }
+    let slot = slot.ok_or_else(full)?;
+    long_list::charge(call, listing.size(&view)?.min(limit as u64))?;
     let rest = Rest {
         listing: Arc::new(listing),
         context,
@@ -165,7 +146,7 @@ pub(crate) async fn respond<L: Listing>(
         left: limit - items.len(),
         app: call.app.clone(),
         address: call.origin.address,
-        _slot: slot.ok_or_else(full)?,
+        _slot: slot,
     };
     let start = stream::once(std::future::ready(Ok(text.into_bytes())));
     let rest = stream::try_unfold(Some(rest), |rest| async {

@@ -15,6 +15,7 @@ use crate::douyin::number::Moment;
 use crate::douyin::seconds::{MESSAGES_PER_SECOND, WholeSeconds};
 use crate::service;
 use crate::service::call::session::{Caller, Reader};
+use crate::service::long_list;
 use crate::service::message::Extras;
 
 /// Read on the async thread: most polls find nothing new.
@@ -65,6 +66,7 @@ pub(crate) async fn chat(mut call: DouyinCall) -> HandlerResult {
         is_in_seconds: after.and_then(Moment::second).is_some(),
     };
     let found = query.find(&call, reader).await?;
+    long_list::charge(&call, found.messages.len() as u64)?;
     match wait {
         Some(wait) if found.messages.is_empty() && before.is_none() => {
             // Long polls have a separate concurrency limit.

@@ -1,7 +1,6 @@
 //! `/douyin/relation/…`: follows, followers and friends.
 use api_common::http::error::{Code, HandlerResult};
 use api_common::http::response::json;
-use api_common::runtime;
 use model::account::user::{self, Profile};
 use model::engine::command::Operation;
 use model::error::Fault;
@@ -12,6 +11,7 @@ use storage::state::SharedView;
 
 use crate::douyin::call::DouyinCall;
 use crate::douyin::list::{self, Listing};
+use crate::service::long_list;
 
 /// `POST /douyin/relation/action/`: 1 follows, 2 unfollows; either may be repeated.
 pub(crate) async fn action(call: DouyinCall) -> HandlerResult {
@@ -50,14 +50,12 @@ pub(crate) async fn friends(call: DouyinCall) -> HandlerResult {
     let after = list::cursor(&call)?.map(UserId);
     let place = after.map(|friend| relation::friendship_place(&reader.view, user, friend));
     let is_cursor_unknown = place.transpose()? == Some(None);
+    let profile = user::profile(&reader.view, Some(caller.user), user)?;
+    let most = profile.map_or(0, |it| it.follow_count.min(it.follower_count));
+    long_list::charge(&call, most.min(limit as u64))?;
     // All are read to sort them, however few are requested.
-    let permit = list::permit(&call).await?;
-    let found = runtime::run(&call.app.parts.blocking, move || {
-        let found = relation::friends_after(&reader.view, caller.user, user, after, limit);
-        drop(permit);
-        found
-    })
-    .await??;
+    let read = move || relation::friends_after(&reader.view, caller.user, user, after, limit);
+    let found = long_list::run(&call, read).await??;
     let items = found.ok_or(Code::UserNotFound)?;
     if is_cursor_unknown && !items.is_empty() {
         return Err(list::unknown_cursor());

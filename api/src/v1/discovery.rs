@@ -10,11 +10,14 @@ use http::StatusCode;
 use index::feed::{FeedIndex, Reason, VideoSet};
 use index::search::MutedWords;
 use model::account::user;
+use model::engine::key;
+use model::engine::read::Read as _;
 use model::engine::view::View;
 use model::error::Fault;
 use model::id::{UserId, VideoId};
 use model::page::Page;
 use model::privacy::visibility::{self, Context, UserState, VideoRef};
+use model::video::VideoItem;
 use model::video::following::{self, Reposts};
 use model::video::statistics::Plays;
 use model::video::viewing::{self, MuteWords, Signal, TuneFeed};
@@ -24,7 +27,7 @@ use utoipa::ToSchema;
 use crate::service::call::session::Reader;
 use crate::service::discovery::feed::Muted;
 use crate::service::discovery::ranking::{self, Walk};
-use crate::service::text;
+use crate::service::{long_list, text};
 use crate::v1::call::{V1Call, ok};
 use crate::v1::paging::{Paging, invalid_cursor};
 use crate::v1::scalar::{Id, parse_id};
@@ -228,7 +231,7 @@ fn explain(reader: &Reader, reasons: &[Reason]) -> Result<Vec<FeedReason>, ApiEr
 /// A reposted video has `reposted_by`, and appears once, at its latest repost.
 #[utoipa::path(
     get, path = "/v1/feeds/following", tag = "feeds", params(Paging),
-    responses((status = 200, description = "Newest first, from your latest 2,000 follows", body = VideoPage))
+    responses((status = 200, description = "Newest first", body = VideoPage))
 )]
 pub(super) async fn following_feed(call: V1Call) -> HandlerResult {
     let (reader, caller) = call.read_as_caller().await?;
@@ -240,28 +243,9 @@ pub(super) async fn following_feed(call: V1Call) -> HandlerResult {
     if !paging.payload.is_empty() {
         reposts = postcard::from_bytes(&paging.payload).map_err(|_| invalid_cursor())?;
     }
-    let mut sources = following::sources(view, caller.user)?;
     let earlier = reposts.len();
-    // While the index is being built, every source costs a seek.
-    call.app
-        .views
-        .index
-        .read(reader.position, |index| index.bound_sources(&mut sources))
-        .await;
-    let muted = Muted::of(view, viewer)?;
-    let mut read = |after, limit| {
-        following::page(
-            view,
-            caller.user,
-            sources.clone(),
-            &mut reposts,
-            after,
-            limit,
-        )
-    };
-    let Page { mut items, next } = video::fill(&paging, viewer, |after, limit| {
-        muted.page(view, (after, limit), &mut read)
-    })?;
+    let (page, reposts) = read_following(&call, &reader, caller.user, &paging, reposts).await?;
+    let Page { mut items, next } = page;
     items.retain(|item| video::is_listed(item, viewer));
     call.app.fetcher.warm(&items);
     let reposter = |id| {
@@ -283,6 +267,39 @@ pub(super) async fn following_feed(call: V1Call) -> HandlerResult {
     let payload = postcard::to_vec(latest).expect("numbers can be encoded");
     let next_cursor = next.map(|next| paging.encode(next, reader.position.index, &payload));
     Ok(ok(&VideoPage { items, next_cursor }))
+}
+
+/// Reads a page of the following feed, and appends its reposts to `reposts`.
+async fn read_following(
+    call: &V1Call,
+    reader: &Reader,
+    user: UserId,
+    paging: &Paging<'_>,
+    mut reposts: Reposts,
+) -> Result<(Page<VideoItem>, Reposts), ApiError> {
+    let counts = reader.view.read(&key::UserCount { user })?;
+    let follows = counts.map_or(0, |it| it.follow_count);
+    let view = reader.view.clone();
+    let list = move || following::sources(&view, user);
+    let mut sources = long_list::run_beyond(call, follows, list).await??;
+    let index = &call.app.views.index;
+    // While the index is being built, every source costs a seek.
+    let bounded = index.read(reader.position, |it| it.bound_sources(&mut sources));
+    bounded.await;
+    let count = sources.len() as u64;
+    let view = reader.view.clone();
+    let range = paging.range();
+    let merge = move || -> Result<_, ApiError> {
+        let muted = Muted::of(&view, Some(user))?;
+        let mut read = |after, limit| {
+            following::page(&view, user, sources.clone(), &mut reposts, after, limit)
+        };
+        let page = video::fill(range, Some(user), |after, limit| {
+            muted.page(&view, (after, limit), &mut read)
+        })?;
+        Ok((page, reposts))
+    };
+    long_list::run_beyond(call, count, merge).await?
 }
 
 /// List the videos that you have watched

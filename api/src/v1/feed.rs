@@ -94,7 +94,7 @@ pub(super) async fn latest_feed(call: V1Call) -> HandlerResult {
     let view = &reader.view;
     let newest = &call.app.newest_videos;
     let read = |viewer| {
-        video::fill(&paging, viewer, |after, limit| {
+        video::fill(paging.range(), viewer, |after, limit| {
             newest.page(view, viewer, after.map(Timestamp), limit)
         })
     };

@@ -84,6 +84,11 @@ impl<'a> Paging<'a> {
         }
     }
 
+    /// Returns the sort key after which the page begins, and its limit.
+    pub(super) fn range(&self) -> (Option<u64>, usize) {
+        (self.after, self.limit)
+    }
+
     /// Returns how many items to fetch. The extra one shows whether there is a next page.
     pub(super) fn fetch(&self) -> usize {
         self.limit + 1

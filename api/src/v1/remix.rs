@@ -115,7 +115,7 @@ pub(super) async fn list_remixes(call: V1Call) -> HandlerResult {
     let source = call.video()?;
     let paging = Paging::of(&call)?;
     let reader = paging.read().await?;
-    let page = video::fill(&paging, reader.viewer(), |after, limit| {
+    let page = video::fill(paging.range(), reader.viewer(), |after, limit| {
         let page = remix::list(&reader.view, reader.viewer(), source, after, limit)?;
         page.ok_or_else(|| ApiError::from(Code::VideoNotFound))
     });

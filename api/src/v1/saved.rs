@@ -92,6 +92,6 @@ async fn list(call: V1Call, collection: Collection) -> HandlerResult {
         &call,
         &reader,
         &paging,
-        video::fill(&paging, reader.viewer(), read)?,
+        video::fill(paging.range(), reader.viewer(), read)?,
     )
 }

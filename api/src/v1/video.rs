@@ -369,15 +369,15 @@ pub(super) fn is_listed(item: &VideoItem, viewer: Option<UserId>) -> bool {
     *item.status() == Status::Ready || viewer == Some(item.author.id)
 }
 
-/// Reads pages with `read(after, limit)` until they have `paging.limit` videos that are listed for `viewer`. The result
+/// Reads pages with `read(after, limit)` until they have `limit` videos that are listed for `viewer`. The result
 /// includes the others.
 pub(super) fn fill<E>(
-    paging: &Paging<'_>,
+    (after, limit): (Option<u64>, usize),
     viewer: Option<UserId>,
     mut read: impl FnMut(Option<u64>, usize) -> Result<Page<VideoItem>, E>,
 ) -> Result<Page<VideoItem>, E> {
     let unlisted = |page: &[VideoItem]| page.iter().filter(|it| !is_listed(it, viewer)).count();
-    let mut page = read(paging.after, paging.limit)?;
+    let mut page = read(after, limit)?;
     let mut missing = unlisted(&page);
     while missing > 0 && page.next.is_some() && page.len() < model::page::SKIPPED_MAX {
         let more = read(page.next, missing)?;
@@ -472,7 +472,7 @@ pub(super) async fn list_user_videos(call: V1Call) -> HandlerResult {
     let id = call.id("id", UserId)?;
     let paging = Paging::of(&call)?;
     let reader = paging.read().await?;
-    let page = fill(&paging, reader.viewer(), |after, limit| {
+    let page = fill(paging.range(), reader.viewer(), |after, limit| {
         let page = video::published_by(&reader.view, reader.viewer(), id, after, limit)?;
         page.ok_or_else(|| ApiError::from(Code::UserNotFound))
     });
@@ -488,7 +488,7 @@ pub(super) async fn list_user_likes(call: V1Call) -> HandlerResult {
     let id = call.id("id", UserId)?;
     let paging = Paging::of(&call)?;
     let reader = paging.read().await?;
-    let page = fill(&paging, reader.viewer(), |after, limit| {
+    let page = fill(paging.range(), reader.viewer(), |after, limit| {
         let page = favorite::liked_by(&reader.view, reader.viewer(), id, after, limit)?;
         page.ok_or_else(|| ApiError::from(Code::UserNotFound))
     });

@@ -1,5 +1,7 @@
 //! Long lists, streamed and paginated.
 
+use api_common::options::{Options, Rate, RateLimits};
+
 use crate::support::client::{Client, User};
 use crate::support::node::{Cluster, options};
 
@@ -124,4 +126,60 @@ async fn the_operator_caps_lists() {
     let video = many_comments(&client, &user, 150).await;
     assert_eq!(ids(&client, video, "").await.len(), 120);
     assert_eq!(ids(&client, video, "&limit=1000").await.len(), 120);
+}
+
+/// Reads a list of 450 until a limit rejects it, at most ten times. Returns the policy of that limit.
+async fn limit_on_long_lists(limits: RateLimits) -> String {
+    let cluster = Cluster::with(
+        1,
+        Options {
+            limits,
+            ..options()
+        },
+    )
+    .await;
+    let client = cluster.client();
+    let user = client.register("anna").await;
+    let video = many_comments(&client, &user, 450).await;
+    let path = format!(
+        "/douyin/comment/list/?video_id={video}&token={}",
+        user.token
+    );
+    for round in 0..10 {
+        let got = client.get(&path).await;
+        if round > 0 && got.status != 200 {
+            let rejected = got.failed(429, 4004);
+            return rejected.header("ratelimit-policy").unwrap().to_owned();
+        }
+        assert_eq!(got.ok()["comment_list"].as_array().unwrap().len(), 450);
+    }
+    panic!("the list does not count by its length");
+}
+
+#[tokio::test]
+async fn slow_a_long_list_stays_whole_and_counts_by_its_length() {
+    let ten = Rate {
+        per_second: 1,
+        burst: 10,
+    };
+    let per_address = RateLimits {
+        read_per_address: ten,
+        ..RateLimits::default()
+    };
+    let per_user = RateLimits {
+        read_per_user: ten,
+        ..RateLimits::default()
+    };
+    let of_lists = RateLimits {
+        list_per_address: ten,
+        ..RateLimits::default()
+    };
+    for (limits, name) in [
+        (per_address, "read_per_address"),
+        (per_user, "read_per_user"),
+        (of_lists, "list_per_address"),
+    ] {
+        let policy = limit_on_long_lists(limits).await;
+        assert_eq!(policy, format!("\"{name}\";q=10;w=10"));
+    }
 }

@@ -140,6 +140,12 @@ pub(crate) static SETTINGS: [SettingRow; 40] = [
         "Rate limits that apply to the cluster as a whole. Each node allows its share.",
     ),
     api_option(
+        "api.limits.list_per_address",
+        RATE,
+        "hundreds of elements",
+        "Rate limit for long Douyin lists per client address and node. The first 100 elements of each are free.",
+    ),
+    api_option(
         "api.limits.login_per_address",
         RATE,
         "logins",

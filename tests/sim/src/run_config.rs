@@ -202,6 +202,7 @@ impl RunConfig {
             },
             limits: RateLimits {
                 register_per_address: free,
+                list_per_address: free,
                 login_per_address: free,
                 upload_per_address: free,
                 upload_per_user: free,

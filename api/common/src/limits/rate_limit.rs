@@ -21,6 +21,8 @@ use crate::options::{Rate, RateLimits};
 
 /// This many bytes count as one request.
 pub const UNIT_BYTES: u64 = 256;
+/// This many elements of a list count as one request.
+pub const UNIT_ELEMENTS: u64 = 100;
 /// The `write_per_user` of the preset for public sites. Its burst suffices to import 100 videos with 15 kB of captions
 /// each, and its first minute allows less than the default.
 pub const PUBLIC_WRITE_LIMIT: &str = "50/8000";
@@ -31,6 +33,7 @@ pub const ALLOWANCE_HEADER: HeaderName = HeaderName::from_static("ratelimit");
 /// The limits of single clients and of the node. Those of routes have the path as their name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LimitScope {
+    ListPerAddress,
     LoginPerAddress,
     ReadPerAddress,
     ReadPerUser,
@@ -52,7 +55,7 @@ pub enum LimitKey {
     AllClients,
 }
 
-/// What is counted. Bytes are rounded down to a multiple of [`UNIT_BYTES`], because their request has counted too.
+/// What is counted. Bytes and elements are rounded down to whole units, because their request has counted too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cost {
     /// Rejected unless the client has one left.
@@ -61,6 +64,10 @@ pub enum Cost {
     Bytes(u64),
     /// Bytes that a request has written. Never rejected.
     WrittenBytes(u64),
+    /// Elements of a list that a request is about to read. Rejected like [`Cost::Bytes`].
+    Elements(u64),
+    /// Elements that a request sends in any case. Never rejected.
+    SentElements(u64),
 }
 
 /// All rate limits of this node.
@@ -94,7 +101,8 @@ pub struct Allowance {
 }
 
 impl LimitScope {
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
+        Self::ListPerAddress,
         Self::LoginPerAddress,
         Self::ReadPerAddress,
         Self::ReadPerUser,
@@ -109,6 +117,7 @@ impl LimitScope {
     /// Returns the name of its setting in `api.limits`.
     pub const fn name(self) -> &'static str {
         match self {
+            Self::ListPerAddress => "list_per_address",
             Self::LoginPerAddress => "login_per_address",
             Self::ReadPerAddress => "read_per_address",
             Self::ReadPerUser => "read_per_user",
@@ -123,6 +132,7 @@ impl LimitScope {
 
     fn rate(self, limits: &RateLimits) -> Rate {
         match self {
+            Self::ListPerAddress => limits.list_per_address,
             Self::LoginPerAddress => limits.login_per_address,
             Self::ReadPerAddress => limits.read_per_address,
             Self::ReadPerUser => limits.read_per_user,
@@ -274,18 +284,21 @@ impl ConfiguredLimit {
         let per_request = weight.get();
         // However many nodes share the limit, each allows one request at once.
         let burst = self.rate.burst.max(per_request);
-        let units_of = |bytes: u64| {
-            let requests = u32::try_from(bytes / UNIT_BYTES).unwrap_or(u32::MAX);
+        let units_of = |requests: u64| {
+            let requests = u32::try_from(requests).unwrap_or(u32::MAX);
             requests.saturating_mul(per_request)
+        };
+        let reserve = |requests| {
+            let taken = counts.take(&key, units_of(requests), (burst - per_request) / 2);
+            // The retry is a request too.
+            taken.map_err(|wait| wait + interval(self.rate).unwrap_or_default() * per_request)
         };
         let taken = match cost {
             Cost::Request => counts.take(&key, per_request, per_request),
-            Cost::Bytes(bytes) => {
-                let taken = counts.take(&key, units_of(bytes), (burst - per_request) / 2);
-                // The retry is a request too.
-                taken.map_err(|wait| wait + interval(self.rate).unwrap_or_default() * per_request)
-            }
-            Cost::WrittenBytes(bytes) => counts.take(&key, units_of(bytes), 0),
+            Cost::Bytes(bytes) => reserve(bytes / UNIT_BYTES),
+            Cost::WrittenBytes(bytes) => counts.take(&key, units_of(bytes / UNIT_BYTES), 0),
+            Cost::Elements(count) => reserve(count / UNIT_ELEMENTS),
+            Cost::SentElements(count) => counts.take(&key, units_of(count / UNIT_ELEMENTS), 0),
         };
         let allowance = |left: u32, wait: Duration| Allowance {
             limit: self.name,

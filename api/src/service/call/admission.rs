@@ -182,7 +182,16 @@ impl Call {
         Ok(())
     }
 
-    fn limit(&self, scope: LimitScope, key: LimitKey, cost: Cost) -> Result<(), ApiError> {
+    /// Counts `cost` against one limit.
+    ///
+    /// # Errors
+    /// [`Code::RateLimited`] when the client has to wait, or [`Code::Overloaded`] if all clients have to.
+    pub(crate) fn limit(
+        &self,
+        scope: LimitScope,
+        key: LimitKey,
+        cost: Cost,
+    ) -> Result<(), ApiError> {
         let nodes = self.app.parts.edge.living();
         let counted = self.app.options().limiter.count(scope, key, cost, nodes);
         let code = match key {

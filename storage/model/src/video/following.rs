@@ -6,19 +6,20 @@
 use std::collections::{BTreeMap, BinaryHeap};
 
 use crate::engine::key::{self, Newest};
+use crate::engine::read::Read as _;
 use crate::engine::view::View;
 use crate::error::Fault;
 use crate::id::{SLOT_BITS, UserId, VideoId};
 use crate::page::Page;
-use crate::page::filter::{Filter, Rule, Subject};
+use crate::page::filter::{Filter, Subject};
 use crate::privacy::block;
 use crate::privacy::visibility::{self, Context, Viewpoint};
 use crate::social::saved;
 use crate::video::dates::{self, Entries};
 use crate::video::{self, VideoItem, feed};
 
-/// The feed covers this many of a user's latest follows.
-pub const FOLLOWS_MAX: usize = 2_000;
+/// A page keeps this many scans open, because each holds memory of the engine. The others continue with a new seek.
+const OPEN_MAX: usize = 256;
 /// Set in the sort key of a repost or a scheduled video, which is its position. That of another video is its id.
 const REPOST: u64 = 1 << 63;
 
@@ -30,6 +31,17 @@ pub struct Source {
     pub bound: u64,
     pub user: UserId,
     pub is_reposts: bool,
+}
+
+impl Source {
+    /// Returns the sort key of `video`, which is at this source's bound.
+    fn sort_key(self, video: VideoId) -> u64 {
+        if self.bound == position(video) {
+            video.0
+        } else {
+            self.bound | REPOST
+        }
+    }
 }
 
 /// The reposts that earlier pages and this one have shown, with their users, oldest first.
@@ -46,13 +58,10 @@ pub(crate) fn repost_position(videos: u64, sequence: u64) -> u64 {
     (videos << 32) + sequence % u64::from(u32::MAX) + 1
 }
 
-/// Returns the lists that the feed of `viewer` covers.
+/// Returns the lists of all users that `viewer` follows.
 pub fn sources(view: &impl View, viewer: UserId) -> Result<Vec<Source>, Fault> {
-    let filter = Filter::new(Some(viewer), Rule::Users, FOLLOWS_MAX);
-    let listed =
-        filter.scan::<key::Following>(view, viewer, None, |_, other| Subject::User(*other));
     let mut sources = Vec::new();
-    for entry in listed.take(FOLLOWS_MAX) {
+    for entry in view.list::<key::Following>(viewer, None) {
         let bound = u64::MAX;
         let user = entry?.1;
         sources.extend([false, true].map(|is_reposts| Source {
@@ -82,7 +91,7 @@ pub fn page(
             Context::Following(hidden)
         }
     };
-    let open = |source: Source| {
+    let open = |source: Source, after| {
         let filter = Filter {
             unchecked: 2,
             ..feed::filter(Some(viewer), context(source.is_reposts), limit)
@@ -97,18 +106,16 @@ pub fn page(
             if video.is_none() && !is_shown(view, viewer, source)? {
                 continue;
             }
+            if lists.len() > OPEN_MAX {
+                lists.clear();
+            }
+            let key = video.map(|it| source.sort_key(it));
             let list = lists
                 .entry((source.user, source.is_reposts))
-                .or_insert_with(|| open(source));
+                .or_insert_with(|| open(source, key.or(after)));
             let head = list.next().transpose()?;
             heads.extend(head.map(|(bound, video)| (Source { bound, ..source }, Some(video))));
-            if let Some(video) = video {
-                let is_upload = source.bound == position(video);
-                let key = if is_upload {
-                    video.0
-                } else {
-                    source.bound | REPOST
-                };
+            if let Some((key, video)) = key.zip(video) {
                 return Ok(Some((key, (video, source))));
             }
         }

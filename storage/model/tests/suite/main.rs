@@ -25,6 +25,7 @@ mod derived;
 mod details;
 mod erasure;
 mod federation;
+mod following;
 mod formats;
 mod friends;
 mod keys;

@@ -22,6 +22,7 @@ const AT_ONCE: usize = 64;
 const LOGIN: &str = "/douyin/user/login/";
 /// Only the places for each kind of work protect the node.
 const WITHOUT_RATES: &str = "[api.limits]
+list_per_address = { per_second = 0, burst = 0 }
 login_per_address = { per_second = 0, burst = 0 }
 upload_per_address = { per_second = 0, burst = 0 }
 upload_per_user = { per_second = 0, burst = 0 }
