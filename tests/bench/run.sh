@@ -15,6 +15,8 @@ make bench NAME=… [OPTION=VALUE …]; see docs/guides/benchmarks.md
   discovery     the "for you" feed, search and views with 100,000 videos
   chat          a message to 32 members and an inbox of 20 groups, against those of two users
                   ROUNDS= SECONDS=
+  routes        CPU time and bytes of every route and command, on a small site and on one 100 times as large
+                  USERS=200 FACTOR=100 SEED= ROUNDS=5 STEPS=FILE BEFORE=COMMIT BEFORE_FILL=PATH
   feed          the quality of the ranking, on a log of impressions or with simulated viewers
                   LOG=FILE.tsv[.xz] SET="NAME=VALUE …"
   transcode     CPU time and bytes of renditions against the previous release
@@ -108,6 +110,11 @@ discovery)
 chat)
     pass ROUNDS
     bench chat ${DURATION:+--seconds "$DURATION"}
+    ;;
+routes)
+    pass USERS FACTOR SEED ROUNDS STEPS BEFORE_FILL
+    if [ -n "${BEFORE:-}" ]; then pass_before "$BEFORE"; fi
+    bench routes
     ;;
 feed)
     build release-rocksdb

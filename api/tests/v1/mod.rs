@@ -41,6 +41,7 @@ mod saved;
 mod search;
 mod site;
 mod stories;
+mod timed;
 mod top_comments;
 mod uploads;
 mod visibility;

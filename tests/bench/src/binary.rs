@@ -20,28 +20,37 @@ pub(crate) struct Binary {
 impl Binary {
     /// Returns the build of `--yin`, followed by that of `--before`, if any.
     pub(crate) fn all(run: &Run) -> Result<Vec<Self>> {
-        let fill = match &run.fill {
-            Some(path) => path.clone(),
-            None => std::env::current_exe()?.with_file_name("fill"),
-        };
-        let sheds_load = run.scale > 0.0;
-        let mut all = vec![Self {
-            yin: find(&run.yin)?,
-            fill: fill.clone(),
-            is_before: false,
-            memory_bytes: run.memory_bytes,
-            sheds_load,
-        }];
-        if let Some(before) = &run.before {
-            all.push(Self {
-                yin: find(before)?,
-                fill: run.before_fill.clone().unwrap_or(fill),
-                is_before: true,
-                memory_bytes: None,
-                sheds_load,
-            });
+        let before = run
+            .before
+            .as_deref()
+            .map(|it| (it, run.before_fill.as_deref()));
+        let mut all = Self::with_defaults(&run.yin, run.fill.as_deref(), before)?;
+        all[0].memory_bytes = run.memory_bytes;
+        for binary in &mut all {
+            binary.sheds_load = run.scale > 0.0;
         }
         Ok(all)
+    }
+
+    /// Like [`Self::all`], with default settings. `before` is another `yin`, with its own `fill` if it needs one.
+    pub(crate) fn with_defaults(
+        yin: &Path,
+        fill: Option<&Path>,
+        before: Option<(&Path, Option<&Path>)>,
+    ) -> Result<Vec<Self>> {
+        let beside = std::env::current_exe()?.with_file_name("fill");
+        let fill = fill.unwrap_or(&beside);
+        let builds = [(yin, None)].into_iter().chain(before).zip([false, true]);
+        let builds = builds.map(|((yin, own_fill), is_before)| {
+            Ok(Self {
+                yin: find(yin)?,
+                fill: own_fill.unwrap_or(fill).to_owned(),
+                is_before,
+                memory_bytes: None,
+                sheds_load: true,
+            })
+        });
+        builds.collect()
     }
 
     /// Calls [`Cluster::bootstrap`] with new folders for `name` below `dir` and `logs`. This build's

@@ -200,6 +200,10 @@ impl Cluster {
         self.members[0].http
     }
 
+    pub(crate) fn first_data(&self) -> &Path {
+        &self.members[0].data
+    }
+
     pub(crate) fn nodes(&self) -> Vec<load::Node> {
         let addresses = self.addresses().into_iter();
         addresses.map(load::Node::at).collect()

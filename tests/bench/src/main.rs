@@ -20,6 +20,7 @@ mod progress;
 mod quick;
 mod report;
 mod rounds;
+mod routes;
 mod sample;
 mod spread;
 mod stage;
@@ -51,6 +52,8 @@ enum Command {
     Discovery(discovery::Discovery),
     /// Compares messages to groups, and an inbox of groups, with those of two users.
     Chat(chat::Chat),
+    /// Times every route and command on a small site and on a large one.
+    Routes(routes::Routes),
     /// A server to compare with (started by `run`).
     #[command(subcommand, hide = true)]
     Serve(Serve),
@@ -140,6 +143,7 @@ fn main() -> ExitCode {
         Command::Delivery(delivery) => delivery.run(),
         Command::Discovery(discovery) => discovery.run(),
         Command::Chat(chat) => chat.run(),
+        Command::Routes(routes) => routes.run(),
         Command::Serve(serve) => match serve {
             Serve::Stack {
                 listen,

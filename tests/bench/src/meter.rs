@@ -11,6 +11,13 @@ use crate::http::raw_response;
 
 /// The kernel's unit in `/proc/diskstats` for every disk.
 const SECTOR_BYTES: u64 = 512;
+/// A node is at rest if it uses at most one clock tick in this time.
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+const QUIET: Duration = Duration::from_millis(10);
+const LOOKS_MAX: usize = 240;
+/// How long, and how often at most, [`cpu_when_idle`] waits for threads that run.
+const THREADS_EVERY: Duration = Duration::from_micros(200);
+const THREADS_LOOKS_MAX: usize = 1_000;
 
 /// The processes of one measured system.
 #[derive(Default)]
@@ -108,6 +115,64 @@ impl Usage {
             resident_bytes: self.resident_bytes,
         }
     }
+}
+
+/// Waits until earlier flushes, compactions and jobs are done, at most two minutes.
+pub(crate) fn rest(pids: &[u32]) {
+    let used = || -> Duration {
+        pids.iter()
+            .filter_map(|&pid| load::cpu::of_family(pid))
+            .sum()
+    };
+    let mut last = used();
+    for _ in 0..LOOKS_MAX {
+        // No event reports this to other processes.
+        std::thread::sleep(LOOK_EVERY);
+        let now = used();
+        if now.saturating_sub(last) <= QUIET {
+            return;
+        }
+        last = now;
+    }
+    eprintln!("the node is not idle: the next measurements include earlier background work");
+}
+
+/// Returns the CPU time of a process, with that of its ended threads. Unlike [`Usage`], it can time a single request.
+///
+/// It waits until no thread runs, because the kernel adds a thread's time when it stops running.
+pub(crate) fn cpu_when_idle(pid: u32) -> Result<Duration> {
+    for _ in 0..THREADS_LOOKS_MAX {
+        let threads = std::fs::read_dir(format!("/proc/{pid}/task"))?;
+        // A thread may end at any time.
+        let mut stats =
+            threads.filter_map(|it| std::fs::read_to_string(it.ok()?.path().join("stat")).ok());
+        if !stats.any(|it| it.contains(") R ")) {
+            break;
+        }
+        std::thread::sleep(THREADS_EVERY);
+    }
+    cpu_clock(pid.try_into()?).with_context(|| format!("process {pid} has no CPU clock"))
+}
+
+#[allow(
+    unsafe_code,
+    reason = "rustix cannot name the clock of another process"
+)]
+fn cpu_clock(pid: libc::pid_t) -> Option<Duration> {
+    let mut clock = 0;
+    let mut time = libc::timespec {
+        tv_sec: 0,
+        tv_nsec: 0,
+    };
+    // SAFETY: each call only writes to the local variable that it is given.
+    let is_read = unsafe {
+        libc::clock_getcpuclockid(pid, &raw mut clock) == 0
+            && libc::clock_gettime(clock, &raw mut time) == 0
+    };
+    is_read.then_some(Duration::new(
+        time.tv_sec.try_into().ok()?,
+        time.tv_nsec.try_into().ok()?,
+    ))
 }
 
 /// Returns the resident memory (`VmRSS`).

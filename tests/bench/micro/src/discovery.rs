@@ -45,15 +45,19 @@ pub fn fill(filler: &mut Filler, videos: usize) -> Result<Value> {
             .into(),
         )?;
     }
-    // On a running node, no view stays uncounted for more than a minute.
+    count_views(filler)?;
+    let tokens = Vec::from_iter((0..users).map(crate::roster::token));
+    let queries = Vec::from_iter((0..1_000).map(|_| word(&mut rng)));
+    Ok(json!([tokens, world.videos, queries]))
+}
+
+/// Counts all views. On a running node, none stays uncounted for more than a minute.
+pub(crate) fn count_views(filler: &mut Filler) -> Result<()> {
     filler.flush()?;
     let progress = viewing::progress(&filler.store.view()?)?;
     let batches = (progress.counted, progress.last);
     let views = Vec::new();
-    filler.push(None, CountViews { batches, views }.into())?;
-    let tokens = Vec::from_iter((0..users).map(crate::roster::token));
-    let queries = Vec::from_iter((0..1_000).map(|_| word(&mut rng)));
-    Ok(json!([tokens, world.videos, queries]))
+    filler.push(None, CountViews { batches, views }.into())
 }
 
 fn add_videos(
@@ -90,7 +94,7 @@ pub fn memory(view: &SharedView) -> Result<usize> {
 }
 
 /// Returns one of 50,000 words of two or three characters. Words and characters have Zipf distributions.
-fn word(rng: &mut Rng) -> String {
+pub(crate) fn word(rng: &mut Rng) -> String {
     let mut rng = Rng::new(mix(skewed(rng, 50_000) as u64));
     let letters = (0..rng.between(2, 3)).map(|_| ('一'..).nth(skewed(&mut rng, 4_000)));
     letters.flatten().collect()

@@ -4,6 +4,7 @@
 //! - [`plan`]: how many objects of each kind a state holds;
 //! - [`mod@fill`]: builds such a state;
 //! - [`roster`]: lists its users and videos for clients over HTTP;
+//! - [`site`]: a state with celebrities and long lists;
 //! - [`zipf`]: random numbers of which small ones are frequent.
 pub mod discovery;
 pub mod fill;
@@ -12,6 +13,7 @@ mod lists;
 pub mod plan;
 pub mod rest;
 pub mod roster;
+pub mod site;
 pub mod store;
 pub mod world;
 pub mod zipf;

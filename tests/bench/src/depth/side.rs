@@ -14,7 +14,7 @@ use crate::binary::{Binary, find};
 use crate::case::USUAL;
 use crate::cluster::Cluster;
 use crate::http::raw_response;
-use crate::meter::{Disk, Servers, Usage};
+use crate::meter::{Disk, Servers, rest};
 use crate::sample::{Sample, measure};
 
 /// Number of likes that are measured before as many are revoked, uncounted. With 10,000 objects
@@ -26,10 +26,6 @@ const TURN_SHORT: u64 = 250;
 const TURNS_MAX: usize = 10_000;
 /// Number of profiles that are checked before the measurement.
 const PROBES: usize = 100;
-/// A node is at rest if it uses at most one clock tick in this time.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
-const QUIET: Duration = Duration::from_millis(10);
-const LOOKS_MAX: usize = 240;
 
 /// The file that `fill` writes: users, videos, and the counts that every profile shows.
 #[derive(Deserialize)]
@@ -88,7 +84,7 @@ impl Side {
             .context("adding blocks and descriptions")?;
         // This moves the additions from the memtable to the database.
         side.cluster.restart_for_production()?;
-        side.rest();
+        rest(&side.cluster.pids());
         side.cluster.await_indexes()?;
         side.check()?;
         Ok(side)
@@ -151,7 +147,7 @@ impl Side {
         seconds: f64,
         seed: u64,
     ) -> Result<Vec<Sample>> {
-        self.rest();
+        rest(&self.cluster.pids());
         self.cluster.truncate_logs()?;
         if case != Scenario::Like {
             let until = Until::Time(Duration::from_secs_f64(seconds));
@@ -190,22 +186,6 @@ impl Side {
             ..Servers::default()
         };
         measure(&servers, self.disk, &plan, &api)
-    }
-
-    /// Waits until earlier flushes and compactions are done, at most two minutes.
-    fn rest(&self) {
-        let used = || Usage::of(&self.cluster.pids(), self.disk).cpu;
-        let mut last = used();
-        for _ in 0..LOOKS_MAX {
-            // No event reports this to other processes.
-            std::thread::sleep(LOOK_EVERY);
-            let now = used();
-            if now.saturating_sub(last) <= QUIET {
-                return;
-            }
-            last = now;
-        }
-        eprintln!("the node is not idle: the next measurements include earlier background work");
     }
 
     /// Kills the node and starts it again. Returns the seconds from the start of its process until

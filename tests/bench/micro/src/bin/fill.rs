@@ -11,11 +11,11 @@ use anyhow::{Context as _, Result};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::Parser;
-use micro::discovery;
 use micro::fill::{Filler, by_plan};
 use micro::plan::Plan;
 use micro::roster::Roster;
 use micro::store::Store;
+use micro::{discovery, site};
 use model::time::Timestamp;
 use serde::Deserialize;
 use storage::directory_owner::DirectoryOwner;
@@ -30,8 +30,9 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 #[derive(Parser)]
 #[command(name = "fill", about = "Fills the state of a stopped node")]
 struct Flags {
-    /// `discovery` adds `objects` videos with views instead. `index-memory` only prints the size of the indexes in MB.
-    #[arg(value_parser = ["discovery", "index-memory"])]
+    /// `discovery` adds `objects` videos with views instead, and `site` that many users with long lists.
+    /// `index-memory` only prints the size of the indexes in MB.
+    #[arg(value_parser = ["discovery", "site", "index-memory"])]
     mode: Option<String>,
     /// The node's data directory. The node was started once, alone, and has no users.
     #[arg(long)]
@@ -42,6 +43,9 @@ struct Flags {
     /// File for the list of users and videos, as JSON.
     #[arg(long)]
     roster: PathBuf,
+    /// The seed of `site`.
+    #[arg(long, default_value_t = 1)]
+    seed: u64,
 }
 
 /// The part of the node's identity file that is needed here.
@@ -67,10 +71,15 @@ fn main() -> Result<()> {
         println!("{}", discovery::memory(&state.read()?.view)? / 1_000_000);
         return Ok(());
     }
-    let commands = plan.objects() * if flags.mode.is_some() { 4 } else { 1 };
+    let commands = match flags.mode.as_deref() {
+        Some("site") => flags.objects * site::COMMANDS_PER_USER,
+        Some(_) => plan.objects() * 4,
+        None => plan.objects(),
+    };
     let store = Store::adopt(open(Options::default())?, now()?, commands)?;
     let mut filler = Filler::new(store, commands)?;
     let roster = match flags.mode.as_deref() {
+        Some("site") => serde_json::to_vec(&site::fill(&mut filler, flags.objects, flags.seed)?)?,
         Some(_) => serde_json::to_vec(&discovery::fill(&mut filler, flags.objects)?)?,
         None => serde_json::to_vec(&Roster::of(&plan, &by_plan(&mut filler, &plan)?))?,
     };
