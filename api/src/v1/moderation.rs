@@ -375,15 +375,7 @@ pub(super) async fn get_stats(call: V1Call) -> HandlerResult {
         _ => DiskState::Ok.name(),
     };
     let count = move || -> Result<Stats, Fault> {
-        let length = |queue: Queue| {
-            let shown = queue
-                .ids(&view, None)
-                .map(|id| queue.shows(&view, viewer, Filter::default(), id?))
-                .filter(|it| !matches!(it, Ok(false)));
-            shown
-                .take(COUNTED_MAX)
-                .try_fold(0, |count, it| it.map(|_| count + 1))
-        };
+        let length = |queue: Queue| queue.length(&view, viewer, COUNTED_MAX);
         let site_counts = latest.get(&view)?;
         Ok(Stats {
             users: site_counts.users,

@@ -22,6 +22,8 @@ pub mod reversal;
 pub mod role;
 pub mod spam;
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 pub use self::action::FileAppeal;
@@ -52,6 +54,8 @@ use crate::video::BlobRef;
 const SWEPT_CASES_MAX: usize = 1000;
 /// The number of latest videos that are checked again when their account becomes public.
 const REVEALED_MAX: usize = 1000;
+/// Scanning this many bars costs less than looking up those of one file.
+const BARS_PER_LOOKUP: usize = 8;
 /// An account is new unless one of this many of its latest videos is live.
 const RECENT_VIDEOS: usize = 20;
 
@@ -148,9 +152,7 @@ pub(crate) fn follow_events(tx: &mut Transaction<'_, impl View>) -> Result<(), E
                 return Err(Rejection::LastAdmin.into());
             }
             Event::StandingChanged { user, old, new } if is_public(new) && !is_public(old) => {
-                for (key, ()) in first(tx.db.list::<key::PublishedBy>(user, None), REVEALED_MAX)? {
-                    reveal(tx, key.video.0)?;
-                }
+                reveal_all(tx, user)?;
             }
             // The outbox reports the other changes of audience.
             Event::VideoAccessChanged { video, old, new }
@@ -166,13 +168,36 @@ pub(crate) fn follow_events(tx: &mut Transaction<'_, impl View>) -> Result<(), E
     Ok(())
 }
 
-/// Informs the classifier about a video whose account has become public, and holds it if its file is barred.
-fn reveal(tx: &mut Transaction<'_, impl View>, video: VideoId) -> Result<(), Error> {
+/// Reveals the latest videos of an account that has become public.
+fn reveal_all(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Error> {
+    let videos = first(tx.db.list::<key::PublishedBy>(user, None), REVEALED_MAX)?;
+    let bars_max = videos.len() * BARS_PER_LOOKUP;
+    let bars = first(tx.db.list::<key::BarredFile>((), None), bars_max)?;
+    let barred = (tx.has_v0_11() && bars.len() < bars_max)
+        .then(|| BTreeSet::from_iter(bars.iter().map(|it| it.0.sha256)));
+    if barred.as_ref().is_some_and(BTreeSet::is_empty)
+        && outbox::webhook(&tx.db, Hook::Moderation)?.target.is_none()
+    {
+        return Ok(());
+    }
+    videos
+        .iter()
+        .try_for_each(|(key, ())| reveal(tx, key.video.0, barred.as_ref()))
+}
+
+/// Informs the classifier about a video whose account has become public, and holds it if its file is barred. `barred`
+/// has all barred files, if they are known.
+fn reveal(
+    tx: &mut Transaction<'_, impl View>,
+    video: VideoId,
+    barred: Option<&BTreeSet<FileHash>>,
+) -> Result<(), Error> {
     let record = named(&tx.db, &key::VideoById { video })?;
     if !record.access.is_published() {
         return Ok(());
     }
     match tx.has_v0_11() {
+        true if barred.is_some_and(|it| !it.contains(&record.video.sha256)) => {}
         true => bar::check(tx, video)?,
         false => legacy::bars::hold_if_barred(tx, video, record)?,
     }

@@ -25,6 +25,8 @@ pub const REPORTS_SHOWN_MAX: usize = 20;
 pub const EVIDENCE_SHOWN_MAX: usize = 200;
 /// A [`digest`] reads this many entries of each queue.
 const DIGESTED_MAX: usize = 200;
+/// After a filter has rejected this many cases, one scan of all summaries is cheaper than looking up each case.
+const MISSES_MAX: usize = 64;
 /// Added to the sort key of an entry that is not urgent.
 const NOT_URGENT: u64 = 1 << 62;
 
@@ -98,6 +100,28 @@ pub struct SiteCounts {
     pub releasable_bytes: u64,
 }
 
+impl Filter {
+    /// Returns the open cases that pass; `None` if it accepts all.
+    fn cases(self, view: &impl View) -> Result<Option<BTreeSet<u64>>, Fault> {
+        let summaries: Box<dyn Iterator<Item = _>> = match (self.user, self.category) {
+            (Some(user), _) => Box::new(view.list::<key::OpenCaseOf>(user, None)),
+            (None, Some(_)) => Box::new(view.list::<key::OpenCaseOf>((), None)),
+            (None, None) => return Ok(None),
+        };
+        let mut cases = BTreeSet::new();
+        for entry in summaries {
+            let (key, summary) = entry?;
+            if self
+                .category
+                .is_none_or(|it| summary.counts[it as usize] > 0)
+            {
+                cases.insert(key.case);
+            }
+        }
+        Ok(Some(cases))
+    }
+}
+
 impl Queue {
     pub(crate) fn key(self, id: u64) -> key::Waiting {
         let queue = self as u64;
@@ -131,6 +155,8 @@ impl Queue {
         let others = self
             .ids(view, after.and_then(|it| it.checked_sub(NOT_URGENT)))
             .map(|id| Ok(id? + NOT_URGENT));
+        let mut misses = 0;
+        let mut passing: Option<BTreeSet<u64>> = None;
         Page::collect(
             urgent.chain(others).map(|it| it.map(|key| (key, key))),
             limit,
@@ -138,10 +164,18 @@ impl Queue {
                 let mut items = Vec::new();
                 for key in keys {
                     let id = key % NOT_URGENT;
+                    if passing.as_ref().is_some_and(|it| !it.contains(&id)) {
+                        continue;
+                    }
                     let is_repeat =
                         self == Self::Reports && key != id && view.has(&Self::urgent_key(id))?;
                     if !is_repeat && self.shows(view, viewer, filter, id)? {
                         items.push(self.item(view, viewer, id)?);
+                        continue;
+                    }
+                    misses += 1;
+                    if misses == MISSES_MAX && self == Self::Reports {
+                        passing = filter.cases(view)?;
                     }
                 }
                 Ok(items)
@@ -158,8 +192,10 @@ impl Queue {
         filter: Filter,
         id: u64,
     ) -> Result<bool, Fault> {
+        // A case has the id of its first report.
         if self == Self::Reports
             && filter.user.is_none()
+            && shown_report(view, id)?.is_none()
             && earliest_reports(view, id, 1)?.is_empty()
         {
             return Ok(false);
@@ -188,6 +224,36 @@ impl Queue {
         Ok(viewer != Some(user)
             && filter.user.is_none_or(|it| it == user)
             && filter.category.map_or(Ok(true), has_category)?)
+    }
+
+    /// Counts the entries that `viewer` is shown, up to `limit`.
+    pub fn length(
+        self,
+        view: &impl View,
+        viewer: Option<UserId>,
+        limit: usize,
+    ) -> Result<u64, Fault> {
+        // A case can be hidden only if it is about the viewer, or a remote account has reported it.
+        let mut doubtful = BTreeSet::new();
+        if self == Self::Reports {
+            let own = Filter {
+                user: viewer,
+                category: None,
+            };
+            doubtful = own.cases(view)?.unwrap_or_default();
+            for entry in remote::entries::<key::ReportBy>(view) {
+                doubtful.insert(entry?.0.case.0);
+            }
+        }
+        let shown = self.ids(view, None).map(|id| {
+            let id = id?;
+            let is_certain = self == Self::Reports && !doubtful.contains(&id);
+            Ok(is_certain || self.shows(view, viewer, Filter::default(), id)?)
+        });
+        let shown = shown.filter(|it: &Result<bool, Fault>| !matches!(it, Ok(false)));
+        shown
+            .take(limit)
+            .try_fold(0, |count, it| it.map(|_| count + 1))
     }
 
     /// Returns the ids in the queue after `after`, in ascending order, and so the oldest object first.

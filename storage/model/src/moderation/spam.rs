@@ -3,7 +3,7 @@ use serde::{Deserialize, Serialize};
 
 use super::action::Measure;
 use super::reversal::Prior;
-use super::{Subject, Target, bar, enforce, named};
+use super::{Subject, Target, bar, enforce, first, named};
 use crate::account::registration::UsedInvitation;
 use crate::account::user::{self, Profile};
 use crate::account::{directory, methods, quota, rename};
@@ -102,21 +102,24 @@ pub fn accounts(
 ) -> Result<Page<AccountItem>, Fault> {
     let last = after.map(|number| UserId(number.saturating_mul(1 << SLOT_BITS)));
     let (end, first_remote) = match last.filter(|it| it.is_remote()) {
-        Some(last) => (0, last.0.saturating_add(1 << SLOT_BITS)),
-        None => (after.unwrap_or(u64::MAX), UserId::FIRST_REMOTE.0),
+        Some(last) => (0, (last.0 >> SLOT_BITS) + 1),
+        None => (
+            after.unwrap_or(u64::MAX),
+            UserId::FIRST_REMOTE.0 >> SLOT_BITS,
+        ),
     };
-    let remote = view
-        .list_from::<key::UserById>((), key::UserById::prefix(first_remote))
-        .take_while(|_| filter.invitation.is_none() && filter.role == Role::User)
-        .map(|entry| entry.map(|(key, _)| (key.user.0 >> SLOT_BITS, key.user)));
-    let members = directory::before(view, end)?;
     let invitation = filter.invitation;
+    let candidates: Box<dyn Iterator<Item = _>> = if filter.role == Role::User {
+        let remote = directory::from(view, first_remote).take_while(|_| invitation.is_none());
+        Box::new(directory::before(view, end)?.chain(remote))
+    } else {
+        Box::new(staff_before(view, end)?)
+    };
     let text = user::fold_name(filter.text);
     let owner = rename::owner(view, filter.text)?.filter(|_| filter.is_for_admin);
-    Page::collect(members.chain(remote), limit, |users| {
+    Page::collect(candidates, limit, |users| {
         let mut items = Vec::new();
-        for user in users {
-            let record = named(view, &key::UserById { user })?;
+        for (user, record) in users {
             let mut names = vec![record.name, record.display_name];
             if filter.is_for_admin && !text.is_empty() {
                 names.extend(methods::of(view, user)?.identity.map(|it| it.subject));
@@ -132,6 +135,19 @@ pub fn accounts(
         }
         Ok(items)
     })
+}
+
+/// Like [`directory::before`], but returns only staff.
+fn staff_before(
+    view: &impl View,
+    end: u64,
+) -> Result<impl Iterator<Item = Result<directory::Entry, Fault>>, Fault> {
+    let staff = first(view.list::<key::Staff>((), None), usize::MAX)?;
+    let staff = staff.into_iter().rev().map(|(key, ())| key.user);
+    Ok(staff.filter(move |it| it.0 >> SLOT_BITS < end).map(|user| {
+        let record = named(view, &key::UserById { user })?;
+        Ok((user.0 >> SLOT_BITS, (user, record)))
+    }))
 }
 
 /// Returns the comments of `author` under the videos that the moderator `viewer` may see, oldest first.

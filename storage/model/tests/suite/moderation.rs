@@ -1,4 +1,5 @@
 //! Samples of moderation's commands and records. Its rules are in `scripts/moderation.txt`.
+mod costs;
 pub(crate) mod holds;
 
 use model::engine::command::{Operation, Reply};
