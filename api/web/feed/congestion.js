@@ -2,7 +2,7 @@
 // A video that plays well causes no request.
 import { players } from "./players.js";
 import { cancelReload, reloadBetweenVideos } from "./resume.js";
-import { GAIN, isReloadUseful, moveToRoom } from "../lib/room.js";
+import { GAIN, forgetTrials, isReloadUseful, moveToRoom } from "../lib/room.js";
 import { currentNode, pathInSite } from "../lib/server.js";
 import { chooseSource, sourcesOf } from "../playback/policy.js";
 import { conditions, link, retry, shareLink } from "../playback/scheduler.js";
@@ -34,6 +34,7 @@ function check() {
   // Only streams measure the link all the time.
   const isSmall = player.stream && chooseSource(sources, conditions(), Infinity).height < best.height;
   badChecks = isSmall || player.state.value === "loading" ? badChecks + 1 : 0;
+  if (badChecks === 0 && link.rate >= GAIN * lastRate && settledAt !== Infinity) forgetTrials();
   const path = pathInSite(best.url);
   // No node can make a CDN faster.
   if (badChecks < CHECKS_MIN || path === undefined || performance.now() < settledAt) return;
@@ -68,6 +69,7 @@ async function isStillUseful() {
 
 // After a failover, what was learned at the previous node does not hold.
 currentNode.subscribe(() => {
+  forgetTrials();
   if (settledAt === Infinity) return;
   settledAt = dueAt = 0;
   pauseMs = PAUSE_MS.min;

@@ -6,6 +6,7 @@ import { reportViews } from "./views.js";
 import { account, confirmationRequest, lastWrite, linkKeys, loginRequest } from "../lib/account.js";
 import { isUploading } from "../lib/awake.js";
 import { pageVisit, panel, route } from "../lib/route.js";
+import { atNode, home } from "../lib/server.js";
 import { readStored } from "../lib/store.js";
 import { modal } from "../ui/modal.js";
 
@@ -82,7 +83,15 @@ function save(list) {
   const items = list.items.slice(first).map((video) => ({ ...list.entries.get(video.id), ...video }));
   const page = { items, next_cursor: list.cursor };
   const saved = { page, place: list.place - first, speed: speed.value, owner: account.value?.id };
-  sessionStorage.setItem(SAVED, JSON.stringify(saved));
+  sessionStorage.setItem(SAVED, JSON.stringify(saved, withHomeUrls));
+}
+
+/**
+ * The next page may not name the node that has sent a video, and its policy then forbids that node's URLs.
+ * @type {(name: string, value: unknown) => unknown}
+ */
+function withHomeUrls(name, value) {
+  return typeof value === "string" && /(^|_)url$/.test(name) ? atNode(value, home) : value;
 }
 
 function resume() {

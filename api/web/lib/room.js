@@ -1,13 +1,16 @@
 // Finds a node with room, for a viewer whose video needs more than it gets. Rates are in bytes per second.
 //
 // The loads of the nodes only suggest one. A short download from it decides, because the viewer's own link may be the
-// slow part.
+// slow part. Loads also say nothing about capacity: a large node may have room although it has more load.
 import { MARGIN_MS, avoid, nearestAt } from "./nearest.js";
 import { currentNode, home, nodes } from "./server.js";
 
 /** A node has room if the current one has twice its load, and this much more. */
 const LOAD_MARGIN = 8;
-const CANDIDATES = 8;
+/** As many as a page knows. */
+const CANDIDATES = 9;
+/** How many nodes without apparent room are tried for one problem. */
+const BUSY_TRIALS_MAX = 3;
 /** Another node must be so many times as fast. */
 export const GAIN = 2;
 /** The size of a trial: two seconds at the present rate, within these limits. */
@@ -16,6 +19,14 @@ const TRIAL = { seconds: 2, bytesMin: 64_000, bytesMax: 256_000 };
 const WARM_UP_MS = 3_000;
 
 /** @typedef {{ path: string, bytes: number, rate: number }} Download A file, and the rate at which it arrives. */
+
+/** @type {Set<string>} The nodes without apparent room that have been no faster. */
+const triedBusy = new Set();
+
+/** Allows new trials, because the problem is over or the node has changed. */
+export function forgetTrials() {
+  triedBusy.clear();
+}
 
 /**
  * Moves to a node that sends `download` much faster. `shareLink` gets each trial. Throws if the current node fails.
@@ -31,15 +42,19 @@ export async function moveToRoom(download, shareLink) {
   const roomy = withRoom(reply, reply.load).filter(({ url }) => nodes.includes(url));
   const near = roomy.filter((it) => it.round_trip_ms < roomy[0].round_trip_ms + MARGIN_MS);
   const tried = near[Math.floor(Math.random() * near.length)];
-  if (tried) {
-    if (!isChosen(reply.load, near)) return { outcome: "deferred" };
-    const trial = measureRate(tried.url, download);
+  if (tried && !isChosen(reply.load, near)) return { outcome: "deferred" };
+  const trials = [];
+  if (tried) trials.push({ url: tried.url, run: measureRate });
+  const busy = busyCandidate(reply, current);
+  if (busy) trials.push({ url: busy.url, run: measureBusy });
+  for (const { url, run } of trials) {
+    const trial = run(url, download);
     shareLink(trial);
     const rate = await trial;
     if (currentNode.value !== current) return { outcome: "stayed" };
     if (rate >= GAIN * download.rate) {
       avoid(current);
-      currentNode.value = tried.url;
+      currentNode.value = url;
       return { outcome: "moved", rate };
     }
   }
@@ -65,6 +80,34 @@ async function roomOutside(load) {
 
 function withRoom(reply, load) {
   return reply.cut_off ? [] : reply.nodes.filter((it) => load >= 2 * it.load + LOAD_MARGIN);
+}
+
+/**
+ * Returns a near node that has no apparent room and has not been tried. The busiest is the most likely to be large.
+ * @type {(reply: NearestNodes, current: string) => NearestNodes["nodes"][number] | undefined}
+ */
+function busyCandidate(reply, current) {
+  if (reply.cut_off || triedBusy.size >= BUSY_TRIALS_MAX) return undefined;
+  const nearestMs = Math.min(...reply.nodes.map((it) => it.round_trip_ms));
+  const roomy = withRoom(reply, reply.load);
+  return reply.nodes
+    .filter((it) => it.round_trip_ms < nearestMs + MARGIN_MS && !roomy.includes(it))
+    .filter(({ url }) => url !== current && nodes.includes(url) && !triedBusy.has(url))
+    .toSorted((one, other) => other.load - one.load)[0];
+}
+
+/**
+ * Like `measureRate`, but also 0 unless `node` wins against the same trial at the current one. No load suggests that
+ * the current node is the problem, and the rate of `download` may be out of date.
+ * @type {(node: string, download: Download) => Promise<number>}
+ */
+async function measureBusy(node, download) {
+  triedBusy.add(node);
+  const rate = await measureRate(node, download);
+  if (rate < GAIN * download.rate) return 0;
+  // This ends as soon as the current node has lost.
+  const here = await measureRate(currentNode.value, { ...download, rate: rate / GAIN ** 2 });
+  return rate >= GAIN * here ? rate : 0;
 }
 
 /** Draws lots, so that only as many viewers leave a node with `load` as would make it equal to the `others`. */

@@ -35,6 +35,8 @@ export const home = new URL("./", document.baseURI).href;
 export const nodes = [...new Set([home, ...urlsIn("yin-nodes")])];
 /** This page's node as it calls itself in links, such as `localhost:8080` behind a proxy that replaces `Host`. */
 const [homeAlias = home] = urlsIn("yin-url");
+/** The site's `api.public_url`, if it has one. It may be that of a node which is down, or which the page omits. */
+const publicUrls = urlsIn("yin-public-url");
 /** The node that is asked first. A crowded node names another. */
 export const currentNode = new Store(urlsIn("yin-node")[0] ?? home);
 /** Whether the app has left a node that failed for one that responds. */
@@ -227,8 +229,22 @@ export function reachable(url) {
 
 /** Returns `url` without the address of its node, or `undefined` if it belongs to no node of this site. */
 export function pathInSite(url) {
-  const node = [...nodes, homeAlias].find((node) => url.startsWith(node));
-  return node && url.slice(node.length);
+  return pathBelow([...nodes, homeAlias, ...publicUrls], url);
+}
+
+/**
+ * Moves a URL from a node of this page's list to `node`, for use outside of this page. Any other stays as it is.
+ * @type {(url: string, node?: string) => string}
+ */
+export function atNode(url, node = currentNode.value) {
+  const path = pathBelow([...nodes, homeAlias], url);
+  return path === undefined ? url : node + path;
+}
+
+/** @type {(bases: string[], url: string) => string | undefined} */
+function pathBelow(bases, url) {
+  const base = bases.find((it) => url.startsWith(it));
+  return base && url.slice(base.length);
 }
 
 /** Continues at `node`, which has responded, because the current node has failed. */

@@ -4,7 +4,7 @@ import { useState } from "preact/hooks";
 import { DAY_MS } from "./decision.js";
 import { isMembersOnly } from "../lib/access.js";
 import { call } from "../lib/account.js";
-import { reachable } from "../lib/server.js";
+import { atNode } from "../lib/server.js";
 import { site, useFeature } from "../lib/site.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
@@ -79,7 +79,7 @@ function NewInvite() {
   const create = async ({ note }) => {
     const body = { uses: Number(uses), expires_in_ms: Number(days) * DAY_MS, note: note.trim() || undefined };
     const invite = await call("POST", "invites", { body: { ...body, follow: (hasFollows && follows) || undefined } });
-    setUrl(reachable(invite.url));
+    setUrl(atNode(invite.url));
   };
   if (url) return html`<${CopyDialog} title=${t("inviteReady")} icon="mail" hint=${t("inviteOnce")} text=${url} />`;
   const options = (counts, text) => counts.map((count) => [`${count}`, t(text, { count })]);

@@ -9,7 +9,7 @@ import { EMOJIS, byEmoji, isGone, react, reactionsOf } from "../lib/chat.js";
 import { isGroup } from "../lib/groups.js";
 import { newKey } from "../lib/keys.js";
 import { cacheUser, knownUser, useRecords } from "../lib/records.js";
-import { reachable } from "../lib/server.js";
+import { atNode } from "../lib/server.js";
 import { useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
 import { moment } from "../lib/times.js";
@@ -37,7 +37,7 @@ export function itemsOf(chat, message) {
   const items = [
     chat.canRespond && !isGone(message) && { icon: "reply", text: t("reply"), run: () => chat.replyTo(id) },
     text && copyItem(text),
-    video && { icon: "link", text: t("copyLink"), run: () => copyText(reachable(video.share_url)) },
+    video && { icon: "link", text: t("copyLink"), run: () => copyText(atNode(video.share_url)) },
     isOwn && !isGone(message) && deleteItem(() => confirmDelete(chat.peer, id)),
     // A deleted message can still be reported.
     !isOwn && reportItem(chat.peer, message),

@@ -1,6 +1,6 @@
 // Shares links and copies text.
 import { showNotice } from "./notice.js";
-import { reachable } from "../lib/server.js";
+import { atNode } from "../lib/server.js";
 import { t } from "../lib/texts.js";
 
 export function hasShareSheet() {
@@ -9,7 +9,7 @@ export function hasShareSheet() {
 
 /** Opens the share sheet on phones. Elsewhere, or if that fails, copies the link. */
 export async function share(title, link) {
-  const url = reachable(link);
+  const url = atNode(link);
   if (hasShareSheet()) {
     const isHandled = await navigator.share({ title, url }).then(
       () => true,

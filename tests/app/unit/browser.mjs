@@ -175,6 +175,7 @@ setMaxListeners(0, page);
 const META = {
   "meta[name=yin-nodes]": NODES.slice(1).join(" "),
   "meta[name=yin-url]": "http://alias",
+  "meta[name=yin-public-url]": "http://public",
   "meta[name=yin-site]": "{}",
 };
 const globals = {

@@ -43,7 +43,7 @@ async function timed(response, { headers }, rate) {
 }
 
 /** Plays a long video at the first node, on a good link. Returns the `rates` and `loads` by node, to be changed. */
-async function start() {
+async function start(origin = A) {
   app.pauseAll();
   await elapse(700_000);
   app.currentNode.value = A;
@@ -55,6 +55,7 @@ async function start() {
       return rates[app.currentNode.value];
     },
   });
+  for (const source of video.sources) source.url = source.url.replace(A, origin);
   const { handle } = network;
   network.handle = (request) =>
     request.path === "edge/nearest" ? nearest(request, loads) : timed(handle(request), request, rates[request.node]);
@@ -117,6 +118,48 @@ test("a viewer whose own link is slow stays, and looks ever more rarely", async 
   assert.equal(app.currentNode.value, A);
 });
 
+test("a viewer leaves a full node although the files have the public URL, which the page's list omits", async () => {
+  const { rates, loads } = await start("http://public/");
+  rates[A] = SLOW;
+  loads[A] = 60;
+  await elapse(25_000);
+  assert.notEqual(app.currentNode.value, A);
+  assert.equal(app.reachable("http://public/media/1"), `${app.currentNode.value}media/1`);
+  assert.equal(app.reachable("http://public.cdn/media/1"), "http://public.cdn/media/1");
+});
+
+for (const [name, load] of [
+  ["has no room", 60],
+  ["is idle", 0],
+]) {
+  test(`a viewer leaves a small node for a large one with more load, if a second small one ${name}`, async () => {
+    const { rates, loads } = await start();
+    Object.assign(rates, { [A]: SLOW, [B]: SLOW });
+    Object.assign(loads, { [A]: 60, [B]: load, [C]: 130 });
+    await elapse(60_000);
+    assert.equal(app.currentNode.value, C);
+  });
+}
+
+test("a viewer whose own link is slow tries each busier node once", async () => {
+  const { rates, loads, requests } = await start();
+  const tried = () => requests.filter((it) => it.node !== A && it.headers?.Range && it.headers.Range !== "bytes=0-0");
+  Object.assign(rates, { [A]: SLOW, [B]: SLOW, [C]: SLOW });
+  Object.assign(loads, { [A]: 20, [B]: 30, [C]: 130 });
+  await elapse(100_000);
+  assert.deepEqual([app.currentNode.value, ...tried().map((it) => it.node)], [A, C, B]);
+});
+
+test("a rate that was underestimated is no reason to move to a busier node", async () => {
+  app.pauseAll();
+  app.currentNode.value = A;
+  app.forgetTrials();
+  const loads = { [A]: 5, [B]: 5, [C]: 5 };
+  serve((request) => (request.path === "edge/nearest" ? nearest(request, loads) : timed(reply(206), request, FAST)));
+  const moving = app.moveToRoom({ path: "720", bytes: 1e6, rate: SLOW }, () => {});
+  assert.equal((await within(1_000, moving)).outcome, "stayed");
+});
+
 test("of a crowd, as many leave as make the loads equal, and they spread", async () => {
   app.pauseAll();
   const loads = { [A]: 300, [B]: 0, [C]: 0 };
@@ -138,13 +181,20 @@ test("a node that joined later is reached by one reload between videos, which lo
   const list = app.forYou;
   const author = { id: "1" };
   const items = FRACTIONS.slice(0, 20).map((_, id) => ({ id: `${id}`, author, share_url: A, reason: { kind: "new" } }));
+  const cover_url = "http://cdn/media/cover/5";
+  Object.assign(items[5], {
+    title: `${B}v/1`,
+    cover_url,
+    play_url: `${B}media/5`,
+    sources: [{ url: `${C}media/5?s=1` }],
+  });
   list.resume({ items, next_cursor: "next" }, 0);
   const swipe = async () => {
     list.moveTo(list.place + 1);
     await elapse(500);
     return reloads;
   };
-  rates[A] = SLOW;
+  Object.assign(rates, { [A]: SLOW, [B]: SLOW, [C]: SLOW });
   Object.assign(loads, { [A]: 60, [B]: 60, [C]: 60, [JOINED]: 0 });
   await elapse(40_000);
   assert.equal(reloads, 0, "not within a video");
@@ -167,7 +217,14 @@ test("a node that joined later is reached by one reload between videos, which lo
   assert.equal(await swipe(), 1);
 
   list.restart();
+  // The new page names other nodes.
+  const named = app.nodes.splice(0, Infinity, A, JOINED);
   await loadAgain("feed/resume");
+  const resumed = list.items[5];
+  const urls = [resumed.play_url, resumed.sources[0].url];
+  assert.deepEqual(urls.map(app.pathInSite), ["media/5", "media/5?s=1"]);
+  assert.deepEqual([resumed.cover_url, resumed.title], [cover_url, `${B}v/1`]);
+  app.nodes.splice(0, Infinity, ...named);
   assert.deepEqual([list.place, list.items.length, list.cursor], [5, 20, "next"]);
   assert.deepEqual([list.entries.get("5").liked, list.entries.get("5").reason], [true, { kind: "new" }]);
   assert.equal(history.state.isResumed, false);
