@@ -3,6 +3,7 @@ import { strict as assert } from "node:assert";
 import { once } from "node:events";
 import { createServer, request } from "node:http";
 import { pipeline } from "node:stream";
+import { text as textOf } from "node:stream/consumers";
 
 import { NO_DELAY } from "./delays.mjs";
 import { PHONE, Person } from "./people.mjs";
@@ -35,6 +36,10 @@ export async function reloadStory({ browser, home, second, sample, step }) {
       for (const secret of [token, video.title, video.play_url]) assert.ok(!text.includes(secret), url);
     }
   });
+
+  await step("a guest starts at the node that the page names, and resumes on a page that omits it", () =>
+    resumeElsewhere(browser, home, second),
+  );
 
   await step("the node freezes, and the link still plays", async () => {
     process.kill(home.pid, "SIGSTOP");
@@ -81,6 +86,31 @@ export async function reloadStory({ browser, home, second, sample, step }) {
     assert.ok(!page.url().startsWith(proxy.url));
   });
   await context.close();
+}
+
+async function resumeElsewhere(browser, home, second) {
+  const tag = `<meta name="yin-node" content="${second.url}">`;
+  let edit = (text) => text.replace(/<meta name="yin-node" [^>]*>/, "").replace('<meta name="yin-url"', `${tag}$&`);
+  const proxy = await startProxy(home.url, (text) => edit(text));
+  const feeds = [];
+  const recordFeeds = (context) => context.on("request", (it) => it.url().includes("/feeds/") && feeds.push(it.url()));
+  const options = { ...PHONE, ...NO_DELAY, isStill: true, seesNearerNodes: true };
+  const guest = await Person.arrive(browser, `${proxy.url}#/latest`, options, recordFeeds);
+  await guest.watches();
+  assert.ok(feeds[0].startsWith(`${second.url}/`), feeds[0]);
+
+  // The node leaves the list and the policy.
+  edit = (text) => text.replace(/<meta name="yin-node" [^>]*>/, "").replace(new RegExp(`${second.url}\\b/?`, "g"), "");
+  await guest.page.evaluate(async () => {
+    const { reloadBetweenVideos } = await import(new URL("../feed/resume.js", document.styleSheets[0].href).href);
+    reloadBetweenVideos(async () => true);
+  });
+  await Promise.all([guest.page.waitForEvent("load"), guest.page.keyboard.press("ArrowDown")]);
+  await guest.watches();
+  assert.equal(await guest.video.getAttribute("aria-posinset"), "2");
+  guest.hasNoErrors();
+  await guest.context.close();
+  proxy.close();
 }
 
 /** The page must have no routes: Playwright would answer the preflights itself. */
@@ -131,12 +161,23 @@ async function damageCopy() {
   await cache.put(`${folder}main.js`, new Response("}", { headers: { "Content-Type": "text/javascript" } }));
 }
 
-/** Serves `node` below `PREFIX`, and responds 502 if it is gone. Returns the proxy's `url` and `close`. */
-async function startProxy(node) {
+/**
+ * Serves `node` below `PREFIX`, and responds 502 if it is gone. `edit` changes the home page and its policy. Returns
+ * the proxy's `url` and `close`.
+ */
+async function startProxy(node, edit = undefined) {
   const server = createServer((incoming, outgoing) => {
     const headers = { ...incoming.headers, host: new URL(node).host };
+    const isEdited = edit && incoming.url === `${PREFIX}/`;
+    if (isEdited) headers["accept-encoding"] = "identity";
     const forwarded = request(node + incoming.url.slice(PREFIX.length), { method: incoming.method, headers });
-    forwarded.on("response", (response) => {
+    forwarded.on("response", async (response) => {
+      if (isEdited) {
+        const policy = edit(response.headers["content-security-policy"]);
+        outgoing.writeHead(200, { "content-type": "text/html", "content-security-policy": policy });
+        outgoing.end(edit(await textOf(response)));
+        return;
+      }
       outgoing.writeHead(response.statusCode, response.headers);
       pipeline(response, outgoing, () => {});
     });
