@@ -144,7 +144,7 @@ impl ChatQuery {
         let Some(_place) = app.poll_slots.slot(call.origin.client) else {
             return Ok(Vec::new());
         };
-        let _waiting = app.parts.load.wait();
+        let _waiting = app.parts.load.wait(call.origin.address);
         let poll = app
             .listeners
             .listen(&app.parts.replica, self.user, Some(self.peer));

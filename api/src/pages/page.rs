@@ -256,6 +256,9 @@ fn complete(
     } else if offer.is_first_better {
         content.meta("yin-node", &nodes[0]);
     }
+    if let Some(public) = public_url(app) {
+        content.meta("yin-public-url", public);
+    }
     // Without a public URL, links repeat the request's host, which a proxy may have replaced.
     let alias = match app.parsed.public {
         Some(_) => own_url,
@@ -277,6 +280,16 @@ fn complete(
     );
     let html = html.replacen("{tags}", &content.into_head(site, &page.version), 1);
     (html, policy)
+}
+
+/// Returns the site's public URL, whose files the app may load from any node, unless the CDN is at or below it.
+fn public_url(app: &App) -> Option<&str> {
+    let public = app.parsed.public.as_ref()?.as_str();
+    let options = app.options();
+    let cdn = options.cdn.as_ref();
+    let rest = cdn.and_then(|cdn| cdn.as_str().strip_prefix(public));
+    let has_cdn = rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
+    (!has_cdn).then_some(public)
 }
 
 /// `GET /app/{version}/{file}`. The version `current` is for URLs that outlive releases.

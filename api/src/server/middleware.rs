@@ -24,7 +24,7 @@ use axum::extract::{MatchedPath, Request};
 use axum::response::{IntoResponse, Response};
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use http::header::{CACHE_CONTROL, CONNECTION};
+use http::header::{CACHE_CONTROL, CONNECTION, CONTENT_LENGTH};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Version};
 use model::id::UserId;
 use tower::{Service, ServiceExt as _};
@@ -36,6 +36,7 @@ use crate::server::{cors, nearest, probe, routes};
 use crate::service::app::App;
 use crate::service::call::session::POSITION_HEADER;
 use crate::service::entrance;
+use crate::service::load::InFlight;
 use crate::{federation, v1};
 
 pub(crate) const NODE_HEADER: HeaderName = HeaderName::from_static("x-yin-node");
@@ -83,11 +84,8 @@ where
         let info = RequestInfo::of(&app, &request);
         let peer = request.extensions().get::<ConnectionInfo>();
         let is = |tag| info.route.is_some_and(|route| route.is(tag));
-        let in_flight = (!is(Tag::Events)).then(|| app.parts.load.enter());
+        let in_flight = (!is(Tag::Events)).then(|| app.parts.load.enter(info.origin.address));
         let kind = if is(Tag::Media) {
-            if request.uri().path().starts_with("/media/video/") {
-                app.parts.load.count_video_request();
-            }
             RequestKind::Download
         } else if is(Tag::Events) {
             RequestKind::EventStream
@@ -124,6 +122,7 @@ where
             let steps = info.trace.steps();
             routes::render_error(info.is_v1, info.route, &mut response);
             info.add_headers(&app, &mut response, steps);
+            let sending = info.count_viewer(&app, &response);
             // A body of unknown size is still being made, and can fail.
             let is_streamed =
                 response.status().is_success() && response.body().size_hint().exact().is_none();
@@ -141,7 +140,8 @@ where
                 response = response.map(|body| Body::new(StreamedBody::new(body, request)));
             }
             // The request is in flight until the last byte of its response is sent.
-            Ok(response.map(|body| Body::new(GuardedBody::new(body, (in_flight, in_use)))))
+            let guards = (in_flight, sending, in_use);
+            Ok(response.map(|body| Body::new(GuardedBody::new(body, guards))))
         })
     }
 }
@@ -182,6 +182,7 @@ struct RequestInfo {
     is_v1: bool,
     /// Whether the node was full when the connection arrived.
     is_overflow: bool,
+    is_for_video: bool,
     method: Method,
     version: Version,
     trace: RequestTrace,
@@ -208,6 +209,8 @@ impl RequestInfo {
             origin,
             is_v1: v1::owns(request.uri().path()) || federation::owns(request.uri().path()),
             is_overflow: peer.is_some_and(|it| it.usage.is_overflow()),
+            is_for_video: request.method() == Method::GET
+                && request.uri().path().starts_with("/media/video/"),
             method: request.method().clone(),
             version: request.version(),
             trace: RequestTrace::new(started, traced, route),
@@ -243,6 +246,25 @@ impl RequestInfo {
         let is_of_viewer = is_playback || is_lasting || route.path == probe::PATH;
         let error = || ApiError::new(Code::Overloaded, FULL).by(NODE_FULL);
         is_of_viewer.then(|| error().into_response())
+    }
+
+    /// Adds a request to the load if it gets video, or would get it if this node had room.
+    fn count_viewer(&self, app: &App, response: &Response) -> Option<InFlight> {
+        if !self.is_for_video {
+            return None;
+        }
+        let error = response.extensions().get::<ApiError>();
+        let bytes = if response.status().is_success() {
+            let length = response.headers().get(CONTENT_LENGTH);
+            let length = length.and_then(|it| it.to_str().ok()?.parse().ok());
+            length.unwrap_or_else(|| response.body().size_hint().lower())
+        } else if error.is_some_and(|error| error.limit == Some(NODE_FULL)) {
+            0
+        } else {
+            return None;
+        };
+        let load = &app.parts.load;
+        load.count_video_request(self.origin.address, bytes)
     }
 
     /// Rejects an upload before its handler can block a thread on a stalled disk.

@@ -284,3 +284,52 @@ async fn urls_begin_with_what_the_client_used_unless_configured() {
             .starts_with("https://public.example/yin/media/")
     );
 }
+
+#[tokio::test]
+async fn only_viewers_add_to_the_load_and_tiny_requests_add_little() {
+    let cluster = Cluster::one().await;
+    let url = video(&cluster).await;
+    let (folder, _) = url.split_once("/media/video/").unwrap();
+    let missing = format!("{folder}/media/video/missing.mp4");
+    let load = &cluster.first().load;
+    let http = reqwest::Client::new();
+    let load_of = async |method: Method, url: &str, status: u16| {
+        let mut meter = api::LoadMeter::default();
+        meter.measure(load);
+        for _ in 0..60 {
+            let request = http.request(method.clone(), url);
+            let response = request.header("Range", "bytes=0-0").send().await.unwrap();
+            assert_eq!(response.status().as_u16() / 100, status / 100);
+            response.bytes().await.unwrap();
+        }
+        let idle = async {
+            while load.in_flight() > 0 {
+                tokio::task::yield_now().await;
+            }
+        };
+        let patience = std::time::Duration::from_secs(30);
+        tokio::time::timeout(patience, idle).await.unwrap();
+        meter.measure(load)
+    };
+    assert_eq!(load_of(Method::GET, &missing, 404).await, 0);
+    assert_eq!(load_of(Method::HEAD, &url, 200).await, 0);
+    let tiny = load_of(Method::GET, &url, 206).await;
+    assert!((1..=8).contains(&tiny), "{tiny}");
+}
+
+#[tokio::test]
+async fn the_page_names_the_public_url_unless_that_is_the_cdn() {
+    let tag = r#"<meta name="yin-public-url" content="https://public.example">"#;
+    for (cdn, is_named) in [
+        (None, true),
+        (Some("https://public.example.cdn.example"), true),
+        (Some("https://public.example/cdn"), false),
+    ] {
+        let mut configured = options();
+        configured.public_url = Some("https://public.example/".to_owned());
+        configured.cdn_url = cdn.map(str::to_owned);
+        let cluster = Cluster::with(1, configured).await;
+        let page = cluster.client().get("/about").await;
+        assert_eq!(page.text.contains(tag), is_named, "{cdn:?}");
+    }
+}

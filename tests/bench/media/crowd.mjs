@@ -22,7 +22,7 @@ const { values: args } = parseArgs({
 const dir = resolve(args.dir, "crowd");
 /** That of each node. */
 const LINK = { roundTrip: 20, rates: [8] };
-/** A request is for a second of a small rendition. */
+/** A request is for a second of a small rendition. Below 32 kB, the one address of the crowd would add little load. */
 const CROWD = { viewers: 20, requestBytes: 50_000, warmUpMs: 3_000 };
 const WATCHED_MS = 5_000;
 const SAMPLE_MS = 100;
