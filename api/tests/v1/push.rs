@@ -211,6 +211,8 @@ async fn a_flood_of_one_kind_silences_only_that_kind_until_the_user_reads() {
         "a mention in a video, and a follow"
     );
     anna.run(format!("PUT /users/{}/follow", fan.id())).await;
+    creator.comment(5, "from a friend").await;
+    assert_eq!(creator.pushes().await, 1, "a comment of a followed user");
     for _ in 0..4 {
         let route = format!("POST /conversations/{}/messages", anna.id());
         fan.send(&route, json!({"text": "hi"})).await.is(201);

@@ -69,8 +69,8 @@ pub(crate) struct Push {
     gone: Vec<(UserId, String)>,
 }
 
-/// The notifications that share a [`Limit`]: their kind, and a name for the rarer news within it.
-type Category = (u8, Option<&'static str>);
+/// A kind, a rare variant of it, and whether it has words of somebody whom the user follows.
+type Category = (u8, Option<&'static str>, bool);
 
 /// What the device receives; see `docs/guides/push.md`.
 #[derive(Serialize)]
@@ -240,21 +240,24 @@ fn remix_kind(item: &NotificationItem, user: UserId) -> Option<remix::Kind> {
     is_reported.then_some(remix.kind)
 }
 
-/// Returns `None` for an alert, which the user must not miss, and which the model repeats at a limited rate.
+/// Returns `None` for a security alert or a new video of a chosen author. The user must not miss these, and the model
+/// limits their rate.
 fn category(item: &NotificationItem, user: UserId) -> Option<Category> {
     let has_problem = |it: &VideoItem| {
         let is_undecided = it.media.as_ref().is_some_and(Media::is_undecided);
         matches!(it.status(), Status::Failed(_)) || it.access.is_source_unavailable || is_undecided
     };
     let variant = match item.kind {
-        Kind::Alert => return None,
+        Kind::Alert | Kind::Post => return None,
         Kind::Moderation => item.measure.map(Measure::name),
         Kind::Mention if item.comment.is_some() => Some("comment"),
         Kind::Mention => remix_kind(item, user).map(remix::Kind::name),
         Kind::Upload if item.video.as_ref().is_some_and(has_problem) => Some("problem"),
         _ => None,
     };
-    Some((item.kind as u8, variant))
+    let has_words = item.comment.is_some() || item.kind == Kind::Mention;
+    let is_followed = item.actor.as_ref().is_some_and(|it| it.is_follow);
+    Some((item.kind as u8, variant, has_words && is_followed))
 }
 
 /// Returns what to push to `user` for an entry; `None` if it has been read or is no longer visible.
