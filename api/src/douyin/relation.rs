@@ -11,7 +11,7 @@ use storage::state::SharedView;
 
 use crate::douyin::call::DouyinCall;
 use crate::douyin::list::{self, Listing};
-use crate::service::long_list;
+use crate::service::long_list::{self, Turn};
 
 /// `POST /douyin/relation/action/`: 1 follows, 2 unfollows; either may be repeated.
 pub(crate) async fn action(call: DouyinCall) -> HandlerResult {
@@ -52,11 +52,14 @@ pub(crate) async fn friends(call: DouyinCall) -> HandlerResult {
     let is_cursor_unknown = place.transpose()? == Some(None);
     let profile = user::profile(&reader.view, Some(caller.user), user)?;
     let most = profile.map_or(0, |it| it.follow_count.min(it.follower_count));
-    long_list::charge(&call, most.min(limit as u64))?;
+    long_list::admit(&call, most.min(limit as u64))?;
     // All are read to sort them, however few are requested.
     let read = move || relation::friends_after(&reader.view, caller.user, user, after, limit);
-    let found = long_list::run(&call, read).await??;
+    let turn = Turn::take(&call).await?;
+    let found = long_list::run(&call, Some(&turn), read).await??;
+    drop(turn);
     let items = found.ok_or(Code::UserNotFound)?;
+    long_list::count(&call, items.len() as u64)?;
     if is_cursor_unknown && !items.is_empty() {
         return Err(list::unknown_cursor());
     }

@@ -27,13 +27,18 @@ use utoipa::ToSchema;
 use crate::service::call::session::Reader;
 use crate::service::discovery::feed::Muted;
 use crate::service::discovery::ranking::{self, Walk};
-use crate::service::{long_list, text};
+use crate::service::long_list::{self, Turn};
+use crate::service::text;
 use crate::v1::call::{V1Call, ok};
 use crate::v1::paging::{Paging, invalid_cursor};
 use crate::v1::scalar::{Id, parse_id};
 use crate::v1::user::User;
 use crate::v1::video::{self, VideoPage};
 
+/// The feed of a user with more follows takes milliseconds, and is read like a long list.
+const INLINE_FOLLOWS_MAX: u64 = 2_000;
+/// Finding the videos of this many follows costs as much as one element of a list.
+const FOLLOWS_PER_ELEMENT: u64 = 10;
 const REPORTS_MAX: usize = 100;
 /// About what one reported view adds to the log, with its statistics.
 const REPORT_BYTES: u64 = 16;
@@ -279,14 +284,18 @@ async fn read_following(
 ) -> Result<(Page<VideoItem>, Reposts), ApiError> {
     let counts = reader.view.read(&key::UserCount { user })?;
     let follows = counts.map_or(0, |it| it.follow_count);
+    let mut turn = None;
+    if follows > INLINE_FOLLOWS_MAX {
+        long_list::charge(call, follows / FOLLOWS_PER_ELEMENT)?;
+        turn = Some(Turn::take(call).await?);
+    }
     let view = reader.view.clone();
     let list = move || following::sources(&view, user);
-    let mut sources = long_list::run_beyond(call, follows, list).await??;
+    let mut sources = long_list::run(call, turn.as_ref(), list).await??;
     let index = &call.app.views.index;
     // While the index is being built, every source costs a seek.
     let bounded = index.read(reader.position, |it| it.bound_sources(&mut sources));
     bounded.await;
-    let count = sources.len() as u64;
     let view = reader.view.clone();
     let range = paging.range();
     let merge = move || -> Result<_, ApiError> {
@@ -299,7 +308,7 @@ async fn read_following(
         })?;
         Ok((page, reposts))
     };
-    long_list::run_beyond(call, count, merge).await?
+    long_list::run(call, turn.as_ref(), merge).await?
 }
 
 /// List the videos that you have watched

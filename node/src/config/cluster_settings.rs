@@ -143,7 +143,8 @@ pub(crate) static SETTINGS: [SettingRow; 40] = [
         "api.limits.list_per_address",
         RATE,
         "hundreds of elements",
-        "Rate limit for long Douyin lists per client address and node. The first 100 elements of each are free.",
+        "Rate limit per client address and node for Douyin lists of 200 or more elements, and for the following \
+         feed beyond 2,000 follows, where ten follows count as one element.",
     ),
     api_option(
         "api.limits.login_per_address",

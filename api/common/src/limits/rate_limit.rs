@@ -64,10 +64,8 @@ pub enum Cost {
     Bytes(u64),
     /// Bytes that a request has written. Never rejected.
     WrittenBytes(u64),
-    /// Elements of a list that a request is about to read. Rejected like [`Cost::Bytes`].
+    /// Elements of a list that a request reads. Never rejected.
     Elements(u64),
-    /// Elements that a request sends in any case. Never rejected.
-    SentElements(u64),
 }
 
 /// All rate limits of this node.
@@ -288,17 +286,16 @@ impl ConfiguredLimit {
             let requests = u32::try_from(requests).unwrap_or(u32::MAX);
             requests.saturating_mul(per_request)
         };
-        let reserve = |requests| {
-            let taken = counts.take(&key, units_of(requests), (burst - per_request) / 2);
-            // The retry is a request too.
-            taken.map_err(|wait| wait + interval(self.rate).unwrap_or_default() * per_request)
-        };
         let taken = match cost {
             Cost::Request => counts.take(&key, per_request, per_request),
-            Cost::Bytes(bytes) => reserve(bytes / UNIT_BYTES),
+            Cost::Bytes(bytes) => {
+                let units = units_of(bytes / UNIT_BYTES);
+                let taken = counts.take(&key, units, (burst - per_request) / 2);
+                // The retry is a request too.
+                taken.map_err(|wait| wait + interval(self.rate).unwrap_or_default() * per_request)
+            }
             Cost::WrittenBytes(bytes) => counts.take(&key, units_of(bytes / UNIT_BYTES), 0),
-            Cost::Elements(count) => reserve(count / UNIT_ELEMENTS),
-            Cost::SentElements(count) => counts.take(&key, units_of(count / UNIT_ELEMENTS), 0),
+            Cost::Elements(count) => counts.take(&key, units_of(count / UNIT_ELEMENTS), 0),
         };
         let allowance = |left: u32, wait: Duration| Allowance {
             limit: self.name,
