@@ -1,6 +1,6 @@
 //! Search for videos, users and hashtags.
 //!
-//! The index holds only what guests may see. Its results depend on the state alone, not on when it was built, so
+//! The index returns only what guests may see. Its results depend on the state alone, not on when it was built, so
 //! all nodes with the same [`Coverage`] return the same ones.
 mod content;
 mod muted;
@@ -10,7 +10,7 @@ mod table;
 mod tests;
 mod text;
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use model::engine::event::Event;
 use model::engine::key::{self, Key};
@@ -73,8 +73,8 @@ struct Entry {
     author: u64,
     /// Likes or followers.
     score: u32,
-    /// Whether the video counts for its tags. It does not until it can be played.
-    is_counted: bool,
+    /// Whether the video can be played. It counts for its tags from then on, unless it is hidden.
+    is_ready: bool,
 }
 
 impl Search {
@@ -167,25 +167,30 @@ impl Search {
         let Some(slot) = self.videos.claim(id.0, recency(id, record)) else {
             return Ok(());
         };
-        let is_shown = is_public(&record.access, &visibility::standing(view, record.author)?);
-        let title = if is_shown { &record.title[..] } else { "" };
-        let description = match is_shown {
+        let is_indexed = is_public(&record.access, &Standing::default());
+        let title = if is_indexed { &record.title[..] } else { "" };
+        let description = match is_indexed {
             true => details::get(view, id)?.description,
             false => String::new(),
         };
         let new = text::document(title, video_tags(title, &description));
-        let entry = &mut self.videos.entries[slot];
-        entry.author = record.author.0;
+        let is_hidden = is_hidden(view, record.author)?;
         let is_ready = (record.media.as_ref()).is_none_or(|it| it.status == Status::Ready);
-        let was_counted = std::mem::replace(&mut entry.is_counted, is_ready);
-        if is_ready {
+        self.videos.entries[slot].author = record.author.0;
+        self.set_title(slot, new, is_ready, is_hidden);
+        Ok(())
+    }
+
+    fn set_title(&mut self, slot: usize, new: String, is_ready: bool, is_hidden: bool) {
+        let was_ready = std::mem::replace(&mut self.videos.entries[slot].is_ready, is_ready);
+        let was_hidden = std::mem::replace(&mut self.videos.table.hidden[slot], is_hidden);
+        if is_ready && !is_hidden {
             self.count_tags(&new, 1);
         }
         let old = self.videos.table.set(slot, new);
-        if was_counted {
+        if was_ready && !was_hidden {
             self.count_tags(&old, -1);
         }
-        Ok(())
     }
 
     fn set_content(
@@ -195,12 +200,12 @@ impl Search {
         record: &record::Video,
     ) -> Result<(), Fault> {
         if let Some(slot) = self.contents.claim(id.0, recency(id, record)) {
-            let document =
-                match is_public(&record.access, &visibility::standing(view, record.author)?) {
-                    true => content::document(view, id, &record.title)?,
-                    false => String::new(),
-                };
+            let document = match is_public(&record.access, &Standing::default()) {
+                true => content::document(view, id, &record.title)?,
+                false => String::new(),
+            };
             self.contents.table.set(slot, document);
+            self.contents.table.hidden[slot] = is_hidden(view, record.author)?;
         }
         Ok(())
     }
@@ -208,9 +213,34 @@ impl Search {
     fn refresh_video(&mut self, view: &impl View, id: VideoId) -> Result<(), Fault> {
         if let Some(record) = video::record(view, id)? {
             self.set_video(view, id, &record)?;
-            self.set_content(view, id, &record)?;
+            return self.set_content(view, id, &record);
+        }
+        // The video was purged.
+        if let Some(slot) = self.videos.find(id.0) {
+            self.set_title(slot, String::new(), false, true);
+        }
+        if let Some(slot) = self.contents.find(id.0) {
+            self.contents.table.set(slot, String::new());
         }
         Ok(())
+    }
+
+    /// Hides or shows the videos of each author, without reading or indexing any of them.
+    fn set_hidden(&mut self, authors: &BTreeMap<u64, bool>) {
+        for slot in 0..self.videos.entries.len() {
+            let entry = self.videos.entries[slot];
+            let Some(&is_hidden) = authors.get(&entry.author) else {
+                continue;
+            };
+            let was_hidden = std::mem::replace(&mut self.videos.table.hidden[slot], is_hidden);
+            if entry.is_ready && was_hidden != is_hidden {
+                let document = self.videos.table.text(slot).to_owned();
+                self.count_tags(&document, if is_hidden { -1 } else { 1 });
+            }
+            if let Some(slot) = self.contents.find(entry.id) {
+                self.contents.table.hidden[slot] = is_hidden;
+            }
+        }
     }
 
     fn add_likes(&mut self, video: VideoId, step: i64) {
@@ -303,7 +333,7 @@ impl Index for Search {
     }
 
     fn update(&mut self, view: &impl View, events: &[Event]) -> Result<(), Fault> {
-        let mut authors = BTreeSet::new();
+        let mut authors = BTreeMap::new();
         for event in events {
             match *event {
                 Event::Liked { user, .. }
@@ -326,21 +356,14 @@ impl Index for Search {
                 Event::StandingChanged { user, old, new } => {
                     self.refresh_user(view, user)?;
                     if is_public(&Access::default(), &old) != is_public(&Access::default(), &new) {
-                        authors.insert(user.0);
+                        authors.insert(user.0, is_hidden(view, user)?);
                     }
                 }
                 _ => {}
             }
         }
         if !authors.is_empty() {
-            let own = self
-                .videos
-                .entries
-                .iter()
-                .filter(|it| authors.contains(&it.author));
-            for id in Vec::from_iter(own.rev().map(|it| VideoId(it.id))) {
-                self.refresh_video(view, id)?;
-            }
+            self.set_hidden(&authors);
         }
         Ok(())
     }
@@ -390,6 +413,12 @@ impl Ring {
         usize::try_from((id >> SLOT_BITS) % self.capacity).expect("the capacity is small")
     }
 
+    /// Returns the slot that has `id`.
+    fn find(&self, id: u64) -> Option<usize> {
+        let slot = self.slot(id);
+        (self.entries.get(slot)?.id == id).then_some(slot)
+    }
+
     /// Returns the slot of `id`, unless a newer object has it. `recency` is at most [`ID_MAX`], and orders objects
     /// with similar scores.
     fn claim(&mut self, id: u64, recency: u64) -> Option<usize> {
@@ -412,8 +441,8 @@ impl Ring {
 
     /// Changes a score.
     fn add(&mut self, id: u64, step: i64) {
-        let slot = self.slot(id);
-        if let Some(entry) = self.entries.get_mut(slot).filter(|it| it.id == id) {
+        if let Some(slot) = self.find(id) {
+            let entry = &mut self.entries[slot];
             entry.score = u32::try_from(i64::from(entry.score) + step).unwrap_or(entry.score);
             self.table.ranks[slot] = rank(entry.score, self.table.ranks[slot] & ID_MAX);
         }
@@ -431,6 +460,14 @@ fn recency(id: VideoId, record: &record::Video) -> u64 {
     let time = record.published.0.min(ID_MAX >> NUMBER_BITS);
     let number = (id.0 >> SLOT_BITS) % (1 << NUMBER_BITS);
     time << NUMBER_BITS | number
+}
+
+/// Returns whether guests see no video of `author`.
+fn is_hidden(view: &impl View, author: UserId) -> Result<bool, Fault> {
+    Ok(!is_public(
+        &Access::default(),
+        &visibility::standing(view, author)?,
+    ))
 }
 
 fn is_public(video: &Access, author: &Standing) -> bool {

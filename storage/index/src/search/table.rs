@@ -32,6 +32,8 @@ pub(super) struct Table {
     texts: Vec<Box<str>>,
     /// By slot: a unique number of at most [`RANK_BITS`] bits. Higher ranks come first.
     pub(super) ranks: Vec<u64>,
+    /// By slot: whether queries skip the document. It stays in the lists, because removing it moves half of each.
+    pub(super) hidden: Vec<bool>,
     /// Ascending slots. Most hashtags have very few.
     postings: HashMap<Gram, SmallVec<u32, 4>>,
 }
@@ -42,6 +44,7 @@ impl Table {
             kind,
             texts: Vec::new(),
             ranks: Vec::new(),
+            hidden: Vec::new(),
             postings: HashMap::new(),
         }
     }
@@ -54,6 +57,7 @@ impl Table {
         let length = self.texts.len().max(slot + 1);
         self.texts.resize(length, Box::default());
         self.ranks.resize(length, 0);
+        self.hidden.resize(length, false);
     }
 
     /// Replaces a document, and returns the previous one.
@@ -188,7 +192,10 @@ impl Table {
         let mut keys = 0..after.unwrap_or(u64::MAX);
         for &slot in shortest.iter().rev() {
             let key = sort_key(self.ranks[slot as usize]);
-            if keys.contains(&key) && others.iter_mut().all(|it| cut_after(it, slot)) {
+            if keys.contains(&key)
+                && !self.hidden[slot as usize]
+                && others.iter_mut().all(|it| cut_after(it, slot))
+            {
                 best.push(Reverse((key, slot as usize)));
                 if best.len() > count {
                     keys.start = best.pop().map_or(0, |Reverse((key, _))| key);

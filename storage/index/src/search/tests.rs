@@ -1,4 +1,6 @@
 //! Runs commands, and compares the index that follows them with one that is built afterwards.
+use std::collections::BTreeSet;
+
 use harness::rng::Rng;
 use model::account::profile::EditProfile;
 use model::account::registration::Register;
@@ -395,7 +397,7 @@ fn pages_have_every_title_that_a_scan_finds() {
     let mut scanned = 0;
     for words in Vec::from_iter((0..100_000).filter_map(random).take(1_000)) {
         let query = Query::new(&words);
-        let mut found = BTreeSet::new();
+        let mut found = std::collections::BTreeSet::new();
         let mut after = None;
         for _ in 0..titles.len() {
             let page = world.index.videos(&query, after, 1 + rng.index(50));
@@ -420,4 +422,41 @@ fn pages_have_every_title_that_a_scan_finds() {
         "{} titles, {queries} queries: found all {scanned} matches",
         titles.len()
     );
+}
+
+#[test]
+fn hiding_and_showing_an_author_reads_no_video() {
+    let (mut world, videos) = World::new(&["anna"], &["#cat 1", "#cat 2"]);
+    world.describe(videos[0], "purring");
+    let user = world.index.users(&Query::new("anna"), None, None, 1)[0];
+    for (is_private, titles, tags) in [(true, "", ""), (false, "#cat 2|#cat 1", "cat 2")] {
+        // The index follows a state that lacks the videos, so it would drop each one that it read.
+        let old = visibility::standing(&world.state, user).unwrap();
+        let mut index = std::mem::replace(
+            &mut world.index,
+            Search::build(&world.state, Coverage::FULL).unwrap(),
+        );
+        let privacy = model::privacy::SetPrivacy {
+            is_private: Some(is_private),
+            ..Default::default()
+        };
+        world.run(Some(0), privacy);
+        let new = visibility::standing(&world.state, user).unwrap();
+        let mut without_videos = world.state.clone();
+        without_videos.commit(
+            videos
+                .iter()
+                .map(|&video| (key::VideoById { video }.encode(), None))
+                .collect(),
+        );
+        index
+            .update(
+                &without_videos,
+                &[Event::StandingChanged { user, old, new }],
+            )
+            .unwrap();
+        world.index = index;
+        assert_eq!(world.find("cat"), [titles, "", tags]);
+        assert_eq!(world.find("purring")[0].is_empty(), is_private);
+    }
 }
