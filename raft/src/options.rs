@@ -161,6 +161,9 @@ pub struct Limits {
     pub lease: Duration,
     /// The sessions that this node holds, and those of all nodes that it tracks as the leader. Nodes may differ.
     pub sessions_max: usize,
+    /// A session that was used more recently is not evicted. If more are active than fit, new ones are therefore not
+    /// admitted: evicting them in turn would make nearly every read query the leader.
+    pub session_idle_min: Duration,
 }
 
 impl Limits {
@@ -199,6 +202,7 @@ impl Default for Limits {
             // Shorter than any election after a crash, so that the next leader need not wait.
             lease: Duration::from_secs(1),
             sessions_max: 250_000,
+            session_idle_min: Duration::from_secs(10),
         }
     }
 }

@@ -373,7 +373,8 @@ impl Replica {
         node: NodeId,
         planned_from: MembershipId,
     ) -> BoxFuture<'_, Result<(), Error>> {
-        self.change(Admin::Remove { node: node.0 }.planned(planned_from))
+        let is_voter = self.status().voters.contains(&node);
+        self.change(Change::remove(node.0, is_voter, planned_from))
     }
 
     /// Sets the address of a member.

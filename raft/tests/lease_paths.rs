@@ -131,7 +131,7 @@ impl ModelState {
             step: Step::Idle,
         };
         let mut table = LeaseTable::new(ms(WAIT), 1);
-        let mut held = [(); 2].map(|()| HeldSessions::new(ms(trust), 1));
+        let mut held = [(); 2].map(|()| HeldSessions::new(ms(trust), 1, Duration::from_secs(10)));
         let request = held[0].request(vec![SESSION], ms(0));
         let taken = table.request(id(0), &[SESSION], true, ms(0));
         let response = respond(&mut table, id(0), &taken, 1, true, ms(0));
@@ -154,7 +154,7 @@ impl ModelState {
     /// The leader will evict the session, and node 1 has no room for it.
     fn with_full_tables(mut self) -> Self {
         self.eviction = Eviction::Due;
-        self.held[1] = HeldSessions::new(ms(TRUST), 0);
+        self.held[1] = HeldSessions::new(ms(TRUST), 0, Duration::from_secs(10));
         self
     }
 

@@ -203,6 +203,24 @@ async fn a_change_waits_for_the_end_of_another() {
     assert!(!requested.status().addresses.contains_key(&NodeId(leaves)));
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_removal_of_a_voter_goes_on_after_its_first_half() {
+    let mut cluster = Cluster::of(3).await;
+    cluster.join(4).await;
+    let old = cluster.leader().await;
+    let rest = cluster.others(old);
+    let requested = cluster.node(4).replica.clone();
+    // It is planned here, and reaches a leader once the node is a learner.
+    let removal = requested.remove(NodeId(old), cluster.membership().await);
+    leave_half_way(&mut cluster, old, &rest).await;
+    until("a learner", &requested, |it| it.learners == [NodeId(old)]).await;
+    removal.await.unwrap();
+    until("the removal", &requested, |it| {
+        !it.addresses.contains_key(&NodeId(old))
+    })
+    .await;
+}
+
 /// Kills the leader when its change to `voters` has reached others but is not finished.
 async fn leave_half_way(cluster: &mut Cluster, leader: u64, voters: &BTreeSet<u64>) {
     let slow = Link {

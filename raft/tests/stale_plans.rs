@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use model::engine::level;
 use model::id::NodeId;
 
-use crate::interface::{Consistency, Error};
+use crate::interface::Consistency;
 use crate::message::service;
 use crate::options::Options;
 use crate::tests::support::cluster::Cluster;
@@ -67,13 +67,37 @@ async fn a_deposed_leader_does_not_undo_the_change_of_its_successor() {
         assert_eq!(cluster.membership().await, newest, "{stale:?}");
         for result in stale {
             let error = result.unwrap_err();
-            assert!(matches!(error, Error::Unavailable { .. }), "{error}");
-            assert!(error.to_string().contains("has changed"), "{error}");
+            assert!(error.is_stale_plan(), "{error}");
         }
         // Planned again, it succeeds.
         deposed.set_voters(ids([2, 3, 4]), newest).await.unwrap();
         assert_eq!(cluster.node(1).network.faults().lost_responses, 0);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stale_plan_does_not_remove_a_learner_that_has_come_back() {
+    let cluster = cluster(true).await;
+    let planned_from = cluster.membership().await;
+    let replica = &cluster.node(1).replica;
+    replica.settle(NodeId(5), address(1)).await.unwrap();
+    let error = replica.remove(NodeId(5), planned_from).await.unwrap_err();
+    assert!(error.is_stale_plan(), "{error}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_change_that_loses_its_quorum_half_way_is_no_stale_plan() {
+    let cluster = cluster(true).await;
+    let planned_from = cluster.membership().await;
+    cluster.isolate(4);
+    cluster.isolate(5);
+    let replica = &cluster.node(1).replica;
+    let error = replica
+        .set_voters(ids([1, 4, 5]), planned_from)
+        .await
+        .unwrap_err();
+    assert_ne!(replica.status().membership, planned_from);
+    assert!(!error.is_stale_plan(), "{error}");
 }
 
 /// The first attempt has changed the membership, which must not make the second one stale.

@@ -22,6 +22,8 @@ const MEDIA_JOB_BYTES: usize = 384 * MIB;
 const BESIDE_JOBS_BYTES_MIN: usize = 256 * MIB;
 /// One upload is inspected at a time for each such part of the budget.
 const BYTES_PER_COVER: usize = 256 * MIB;
+/// Small nodes hold this many sessions too, as far as a third of their spare memory allows.
+const SESSIONS_WANTED: usize = 110_000;
 /// Larger tables of sessions would delay a new leader, because every node empties its table then.
 const SESSIONS_MAX: usize = 2_000_000;
 
@@ -73,9 +75,11 @@ impl MemoryBudget {
         let indexes = Coverage::within(own as u64 / 4);
         // For the reserved connections, uploads, compactions, and what the allocator retains.
         let headroom = own / 8;
-        let sessions = (own / 16 / SESSION_BYTES).min(SESSIONS_MAX);
-        let tables = sessions * SESSION_BYTES + usize::try_from(indexes.bytes())?;
-        let taken = BASE_BYTES + headroom + hashes * hash_bytes + tables;
+        let fixed = BASE_BYTES + headroom + hashes * hash_bytes + usize::try_from(indexes.bytes())?;
+        let sessions = (own / 16 / SESSION_BYTES)
+            .clamp(SESSIONS_WANTED, SESSIONS_MAX)
+            .min((own - fixed) / 3 / SESSION_BYTES);
+        let taken = fixed + sessions * SESSION_BYTES;
         let views_bytes = (own - taken) / 4;
         let percent = (own - taken - views_bytes) / 100;
         // Only the two caches gain from more than these. Larger memtables would prolong the replay after a crash.
@@ -148,8 +152,11 @@ mod tests {
 
     #[test]
     fn sessions_follow_the_budget() {
-        let sessions = [128, 384, 3_072, 65_536].map(|mib| divide(mib, 19, 1).unwrap().sessions);
-        assert_eq!(sessions, [39_945, 119_837, 838_860, SESSIONS_MAX]);
+        let sessions = [192, 384, 3_072, 65_536].map(|mib| divide(mib, 19, 1).unwrap().sessions);
+        assert_eq!(sessions, [110_000, 119_837, 838_860, SESSIONS_MAX]);
+        for mib in 192..2_048 {
+            assert!(divide(mib, 19, 3).unwrap().sessions >= 110_000, "{mib} MiB");
+        }
     }
 
     #[test]

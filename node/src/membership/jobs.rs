@@ -11,7 +11,7 @@ use gossip::members::MemberList;
 use jobs::{Job, Progress, Spec};
 use model::engine::level;
 use model::id::NodeId;
-use raft::interface::Role;
+use raft::interface::{Error as ReplicaError, Role};
 use raft::plan::{self, Standing, Step};
 use raft::replica::Replica;
 use tokio::sync::watch;
@@ -81,11 +81,12 @@ impl Membership {
             return Ok(());
         };
         match self.execute(step, &standing, &seal).await {
-            Err(error) if self.replica.status().membership != standing.membership => {
-                tracing::info!(
-                    error = format!("{error:#}"),
-                    "the membership has changed: planning again"
-                );
+            Err(error)
+                if error
+                    .downcast_ref()
+                    .is_some_and(ReplicaError::is_stale_plan) =>
+            {
+                tracing::info!("the membership has changed: planning again");
                 Ok(())
             }
             result => result,

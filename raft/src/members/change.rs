@@ -9,8 +9,11 @@ use serde::{Deserialize, Serialize};
 use transport::network::Service;
 
 use crate::codec::{self, Malformed, WireLogId};
+use crate::interface::Error;
 use crate::message::{Admin, AdminOutcome, service};
 use crate::types::StoredMembership;
+
+const STALE: &str = "the membership has changed since this change was planned";
 
 /// Names one version of the membership: the log entry that set it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,6 +29,12 @@ pub(crate) enum Precondition {
         node: u64,
         address: Option<SocketAddr>,
     },
+    /// This membership, or any in which `node` does not vote: a voter's removal that is interrupted half way leaves
+    /// it a learner.
+    MembershipOrDemoted {
+        id: MembershipId,
+        node: u64,
+    },
 }
 
 #[derive(Clone, Debug)]
@@ -37,6 +46,14 @@ pub(crate) struct Change {
 impl MembershipId {
     pub(crate) fn of(membership: &StoredMembership) -> Self {
         Self(membership.log_id().map(WireLogId::from))
+    }
+}
+
+impl Error {
+    /// Returns whether a change was certainly not made, because it was planned from another membership.
+    #[must_use]
+    pub fn is_stale_plan(&self) -> bool {
+        matches!(self, Self::Unavailable { reason, .. } if reason == STALE)
     }
 }
 
@@ -73,6 +90,17 @@ impl Change {
         Self::new(Admin::AddLearner { node, address }, unchanged)
     }
 
+    /// Removes `node` from the membership `id`. A learner's removal needs exactly that membership, because a deposed
+    /// leader takes every learner for lost.
+    pub(crate) fn remove(node: u64, is_voter: bool, id: MembershipId) -> Self {
+        let precondition = if is_voter {
+            Precondition::MembershipOrDemoted { id, node }
+        } else {
+            Precondition::Membership(id)
+        };
+        Self::new(Admin::Remove { node }, precondition)
+    }
+
     /// Decodes a request of [`service::ADMIN`] or [`service::ADMIN_IF`].
     pub(crate) fn decode(service: Service, body: &[u8]) -> Result<Self, Malformed> {
         if service == service::ADMIN {
@@ -101,7 +129,7 @@ impl Change {
         }
         let is_stale = self.precondition.is_some_and(|it| !it.holds_in(current));
         is_stale.then(|| AdminOutcome::Rejected {
-            reason: "the membership has changed since this change was planned".to_owned(),
+            reason: STALE.to_owned(),
         })
     }
 
@@ -125,6 +153,9 @@ impl Precondition {
         match self {
             Self::Membership(id) => id == MembershipId::of(membership),
             Self::Address { node, address } => address == address_in(membership, node),
+            Self::MembershipOrDemoted { id, node } => {
+                id == MembershipId::of(membership) || membership.voter_ids().all(|it| it != node)
+            }
         }
     }
 }

@@ -225,14 +225,14 @@ async fn try_run(
         }
         Admin::Remove { node } => {
             check()?;
-            if !session_lease::leader::dismiss(core, node).await {
+            let Some(term) = session_lease::leader::dismiss(core, node).await else {
                 return Break(AdminOutcome::Later {
                     reason: "this node has only just become the leader".to_owned(),
                 });
-            }
+            };
             // That may have taken a second, in which another change may have begun.
             let removed = async { Continue(remove(raft, &*check()?, node).await) }.await;
-            session_lease::leader::readmit(core, node);
+            session_lease::leader::readmit(core, term, node);
             removed?
         }
         Admin::SetAddress { node, address } => {

@@ -68,6 +68,7 @@ pub(crate) struct LeaseTiming {
 pub(crate) struct SessionLeases {
     pub(crate) timing: LeaseTiming,
     sessions_max: usize,
+    idle_min: Duration,
     clock: Arc<dyn Clock>,
     state: Mutex<LeaseState>,
     /// The latest term that this node leads or led.
@@ -148,7 +149,7 @@ impl SessionLeases {
     ) -> Self {
         let timing = LeaseTiming::new(limits.lease);
         let state = LeaseState {
-            held: HeldSessions::new(timing.trust, limits.sessions_max),
+            held: HeldSessions::new(timing.trust, limits.sessions_max, limits.session_idle_min),
             heard: HeardLeaders::begin(clock.since_boot()),
             table: None,
             shortage: Shortage::default(),
@@ -156,6 +157,7 @@ impl SessionLeases {
         Self {
             timing,
             sessions_max: limits.sessions_max,
+            idle_min: limits.session_idle_min,
             clock,
             state: Mutex::new(state),
             led: watch::Sender::default(),

@@ -11,6 +11,9 @@ use raft::options::{Blocking, Limits, Options, Timing};
 use super::disk::DiskProfile;
 use super::network::{Cut, Link};
 
+/// Room for sessions. A leader evicts from a full table, and so does a holder with less room than the leader.
+const SMALL_TABLES: [usize; 3] = [1, 2, 4];
+
 /// Which faults a run may have.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Profile {
@@ -95,6 +98,16 @@ pub(crate) struct RunConfig {
     pub(crate) older: u64,
     /// The membership plan chooses the voters.
     pub(crate) is_planned: bool,
+    /// `None`: all sessions fit.
+    pub(crate) small_tables: Option<SmallTables>,
+}
+
+/// Limits under which nodes evict sessions.
+#[derive(Clone, Debug)]
+pub(crate) struct SmallTables {
+    /// The nodes take these in turn.
+    sessions_max: [usize; 3],
+    idle_min: Duration,
 }
 
 impl RunConfig {
@@ -144,6 +157,7 @@ impl RunConfig {
             is_resized: rng.below(2) == 0,
             older: older(seed, nodes),
             is_planned: false,
+            small_tables: small_tables(seed),
         }
     }
 
@@ -176,10 +190,16 @@ impl RunConfig {
     }
 
     pub(crate) fn replica(&self, node: u64, life: u64) -> Options {
+        let mut limits = self.limits.clone();
+        if let Some(small) = &self.small_tables {
+            let turn = usize::try_from(node).expect("a handful") % small.sessions_max.len();
+            limits.sessions_max = small.sessions_max[turn];
+            limits.session_idle_min = small.idle_min;
+        }
         Options {
             level: self.level(node, life),
             timing: self.timing.clone(),
-            limits: self.limits.clone(),
+            limits,
             blocking: Blocking::InPlace,
             ..Options::new(NodeId(node))
         }
@@ -222,6 +242,19 @@ fn older(seed: u64, nodes: u64) -> u64 {
         0 => rng.between(1, nodes),
         _ => 0,
     }
+}
+
+/// Returns small tables of sessions for one run in three.
+fn small_tables(seed: u64) -> Option<SmallTables> {
+    let mut rng = Rng::for_purpose(seed, "sessions");
+    let mut sessions_max = SMALL_TABLES;
+    rng.shuffle(&mut sessions_max);
+    // Clients pause for milliseconds, and for one lease at most.
+    let idle_min = Duration::from_millis(rng.between(10, 100));
+    (rng.below(3) == 0).then_some(SmallTables {
+        sessions_max,
+        idle_min,
+    })
 }
 
 fn limits(rng: &mut Rng) -> Limits {

@@ -114,6 +114,7 @@ impl Scenario {
         config.think_ms = (300, 900);
         config.timing = Timing::for_round_trip(round_trip_ms);
         config.limits = Limits::for_round_trip(round_trip_ms);
+        config.small_tables = None;
         if self.effects.contains(&(Effect::Restart, Follower)) {
             config.limits.snapshot_entries = 10;
             config.limits.keep_entries = 0;

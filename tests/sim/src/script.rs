@@ -52,4 +52,5 @@ pub(crate) fn configure(config: &mut RunConfig) {
     config.limits.keep_entries = 0;
     config.disk_profile.sync_ms = (2, 6);
     config.is_resized = false;
+    config.small_tables = None;
 }

@@ -6,9 +6,6 @@ use std::time::Duration;
 
 use super::SessionKey;
 
-/// A session that was used this recently is not evicted. If more are active than fit, new ones are therefore not
-/// admitted: evicting them in turn would make nearly every read query the leader.
-pub(super) const ACTIVE: Duration = Duration::from_secs(10);
 /// A client that was idle for this long has left. Its next read would not be local with any table.
 const GONE: Duration = Duration::from_secs(600);
 /// A table is too small if it causes this many misses within [`SHORTAGE_WINDOW`].
@@ -119,7 +116,7 @@ mod tests {
     #[test]
     fn only_a_client_that_soon_returns_is_a_miss() {
         let mut displaced = Displaced::new(8);
-        displaced.insert(SessionKey(1), ACTIVE);
+        displaced.insert(SessionKey(1), GONE / 2);
         displaced.insert(SessionKey(2), GONE);
         for session in [1, 1, 2, 3] {
             displaced.on_request(SessionKey(session));

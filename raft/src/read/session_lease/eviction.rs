@@ -11,7 +11,6 @@ use model::engine::level;
 use tokio::time::sleep;
 use transport::network::PeerId;
 
-use super::capacity::ACTIVE;
 use super::table::Candidate;
 use super::{SessionKey, leader};
 use crate::codec;
@@ -46,14 +45,14 @@ async fn evict(core: &Core) -> Option<usize> {
     let holders = {
         let mut state = sessions.lock();
         let table = state.table_of(term).filter(|it| it.is_crowded())?;
-        table.sample(SAMPLE, core.clock.since_boot())
+        table.sample(SAMPLE, sessions.idle_min, core.clock.since_boot())
     };
     let sampled: usize = holders.values().map(Vec::len).sum();
     let queries = holders
         .into_iter()
         .map(|(node, candidates)| with_idle_times(core, node, candidates));
     let mut victims = join_all(queries).await.concat();
-    victims.retain(|it| it.idle >= ACTIVE);
+    victims.retain(|it| it.idle >= sessions.idle_min);
     victims.sort_by_key(|it| Reverse(it.idle));
     victims.truncate(sampled.div_ceil(SAMPLED_PER_EVICTION));
     let revocations = sessions

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::SessionKey;
-use super::capacity::{ACTIVE, Cursor, Displaced};
+use super::capacity::{Cursor, Displaced};
 use crate::message::{Revocation, SessionGrant, SessionResponse};
 
 /// A full table compares this many sessions to find one that it can forget.
@@ -27,6 +27,8 @@ pub(crate) struct HeldSessions {
     until: Duration,
     sessions: BTreeMap<SessionKey, HeldSession>,
     sessions_max: usize,
+    /// A session that was read more recently is not evicted.
+    idle_min: Duration,
     sampled: Cursor,
     displaced: Displaced,
     requests: BTreeMap<u64, PendingRequest>,
@@ -75,7 +77,7 @@ enum Basis {
 }
 
 impl HeldSessions {
-    pub(crate) fn new(trust: Duration, sessions_max: usize) -> Self {
+    pub(crate) fn new(trust: Duration, sessions_max: usize, idle_min: Duration) -> Self {
         Self {
             trust,
             term: 0,
@@ -83,6 +85,7 @@ impl HeldSessions {
             until: Duration::ZERO,
             sessions: BTreeMap::new(),
             sessions_max,
+            idle_min,
             sampled: Cursor::default(),
             displaced: Displaced::new(sessions_max),
             requests: BTreeMap::new(),
@@ -298,7 +301,8 @@ impl HeldSessions {
     fn evict(&mut self, now: Duration) -> bool {
         let sample = self.sampled.advance(&self.sessions, SAMPLE).into_iter();
         let idle_times = sample.map(|(session, held)| (now.saturating_sub(held.used), session));
-        let Some((idle, session)) = idle_times.max().filter(|(idle, _)| *idle >= ACTIVE) else {
+        let Some((idle, session)) = idle_times.max().filter(|(idle, _)| *idle >= self.idle_min)
+        else {
             return false;
         };
         self.sessions.remove(&session);
@@ -350,7 +354,7 @@ mod tests {
 
     /// Holds the session of ANN by decision 5 of term 1. The request was sent at 100 ms.
     fn holder() -> (HeldSessions, ReadPermission) {
-        let mut held = HeldSessions::new(TRUST, 2);
+        let mut held = HeldSessions::new(TRUST, 2, Duration::MAX);
         let request = held.request(vec![ANN], ms(100));
         let granted = respond(1, 4, &[SessionGrant::Holder { number: 5 }]);
         let permission = held.on_response(request, Some(&granted), ms(300))[0].unwrap();
@@ -416,7 +420,7 @@ mod tests {
 
     #[test]
     fn without_a_response_every_session_is_requested_again() {
-        let mut held = HeldSessions::new(TRUST, 2);
+        let mut held = HeldSessions::new(TRUST, 2, Duration::MAX);
         let request = held.request(vec![ANN, BOB], ms(0));
         assert_eq!(held.on_response(request, None, ms(10)), [None, None]);
         assert!(held.requests.is_empty());

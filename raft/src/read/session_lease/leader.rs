@@ -95,30 +95,23 @@ fn spawn_revoke(
 /// Returns once `node`, which is about to be removed from the cluster, has no lease and gets none. The next
 /// leader does not ask it any more.
 ///
-/// Returns false if this node cannot tell, because its term has only begun or has ended.
-pub(crate) async fn dismiss(core: &Core, node: u64) -> bool {
+/// Returns the term for [`readmit`]; `None` if this node cannot tell, because its term has only begun or has ended.
+pub(crate) async fn dismiss(core: &Core, node: u64) -> Option<u64> {
     let leadership = core.leader();
     if leadership.leader != Some(core.me()) {
-        return false;
+        return None;
     }
     core.sessions.lead(leadership.term);
-    let deadline = Instant::now() + core.election();
-    if until_open(core, deadline).await.is_none() {
-        return false;
-    }
-    let over = {
-        let mut state = core.sessions.lock();
-        let table = state.table.as_mut();
-        table.map_or(Duration::ZERO, |it| it.table.bar(node))
-    };
+    let term = until_open(core, Instant::now() + core.election()).await?;
+    let over = core.sessions.lock().table_of(term)?.bar(node);
     sleep(over.saturating_sub(core.clock.since_boot())).await;
-    true
+    Some(term)
 }
 
-/// Ends [`dismiss`], because the node stays.
-pub(crate) fn readmit(core: &Core, node: u64) {
-    if let Some(it) = &mut core.sessions.lock().table {
-        it.table.readmit(node);
+/// Ends one [`dismiss`] of `term`.
+pub(crate) fn readmit(core: &Core, term: u64, node: u64) {
+    if let Some(table) = core.sessions.lock().table_of(term) {
+        table.readmit(node);
     }
 }
 

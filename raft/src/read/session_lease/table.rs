@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::SessionKey;
-use super::capacity::{ACTIVE, Cursor, Displaced};
+use super::capacity::{Cursor, Displaced};
 use crate::message::SessionGrant;
 
 /// Eviction keeps one of this many places free, for new sessions.
@@ -33,8 +33,8 @@ pub(crate) struct LeaseTable {
     untracked_until: Duration,
     swept: Cursor,
     sampled: Cursor,
-    /// Nodes that are being removed from the cluster: they get no lease.
-    barred: BTreeSet<u64>,
+    /// Nodes that are being removed from the cluster, and by how many requests. They get no lease.
+    barred: BTreeMap<u64, usize>,
 }
 
 /// The lease on which all sessions of a node hang.
@@ -110,7 +110,7 @@ impl LeaseTable {
             untracked_until: Duration::ZERO,
             swept: Cursor::default(),
             sampled: Cursor::default(),
-            barred: BTreeSet::new(),
+            barred: BTreeMap::new(),
         }
     }
 
@@ -176,7 +176,7 @@ impl LeaseTable {
             if let Some(owner) = self.sessions.get_mut(session) {
                 let is_open =
                     |(holder, by): &(u64, u64)| *holder != node || *by > revocations.number;
-                owner.unconfirmed.retain(is_open);
+                owner.retain_unconfirmed(is_open);
             }
         }
     }
@@ -195,15 +195,17 @@ impl LeaseTable {
 
     /// Gives `node` no lease any more. Returns when its current one has ended.
     pub(crate) fn bar(&mut self, node: u64) -> Duration {
-        self.barred.insert(node);
+        *self.barred.entry(node).or_default() += 1;
         self.nodes
             .get(&node)
             .map_or(Duration::ZERO, |lease| lease.until)
     }
 
-    /// Ends [`LeaseTable::bar`].
+    /// Ends one [`LeaseTable::bar`].
     pub(crate) fn readmit(&mut self, node: u64) {
-        self.barred.remove(&node);
+        if let Some(count @ 2..) = self.barred.remove(&node) {
+            self.barred.insert(node, count - 1);
+        }
     }
 
     /// Returns the nodes that may still use a response of this leader.
@@ -218,12 +220,17 @@ impl LeaseTable {
         self.sessions.len() >= self.sessions_max - self.sessions_max / PLACES_PER_SPARE
     }
 
-    /// Returns those of the next `count` sessions that were not requested recently, by their owner.
-    pub(super) fn sample(&mut self, count: usize, now: Duration) -> BTreeMap<u64, Vec<Candidate>> {
+    /// Returns those of the next `count` sessions that were not requested for `idle_min`, by their owner.
+    pub(super) fn sample(
+        &mut self,
+        count: usize,
+        idle_min: Duration,
+        now: Duration,
+    ) -> BTreeMap<u64, Vec<Candidate>> {
         let mut owners: BTreeMap<u64, Vec<Candidate>> = BTreeMap::new();
         for (session, owner) in self.sampled.advance(&self.sessions, count) {
             let idle = now.saturating_sub(owner.requested);
-            if idle >= ACTIVE {
+            if idle >= idle_min {
                 owners
                     .entry(owner.node)
                     .or_default()
@@ -276,7 +283,7 @@ impl LeaseTable {
             requested: now,
             is_silent: false,
         };
-        let may_hold = may_hold && !self.barred.contains(&node);
+        let may_hold = may_hold && !self.barred.contains_key(&node);
         let lease = self.nodes.entry(node).or_insert(next);
         lease.requested = now;
         if now >= lease.until {
@@ -417,9 +424,17 @@ impl SessionOwner {
             self.unconfirmed.push((self.node, self.number));
         }
         let is_open = |(holder, by): &(u64, u64)| !is_over(nodes, *holder, *by, now);
-        self.unconfirmed.retain(is_open);
+        self.retain_unconfirmed(is_open);
         self.number = number;
         self.is_holder = false;
+    }
+
+    /// Frees an empty list, for which [`crate::options::SESSION_BYTES`] has no room.
+    fn retain_unconfirmed(&mut self, is_open: impl FnMut(&(u64, u64)) -> bool) {
+        self.unconfirmed.retain(is_open);
+        if self.unconfirmed.is_empty() {
+            self.unconfirmed = Vec::new();
+        }
     }
 
     fn is_held(&self, nodes: &BTreeMap<u64, NodeLease>, now: Duration) -> bool {
@@ -483,6 +498,7 @@ mod tests {
         }
         let (grant, holders) = request(&mut table, 3, ms(1_500));
         assert!(is_holder(grant) && holders == [2]);
+        assert_eq!(table.sessions[&ANN].unconfirmed.capacity(), 0);
         // It goes back at once: until the client stays, each read asks.
         let (grant, holders) = request(&mut table, 2, ms(1_600));
         assert!(grant == SessionGrant::Once && holders == [3]);
@@ -541,6 +557,17 @@ mod tests {
     }
 
     #[test]
+    fn a_node_is_barred_until_each_removal_has_ended() {
+        let mut table = LeaseTable::new(WAIT, 1);
+        table.bar(2);
+        table.bar(2);
+        table.readmit(2);
+        assert_eq!(table.request(2, &[], true, ms(0)).lease, None);
+        table.readmit(2);
+        assert!(table.request(2, &[], true, ms(0)).lease.is_some());
+    }
+
+    #[test]
     fn an_evicted_session_stays_until_its_holder_confirms() {
         let mut table = LeaseTable::new(WAIT, 1);
         let bob = [SessionKey(2)];
@@ -552,7 +579,7 @@ mod tests {
         );
         let victim = Candidate {
             session: ANN,
-            idle: ACTIVE,
+            idle: WAIT,
         };
         let revocations = table.evict(&[victim], ms(1_000));
         assert_eq!(table.forget([ANN], ms(1_000)), 0);
