@@ -114,7 +114,7 @@ const fn breaker_rule(
 }
 
 /// All of them, by name.
-pub(crate) static SETTINGS: [SettingRow; 40] = [
+pub(crate) static SETTINGS: [SettingRow; 41] = [
     api_option(
         "api.cdn_url",
         SettingKind::Text { bytes_max: 1_000 },
