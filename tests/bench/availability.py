@@ -4,7 +4,7 @@
 Each system has three nodes, each in a network namespace. This process routes their packets, and sends every node a
 write of 1.4 kB five times a second. A gap is the longest time between two successful writes at one node; the node that
 led before the fault does not count, unless the fault affects all nodes. With `flap`, the voters are 40 ms apart, and a
-learner is 180 ms from them; with `flap-lossy`, all links also lose 1 % of their packets. On long links, etcd runs with
+learner is 500 ms from them; with `flap-lossy`, all links also lose 1 % of their packets. On long links, etcd runs with
 both BBR and CUBIC, and latencies are given in round trips.
 
 Run it in a new network namespace, as `make bench NAME=availability` does.
@@ -328,8 +328,12 @@ async def measure(cluster, fault, seconds):
     # Voters back off if a successor becomes slow within 20 probes, so the rounds would not be independent.
     healthy_seconds = 12 if fault in FLAP_LOSS else 2
 
+    # A write at the far learner takes up to two of its round trips.
+    latency_max = 2 if fault in FLAP_LOSS else 1
+
     async def is_healthy():
-        return all(succeeded and end - start < 1 for _, start, end, succeeded in await load(cluster, healthy_seconds))
+        writes = await load(cluster, healthy_seconds)
+        return all(succeeded and end - start < latency_max for _, start, end, succeeded in writes)
 
     await until("fast writes at all nodes", is_healthy)
     leader, term = await leadership(cluster)
@@ -398,7 +402,7 @@ async def run(name, program, subnet, fault, options):
         elif fault in FLAP_LOSS:
             pairs = itertools.permutations(range(count), 2)
             loss = FLAP_LOSS[fault]
-            network.links = {link: Link(delay=0.02 if link in LINKS else 0.09, loss=loss) for link in pairs}
+            network.links = {link: Link(delay=0.02 if link in LINKS else 0.25, loss=loss) for link in pairs}
         elif fault in LONG_PATHS:
             network.links = LONG_PATHS[fault].links(is_faulty=False)
         # Under full load, the router would be the bottleneck.
