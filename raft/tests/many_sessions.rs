@@ -64,7 +64,9 @@ fn with_small<const SMALL: u64>(node: NodeId) -> Options {
     options
 }
 
-const SMALL_NODES: [(u64, fn(NodeId) -> Options); 2] = [(1, with_small::<1>), (2, with_small::<2>)];
+type MakeOptions = fn(NodeId) -> Options;
+
+const SMALL_NODES: [(u64, MakeOptions); 2] = [(1, with_small::<1>), (2, with_small::<2>)];
 
 /// Reads in those of `sessions` that need no request. Returns their number.
 fn local_reads(node: &Node, sessions: Range<u64>) -> u64 {

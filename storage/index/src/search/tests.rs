@@ -397,7 +397,7 @@ fn pages_have_every_title_that_a_scan_finds() {
     let mut scanned = 0;
     for words in Vec::from_iter((0..100_000).filter_map(random).take(1_000)) {
         let query = Query::new(&words);
-        let mut found = std::collections::BTreeSet::new();
+        let mut found = BTreeSet::new();
         let mut after = None;
         for _ in 0..titles.len() {
             let page = world.index.videos(&query, after, 1 + rng.index(50));

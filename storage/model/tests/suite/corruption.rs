@@ -8,7 +8,7 @@ use model::account::registration::Register;
 use model::cluster::bucket::{Mark, MarkBucket};
 use model::cluster::import::{Import, OldRecord, OldUser};
 use model::cluster::{AdmitNode, Bootstrap, CreateJoinToken, RenewNode};
-use model::engine::command::Operation;
+use model::engine::command::{Operation, Reply};
 use model::engine::idempotency::Idempotent;
 use model::engine::key::{self, Key, TABLE};
 use model::engine::level;
