@@ -14,10 +14,11 @@ use std::mem::{replace, take};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use quinn::congestion::{Controller, ControllerFactory, CubicConfig};
 use quinn_proto::RttEstimator;
 
-use self::overflow::{Finding, OverflowDetector, Packets, Sample};
+use self::overflow::{Finding, OverflowDetector, Packets, Sample, TrialLog};
 
 /// The smallest window. It has enough packets that a loss rarely has to wait for a timeout.
 const WINDOW_BYTES_MIN: u64 = 8 << 10;
@@ -50,14 +51,19 @@ const COMPENSATED_SHARE_MAX: f64 = 0.2;
 /// Converts bytes to packets, of which only the rough number matters.
 const PACKET_BYTES: f64 = 1400.0;
 
-/// Creates the controllers of new connections.
-pub(crate) struct DeliveryRateConfig;
+/// Creates the controllers of one node's connections, which may share a bottleneck.
+#[derive(Default)]
+pub struct CongestionControl {
+    trials: Mutex<TrialLog>,
+}
 
-impl ControllerFactory for DeliveryRateConfig {
+impl ControllerFactory for CongestionControl {
     fn build(self: Arc<Self>, now: Instant, current_mtu: u16) -> Box<dyn Controller> {
+        let trials = *self.trials.lock();
         Box::new(DeliveryRateController {
             cubic: Arc::new(CubicConfig::default()).build(now, current_mtu),
-            path: PathEstimate::new(now),
+            path: PathEstimate::new(now, trials),
+            node: self,
         })
     }
 }
@@ -66,6 +72,7 @@ impl ControllerFactory for DeliveryRateConfig {
 struct DeliveryRateController {
     cubic: Box<dyn Controller>,
     path: PathEstimate,
+    node: Arc<CongestionControl>,
 }
 
 impl Controller for DeliveryRateController {
@@ -87,7 +94,8 @@ impl Controller for DeliveryRateController {
         self.path.base.record(now, rtt);
         self.path.delivered_bytes += bytes;
         if sent >= self.path.round_began && now - self.path.round_began >= rtt.get() {
-            self.path.end_round(now, app_limited);
+            let mut trials = self.node.trials.lock();
+            self.path.end_round(now, app_limited, &mut trials);
         }
         self.cubic.on_ack(now, sent, bytes, app_limited, rtt);
     }
@@ -121,6 +129,7 @@ impl Controller for DeliveryRateController {
         Box::new(Self {
             cubic: self.cubic.clone_box(),
             path: self.path,
+            node: self.node.clone(),
         })
     }
 
@@ -172,7 +181,7 @@ struct PathEstimate {
 }
 
 impl PathEstimate {
-    fn new(now: Instant) -> Self {
+    fn new(now: Instant, trials: TrialLog) -> Self {
         Self {
             base: BaseRoundTrip::new(now),
             round_began: now,
@@ -181,12 +190,12 @@ impl PathEstimate {
             rounds: [Round::default(); ROUNDS],
             phase: 0,
             is_growing_fast: true,
-            overflow: OverflowDetector::default(),
+            overflow: OverflowDetector::new(trials),
             window: WINDOW_BYTES_MIN,
         }
     }
 
-    fn end_round(&mut self, now: Instant, is_app_limited: bool) {
+    fn end_round(&mut self, now: Instant, is_app_limited: bool, trials: &mut TrialLog) {
         let elapsed = now - replace(&mut self.round_began, now);
         let delivered_bytes = take(&mut self.delivered_bytes);
         let lost_bytes = take(&mut self.lost_bytes);
@@ -211,7 +220,7 @@ impl PathEstimate {
         if is_mostly_lost(round) && is_mostly_lost(self.rounds[0]) {
             self.cap_rate(0);
         }
-        self.classify_loss(&Sample {
+        let sample = Sample {
             packets: Packets {
                 sent: sent_bytes as f64 / PACKET_BYTES,
                 lost: lost_bytes as f64 / PACKET_BYTES,
@@ -223,18 +232,19 @@ impl PathEstimate {
             follows_probe: self.rounds[0].has_probed || self.rounds[1].has_probed,
             has_grown_fast: has_grown_by(FAST_GROWTH_PERCENT),
             is_light,
-        });
+        };
+        self.classify_loss(&sample, trials);
         self.rounds.rotate_right(1);
         self.rounds[0] = round;
         self.update_window();
     }
 
-    fn classify_loss(&mut self, sample: &Sample) {
+    fn classify_loss(&mut self, sample: &Sample, trials: &mut TrialLog) {
         // A cycle begins when the sender may probe again.
         if self.overflow.is_in_trial() || self.overflow.is_holding() {
             self.phase = 0;
         }
-        match self.overflow.end_round(sample) {
+        match self.overflow.end_round(sample, trials) {
             Some(Finding::Suspected(rate) | Finding::Confirmed(rate)) => self.cap_rate(rate),
             Some(Finding::Refuted(rate)) => {
                 self.rounds[0].delivered = rate;

@@ -14,6 +14,7 @@ use tokio::time::{sleep, timeout};
 use crate::access::Access;
 use crate::activity::Activity;
 use crate::close_codes;
+use crate::congestion::CongestionControl;
 use crate::connection::PeerConnection;
 use crate::counters::Counters;
 use crate::identity::{cluster_name, node_name};
@@ -66,6 +67,8 @@ impl From<String> for DialFailure {
 pub(crate) struct Dialler {
     pub(crate) endpoint: quinn::Endpoint,
     pub(crate) config: RwLock<ClientConfig>,
+    /// Shared with the incoming connections.
+    pub(crate) congestion: Arc<CongestionControl>,
     pub(crate) cluster_id: String,
     pub(crate) me: PeerId,
     /// Which certificates are still accepted.
@@ -204,7 +207,7 @@ impl Dialler {
             None => cluster_name(&self.cluster_id),
         };
         let mut config = self.config.read().clone();
-        config.transport_config(tls::transport(activity));
+        config.transport_config(tls::transport(activity, &self.congestion));
         let connecting = endpoint
             .connect_with(config, socket::canonical(address), &name)
             .map_err(|error| error.to_string())?;

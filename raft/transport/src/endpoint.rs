@@ -112,7 +112,9 @@ impl Endpoint {
     /// # Panics
     /// Outside a tokio runtime.
     pub fn bind(options: Options) -> Result<Arc<Endpoint>, BindError> {
-        let mut configs = tls::quic_configs(&options.identity).map_err(BindError::Identity)?;
+        let congestion = Arc::default();
+        let mut configs =
+            tls::quic_configs(&options.identity, &congestion).map_err(BindError::Identity)?;
         if !options.discovers_mtu {
             let bytes = u16::try_from(socket::DATAGRAM_BYTES_MIN).expect("it fits");
             let limited = configs.endpoint.max_udp_payload_size(bytes);
@@ -139,6 +141,7 @@ impl Endpoint {
         let dialler = Arc::new(Dialler {
             endpoint,
             config: RwLock::new(configs.client),
+            congestion,
             cluster_id: options.identity.cluster_id,
             me: options.identity.peer,
             access: watch::Sender::new(Access {
@@ -228,7 +231,7 @@ impl Endpoint {
         if identity.peer != dialler.me || identity.cluster_id != dialler.cluster_id {
             return Err("the identity belongs to another node".to_owned());
         }
-        let configs = tls::quic_configs(identity)?;
+        let configs = tls::quic_configs(identity, &dialler.congestion)?;
         dialler.endpoint.set_server_config(Some(configs.server));
         *dialler.config.write() = configs.client;
         // The peers reject the old certificate after the next renewal.

@@ -303,7 +303,7 @@ fn client_config(pinned: Arc<PinnedCa>) -> Result<quinn::ClientConfig, String> {
         .with_no_client_auth();
     config.alpn_protocols = vec![tls::JOIN_PROTOCOL.to_vec()];
     config.resumption = Resumption::disabled();
-    tls::client_config(config)
+    tls::client_config(config, &Arc::default())
 }
 
 /// Accepts a server if its certificate was signed by the CA with this digest, or endorsed by this issuer key.

@@ -38,4 +38,5 @@ mod shared_stream;
 mod transfer;
 mod writer;
 
+pub use congestion::CongestionControl;
 pub use dialler::NoNode;

@@ -23,7 +23,7 @@ use rustls::{
 use sha2::{Digest as _, Sha256};
 
 use crate::activity::Activity;
-use crate::congestion::DeliveryRateConfig;
+use crate::congestion::CongestionControl;
 use crate::identity::{self, NodeIdentity, peer_of};
 use crate::issuer::Credential;
 
@@ -64,16 +64,19 @@ pub(crate) struct QuicConfigs {
 }
 
 /// Makes the quinn settings from `identity`.
-pub(crate) fn quic_configs(identity: &NodeIdentity) -> Result<QuicConfigs, String> {
+pub(crate) fn quic_configs(
+    identity: &NodeIdentity,
+    congestion: &Arc<CongestionControl>,
+) -> Result<QuicConfigs, String> {
     let RustlsConfigs { server, client } = rustls_configs(identity)?;
     let mut server_config =
         ServerConfig::with_crypto(Arc::new(QuicServerConfig::try_from(server).map_err(text)?));
     // The shorter timeout of both ends applies, so the dialling node chooses it.
-    server_config.transport_config(transport(Activity::Quiet));
+    server_config.transport_config(transport(Activity::Quiet, congestion));
     Ok(QuicConfigs {
         endpoint: endpoint(identity),
         server: server_config,
-        client: client_config(client)?,
+        client: client_config(client, congestion)?,
     })
 }
 
@@ -265,10 +268,13 @@ fn date(seconds: i64) -> SystemTime {
 }
 
 /// Makes the quinn client settings from those of rustls.
-pub(crate) fn client_config(client: rustls::ClientConfig) -> Result<ClientConfig, String> {
+pub(crate) fn client_config(
+    client: rustls::ClientConfig,
+    congestion: &Arc<CongestionControl>,
+) -> Result<ClientConfig, String> {
     let crypto = QuicClientConfig::try_from(client).map_err(text)?;
     let mut config = ClientConfig::new(Arc::new(crypto));
-    config.transport_config(transport(Activity::Busy));
+    config.transport_config(transport(Activity::Busy, congestion));
     Ok(config)
 }
 
@@ -314,7 +320,7 @@ impl ConnectionIdGenerator for RandomIds {
 }
 
 /// Returns the limits, timers and congestion control of a connection.
-pub fn transport(activity: Activity) -> Arc<TransportConfig> {
+pub fn transport(activity: Activity, congestion: &Arc<CongestionControl>) -> Arc<TransportConfig> {
     let (keep_alive, idle) = activity.timers();
     let mut config = TransportConfig::default();
     let idle = IdleTimeout::try_from(idle).expect("a valid idle time");
@@ -328,7 +334,7 @@ pub fn transport(activity: Activity) -> Arc<TransportConfig> {
         .send_window(SEND_WINDOW_BYTES)
         .initial_rtt(INITIAL_RTT)
         .packet_threshold(REORDERED_PACKETS_MAX)
-        .congestion_controller_factory(Arc::new(DeliveryRateConfig))
+        .congestion_controller_factory(congestion.clone())
         .datagram_receive_buffer_size(None);
     Arc::new(config)
 }

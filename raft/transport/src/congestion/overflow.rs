@@ -3,6 +3,9 @@
 //! Random loss takes the same share at any rate, whereas an overflow of the bottleneck ends when the sender slows
 //! down. So loss far above the known random share starts a trial at a lower rate. If the trial loses as much, the
 //! loss is random. Otherwise the sender holds a rate below the bottleneck's for a while.
+//!
+//! If only one of several senders slows down, the others fill the bottleneck, and the loss goes on. So the connections
+//! of a node join each other's trials when they lose packets too.
 use std::time::Duration;
 
 /// A round is expected to lose at most twice the random share, up to this, plus [`TOLERANCE_MARGIN`].
@@ -20,6 +23,8 @@ const EVIDENCE_MAX: f64 = 0.4;
 const TRIAL_ROUNDS: u32 = 5;
 /// The first rounds of a trial still report the losses of earlier packets.
 const SETTLING_ROUNDS: u32 = 2;
+/// A bottleneck drops a similar share of each flow. A sender joins a trial if it loses this part of the suspected share.
+const SIMILAR_LOSS_PART: f64 = 0.5;
 /// The length of a hold without random loss, in which Cubic finds the fair share.
 const HOLD: Duration = Duration::from_secs(6);
 /// Random loss stops Cubic, so it shortens a hold: this share halves it.
@@ -84,6 +89,18 @@ struct Trial {
     /// The share that the two rounds before it lost.
     suspect_share: f64,
     earlier_rate: u64,
+    /// Its rounds that sent too little to cause loss.
+    harmless: Packets,
+}
+
+/// The trials of all connections of a node.
+#[derive(Clone, Copy, Default)]
+pub(super) struct TrialLog {
+    begun: u64,
+    /// Those of them that did not join another one.
+    alarms: u64,
+    /// The suspected share of the last alarm.
+    suspect_share: f64,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -95,6 +112,10 @@ pub(super) struct OverflowDetector {
     /// The cumulative sum (CUSUM) of unexpected losses. At 1, a trial begins.
     evidence: f64,
     trial: Option<Trial>,
+    /// Whether another connection took part in the last trial.
+    is_joint: bool,
+    /// The log at the end of the previous round.
+    seen: TrialLog,
     /// The delivery rate when the last trial began.
     limit: u64,
     hold_left: Duration,
@@ -102,12 +123,23 @@ pub(super) struct OverflowDetector {
 }
 
 impl OverflowDetector {
-    pub(super) fn end_round(&mut self, sample: &Sample) -> Option<Finding> {
+    pub(super) fn new(log: TrialLog) -> Self {
+        Self {
+            seen: log,
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn end_round(&mut self, sample: &Sample, log: &mut TrialLog) -> Option<Finding> {
         self.all.record(sample.packets, 0.98);
         let finding = match self.trial {
-            Some(trial) => self.continue_trial(trial, sample),
-            None => self.watch(sample),
+            Some(trial) => {
+                self.is_joint |= log.begun != self.seen.begun;
+                self.continue_trial(trial, sample)
+            }
+            None => self.watch(sample, log),
         };
+        self.seen = *log;
         self.previous = sample.packets;
         finding
     }
@@ -143,26 +175,39 @@ impl OverflowDetector {
         self.harmless.record(sample.packets, 0.9);
     }
 
-    fn watch(&mut self, sample: &Sample) -> Option<Finding> {
+    fn watch(&mut self, sample: &Sample, log: &mut TrialLog) -> Option<Finding> {
         self.weigh(sample);
-        if self.evidence > 1.0 {
-            let suspects = Packets {
-                sent: self.previous.sent + sample.packets.sent,
-                lost: self.previous.lost + sample.packets.lost,
-            };
+        let suspects = Packets {
+            sent: self.previous.sent + sample.packets.sent,
+            lost: self.previous.lost + sample.packets.lost,
+        };
+        let suspect_share = suspects.lost_share();
+        let is_called = log.alarms != self.seen.alarms;
+        let is_affected =
+            self.evidence > 0.0 || suspect_share > SIMILAR_LOSS_PART * log.suspect_share;
+        if self.evidence > 1.0 || (is_called && is_affected && !sample.is_light) {
+            self.is_joint = log.begun != self.seen.begun;
+            log.begun += 1;
+            if !is_called {
+                log.alarms += 1;
+                log.suspect_share = suspect_share;
+            }
             self.evidence = 0.0;
             self.limit = sample.recent_rate;
             self.trial = Some(Trial {
                 rounds: 0,
-                suspect_share: suspects.lost_share(),
+                suspect_share,
                 earlier_rate: sample.estimated_rate,
+                harmless: Packets::default(),
             });
             return Some(Finding::Suspected(self.limit));
         }
         if sample.is_light || (self.is_holding() && sample.sent_rate <= self.limit) {
             self.record_harmless(sample);
         }
-        if sample.estimated_rate > self.limit / 100 * OUTGROWN_PERCENT {
+        // During a joint hold, a gain is only the room that the others leave.
+        let has_outgrown = sample.estimated_rate > self.limit / 100 * OUTGROWN_PERCENT;
+        if has_outgrown && !(self.is_joint && self.is_holding()) {
             self.hold_left = Duration::ZERO;
             self.cautious_rounds_left = 0;
         } else if self.is_holding() {
@@ -195,10 +240,15 @@ impl OverflowDetector {
         // Cubic's window may still be too large.
         if trial.rounds > SETTLING_ROUNDS && sample.sent_rate <= self.limit {
             self.record_harmless(sample);
+            trial.harmless.record(sample.packets, 1.0);
         }
         self.trial = (trial.rounds < TRIAL_ROUNDS).then_some(trial);
         if self.is_in_trial() {
             return None;
+        }
+        // The loss ended when all slowed down, so what had seemed random was caused by the others.
+        if self.is_joint && trial.harmless.sent > 0.0 && trial.harmless.lost == 0.0 {
+            self.harmless.lost = 0.0;
         }
         // After a recent overflow, the loss of a trial is more likely that of other flows.
         if trial.suspect_share <= self.tolerated_share() && !self.is_cautious() {
@@ -207,5 +257,49 @@ impl OverflowDetector {
         self.hold_left = HOLD;
         self.cautious_rounds_left = CAUTIOUS_ROUNDS;
         Some(Finding::Confirmed(self.limit / 100 * HOLD_PERCENT))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn round_that_loses(percent: f64) -> Sample {
+        Sample {
+            packets: Packets {
+                sent: 100.0,
+                lost: percent,
+            },
+            elapsed: Duration::from_millis(100),
+            sent_rate: 1_000_000,
+            recent_rate: 1_000_000,
+            estimated_rate: 1_000_000,
+            follows_probe: false,
+            has_grown_fast: false,
+            is_light: false,
+        }
+    }
+
+    #[test]
+    fn only_transfers_that_lose_packets_too_join_a_trial() {
+        let mut log = TrialLog::default();
+        let earlier = OverflowDetector::new(log);
+        let mut first = OverflowDetector::new(log);
+        while !first.is_in_trial() {
+            first.end_round(&round_that_loses(20.0), &mut log);
+        }
+        let joins = |mut detector: OverflowDetector, sample| {
+            detector.end_round(&sample, &mut log.clone());
+            detector.is_in_trial()
+        };
+        let lossy = round_that_loses(20.0);
+        let light = Sample {
+            is_light: true,
+            ..lossy
+        };
+        assert!(joins(earlier, lossy));
+        assert!(!joins(earlier, round_that_loses(1.0)));
+        assert!(!joins(earlier, light));
+        assert!(!joins(OverflowDetector::new(log), lossy));
     }
 }

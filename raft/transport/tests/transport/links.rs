@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use quinn_proto::TransportConfig;
 use transport::activity::Activity;
-use transport::tls;
+use transport::{CongestionControl, tls};
 
 use self::flow::Flow;
 use self::link::{Link, Shape};
@@ -58,10 +58,11 @@ type Results = BTreeMap<&'static str, f64>;
 /// Returns the results of the last `run` among the steps.
 fn simulate(steps: &str, seed: u64) -> Result<Results, String> {
     let now = Instant::now();
+    let node = Arc::default();
     let mut world = World {
         now,
         links: [Link::new(now, seed), Link::new(now, !seed)],
-        flows: vec![Flow::new(0, now, tls::transport(Activity::Busy))],
+        flows: vec![Flow::new(0, now, configs(&node))],
     };
     let mut results = Results::new();
     for step in DEFAULTS.split_whitespace().chain(steps.split_whitespace()) {
@@ -72,10 +73,15 @@ fn simulate(steps: &str, seed: u64) -> Result<Results, String> {
             "transfer" => world.flows[0].unwritten = usize::MAX,
             "send" => world.flows[0].unwritten += value.parse::<usize>().unwrap() * 1_000,
             "silent" => world.flows[0].is_silent = true,
-            "neighbour" => world.add_transfer(Arc::default()),
+            "neighbour" => world.add_transfer([Arc::default(), Arc::default()]),
             "peers" => {
                 for _ in 0..value.parse().unwrap() {
-                    world.add_transfer(tls::transport(Activity::Busy));
+                    world.add_transfer(configs(&node));
+                }
+            }
+            "others" => {
+                for _ in 0..value.parse().unwrap() {
+                    world.add_transfer(configs(&Arc::default()));
                 }
             }
             "loss_out" => world.links[0].shape.loss = number() / 100.0,
@@ -88,6 +94,11 @@ fn simulate(steps: &str, seed: u64) -> Result<Results, String> {
         }
     }
     Ok(results)
+}
+
+/// Returns the settings of a connection from the node `sender` to a new one.
+fn configs(sender: &Arc<CongestionControl>) -> [Arc<TransportConfig>; 2] {
+    [sender, &Arc::default()].map(|node| tls::transport(Activity::Busy, node))
 }
 
 fn set(shape: &mut Shape, name: &str, value: &str) {
@@ -117,8 +128,8 @@ struct World {
 }
 
 impl World {
-    fn add_transfer(&mut self, config: Arc<TransportConfig>) {
-        let mut flow = Flow::new(self.flows.len(), self.now, config);
+    fn add_transfer(&mut self, configs: [Arc<TransportConfig>; 2]) {
+        let mut flow = Flow::new(self.flows.len(), self.now, configs);
         flow.unwritten = usize::MAX;
         flow.is_silent = true;
         self.flows.push(flow);

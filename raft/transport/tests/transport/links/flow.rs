@@ -40,8 +40,12 @@ pub(super) struct Flow {
 }
 
 impl Flow {
-    pub(super) fn new(index: usize, now: Instant, config: Arc<TransportConfig>) -> Self {
-        let (client, server) = configs(config);
+    pub(super) fn new(
+        index: usize,
+        now: Instant,
+        [sender, receiver]: [Arc<TransportConfig>; 2],
+    ) -> Self {
+        let (client, server) = configs(sender, receiver);
         let mut sender = Host::new(index, None);
         let dialled = sender.endpoint.connect(now, client, ADDRESS, NAME);
         sender.connection = Some(dialled.unwrap().1);
@@ -211,7 +215,10 @@ fn read(connection: &mut Connection, stream: StreamId) -> usize {
 }
 
 /// Unlike those of nodes, this certificate and its signatures have a fixed length, so every run has the same packets.
-fn configs(transport: Arc<TransportConfig>) -> (ClientConfig, ServerConfig) {
+fn configs(
+    sender: Arc<TransportConfig>,
+    receiver: Arc<TransportConfig>,
+) -> (ClientConfig, ServerConfig) {
     let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ED25519).unwrap();
     let mut parameters = rcgen::CertificateParams::new([NAME.to_owned()]).unwrap();
     parameters.serial_number = Some(1.into());
@@ -219,9 +226,9 @@ fn configs(transport: Arc<TransportConfig>) -> (ClientConfig, ServerConfig) {
     let mut roots = RootCertStore::empty();
     roots.add(certificate.clone()).unwrap();
     let mut client = ClientConfig::with_root_certificates(Arc::new(roots)).unwrap();
-    client.transport_config(transport.clone());
+    client.transport_config(sender);
     let key = PrivatePkcs8KeyDer::from(key.serialize_der());
     let mut server = ServerConfig::with_single_cert(vec![certificate], key.into()).unwrap();
-    server.transport_config(transport);
+    server.transport_config(receiver);
     (client, server)
 }
