@@ -95,7 +95,8 @@ impl Controller for DeliveryRateController {
         self.path.delivered_bytes += bytes;
         if sent >= self.path.round_began && now - self.path.round_began >= rtt.get() {
             let mut trials = self.node.trials.lock();
-            self.path.end_round(now, app_limited, &mut trials);
+            self.path
+                .end_round(now, rtt.get(), app_limited, &mut trials);
         }
         self.cubic.on_ack(now, sent, bytes, app_limited, rtt);
     }
@@ -195,7 +196,13 @@ impl PathEstimate {
         }
     }
 
-    fn end_round(&mut self, now: Instant, is_app_limited: bool, trials: &mut TrialLog) {
+    fn end_round(
+        &mut self,
+        now: Instant,
+        round_trip: Duration,
+        is_app_limited: bool,
+        trials: &mut TrialLog,
+    ) {
         let elapsed = now - replace(&mut self.round_began, now);
         let delivered_bytes = take(&mut self.delivered_bytes);
         let lost_bytes = take(&mut self.lost_bytes);
@@ -226,6 +233,8 @@ impl PathEstimate {
                 lost: lost_bytes as f64 / PACKET_BYTES,
             },
             elapsed,
+            round_trip,
+            base_round_trip: self.base.get(),
             sent_rate: round.delivered + round.lost,
             recent_rate: round.delivered.max(self.rounds[0].delivered),
             estimated_rate: rate,
@@ -246,12 +255,21 @@ impl PathEstimate {
         }
         match self.overflow.end_round(sample, trials) {
             Some(Finding::Suspected(rate) | Finding::Confirmed(rate)) => self.cap_rate(rate),
-            Some(Finding::Refuted(rate)) => {
-                self.rounds[0].delivered = rate;
-                self.is_growing_fast = true;
+            Some(Finding::Refuted(rate)) => self.restore_rate(rate),
+            Some(Finding::Rerouted(rate, round_trip)) => {
+                self.base = BaseRoundTrip {
+                    current: round_trip,
+                    ..BaseRoundTrip::new(self.round_began)
+                };
+                self.restore_rate(rate);
             }
             None => {}
         }
+    }
+
+    fn restore_rate(&mut self, bytes_per_second: u64) {
+        self.rounds[0].delivered = bytes_per_second;
+        self.is_growing_fast = true;
     }
 
     fn current_phase(&self) -> Phase {

@@ -25,6 +25,10 @@ const TRIAL_ROUNDS: u32 = 5;
 const SETTLING_ROUNDS: u32 = 2;
 /// A bottleneck drops a similar share of each flow. A sender joins a trial if it loses this part of the suspected share.
 const SIMILAR_LOSS_PART: f64 = 0.5;
+/// A trial has found a longer route if its round trips stay above this multiple of the base, its rate falls below
+/// [`REROUTED_RATE_PERCENT`] of the limit, and a similar share is still lost.
+const REROUTED_ROUND_TRIPS: f64 = 1.15;
+const REROUTED_RATE_PERCENT: u64 = 70;
 /// The length of a hold without random loss, in which Cubic finds the fair share.
 const HOLD: Duration = Duration::from_secs(6);
 /// Random loss stops Cubic, so it shortens a hold: this share halves it.
@@ -42,6 +46,9 @@ const WEIGHT_PACKETS_MAX: f64 = 20.0;
 pub(super) struct Sample {
     pub(super) packets: Packets,
     pub(super) elapsed: Duration,
+    /// The smoothed one, at the end of the round.
+    pub(super) round_trip: Duration,
+    pub(super) base_round_trip: Duration,
     /// Delivered or lost.
     pub(super) sent_rate: u64,
     /// The higher delivery rate of this round and the previous one.
@@ -62,6 +69,8 @@ pub(super) enum Finding {
     Confirmed(u64),
     /// The loss was random, so this rate from before the trial is valid.
     Refuted(u64),
+    /// As `Refuted`, and the route has this longer round trip. With the old base, a hold's rate would keep falling.
+    Rerouted(u64, Duration),
 }
 
 #[derive(Clone, Copy, Default)]
@@ -89,6 +98,7 @@ struct Trial {
     /// The share that the two rounds before it lost.
     suspect_share: f64,
     earlier_rate: u64,
+    shortest_round_trip: Duration,
     /// Its rounds that sent too little to cause loss.
     harmless: Packets,
 }
@@ -198,6 +208,7 @@ impl OverflowDetector {
                 rounds: 0,
                 suspect_share,
                 earlier_rate: sample.estimated_rate,
+                shortest_round_trip: sample.round_trip,
                 harmless: Packets::default(),
             });
             return Some(Finding::Suspected(self.limit));
@@ -237,6 +248,7 @@ impl OverflowDetector {
 
     fn continue_trial(&mut self, mut trial: Trial, sample: &Sample) -> Option<Finding> {
         trial.rounds += 1;
+        trial.shortest_round_trip = trial.shortest_round_trip.min(sample.round_trip);
         // Cubic's window may still be too large.
         if trial.rounds > SETTLING_ROUNDS && sample.sent_rate <= self.limit {
             self.record_harmless(sample);
@@ -249,6 +261,15 @@ impl OverflowDetector {
         // The loss ended when all slowed down, so what had seemed random was caused by the others.
         if self.is_joint && trial.harmless.sent > 0.0 && trial.harmless.lost == 0.0 {
             self.harmless.lost = 0.0;
+        }
+        if trial.shortest_round_trip > sample.base_round_trip.mul_f64(REROUTED_ROUND_TRIPS)
+            && sample.sent_rate < self.limit / 100 * REROUTED_RATE_PERCENT
+            && trial.harmless.lost_share() >= SIMILAR_LOSS_PART * trial.suspect_share
+        {
+            return Some(Finding::Rerouted(
+                trial.earlier_rate,
+                trial.shortest_round_trip,
+            ));
         }
         // After a recent overflow, the loss of a trial is more likely that of other flows.
         if trial.suspect_share <= self.tolerated_share() && !self.is_cautious() {
@@ -271,6 +292,8 @@ mod tests {
                 lost: percent,
             },
             elapsed: Duration::from_millis(100),
+            round_trip: Duration::from_millis(100),
+            base_round_trip: Duration::from_millis(100),
             sent_rate: 1_000_000,
             recent_rate: 1_000_000,
             estimated_rate: 1_000_000,
