@@ -9,6 +9,7 @@ pub(crate) mod https;
 pub(crate) mod middleware;
 pub(crate) mod nearest;
 pub(crate) mod probe;
+pub(crate) mod redirect;
 pub(crate) mod routes;
 pub(crate) mod serve;
 pub(crate) mod starting;

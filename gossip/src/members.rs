@@ -178,7 +178,7 @@ fn read_round_trips(text: &str) -> BTreeMap<PeerId, Duration> {
 
 /// Longest text that a node sends or accepts. Seven such texts and the numbers stay below 2.3 kB, without the round
 /// trips.
-const TEXT_BYTES_MAX: usize = 256;
+pub const TEXT_BYTES_MAX: usize = 256;
 
 fn cut(text: &str) -> String {
     text[..text.floor_char_boundary(TEXT_BYTES_MAX)].to_owned()

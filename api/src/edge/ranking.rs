@@ -13,9 +13,12 @@ use crate::edge::nodes::{Availability, NodeMap, ServingNode, canonical};
 const SAME: Duration = Duration::from_millis(2);
 /// Added to loads before they are compared, because a few requests more or less mean nothing.
 const LOAD_BASE: u64 = 8;
-/// The bytes of all URLs that a page names. Its policy repeats them three times, and nginx accepts 4,096 bytes of
-/// headers. Two of the longest host names fit.
-const PAGE_URL_BYTES_MAX: usize = 540;
+/// The bytes of all URLs that a page names, with its own. Its policy repeats them three times, so its headers stay below
+/// 2,500 bytes.
+const PAGE_URL_BYTES_MAX: usize = 360;
+/// A near node and one in another zone are named in any case. With the longest host names, the headers still fit the
+/// 4,096 bytes that nginx accepts.
+const PAGE_NODES_MIN: usize = 2;
 
 /// Orders the nodes for one client.
 pub(crate) struct Ranking<'a> {
@@ -132,13 +135,15 @@ impl<'a> Ranking<'a> {
         let alias = me.filter(|me| me.has_origin_of(own));
         let mut seen = BTreeSet::from([canonical(own)]);
         seen.extend(alias.map(|me| canonical(&me.url)));
-        let mut room = PAGE_URL_BYTES_MAX;
+        let mut bytes = own.len();
+        let mut count = 0;
         let selected = self.select(&ranked, limit, |found| {
             let url = &found.node.url;
-            let is_taken =
-                url.len() <= room && is_usable(found.node) && seen.insert(canonical(url));
+            let fits = count < PAGE_NODES_MIN || bytes + url.len() <= PAGE_URL_BYTES_MAX;
+            let is_taken = fits && is_usable(found.node) && seen.insert(canonical(url));
             if is_taken {
-                room -= url.len();
+                bytes += url.len();
+                count += 1;
             }
             is_taken
         });

@@ -32,7 +32,7 @@ use tracing::Level;
 
 use crate::edge::hint;
 use crate::server::streamed::{StreamedBody, StreamedRequest};
-use crate::server::{cors, nearest, probe, routes};
+use crate::server::{cors, nearest, probe, redirect, routes};
 use crate::service::app::App;
 use crate::service::call::session::POSITION_HEADER;
 use crate::service::entrance;
@@ -115,7 +115,7 @@ where
                 Ok(handled) => {
                     let handled = pin!(handled);
                     let handled = response_or_error(handled, info.abort(&app));
-                    info.trace.within(handled).await
+                    redirect::bounded(info.trace.within(handled).await)
                 }
                 Err(early) => early,
             };

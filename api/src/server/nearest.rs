@@ -22,6 +22,7 @@ use crate::edge::ClientLocation;
 use crate::edge::estimate::EstimateSource;
 use crate::edge::nodes::{Availability, ServingNode};
 use crate::edge::ranking::Ranking;
+use crate::server::redirect::LOCATION_BYTES_MAX;
 use crate::service::app::App;
 use crate::service::call::Call;
 
@@ -201,6 +202,9 @@ pub(crate) fn redirect(
     let path = request.uri().path();
     let divider = if query.is_empty() { "" } else { "&" };
     let target = format!("{nearest}{path}?{query}{divider}{REDIRECTED}");
+    if target.len() > LOCATION_BYTES_MAX {
+        return None;
+    }
     let headers = [
         (LOCATION, HeaderValue::from_bytes(target.as_bytes()).ok()?),
         (CACHE_CONTROL, HeaderValue::from_static("no-store")),

@@ -85,7 +85,9 @@ async fn headers_stay_small_and_name_another_zone_however_long_the_names_are() {
     let video = client.publish(&client.register("anna").await, "A").await;
     let longest = vec!["a".repeat(60); 4].join(".") + "b:65535";
     // The second limit leaves nginx's 4,096 bytes room for `X-Yin-Nearest`.
-    for (domain, bytes_max, count) in [(DOMAIN, 2_500, 8), (longest.as_str(), 3_800, 2)] {
+    let long = format!("{}.{DOMAIN}", "a".repeat(30));
+    for (domain, bytes_max, count) in [(DOMAIN, 2_500, 8), (&long, 2_500, 4), (&longest, 3_800, 2)]
+    {
         grow(&cluster, domain, |_, _| {});
         for path in ["/", "/@anna", "/v/0", &format!("/v/{video}")] {
             let page = get_at(&client, domain, path).await;
@@ -101,6 +103,27 @@ async fn headers_stay_small_and_name_another_zone_however_long_the_names_are() {
         let copy = get_at(&client, domain, "/app/release.json").await.json();
         let [html, policy] = ["html", "policy"].map(|name| copy[name].as_str().unwrap());
         assert_eq!(offered(html, policy).len(), count);
+    }
+}
+
+/// nginx takes a node with more than 4,096 bytes of headers for failed, and stops sending it anybody's requests.
+#[tokio::test]
+async fn no_request_makes_the_headers_too_large_for_a_proxy() {
+    let cluster = Cluster::one().await;
+    let client = cluster.client();
+    let video = client.publish(&client.register("anna").await, "A").await;
+    grow(&cluster, DOMAIN, |_, _| {});
+    let long = "1".repeat(4_000);
+    for path in ["/v/1/", "/embed/1/", "/about/", "/v1/oidc/callback"] {
+        let response = client.get(&format!("{path}?{long}")).await;
+        assert_eq!(response.status, 413, "{path}");
+        assert!(header_bytes(&response) <= 3_800, "{path}");
+    }
+    for host in [format!("a.example:{long}"), format!("{long}.example")] {
+        for path in ["/", &format!("/v/{video}"), &format!("/embed/{video}")] {
+            let request = client.request(Method::GET, path).header("Host", &host);
+            assert!(header_bytes(&client.send(request).await) <= 3_800, "{path}");
+        }
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
 use api_common::options::Options;
+use gossip::members::TEXT_BYTES_MAX;
 use raft::options::{Limits, Timing};
 use serde::Deserialize;
 use yin_backup::config::BackupConfig;
@@ -327,6 +328,9 @@ impl Config {
             if let Err(reason) = api::edge::nodes::check_url(url) {
                 bail!("http.advertise_url: {reason}");
             }
+            if url.len() > TEXT_BYTES_MAX {
+                bail!("http.advertise_url must have at most {TEXT_BYTES_MAX} bytes");
+            }
             // Browsers block requests from an HTTPS page to such a URL.
             if self.https.is_set() && url.starts_with("http://") {
                 bail!("http.advertise_url must start with https://, because HTTPS is enabled");
@@ -540,6 +544,11 @@ mod tests {
         assert!(parse("data = \"x\"\n[http]\ndrain_s = 3601").is_err());
         let error = parse("data = \"x\"\n[http]\nadvertise_url = \"tokyo.example\"").unwrap_err();
         assert!(error.to_string().contains("https://host"), "{error}");
+        let long = format!(
+            "data = \"x\"\n[http]\nadvertise_url = \"http://a/{}\"",
+            "b".repeat(250)
+        );
+        assert!(format!("{:#}", parse(&long).unwrap_err()).contains("at most 256 bytes"));
         let https = "data = \"x\"\n[https]\ncertificate_file = \"tls.pem\"\n[http]\nadvertise_url";
         assert!(parse(&format!("{https} = \"https://a.example\"")).is_ok());
         let error = parse(&format!("{https} = \"http://a.example\"")).unwrap_err();

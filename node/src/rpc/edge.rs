@@ -128,7 +128,7 @@ impl Job for UpdateNodes {
             let members = self.replica.status().addresses;
             // A starting node may not have read the membership yet.
             keep_members(&mut nodes, &self.edge.nodes(), |id| {
-                members.is_empty() || members.contains_key(id)
+                members.is_empty() || members.contains_key(id) || *id == self.me
             });
             self.edge.set_nodes(self.me, nodes);
             Ok(Progress::Done)
@@ -201,8 +201,8 @@ fn node_map(members: &MemberList, me: NodeId) -> NodeMap {
     }
 }
 
-/// Adds the `previous` nodes that gossip no longer knows. Removes unreachable nodes that are not members: their
-/// addresses may have a new owner, to whom clients would send tokens.
+/// Adds the `previous` nodes that gossip no longer knows. Removes the nodes that are not members, because clients
+/// would send them tokens: they may be stolen, or their addresses may have a new owner.
 fn keep_members(map: &mut NodeMap, previous: &NodeMap, is_member: impl Fn(&NodeId) -> bool) {
     for (id, it) in &previous.nodes {
         if map.nodes.get(id).is_none_or(|now| now.url.is_empty()) {
@@ -220,8 +220,7 @@ fn keep_members(map: &mut NodeMap, previous: &NodeMap, is_member: impl Fn(&NodeI
             );
         }
     }
-    map.nodes
-        .retain(|id, it| it.availability != Availability::Gone || is_member(id));
+    map.nodes.retain(|id, _| is_member(id));
 }
 
 /// Returns the word for the source of a node's address in gossip.
@@ -308,6 +307,18 @@ mod tests {
         let nodes = [2, 3].map(|id| (NodeId(id), node.clone())).into();
         let mut map = NodeMap::default();
         keep_members(&mut map, &NodeMap { nodes }, |id| id.0 == 2);
+        assert_eq!(Vec::from_iter(map.nodes), [(NodeId(2), node)]);
+    }
+
+    #[test]
+    fn a_removed_node_is_forgotten_while_it_still_runs() {
+        let node = EdgeNode {
+            availability: Availability::Serving,
+            ..EdgeNode::unreachable("https://a".into(), UrlSource::Advertised, "a".into())
+        };
+        let nodes = [2, 3].map(|id| (NodeId(id), node.clone())).into();
+        let mut map = NodeMap { nodes };
+        keep_members(&mut map, &NodeMap::default(), |id| id.0 == 2);
         assert_eq!(Vec::from_iter(map.nodes), [(NodeId(2), node)]);
     }
 

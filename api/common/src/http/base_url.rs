@@ -9,6 +9,9 @@ use http::uri::{Authority, Uri};
 use crate::http::address::Origin;
 use crate::http::forwarded;
 
+/// The longest name in the DNS with a final dot, and a port. Response headers repeat the authority.
+const AUTHORITY_BYTES_MAX: usize = 254 + ":65535".len();
+
 /// A URL's scheme, authority and optional path prefix, without a trailing slash. Nothing in it
 /// needs an escape in JSON.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -100,7 +103,8 @@ fn is_plain(authority: &Authority) -> bool {
     let is_host = host
         .bytes()
         .all(|byte| byte.is_ascii_alphanumeric() || b".-_:[]".contains(&byte));
-    is_host && !host.is_empty() && !authority.as_str().contains('@')
+    let text = authority.as_str();
+    is_host && !host.is_empty() && !text.contains('@') && text.len() <= AUTHORITY_BYTES_MAX
 }
 
 #[cfg(test)]
