@@ -9,6 +9,24 @@ use quinn::Connection;
 
 use crate::socket;
 
+/// Returns the address to advertise: the `configured` one, or else `bound`, whose port also replaces a port of 0.
+///
+/// # Errors
+/// That address, if it names no host.
+pub(crate) fn advertised(
+    bound: SocketAddr,
+    configured: Option<SocketAddr>,
+) -> Result<SocketAddr, SocketAddr> {
+    let mut address = configured.unwrap_or(bound);
+    if address.ip().is_unspecified() {
+        return Err(address);
+    }
+    if address.port() == 0 {
+        address.set_port(bound.port());
+    }
+    Ok(address)
+}
+
 /// Returns the address that the membership records for a node which cannot be dialled at `advertised`. It has port 0.
 #[must_use]
 pub fn outbound_only(advertised: SocketAddr) -> SocketAddr {

@@ -17,7 +17,7 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::{Instant, timeout};
 
 use crate::access::Access;
-use crate::address::is_outbound_only;
+use crate::address::{advertised, is_outbound_only};
 use crate::close_codes;
 use crate::connection::PeerConnection;
 use crate::connection_pool::{ConnectionPool, PoolEntry};
@@ -128,7 +128,7 @@ impl Endpoint {
         };
         let socket = socket::udp(options.listen).map_err(socket_error)?;
         let bound = socket.local_addr().map_err(socket_error)?;
-        let address = advertised(bound, options.advertise)?;
+        let address = advertised(bound, options.advertise).map_err(BindError::NoAdvertise)?;
         let socket = Arc::new(QuicSocket::new(socket).map_err(socket_error)?);
         let endpoint = quinn::Endpoint::new_with_abstract_socket(
             configs.endpoint,
@@ -484,18 +484,4 @@ impl EndpointState {
 async fn post(entry: &Arc<PoolEntry>, body: Bytes) -> Result<(), String> {
     let connection = entry.connection(Instant::now() + MESSAGE_TIME).await?;
     connection.message(body).await
-}
-
-fn advertised(bound: SocketAddr, advertise: Option<SocketAddr>) -> Result<SocketAddr, BindError> {
-    match advertise {
-        Some(address) if address.ip().is_unspecified() => Err(BindError::NoAdvertise(address)),
-        Some(mut address) => {
-            if address.port() == 0 {
-                address.set_port(bound.port());
-            }
-            Ok(address)
-        }
-        None if bound.ip().is_unspecified() => Err(BindError::NoAdvertise(bound)),
-        None => Ok(bound),
-    }
 }
