@@ -17,7 +17,15 @@ import { PHONE, openBrowser } from "../../app/people.mjs";
 
 const text = (value) => ({ type: "string", default: value });
 const { values: args } = parseArgs({
-  options: { yin: text(), before: text(), browser: text(), dir: text(), only: text(""), visits: text("3"), keep: { type: "boolean" } },
+  options: {
+    yin: text(),
+    before: text(),
+    browser: text(),
+    dir: text(),
+    only: text(""),
+    visits: text("3"),
+    keep: { type: "boolean" },
+  },
 });
 const dir = resolve(args.dir, "crowd");
 /** That of each node. */
@@ -41,7 +49,10 @@ const CASES = {
 };
 const sum = (numbers) => numbers.reduce((all, it) => all + it, 0);
 
-const builds = [["before", args.before], ["now", args.yin]].filter(([, yin]) => yin);
+const builds = [
+  ["before", args.before],
+  ["now", args.yin],
+].filter(([, yin]) => yin);
 await publish(resolve(builds[0][1]));
 const sites = [];
 for (const [name, yin] of builds) sites.push(await start(name, resolve(yin)));
@@ -102,7 +113,9 @@ async function visit(site, { calm, isJoining, isEmpty, ownMbits }) {
   if (!isJoining) await addIdleNodes(site);
   const context = await browser.newContext(PHONE);
   const page = await context.newPage();
-  page.on("pageerror", (error) => { throw error; });
+  page.on("pageerror", (error) => {
+    throw error;
+  });
   page.on("request", (request) => {
     if (request.isNavigationRequest()) seen.reloads += 1;
     if (request.url().includes("/media/video/") && request.url().includes(".mp4")) seen.lastUrl = request.url();
@@ -161,8 +174,17 @@ function report(name, build, visits) {
   const played = (samples) => sum(samples.map((it) => it.step));
   const height = (samples) => sum(samples.map((it) => it.step * it.height)) / played(samples);
   const all = visits.flatMap((it) => it.samples);
-  printRow(name, build, height(all), visits.map((it) => height(it.samples).toFixed()).join(", "),
+  printRow(
+    name,
+    build,
+    height(all),
+    visits.map((it) => height(it.samples).toFixed()).join(", "),
     (sum(visits.map((it) => it.seconds)) - played(all)) / visits.length,
-    `${visits.filter((it) => it.hasMoved).length} of ${visits.length}`, `${sum(visits.map((it) => it.reloads))}`,
-    `${quantile(visits.flatMap((it) => it.loads), 0.5)}`);
+    `${visits.filter((it) => it.hasMoved).length} of ${visits.length}`,
+    `${sum(visits.map((it) => it.reloads))}`,
+    `${quantile(
+      visits.flatMap((it) => it.loads),
+      0.5,
+    )}`,
+  );
 }
