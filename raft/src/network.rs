@@ -169,6 +169,16 @@ impl Peer {
         (!pacing::admit_heartbeat(&core, self.peer.0)).then(|| core.heartbeat() / 2)
     }
 
+    /// Returns whether `request` has only a commit index, for a learner that lacks committed entries. openraft would
+    /// wait for its response before it sends those, after each step of finding the end of the learner's log.
+    fn delays_catching_up(&self, request: &AppendEntriesRequest<Types>) -> bool {
+        let is_learner = |core: Arc<Core>| pacing::is_learner(&core, self.peer.0);
+        !self.is_heartbeat
+            && request.entries.is_empty()
+            && request.prev_log_id < request.leader_commit
+            && self.core.upgrade().is_some_and(is_learner)
+    }
+
     /// Returns whether another append may start while `in_flight` are in progress.
     fn has_capacity(&self, in_flight: usize) -> bool {
         let is_far = |core: Arc<Core>| core.is_far(self.peer.0);
@@ -203,6 +213,10 @@ impl Peer {
             return Err(RPCError::Network(NetworkError::from_string(
                 "heartbeats to learners are paced",
             )));
+        }
+        if self.delays_catching_up(&request) {
+            let reason = "the commit index follows with the entries that the learner lacks";
+            return Err(RPCError::Network(NetworkError::from_string(reason)));
         }
         let previous = request.prev_log_id;
         let last = last_of(&request);

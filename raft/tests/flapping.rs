@@ -193,3 +193,34 @@ async fn slow_equally_bad_links_cause_no_election() {
         assert_eq!(count, 0, "{round_trip_ms} ms, {link:?}");
     }
 }
+
+/// The learner lacks entries of the old leader, and the voters keep committing.
+#[tokio::test(start_paused = true)]
+async fn a_far_learner_catches_up_with_a_new_leader_within_a_few_round_trips() {
+    let mut cluster = spread(3, WAN, 40).await;
+    cluster.join(4).await;
+    set_round_trips(&cluster, 4, LEARNER_ROUND_TRIP_MS);
+    sleep(Duration::from_secs(2)).await;
+    cluster.hub.cut(PeerId(1), PeerId(4));
+    for _ in 0..30 {
+        cluster.send_message(2, "missed").await.unwrap();
+    }
+    for other in [2, 3] {
+        cluster.hub.cut(PeerId(1), PeerId(other));
+    }
+    let is_replaced = |it: &crate::interface::Status| it.leader.is_some_and(|it| it.0 != 1);
+    until("another leader", &cluster.node(2).replica, is_replaced).await;
+    let began = Instant::now();
+    let near_writes = async {
+        for _ in 0..200 {
+            cluster.send_message(2, "near").await.unwrap();
+        }
+    };
+    tokio::select! {
+        () = near_writes => panic!("the learner did not write"),
+        written = cluster.send_message(4, "from afar") => drop(written.unwrap()),
+    }
+    let round_trips = began.elapsed().as_secs_f64() * 1_000.0 / LEARNER_ROUND_TRIP_MS as f64;
+    println!("{round_trips:.1} round trips");
+    assert!(round_trips < 4.5, "{round_trips}");
+}
