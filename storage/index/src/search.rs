@@ -463,7 +463,7 @@ fn recency(id: VideoId, record: &record::Video) -> u64 {
 }
 
 /// Returns whether guests see no video of `author`.
-fn is_hidden(view: &impl View, author: UserId) -> Result<bool, Fault> {
+pub(crate) fn is_hidden(view: &impl View, author: UserId) -> Result<bool, Fault> {
     Ok(!is_public(
         &Access::default(),
         &visibility::standing(view, author)?,

@@ -4,13 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use harness::rng::Rng;
 use index::feed::{Description, FeedIndex, Reason, Request, Uncounted, VideoSet, Viewer};
 use index::{Coverage, Index as _};
+use model::account::registration::Register;
+use model::account::token::TokenHash;
 use model::cluster::setting::{ChangeSettings, SettingEdit};
 use model::engine::command::{Command, Operation, RequestId};
 use model::engine::event::Event;
 use model::engine::memory::Memory;
 use model::engine::sweep::Sweep;
 use model::id::{UserId, VideoId};
+use model::privacy::SetPrivacy;
 use model::time::{self, Timestamp};
+use model::video::Publish;
 use model::video::viewing::{self, CountViews, Group, RecordViews, Signal};
 
 const SIGNALS: [Signal; 5] = [
@@ -36,11 +40,20 @@ fn set(name: &str, value: &str) -> Operation {
 
 /// Applies `operation` at `time_ms`, which no other one may have.
 fn apply(state: &mut Memory, time_ms: u64, operation: Operation) -> Vec<Event> {
+    apply_as(state, time_ms, None, operation)
+}
+
+fn apply_as(
+    state: &mut Memory,
+    time_ms: u64,
+    actor: Option<TokenHash>,
+    operation: Operation,
+) -> Vec<Event> {
     let command = Command {
         request: RequestId(u128::from(time_ms).to_be_bytes()),
         issued: time::request_time(state).expect("memory can be read"),
         stamp: Timestamp(time_ms),
-        actor: None,
+        actor,
         operation,
     };
     let outcome = model::engine::apply::apply(state, command).expect("memory can be read");
@@ -266,6 +279,37 @@ fn page(index: &FeedIndex, viewer: Option<&Viewer>, seed: u64) -> Vec<(u64, Reas
     });
     assert!(ranked.len() < 500);
     ranked[..limit].iter().map(|it| (it.0.0, it.1)).collect()
+}
+
+#[test]
+fn a_private_authors_videos_are_no_candidates_until_the_account_is_public_again() {
+    let mut state = latest_state();
+    let token = TokenHash([1; 32]);
+    let register = Register::new("anna".to_owned(), "$h".to_owned(), token);
+    apply(&mut state, 1_000, register.into());
+    for number in 1..=3 {
+        let mut publish = Publish::default();
+        publish.video.key = format!("v{number}");
+        publish.cover.key = format!("c{number}");
+        apply_as(&mut state, 1_000 + number, Some(token), publish.into());
+    }
+    let mut index = FeedIndex::build(&state, Coverage::FULL).unwrap();
+    for (time_ms, is_private, candidates) in [(2_000, true, 0), (3_000, false, 3)] {
+        let privacy = SetPrivacy {
+            is_private: Some(is_private),
+            ..SetPrivacy::default()
+        };
+        let events = apply_as(&mut state, time_ms, Some(token), privacy.into());
+        index.update(&state, &events).unwrap();
+        let ranked = index.recommend(Request {
+            viewer: None,
+            skip: &VideoSet::new(),
+            shown: &[],
+            limit: 10,
+            seed: 1,
+        });
+        assert_eq!(ranked.len(), candidates);
+    }
 }
 
 #[test]

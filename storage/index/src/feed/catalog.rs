@@ -187,6 +187,15 @@ impl Catalog {
         });
     }
 
+    /// Removes a video from all lists, if it is indexed.
+    pub(super) fn unlist(&mut self, id: VideoId) {
+        if let Some(slot) = self.find(id) {
+            self.set_position(slot, None);
+            self.set_tags(slot, SmallVec::new());
+            self[slot].is_listed = false;
+        }
+    }
+
     /// Edits the outcomes or the class of a video. The lists follow with [`Self::sort_changed`].
     pub(super) fn change(&mut self, slot: u32, edit: impl FnOnce(&mut Video)) {
         let video = &mut self.videos[slot as usize];

@@ -123,9 +123,7 @@ impl FeedIndex {
             }
             Event::StandingChanged { user, old, new } => {
                 if (old.state, old.privacy.is_private) != (new.state, new.privacy.is_private) {
-                    for entry in view.list::<key::PublishedBy>(user, None) {
-                        self.read_video(view, entry?.0.video.0)?;
-                    }
+                    self.read_videos_of(view, user)?;
                 }
                 match self.users.contains_key(&user) {
                     true => self.read_standing(view, user),
@@ -139,6 +137,19 @@ impl FeedIndex {
     fn raise_newest(&mut self, author: UserId, position: u64, video: VideoId) {
         let newest = self.newest.entry(author).or_insert((position, video));
         *newest = (position, video).max(*newest);
+    }
+
+    /// Updates the indexed videos of an author whose standing has changed. Hiding them reads none.
+    fn read_videos_of(&mut self, view: &impl View, author: UserId) -> Result<(), Fault> {
+        let is_hidden = search::is_hidden(view, author)?;
+        for entry in view.list::<key::PublishedBy>(author, None) {
+            let video = entry?.0.video.0;
+            match is_hidden {
+                true => self.catalog.unlist(video),
+                false => self.read_video(view, video)?,
+            }
+        }
+        Ok(())
     }
 
     /// Updates a video if it is indexed.
