@@ -187,7 +187,7 @@ fn is_unread(view: &impl View, user: UserId, peer: UserId, id: MessageId) -> Res
     if peer.is_group() {
         return Ok(conversation::read_mark(view, user, peer)?.is_none_or(|read| read < id));
     }
-    let Some(unread) = view.read(&key::UnreadFrom { user, peer })? else {
+    let Some(unread) = conversation::unread_from(view, user, peer)? else {
         return Ok(false);
     };
     let first = view.read(&ConversationId::of(user, peer).message(unread.first))?;
