@@ -3,7 +3,7 @@
 import { cutOffNodes } from "./outage.js";
 import { currentNode, failOverTo, nearerNode, nodes, request } from "./server.js";
 
-/** Another node must be nearer by so much, and by a quarter, to be worth a change. */
+/** Another node must be nearer by so much, by a quarter, and by the jitter of the own link, to be worth a change. */
 export const MARGIN_MS = 20;
 /** The first request to a node also opens the connection, so it does not count. */
 const PROBES = 4;
@@ -42,6 +42,7 @@ export async function nearestAt(node, limit, among = []) {
 /** Measures the ways to the nodes that the cluster calls the nearest, and changes to one that is clearly nearer. */
 async function lookForNearest() {
   if (nodes.length < 2) return;
+  const isFirst = lookedAt === -Infinity;
   lookedAt = performance.now();
   // The policy of this page forbids all others.
   const among = nodes.filter((node) => !cutOffNodes.has(node) && !(lookedAt - leftAt.get(node) < AVOID_MS));
@@ -49,6 +50,8 @@ async function lookForNearest() {
   const known = reply.nodes.map(({ url }) => `${url}/`).filter((url) => among.includes(url));
   const current = currentNode.value;
   const ways = await Promise.all([...new Set([current, ...known])].map(measure));
+  // On a slow link, the probes of the current node wait behind its video. The requests before that video did not.
+  if (isFirst && ways[0].time < Infinity) ways[0].time = Math.min(ways[0].time, shortestResponse(current));
   const measured = ways.filter(({ time }) => time < Infinity).sort((one, other) => one.time - other.time);
   if (measured.length === 0) return;
   // After a failure, the next one is asked.
@@ -58,7 +61,7 @@ async function lookForNearest() {
   // Of those that are about as near, the cluster lists the ones with room first.
   const near = measured.filter(({ time }) => time < measured[0].time + MARGIN_MS);
   const nearest = known.map((node) => near.find((way) => way.node === node)).find(Boolean) ?? near[0];
-  const isNearer = here - nearest.time >= Math.max(MARGIN_MS, here / 4);
+  const isNearer = here - nearest.time >= Math.max(MARGIN_MS, here / 4, Math.min(ways[0].jitter, nearest.jitter));
   if (isNearer && currentNode.value === current) {
     if (here === Infinity) failOverTo(nearest.node);
     else currentNode.value = nearest.node;
@@ -67,23 +70,32 @@ async function lookForNearest() {
   await fetch(`${currentNode.value}edge/probe`, { method: "POST", body: JSON.stringify(times) });
 }
 
-/** Returns the shortest time that a node took to respond; `Infinity` if it did not. */
+/** Returns the shortest time that `node` took to begin a response of the API since the page was loaded. */
+function shortestResponse(node) {
+  const entries = /** @type {PerformanceResourceTiming[]} */ (performance.getEntriesByType("resource"));
+  const sent = entries.filter((it) => it.name.startsWith(`${node}v1/`) && it.transferSize > 0 && it.responseStart > 0);
+  return Math.min(...sent.map((it) => it.responseStart - it.requestStart));
+}
+
+/** Returns the shortest time that a node took to respond, or `Infinity` if it did not, and how much the times varied. */
 async function measure(node) {
-  let time = Infinity;
+  const failed = { node, id: null, time: Infinity, jitter: 0 };
+  const times = [];
   let id = null;
   try {
     const signal = AbortSignal.timeout(TIMEOUT_MS);
     for (let probe = 0; probe < PROBES; probe += 1) {
       const began = performance.now();
       const response = await fetch(`${node}edge/probe`, { cache: "no-store", signal });
-      if (response.status !== 204) return { node, time: Infinity };
-      if (probe > 0) time = Math.min(time, performance.now() - began);
+      if (response.status !== 204) return failed;
+      if (probe > 0) times.push(performance.now() - began);
       id = response.headers.get("X-Yin-Node");
     }
   } catch {
-    return { node, time: Infinity };
+    return failed;
   }
-  return { node, id, time };
+  const time = Math.min(...times);
+  return { node, id, time, jitter: Math.max(...times) - time };
 }
 
 /** Without a response, the app stays where it is. */

@@ -1,0 +1,37 @@
+// The first measurement of latencies: when it moves the viewer. The page names the nodes a, b and c.
+import { strict as assert } from "node:assert";
+import { test } from "node:test";
+
+import { NODES, delay, elapse, load, loadAgain, reply, serve } from "./browser.mjs";
+
+const app = await load("lib/server");
+const [A, B] = NODES;
+
+/** Returns the node that a new page ends at. Its first request took `earlierMs`; the probes take the times in `probes`. */
+async function choose(earlierMs, probes) {
+  const entry = { name: `${A}v1/feeds/latest`, transferSize: 900, requestStart: 1, responseStart: 1 + earlierMs };
+  const cached = { ...entry, transferSize: 0, responseStart: 2 };
+  performance.getEntriesByType = () => [entry, cached];
+  app.currentNode.value = A;
+  serve(async ({ node, method, path }) => {
+    if (path === "edge/nearest") return reply(200, { nodes: [A, B].map((url) => ({ url: url.slice(0, -1) })) });
+    if (method === "GET") await delay(probes[node].shift());
+    return reply(204);
+  });
+  await loadAgain("lib/nearest");
+  await elapse(5_000);
+  assert.deepEqual(Object.values(probes).flat(), []);
+  return app.currentNode.value;
+}
+
+test("a viewer moves to a node that is clearly nearer", async () => {
+  assert.equal(await choose(100, { [A]: [100, 100, 300, 100], [B]: [20, 20, 22, 20] }), B);
+});
+
+test("a viewer stays if the probes only wait behind their own video", async () => {
+  assert.equal(await choose(25, { [A]: [100, 100, 100, 100], [B]: [20, 20, 20, 20] }), A);
+});
+
+test("a viewer stays if all times vary by more than the nodes differ", async () => {
+  assert.equal(await choose(100, { [A]: [100, 70, 170, 120], [B]: [20, 40, 130, 90] }), A);
+});
