@@ -9,10 +9,12 @@ use model::account::token::TokenHash;
 use model::cluster::setting::{ChangeSettings, SettingEdit};
 use model::engine::command::{Command, Operation, RequestId};
 use model::engine::event::Event;
+use model::engine::key::{self, Key as _};
 use model::engine::memory::Memory;
 use model::engine::sweep::Sweep;
 use model::id::{UserId, VideoId};
 use model::privacy::SetPrivacy;
+use model::privacy::deletion::DeleteVideo;
 use model::time::{self, Timestamp};
 use model::video::Publish;
 use model::video::viewing::{self, CountViews, Group, RecordViews, Signal};
@@ -294,13 +296,28 @@ fn a_private_authors_videos_are_no_candidates_until_the_account_is_public_again(
         apply_as(&mut state, 1_000 + number, Some(token), publish.into());
     }
     let mut index = FeedIndex::build(&state, Coverage::FULL).unwrap();
-    for (time_ms, is_private, candidates) in [(2_000, true, 0), (3_000, false, 3)] {
-        let privacy = SetPrivacy {
-            is_private: Some(is_private),
-            ..SetPrivacy::default()
-        };
-        let events = apply_as(&mut state, time_ms, Some(token), privacy.into());
-        index.update(&state, &events).unwrap();
+    let videos = Vec::from_iter(model::video::records(&state, VideoId(0)).map(|it| it.unwrap().0));
+    let privacy = |it| SetPrivacy {
+        is_private: Some(it),
+        ..SetPrivacy::default()
+    };
+    let steps: [(Operation, usize); 5] = [
+        (privacy(true).into(), 0),
+        (privacy(false).into(), 3),
+        (privacy(true).into(), 0),
+        (DeleteVideo { video: videos[0] }.into(), 0),
+        (privacy(false).into(), 2),
+    ];
+    for (time_ms, (operation, candidates)) in (2_000..).zip(steps) {
+        let is_privacy = matches!(operation, Operation::SetPrivacy(_));
+        let events = apply_as(&mut state, time_ms, Some(token), operation);
+        // A change of privacy must not need the videos' records.
+        let mut shown = state.clone();
+        let keys = videos
+            .iter()
+            .map(|&video| key::VideoById { video }.encode());
+        shown.commit(keys.filter(|_| is_privacy).map(|it| (it, None)).collect());
+        index.update(&shown, &events).unwrap();
         let ranked = index.recommend(Request {
             viewer: None,
             skip: &VideoSet::new(),

@@ -2,7 +2,7 @@
 //!
 //! A video's position in the lists is updated after each of its impressions, and in rotation, because its age and the
 //! site's rates change too. Positions only select candidates: a page computes their scores again.
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::{Index, IndexMut};
 
 use hashbrown::HashMap;
@@ -77,6 +77,8 @@ pub(super) struct Catalog {
     /// The number has a video's grade above its id.
     lists: BTreeSet<(List, u64)>,
     tag_sizes: HashMap<List, u32>,
+    /// The hashtags of the videos that are unlisted only because their author is hidden, by author and slot.
+    withheld: BTreeMap<(UserId, u32), SmallVec<List, 3>>,
     rates: Rates,
     changed: Vec<u32>,
     rotation: usize,
@@ -175,7 +177,7 @@ impl Catalog {
 
     pub(super) fn describe(&mut self, id: VideoId, new: &Description<'_>) {
         let slot = self.slot(id);
-        self.set_position(slot, None);
+        self.unlist(slot);
         let tags = new.tags.iter().take(TAGS_MAX).map(|it| List::tag(it));
         self.set_tags(slot, tags.collect());
         self.now = self.now.max(new.published);
@@ -187,12 +189,27 @@ impl Catalog {
         });
     }
 
-    /// Removes a video from all lists, if it is indexed.
-    pub(super) fn unlist(&mut self, id: VideoId) {
-        if let Some(slot) = self.find(id) {
-            self.set_position(slot, None);
-            self.set_tags(slot, SmallVec::new());
-            self[slot].is_listed = false;
+    /// Unlists a video until [`Self::set_hidden`] shows its author again.
+    pub(super) fn withhold(&mut self, id: VideoId) {
+        if let Some(slot) = self.find(id).filter(|it| self[*it].is_listed) {
+            let tags = self.unlist(slot);
+            self.withheld.insert((self[slot].author, slot), tags);
+        }
+    }
+
+    /// Withholds the videos of an author, or lists them again.
+    pub(super) fn set_hidden(&mut self, author: UserId, is_hidden: bool) {
+        if is_hidden {
+            self.sort_changed();
+            for id in Vec::from_iter(self.list(List::author(author))) {
+                self.withhold(id);
+            }
+            return;
+        }
+        let own = (author, 0)..=(author, u32::MAX);
+        for ((_, slot), tags) in Vec::from_iter(self.withheld.extract_if(own, |_, _| true)) {
+            self.set_tags(slot, tags);
+            self.change(slot, |video| video.is_listed = true);
         }
     }
 
@@ -237,8 +254,7 @@ impl Catalog {
         let video = &self[slot];
         let id = video.id;
         if !video.is_used && !video.is_newest && self.find(id) == Some(slot) {
-            self.set_position(slot, None);
-            self.set_tags(slot, SmallVec::new());
+            self.unlist(slot);
             self[slot] = Video::new(id);
             self.slots.remove(&id);
             self.free_slots.push(slot);
@@ -256,17 +272,28 @@ impl Catalog {
         })
     }
 
+    /// Removes a video from all lists, and returns its hashtags.
+    fn unlist(&mut self, slot: u32) -> SmallVec<List, 3> {
+        self.set_position(slot, None);
+        self.withheld.remove(&(self[slot].author, slot));
+        self[slot].is_listed = false;
+        let tags = std::mem::take(&mut self[slot].tags);
+        for tag in &tags {
+            if let Some(size @ 2..) = self.tag_sizes.remove(tag) {
+                self.tag_sizes.insert(*tag, size - 1);
+            }
+        }
+        tags
+    }
+
+    /// The video must have none.
     fn set_tags(&mut self, slot: u32, mut tags: SmallVec<List, 3>) {
         tags.sort_unstable();
         tags.dedup();
         for tag in &tags {
             *self.tag_sizes.entry(*tag).or_default() += 1;
         }
-        for tag in std::mem::replace(&mut self[slot].tags, tags) {
-            if let Some(size @ 2..) = self.tag_sizes.remove(&tag) {
-                self.tag_sizes.insert(tag, size - 1);
-            }
-        }
+        self[slot].tags = tags;
     }
 
     fn sort(&mut self, slot: u32) {

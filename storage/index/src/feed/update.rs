@@ -8,7 +8,7 @@ use model::engine::record;
 use model::engine::view::View;
 use model::error::Fault;
 use model::id::{SLOT_BITS, UserId, VideoId};
-use model::privacy::visibility::{self, Context, Labels, UserState, Viewpoint};
+use model::privacy::visibility::{Standing, UserState};
 use model::social::marks;
 use model::time::{self, Timestamp};
 use model::video::media::Status;
@@ -123,7 +123,8 @@ impl FeedIndex {
             }
             Event::StandingChanged { user, old, new } => {
                 if (old.state, old.privacy.is_private) != (new.state, new.privacy.is_private) {
-                    self.read_videos_of(view, user)?;
+                    self.catalog
+                        .set_hidden(user, search::is_hidden(view, user)?);
                 }
                 match self.users.contains_key(&user) {
                     true => self.read_standing(view, user),
@@ -137,19 +138,6 @@ impl FeedIndex {
     fn raise_newest(&mut self, author: UserId, position: u64, video: VideoId) {
         let newest = self.newest.entry(author).or_insert((position, video));
         *newest = (position, video).max(*newest);
-    }
-
-    /// Updates the indexed videos of an author whose standing has changed. Hiding them reads none.
-    fn read_videos_of(&mut self, view: &impl View, author: UserId) -> Result<(), Fault> {
-        let is_hidden = search::is_hidden(view, author)?;
-        for entry in view.list::<key::PublishedBy>(author, None) {
-            let video = entry?.0.video.0;
-            match is_hidden {
-                true => self.catalog.unlist(video),
-                false => self.read_video(view, video)?,
-            }
-        }
-        Ok(())
     }
 
     /// Updates a video if it is indexed.
@@ -168,11 +156,9 @@ impl FeedIndex {
         video: VideoId,
         record: &record::Video,
     ) -> Result<(), Fault> {
-        let author = visibility::standing(view, record.author)?;
         let media = record.media.as_ref();
-        let context = Context::Feed(Labels::default());
         // A video that nobody can see would never end its trial.
-        let is_listed = Viewpoint::default().sees_video(&record.access, &author, context)
+        let is_listed = search::is_public(&record.access, &Standing::default())
             && media.is_none_or(|it| it.status == Status::Ready);
         let text = details::get(view, video)?.description;
         let tags = is_listed.then(|| search::video_tags(&record.title, &text));
@@ -189,6 +175,9 @@ impl FeedIndex {
             is_listed,
         };
         self.catalog.describe(video, &description);
+        if search::is_hidden(view, record.author)? {
+            self.catalog.withhold(video);
+        }
         Ok(())
     }
 
