@@ -40,7 +40,7 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         audit.expect_that(&key, &key::VideoById { video }, "a video", |_| true)?;
     }
     for entry in audit.view.list((), None) {
-        let (key @ key::QueuedApproval { user }, ()) = entry?;
+        let (key @ key::QueuedApproval { user }, _) = entry?;
         audit.expect_that(&key, &key::UserById { user }, "a user", |_| true)?;
     }
     for entry in audit.view.list::<key::FollowRequest>((), None) {

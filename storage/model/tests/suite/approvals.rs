@@ -7,7 +7,7 @@ use model::id::{UserId, VideoId};
 use model::privacy::SetPrivacy;
 use model::privacy::deletion::ForceDelete;
 use model::social::relation::approval::{self, ApproveRequests, STEP_MAX};
-use model::social::relation::{self, Follow, REQUESTS_COUNTED_MAX};
+use model::social::relation::{self, Follow, REQUESTS_COUNTED_MAX, Unfollow};
 
 use crate::world::World;
 
@@ -15,7 +15,7 @@ const STEP: u64 = STEP_MAX as u64;
 
 /// Adds a queued approval and a known link, without the many users and the video that would cause them.
 pub(crate) fn add_data(world: &mut World, user: UserId, video: VideoId) {
-    let queued = (key::QueuedApproval { user }.encode(), Some(().encode()));
+    let queued = (key::QueuedApproval { user }.encode(), Some(user.encode()));
     let link = (
         key::KnownLink { user, video }.encode(),
         Some(7_u64.encode()),
@@ -82,6 +82,18 @@ fn nobody_is_accepted_once_the_account_is_private_again() {
     set_private(&mut world, true);
     world.run("", ApproveRequests {}.into());
     assert_eq!(progress(&world, ann), (STEP, STEP + 3, false));
+}
+
+#[test]
+fn going_public_again_also_accepts_a_request_from_before_the_last_step() {
+    let (mut world, ann, _) = start(level::LATEST);
+    set_private(&mut world, false);
+    set_private(&mut world, true);
+    world.run("fan0", Unfollow { user: ann }.into());
+    world.run("fan0", Follow { user: ann }.into());
+    set_private(&mut world, false);
+    world.run("", ApproveRequests {}.into());
+    assert_eq!(progress(&world, ann), (2 * STEP + 3, 0, false));
 }
 
 #[test]

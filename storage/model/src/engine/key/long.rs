@@ -93,8 +93,8 @@ keys! {
     0xfe5b QueuedRemixReview { source: VideoId, source_author: UserId, author: UserId } => Vec<u8> [Custom, Temporary, Bookkeeping];
     /// The secret of the link with which the user has liked, commented on or bookmarked an unlisted video.
     0xfe5c KnownLink { user: UserId, video: VideoId } => u64 [User, File("unlisted.json"), Undone];
-    /// An account that has become public, and whose follow requests are not all accepted yet.
-    0xfe5d QueuedApproval { user: UserId } => () [Custom, Temporary, Bookkeeping];
+    /// An account that has become public, and the first of its follow requests that is not accepted yet.
+    0xfe5d QueuedApproval { user: UserId } => UserId [Custom, Temporary, Bookkeeping];
     /// A job for a popular video has finished. The value is the rendition that its result has replaced.
     0xfe5e Optimized { video: VideoId, task: Task } => Option<Rendition> [Custom, Temporary, Bookkeeping];
     /// The time in milliseconds of the frame that the author has chosen for the present cover.

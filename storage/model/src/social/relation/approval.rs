@@ -24,9 +24,10 @@ pub fn is_due(view: &impl View) -> Result<bool, Fault> {
     Ok(next(view)?.is_some())
 }
 
-fn next(view: &impl View) -> Result<Option<UserId>, Fault> {
+/// Returns a queued account, and the follower with whom its next step begins.
+fn next(view: &impl View) -> Result<Option<(UserId, UserId)>, Fault> {
     let first = view.list::<key::QueuedApproval>((), None).next();
-    Ok(first.transpose()?.map(|(key, ())| key.user))
+    Ok(first.transpose()?.map(|(key, from)| (key.user, from)))
 }
 
 /// Turns a request into a follow, and notifies both users.
@@ -47,7 +48,13 @@ pub(super) fn accept(
 
 /// Accepts the first requests of `user`, whose account is public, and queues the others.
 pub(crate) fn begin(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
-    let listed = tx.db.list::<key::FollowRequest>(user, None);
+    step(tx, user, UserId(0))
+}
+
+/// Continues with the request of `from`. A scan from the start would step over the tombstones of all earlier steps.
+fn step(tx: &mut Transaction<'_, impl View>, user: UserId, from: UserId) -> Result<(), Fault> {
+    let from = key::FollowRequest::prefix((user, from));
+    let listed = tx.db.list_from::<key::FollowRequest>(user, from);
     let followers = listed.map(|entry| entry.map(|(key, _)| key.follower));
     let followers = followers
         .take(STEP_MAX + 1)
@@ -60,10 +67,10 @@ pub(crate) fn begin(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result
             accept(tx, follower, user)?;
         }
     }
-    if followers.len() <= STEP_MAX {
+    let Some(next) = followers.get(STEP_MAX) else {
         return cancel(tx, user);
-    }
-    tx.db.put(&key::QueuedApproval { user }, &());
+    };
+    tx.db.put(&key::QueuedApproval { user }, next);
     Ok(())
 }
 
@@ -77,7 +84,7 @@ pub(crate) fn upgrade(tx: &mut Transaction<'_, impl View>) -> Result<(), Fault> 
         };
         let user = request.followee;
         if !visibility::standing(&tx.db, user)?.privacy.is_private {
-            tx.db.put(&key::QueuedApproval { user }, &());
+            tx.db.put(&key::QueuedApproval { user }, &UserId(0));
         }
         from = key::FollowRequest::prefix(user.0 + 1);
     }
@@ -94,11 +101,11 @@ pub(crate) fn cancel(tx: &mut Transaction<'_, impl View>, user: UserId) -> Resul
 
 impl ApproveRequests {
     pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
-        if let Some(user) = next(&tx.db)? {
+        if let Some((user, from)) = next(&tx.db)? {
             let standing = visibility::standing(&tx.db, user)?;
             match standing.privacy.is_private || standing.state == UserState::Deleted {
                 true => cancel(tx, user)?,
-                false => begin(tx, user)?,
+                false => step(tx, user, from)?,
             }
         }
         Ok(Reply::Done)
