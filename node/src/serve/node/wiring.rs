@@ -190,7 +190,7 @@ impl RunningNode {
                 limit: 1_000,
             }),
             PublishScheduled::job(replica(), self.clock.clone()),
-            Box::new(Purger::new(replica(), Duration::from_secs(1), 200)),
+            Box::new(Purger::new(replica(), Duration::from_secs(1), 50)),
             Box::new(Approver { replica: replica() }),
             Box::new(RemixReviewer {
                 replica: replica(),
