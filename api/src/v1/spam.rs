@@ -153,16 +153,25 @@ pub(super) async fn list_accounts(call: V1Call) -> HandlerResult {
     let viewer = reader.viewer();
     let after = paging.after;
     let limit = paging.limit;
-    let is_for_admin = reader.is_admin()?;
+    let filter = AccountFilter {
+        invitation,
+        text: "",
+        is_for_admin: reader.is_admin()?,
+        role,
+    };
+    let searched = AccountFilter {
+        text: &text,
+        ..filter
+    };
+    let search = &call.app.search;
+    let shortlist = search.accounts(reader.position, searched, after).await;
     // A search may read many accounts.
     let list = move || {
         let filter = AccountFilter {
-            invitation,
             text: &text,
-            is_for_admin,
-            role,
+            ..filter
         };
-        spam::accounts(&view, viewer, filter, after, limit)
+        spam::accounts(&view, viewer, filter, shortlist, after, limit)
     };
     let page = runtime::run(&call.app.parts.blocking, list).await??;
     let items = page.items.into_iter().map(|it| Account::new(&call, it));

@@ -157,12 +157,10 @@ fn count(view: &SharedView) -> Result<Backlog, Fault> {
         .map(|task| queue(view, task, usize::MAX));
     let mut uncleaned_videos = 0;
     let mut uncleaned_ids = Vec::new();
-    for entry in video::records(view, VideoId(0)) {
-        let (id, record) = entry?;
-        if record.needs_cleaning() {
-            uncleaned_videos += 1;
-            uncleaned_ids.extend((uncleaned_videos <= 10).then_some(id.0));
-        }
+    for entry in video::media::uncleaned(view)? {
+        let id = entry?;
+        uncleaned_videos += 1;
+        uncleaned_ids.extend((uncleaned_videos <= 10).then_some(id.0));
     }
     let replaced = view
         .list::<key::ReplacedBlob>((), None)

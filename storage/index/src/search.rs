@@ -1,7 +1,8 @@
 //! Search for videos, users and hashtags.
 //!
-//! The index returns only what guests may see. Its results depend on the state alone, not on when it was built, so
+//! Except to moderators, the index returns only what guests may see. Its results depend on the state alone, not on when it was built, so
 //! all nodes with the same [`Coverage`] return the same ones.
+mod accounts;
 mod content;
 mod muted;
 mod query;
@@ -20,11 +21,13 @@ use model::engine::view::View;
 use model::error::Fault;
 use model::federation::remote;
 use model::id::{ID_MAX, SLOT_BITS, UserId, VideoId};
+use model::moderation::spam::{AccountFilter, Shortlist};
 use model::page::Page;
 use model::privacy::visibility::{self, Access, Context, Labels, Standing, Viewpoint};
 use model::video::media::Status;
 use model::video::{self, details};
 
+use self::accounts::Accounts;
 pub use self::muted::MutedWords;
 pub use self::query::Query;
 use self::table::{Hit, Kind, Table};
@@ -46,6 +49,7 @@ pub struct Search {
     /// See [`content::document`].
     contents: Ring,
     users: Ring,
+    accounts: Accounts,
     tags: Table,
     free_tags: Vec<usize>,
 }
@@ -123,6 +127,12 @@ impl Search {
         let Page { items, next } = hits;
         let items = items.iter().map(|(key, _)| UserId(key & ID_MAX)).collect();
         Page { items, next }
+    }
+
+    /// Narrows a moderator's search to the accounts that may pass `filter`. `after` is as for their list.
+    #[must_use]
+    pub fn accounts(&self, filter: AccountFilter<'_>, after: Option<u64>) -> Shortlist {
+        self.accounts.shortlist(filter, after.unwrap_or(u64::MAX))
     }
 
     /// Finds hashtags: an exact match first, then by their number of videos.
@@ -263,6 +273,7 @@ impl Search {
     fn refresh_user(&mut self, view: &impl View, user: UserId) -> Result<(), Fault> {
         if let Some(record) = view.read(&key::UserById { user })? {
             self.set_user(user, &record);
+            self.accounts.set(view, user, &record)?;
         }
         Ok(())
     }
@@ -297,6 +308,7 @@ impl Index for Search {
             videos: ring(Kind::Titles, capacity),
             contents: ring(Kind::Titles, coverage.contents()),
             users: ring(Kind::Names, capacity),
+            accounts: Accounts::build(view, capacity)?,
             tags: Table::new(Kind::Titles),
             free_tags: Vec::new(),
         };
@@ -350,9 +362,9 @@ impl Index for Search {
                 | Event::VideoEdited { video }
                 | Event::DetailsEdited { video }
                 | Event::VideoAccessChanged { video, .. } => self.refresh_video(view, video)?,
-                Event::UserRegistered { user } | Event::ProfileEdited { user } => {
-                    self.refresh_user(view, user)?;
-                }
+                Event::UserRegistered { user }
+                | Event::ProfileEdited { user }
+                | Event::IdentityLinked { user } => self.refresh_user(view, user)?,
                 Event::StandingChanged { user, old, new } => {
                     self.refresh_user(view, user)?;
                     if is_public(&Access::default(), &old) != is_public(&Access::default(), &new) {
@@ -470,6 +482,6 @@ pub(crate) fn is_hidden(view: &impl View, author: UserId) -> Result<bool, Fault>
     ))
 }
 
-fn is_public(video: &Access, author: &Standing) -> bool {
+pub(crate) fn is_public(video: &Access, author: &Standing) -> bool {
     Viewpoint::default().sees_video(video, author, Context::Feed(Labels::default()))
 }

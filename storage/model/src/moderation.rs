@@ -8,6 +8,7 @@ pub mod action;
 pub mod admin;
 pub mod bar;
 pub mod case;
+pub(crate) mod case_index;
 pub mod copies;
 mod decide;
 mod deleted;

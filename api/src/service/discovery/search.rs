@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use futures_util::future::BoxFuture;
 use index::search::{Query, Search, Tag};
 use model::id::{UserId, VideoId};
+use model::moderation::spam::{AccountFilter, Shortlist};
 use model::page::Page;
 use raft::position::Position;
 use serde::{Deserialize, Serialize};
@@ -91,6 +92,17 @@ impl Searcher {
         };
         let next = self.index.read(Position { epoch, index }, find).await?;
         Some(Candidates { next, ..found })
+    }
+
+    /// Returns what this node's index knows about a moderator's search, which is nothing during a build.
+    pub(crate) async fn accounts(
+        &self,
+        position: Position,
+        filter: AccountFilter<'_>,
+        after: Option<u64>,
+    ) -> Shortlist {
+        let found = self.index.read(position, |it| it.accounts(filter, after));
+        found.await.unwrap_or_default()
     }
 
     /// Returns `None` if no node's index is ready.

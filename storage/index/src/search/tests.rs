@@ -460,3 +460,98 @@ fn hiding_and_showing_an_author_reads_no_video() {
         assert_eq!(world.find("purring")[0].is_empty(), is_private);
     }
 }
+
+/// Returns 30 members, one of whom has a display name, and a 31st with an identity and the returned invitation.
+fn members() -> (World, Option<u64>) {
+    use model::account::CodeHash;
+    use model::account::methods::{ExternalIdentity, LinkIdentity};
+    use model::account::registration::CreateInvitation;
+    use model::cluster::setting::ChangeSettings;
+
+    let names = Vec::from_iter((0..30).map(|it| format!("Member{it}")));
+    let (mut world, _) = World::new(&Vec::from_iter(names.iter().map(|it| &it[..])), &[]);
+    let code = CodeHash([1; 32]);
+    let invitation = CreateInvitation {
+        code,
+        uses: 1,
+        lifetime_ms: 9_000,
+        note: String::new(),
+        is_operator: true,
+        follows: false,
+    };
+    world.run(None, invitation);
+    world.run(None, ChangeSettings::one("registration", "invite", 0));
+    let mut guest = Register::new("Straße".to_owned(), String::new(), TokenHash([99; 32]));
+    guest.invitation = Some(code);
+    let Reply::Registered { user } = world.run(None, guest) else {
+        panic!("not registered");
+    };
+    let invitation = world.state.read(&key::InvitedWith { user }).unwrap();
+    let identity = ExternalIdentity {
+        issuer: "https://id.example".to_owned(),
+        subject: "S-4711".to_owned(),
+    };
+    world.run(None, LinkIdentity { user, identity });
+    let edit = EditProfile {
+        display_name: Some("小貓咪".to_owned()),
+        bio: None,
+        avatar: None,
+    };
+    world.run(Some(3), edit);
+    (world, invitation.map(|it| it.id))
+}
+
+#[test]
+fn a_shortlist_leaves_out_most_accounts_but_none_that_a_moderator_would_find() {
+    use model::moderation::spam;
+
+    let (world, invitation) = members();
+    let state = &world.state;
+    let built = Search::build(state, Coverage::FULL).unwrap();
+    let newest = Accounts::build(state, 10).unwrap();
+    for (text, invitation, count) in [
+        ("", None, 31),
+        ("BER1", None, 11),
+        ("r29", None, 1),
+        ("asse", None, 1),
+        ("s-47", None, 1),
+        ("貓", None, 1),
+        ("nobody", None, 0),
+        ("", invitation, 1),
+    ] {
+        let filter = AccountFilter {
+            text,
+            invitation,
+            is_for_admin: true,
+            ..AccountFilter::default()
+        };
+        let list = |index: Option<&Accounts>, limit| {
+            let page = |after: Option<u64>| {
+                let shortlist = index.map(|it| it.shortlist(filter, after.unwrap_or(u64::MAX)));
+                spam::accounts(
+                    state,
+                    None,
+                    filter,
+                    shortlist.unwrap_or_default(),
+                    after,
+                    limit,
+                )
+                .unwrap()
+            };
+            let pages = std::iter::successors(Some(page(None)), |it| Some(page(Some(it.next?))));
+            Vec::from_iter(pages.take(99).flatten().map(|it| it.profile.id))
+        };
+        let expected = list(None, 99);
+        assert_eq!(expected.len(), count, "{text}");
+        for index in [&world.index.accounts, &built.accounts, &newest] {
+            assert_eq!(
+                [list(Some(index), 2), list(Some(index), 7)],
+                [&expected[..]; 2]
+            );
+        }
+        if count <= 1 && text != "貓" {
+            let Shortlist { start, users } = built.accounts(filter, None);
+            assert!(start == 1 && users.len() <= 2, "{text}: {start}, {users:?}");
+        }
+    }
+}

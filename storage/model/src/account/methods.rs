@@ -11,6 +11,7 @@ use crate::account::api_token::Scope;
 use crate::account::login::Challenge;
 use crate::account::{self, former_identity, provider, token};
 use crate::engine::command::Reply;
+use crate::engine::event::Event;
 use crate::engine::key;
 use crate::engine::read::Read;
 use crate::engine::transaction::{RuleResult, Transaction};
@@ -257,6 +258,7 @@ pub(crate) fn store(
             }
             tx.db.put(&identity.key(), &user);
             former_identity::remove(tx, identity.digest())?;
+            tx.emit(Event::IdentityLinked { user });
         }
     }
     if old == *methods {

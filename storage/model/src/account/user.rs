@@ -135,6 +135,9 @@ pub struct LoginAccount {
 /// table changes nothing.
 #[must_use]
 pub fn fold_name(name: &str) -> String {
+    if name.is_ascii() {
+        return name.to_ascii_lowercase();
+    }
     let composed: String = name.nfkc().collect();
     default_case_fold_str(&composed).nfkc().collect()
 }

@@ -124,6 +124,12 @@ pub fn known(view: &impl View, noun: OldNoun, old: &[u64]) -> Result<Vec<bool>, 
     Ok(found.iter().map(Option::is_some).collect())
 }
 
+/// Returns the newest video that was imported.
+pub(crate) fn last_video(view: &impl View) -> Result<Option<VideoId>, Fault> {
+    let mut imported = view.list::<key::Imported>(OldNoun::Video.number(), None);
+    imported.try_fold(None, |last, entry| Ok(last.max(Some(VideoId(entry?.1)))))
+}
+
 impl OldNoun {
     /// The number in the key. It must never change.
     pub(crate) const fn number(self) -> u64 {

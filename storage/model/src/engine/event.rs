@@ -16,6 +16,10 @@ pub enum Event {
     ProfileEdited {
         user: UserId,
     },
+    /// An external identity was linked to the account.
+    IdentityLinked {
+        user: UserId,
+    },
     /// The password was changed or reset, which has ended the user's other sessions.
     PasswordReplaced {
         user: UserId,

@@ -285,10 +285,13 @@ pub fn about_video(
         return Ok(Vec::new());
     };
     let listed = view.list_from::<key::ActionOn>(user, below::<key::ActionOn>(user, after));
-    let items = listed.map(|entry| get(view, entry?.0.action.0));
-    let is_other = |it: &ActionItem| it.action.target.subject != Subject::Video(video);
-    let items = items.filter(|item| !item.as_ref().is_ok_and(is_other));
-    items.take(limit).collect()
+    let items = listed.map(|entry| {
+        let action = entry?.0.action;
+        let subject = named(view, &key::ActionById { action })?.target.subject;
+        let is_about = subject == Subject::Video(video);
+        is_about.then(|| get(view, action.0)).transpose()
+    });
+    items.filter_map(Result::transpose).take(limit).collect()
 }
 
 /// Returns the actions that `user` is told about: latest first, after `after`. Do not show [`Action::by`].

@@ -3,7 +3,7 @@ use serde::{Deserialize, Serialize};
 
 use super::queue::Queue;
 use super::report::{Case, CaseStatus, Category};
-use super::{Subject, Target, first, named, role, set};
+use super::{Subject, Target, case_index, first, named, role, set};
 use crate::account::alert::Alert;
 use crate::account::profile;
 use crate::engine::key::{self};
@@ -175,7 +175,9 @@ pub(crate) fn store(
     case: u64,
     summary: &CaseSummary,
 ) -> Result<(), Fault> {
-    tx.db.put(&key::OpenCaseOf { user, case }, summary);
+    let key = key::OpenCaseOf { user, case };
+    case_index::update(tx, &key, summary)?;
+    tx.db.put(&key, summary);
     if summary.is_urgent() && !tx.db.has(&Queue::urgent_key(case))? {
         tx.db.put(&Queue::urgent_key(case), &());
         for member in role::holders(&tx.db, Role::Moderator)? {
@@ -200,7 +202,9 @@ pub(crate) fn close(
     tx.db.delete(&subject.open_case());
     tx.db.delete(&Queue::Reports.key(case));
     if tx.has_v0_10() {
-        tx.db.delete(&key::OpenCaseOf { user, case });
+        let key = key::OpenCaseOf { user, case };
+        case_index::update(tx, &key, &CaseSummary::default())?;
+        tx.db.delete(&key);
         set(tx, &Queue::urgent_key(case), false)?;
         release_avatars(tx, user)?;
     }

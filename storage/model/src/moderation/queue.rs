@@ -4,6 +4,7 @@ use std::hash::{Hash as _, Hasher};
 
 use super::action::{self, ActionItem};
 use super::case::{CaseSummary, Evidence};
+use super::case_index::{self, NOT_URGENT};
 use super::group::{self, ReportedGroup};
 use super::report::{Category, Report};
 use super::{Subject, Target, first, named, reversal, role};
@@ -25,10 +26,6 @@ pub const REPORTS_SHOWN_MAX: usize = 20;
 pub const EVIDENCE_SHOWN_MAX: usize = 200;
 /// A [`digest`] reads this many entries of each queue.
 const DIGESTED_MAX: usize = 200;
-/// After a filter has rejected this many cases, one scan of all summaries is cheaper than looking up each case.
-const MISSES_MAX: usize = 64;
-/// Added to the sort key of an entry that is not urgent.
-const NOT_URGENT: u64 = 1 << 62;
 
 crate::named! {
     pub enum Queue {
@@ -100,28 +97,6 @@ pub struct SiteCounts {
     pub releasable_bytes: u64,
 }
 
-impl Filter {
-    /// Returns the open cases that pass; `None` if it accepts all.
-    fn cases(self, view: &impl View) -> Result<Option<BTreeSet<u64>>, Fault> {
-        let summaries: Box<dyn Iterator<Item = _>> = match (self.user, self.category) {
-            (Some(user), _) => Box::new(view.list::<key::OpenCaseOf>(user, None)),
-            (None, Some(_)) => Box::new(view.list::<key::OpenCaseOf>((), None)),
-            (None, None) => return Ok(None),
-        };
-        let mut cases = BTreeSet::new();
-        for entry in summaries {
-            let (key, summary) = entry?;
-            if self
-                .category
-                .is_none_or(|it| summary.counts[it as usize] > 0)
-            {
-                cases.insert(key.case);
-            }
-        }
-        Ok(Some(cases))
-    }
-}
-
 impl Queue {
     pub(crate) fn key(self, id: u64) -> key::Waiting {
         let queue = self as u64;
@@ -147,40 +122,41 @@ impl Queue {
         after: Option<u64>,
         limit: usize,
     ) -> Result<Page<QueueItem>, Fault> {
-        let from = Self::urgent_key(after.map_or(0, |it| it.saturating_add(1)));
+        let keys = self.sort_keys(view, filter, after)?;
+        Page::collect(keys.map(|it| it.map(|key| (key, key))), limit, |keys| {
+            let mut items = Vec::new();
+            for key in keys {
+                let id = key % NOT_URGENT;
+                let is_repeat =
+                    self == Self::Reports && key != id && view.has(&Self::urgent_key(id))?;
+                if !is_repeat && self.shows(view, viewer, filter, id)? {
+                    items.push(self.item(view, viewer, id)?);
+                }
+            }
+            Ok(items)
+        })
+    }
+
+    /// Returns the sort keys after `after` of the entries that may pass `filter`. An urgent case may come twice.
+    fn sort_keys(
+        self,
+        view: &impl View,
+        filter: Filter,
+        after: Option<u64>,
+    ) -> Result<case_index::SortKeys<'_>, Fault> {
+        let from = after.map_or(0, |it| it.saturating_add(1));
+        if self == Self::Reports && (filter.user.is_some() || filter.category.is_some()) {
+            return case_index::matching(view, filter.user, filter.category, from);
+        }
+        let from = Self::urgent_key(from);
         let urgent = view.list_from::<key::Waiting>(from.queue, key::Key::encode(&from));
         let urgent = urgent
-            .take_while(|_| self == Self::Reports)
+            .take_while(move |_| self == Self::Reports)
             .map(|entry| entry.map(|(key, ())| key.id));
         let others = self
             .ids(view, after.and_then(|it| it.checked_sub(NOT_URGENT)))
             .map(|id| Ok(id? + NOT_URGENT));
-        let mut misses = 0;
-        let mut passing: Option<BTreeSet<u64>> = None;
-        Page::collect(
-            urgent.chain(others).map(|it| it.map(|key| (key, key))),
-            limit,
-            |keys| {
-                let mut items = Vec::new();
-                for key in keys {
-                    let id = key % NOT_URGENT;
-                    if passing.as_ref().is_some_and(|it| !it.contains(&id)) {
-                        continue;
-                    }
-                    let is_repeat =
-                        self == Self::Reports && key != id && view.has(&Self::urgent_key(id))?;
-                    if !is_repeat && self.shows(view, viewer, filter, id)? {
-                        items.push(self.item(view, viewer, id)?);
-                        continue;
-                    }
-                    misses += 1;
-                    if misses == MISSES_MAX && self == Self::Reports {
-                        passing = filter.cases(view)?;
-                    }
-                }
-                Ok(items)
-            },
-        )
+        Ok(Box::new(urgent.chain(others)))
     }
 
     /// Returns whether the entry `id` passes `filter`, is not about `viewer`, and is not a held video that its author
@@ -236,11 +212,10 @@ impl Queue {
         // A case can be hidden only if it is about the viewer, or a remote account has reported it.
         let mut doubtful = BTreeSet::new();
         if self == Self::Reports {
-            let own = Filter {
-                user: viewer,
-                category: None,
-            };
-            doubtful = own.cases(view)?.unwrap_or_default();
+            for entry in viewer.iter().flat_map(|it| view.list(*it, None)) {
+                let (key::OpenCaseOf { case, .. }, _) = entry?;
+                doubtful.insert(case);
+            }
             for entry in remote::entries::<key::ReportBy>(view) {
                 doubtful.insert(entry?.0.case.0);
             }

@@ -1,4 +1,7 @@
 //! Tools against a wave of spam: the list of new accounts, and one decision for many of them.
+use std::collections::BTreeSet;
+use std::ops::Range;
+
 use serde::{Deserialize, Serialize};
 
 use super::action::Measure;
@@ -62,6 +65,23 @@ pub struct AccountFilter<'a> {
     pub role: Role,
 }
 
+/// What an index knows about a filter: of the members from the number `start` on, only `users` can pass it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Shortlist {
+    pub start: u64,
+    pub users: BTreeSet<UserId>,
+}
+
+impl Default for Shortlist {
+    /// Excludes nobody.
+    fn default() -> Self {
+        Self {
+            start: u64::MAX,
+            users: BTreeSet::new(),
+        }
+    }
+}
+
 /// Returns an account for the moderator `viewer`; `None` if it is missing or deleted.
 pub fn account(
     view: &impl View,
@@ -97,6 +117,7 @@ pub fn accounts(
     view: &impl View,
     viewer: Option<UserId>,
     filter: AccountFilter<'_>,
+    Shortlist { start, mut users }: Shortlist,
     after: Option<u64>,
     limit: usize,
 ) -> Result<Page<AccountItem>, Fault> {
@@ -109,14 +130,18 @@ pub fn accounts(
         ),
     };
     let invitation = filter.invitation;
+    let owner = rename::owner(view, filter.text)?.filter(|_| filter.is_for_admin);
     let candidates: Box<dyn Iterator<Item = _>> = if filter.role == Role::User {
+        users.extend(owner.filter(|it| !it.is_remote()));
+        let older = directory::before(view, end.min(start))?;
         let remote = directory::from(view, first_remote).take_while(|_| invitation.is_none());
-        Box::new(directory::before(view, end)?.chain(remote))
+        Box::new(records(view, users, start..end).chain(older).chain(remote))
     } else {
-        Box::new(staff_before(view, end)?)
+        let staff = first(view.list::<key::Staff>((), None), usize::MAX)?;
+        let staff = BTreeSet::from_iter(staff.iter().map(|(key, ())| key.user));
+        Box::new(records(view, staff, 0..end))
     };
     let text = user::fold_name(filter.text);
-    let owner = rename::owner(view, filter.text)?.filter(|_| filter.is_for_admin);
     Page::collect(candidates, limit, |users| {
         let mut items = Vec::new();
         for (user, record) in users {
@@ -137,17 +162,19 @@ pub fn accounts(
     })
 }
 
-/// Like [`directory::before`], but returns only staff.
-fn staff_before(
+/// Like [`directory::before`], for those `users` whose numbers are in `numbers`. An index may name newer ones than
+/// `view` has.
+fn records(
     view: &impl View,
-    end: u64,
-) -> Result<impl Iterator<Item = Result<directory::Entry, Fault>>, Fault> {
-    let staff = first(view.list::<key::Staff>((), None), usize::MAX)?;
-    let staff = staff.into_iter().rev().map(|(key, ())| key.user);
-    Ok(staff.filter(move |it| it.0 >> SLOT_BITS < end).map(|user| {
-        let record = named(view, &key::UserById { user })?;
-        Ok((user.0 >> SLOT_BITS, (user, record)))
-    }))
+    users: BTreeSet<UserId>,
+    numbers: Range<u64>,
+) -> impl Iterator<Item = Result<directory::Entry, Fault>> {
+    let users = users.into_iter().rev();
+    let users = users.filter(move |it| numbers.contains(&(it.0 >> SLOT_BITS)));
+    users.filter_map(|user| {
+        let record = view.read(&key::UserById { user }).transpose()?;
+        Some(record.map(|it| (user.0 >> SLOT_BITS, (user, it))))
+    })
 }
 
 /// Returns the comments of `author` under the videos that the moderator `viewer` may see, oldest first.

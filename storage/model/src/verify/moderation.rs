@@ -1,15 +1,17 @@
 //! Checks cases, reports, the audit log, appeals and the moderators' queues.
 use super::Audit;
 use crate::engine::key::{self, Key, Newest};
+use crate::engine::level;
 use crate::engine::read::Read;
 use crate::engine::record::User;
 use crate::engine::view::View;
 use crate::error::Fault;
-use crate::id::VideoId;
+use crate::id::{UserId, VideoId};
 use crate::moderation::Subject;
 use crate::moderation::action::AppealStatus;
 use crate::moderation::action::Measure;
 use crate::moderation::case::{self, CaseSummary};
+use crate::moderation::case_index::{self, FIRST_LIST, NOT_URGENT};
 use crate::moderation::queue::Queue;
 use crate::moderation::report::CaseStatus;
 use crate::privacy::visibility::{Role, UserState, VideoState};
@@ -22,6 +24,7 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     report_indexes(audit)?;
     action_indexes(audit)?;
     cases(audit)?;
+    categories(audit)?;
     staff(audit)?;
     references(audit)?;
     bars(audit)?;
@@ -215,6 +218,20 @@ fn cases<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     Ok(())
 }
 
+/// Checks that each open case is in the lists of its categories.
+fn categories<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    if level::of(audit.view)? < level::V0_14 {
+        return Ok(());
+    }
+    for entry in audit.view.list::<key::OpenCaseOf>((), None) {
+        let (key, summary) = entry?;
+        for listed in case_index::entries(key.case, &summary) {
+            audit.expect(&key, &listed, ())?;
+        }
+    }
+    Ok(())
+}
+
 /// Checks the owners of invitations and mails, and that each removed video has a fingerprint or awaits one.
 fn references<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     for entry in audit.view.list((), None) {
@@ -298,6 +315,16 @@ fn queues<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         } else if key == Queue::urgent_key(id) {
             let is_urgent = CaseSummary::recount(audit.view, id)?.is_urgent();
             refers(audit, key, &Queue::Reports.key(id), move |_, ()| is_urgent)?;
+        } else if key.queue >= FIRST_LIST {
+            let case = id % NOT_URGENT;
+            let record = audit.view.read(&key::CaseById { case })?;
+            let user = record.map_or(UserId(0), |it| it.target.user);
+            refers(
+                audit,
+                key,
+                &key::OpenCaseOf { user, case },
+                move |key, it| case_index::entries(case, it).contains(key),
+            )?;
         } else if key == Queue::renewable_key(id) {
             refers(audit, key, &key::AppealOf { action: id }, |_, _| true)?;
         } else if key == Queue::Review.key(id) {

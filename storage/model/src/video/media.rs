@@ -3,7 +3,7 @@
 //! An imported video has no [`Media`] until its file has been cleaned of private metadata ([`RecordCleaning`]).
 use serde::{Deserialize, Serialize};
 
-use crate::cluster::bucket;
+use crate::cluster::{bucket, import};
 use crate::engine::command::Reply;
 use crate::engine::event::Event;
 use crate::engine::read::Read;
@@ -242,6 +242,20 @@ impl record::Video {
     pub fn needs_cleaning(&self) -> bool {
         self.media.is_none() && self.access.state != VideoState::Deleted
     }
+}
+
+/// Returns the videos that [need cleaning](record::Video::needs_cleaning). From level 14 on, only an import adds such
+/// videos, so the later ones are not read.
+pub fn uncleaned(view: &impl View) -> Result<impl Iterator<Item = Result<VideoId, Fault>>, Fault> {
+    let last = view
+        .read(&key::ExamineBelow {})?
+        .max(import::last_video(view)?);
+    let records = video::records(view, VideoId(0));
+    let records = records.take_while(move |it| !matches!(it, Ok((id, _)) if Some(*id) > last));
+    Ok(records.filter_map(|entry| {
+        let found = entry.map(|(id, record)| record.needs_cleaning().then_some(id));
+        found.transpose()
+    }))
 }
 
 /// Makes `video` the owner of a new blob.

@@ -132,7 +132,7 @@ fn change_settings() -> ChangeSettings {
 }
 
 /// One record of each noun, in the order of variants.
-fn old_records() -> Vec<OldRecord> {
+pub(crate) fn old_records() -> Vec<OldRecord> {
     vec![
         OldRecord::User(OldUser {
             old: 7,

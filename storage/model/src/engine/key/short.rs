@@ -230,7 +230,7 @@ keys! {
     0x8c InForce { object: u64, kind: u64 } => u64 [Global, Derived, Rule];
     /// Timed suspensions, first to end first.
     0x8d SuspensionEnd { expires: Timestamp, user: UserId } => () [Custom, Derived, Indirect];
-    /// What awaits a moderator: open cases (queue 0), held videos (1) and open appeals (2).
+    /// What awaits a moderator: open cases (queue 0; by category from 16 on), held videos (1) and open appeals (2).
     0x8e Waiting { queue: u64, id: u64 } => () [Global, Confidential, Indirect, List];
     /// A file that cannot be uploaded, because this video was taken down.
     0x8f BarredFile { sha256: FileHash, video: VideoId } => () [Custom, Confidential, Indirect];

@@ -401,7 +401,10 @@ fn a_blocked_wave_asks_for_no_attention_and_can_be_removed() {
         text: "A.example",
         ..Default::default()
     };
-    let page = |after| spam::accounts(&site.world.memory, Some(ada), filter, after, 2).unwrap();
+    let page = |after| {
+        let unknown = spam::Shortlist::default();
+        spam::accounts(&site.world.memory, Some(ada), filter, unknown, after, 2).unwrap()
+    };
     let pages = std::iter::successors(Some(page(None)), |it| Some(page(Some(it.next?))));
     let users = Vec::from_iter(pages.flatten().map(|it| it.profile.id));
     assert_eq!(users.len(), 9);
