@@ -1,7 +1,7 @@
 // Selects the nearest node that has room. Latency is measured after the first video has started, when the network
 // changes, and when a response names a nearer node.
 import { cutOffNodes } from "./outage.js";
-import { currentNode, failOverTo, nearerNode, nodes, request } from "./server.js";
+import { currentNode, failOverTo, nearerNode, nodes, quickestMs, request } from "./server.js";
 
 /** Another node must be nearer by so much, by a quarter, and by the jitter of the own link, to be worth a change. */
 export const MARGIN_MS = 20;
@@ -42,7 +42,6 @@ export async function nearestAt(node, limit, among = []) {
 /** Measures the ways to the nodes that the cluster calls the nearest, and changes to one that is clearly nearer. */
 async function lookForNearest() {
   if (nodes.length < 2) return;
-  const isFirst = lookedAt === -Infinity;
   lookedAt = performance.now();
   // The policy of this page forbids all others.
   const among = nodes.filter((node) => !cutOffNodes.has(node) && !(lookedAt - leftAt.get(node) < AVOID_MS));
@@ -50,8 +49,8 @@ async function lookForNearest() {
   const known = reply.nodes.map(({ url }) => `${url}/`).filter((url) => among.includes(url));
   const current = currentNode.value;
   const ways = await Promise.all([...new Set([current, ...known])].map(measure));
-  // On a slow link, the probes of the current node wait behind its video. The requests before that video did not.
-  if (isFirst && ways[0].time < Infinity) ways[0].time = Math.min(ways[0].time, shortestResponse(current));
+  // On a slow link, the probes of the current node wait behind its video. Some other requests did not.
+  if (!ways[0].isRefused) ways[0].time = Math.min(ways[0].time, quickestMs.get(current) ?? Infinity);
   const measured = ways.filter(({ time }) => time < Infinity).sort((one, other) => one.time - other.time);
   if (measured.length === 0) return;
   // After a failure, the next one is asked.
@@ -66,24 +65,17 @@ async function lookForNearest() {
     if (here === Infinity) failOverTo(nearest.node);
     else currentNode.value = nearest.node;
   }
-  const times = Object.fromEntries(measured.map(({ id, time }) => [id, time]));
+  const times = Object.fromEntries(measured.filter(({ id }) => id).map(({ id, time }) => [id, time]));
   await fetch(`${currentNode.value}edge/probe`, { method: "POST", body: JSON.stringify(times) });
-}
-
-/** Returns the shortest time that `node` took to begin a response of the API since the page was loaded. */
-function shortestResponse(node) {
-  const entries = /** @type {PerformanceResourceTiming[]} */ (performance.getEntriesByType("resource"));
-  const sent = entries.filter((it) => it.name.startsWith(`${node}v1/`) && it.transferSize > 0 && it.responseStart > 0);
-  return Math.min(...sent.map((it) => it.responseStart - it.requestStart));
 }
 
 /** Returns the shortest time that a node took to respond, or `Infinity` if it did not, and how much the times varied. */
 async function measure(node) {
-  const failed = { node, id: null, time: Infinity, jitter: 0 };
+  const failed = { node, id: null, time: Infinity, jitter: 0, isRefused: true };
   const times = [];
+  const signal = AbortSignal.timeout(TIMEOUT_MS);
   let id = null;
   try {
-    const signal = AbortSignal.timeout(TIMEOUT_MS);
     for (let probe = 0; probe < PROBES; probe += 1) {
       const began = performance.now();
       const response = await fetch(`${node}edge/probe`, { cache: "no-store", signal });
@@ -92,10 +84,10 @@ async function measure(node) {
       id = response.headers.get("X-Yin-Node");
     }
   } catch {
-    return failed;
+    return { ...failed, id, isRefused: !signal.aborted };
   }
   const time = Math.min(...times);
-  return { node, id, time, jitter: Math.max(...times) - time };
+  return { node, id, time, jitter: Math.max(...times) - time, isRefused: false };
 }
 
 /** Without a response, the app stays where it is. */
@@ -104,8 +96,14 @@ function look() {
 }
 
 setTimeout(look, CALM_MS);
-addEventListener("online", look);
+addEventListener("online", () => {
+  quickestMs.clear();
+  look();
+});
 nearerNode.subscribe((node) => {
   clearTimeout(timer);
-  if (node) timer = setTimeout(look, lookedAt + PAUSE_MS - performance.now());
+  if (!node) return;
+  // The viewer may be on another network now.
+  quickestMs.clear();
+  timer = setTimeout(look, lookedAt + PAUSE_MS - performance.now());
 });

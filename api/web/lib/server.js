@@ -43,6 +43,8 @@ export const currentNode = new Store(urlsIn("yin-node")[0] ?? home);
 export const hasFailedOver = new Store(false);
 /** The node that the last response called nearer, or null. */
 export const nearerNode = new Store(null);
+/** @type {Map<string, number>} The shortest time that each node has taken to respond: see lib/nearest.js. */
+export const quickestMs = new Map();
 /** Counts the responses that pass `isLagging`: see lib/outage.js. */
 export const laggingResponses = new Store(0);
 
@@ -119,7 +121,7 @@ export function request(
     if (Date.now() > expiresAt) return Promise.reject(new Failure({ status: 409, code: REQUEST_EXPIRED }));
     const cache = cacheMode(node, asked.has(node));
     asked.add(node);
-    return bodyOf(node + path + (search && `?${search}`), { ...sent, cache, signal });
+    return bodyOf(node, path + (search && `?${search}`), { ...sent, cache, signal });
   };
   return withFailover(send, options);
 }
@@ -293,13 +295,15 @@ function responds(node) {
   );
 }
 
-async function bodyOf(url, options) {
+async function bodyOf(node, path, options) {
+  const began = performance.now();
   let response;
   try {
-    response = await fetch(url, options);
+    response = await fetch(node + path, options);
   } catch (error) {
     throw new Failure({ detail: error.message });
   }
+  if (response.ok) quickestMs.set(node, Math.min(performance.now() - began, quickestMs.get(node) ?? Infinity));
   nearerNode.value = response.headers.get("X-Yin-Nearest");
   if (isLagging(response)) laggingResponses.value += 1;
   if (response.status === 201 && response.headers.get("Content-Length") === "0") return {};

@@ -9,15 +9,14 @@ const [A, B] = NODES;
 
 /** Returns the node that a new page ends at. Its first request took `earlierMs`; the probes take the times in `probes`. */
 async function choose(earlierMs, probes) {
-  const entry = { name: `${A}v1/feeds/latest`, transferSize: 900, requestStart: 1, responseStart: 1 + earlierMs };
-  const cached = { ...entry, transferSize: 0, responseStart: 2 };
-  performance.getEntriesByType = () => [entry, cached];
   app.currentNode.value = A;
+  app.quickestMs.clear();
   serve(async ({ node, method, path }) => {
-    if (path === "edge/nearest") return reply(200, { nodes: [A, B].map((url) => ({ url: url.slice(0, -1) })) });
-    if (method === "GET") await delay(probes[node].shift());
-    return reply(204);
+    if (path === "edge/probe") return delay(method === "GET" ? probes[node].shift() : 0).then(() => reply(204));
+    await delay(path === "site" ? earlierMs : 400);
+    return reply(200, { nodes: [A, B].map((url) => ({ url: url.slice(0, -1) })) });
   });
+  app.request("GET", "v1/site");
   await loadAgain("lib/nearest");
   await elapse(5_000);
   assert.deepEqual(Object.values(probes).flat(), []);
@@ -30,6 +29,10 @@ test("a viewer moves to a node that is clearly nearer", async () => {
 
 test("a viewer stays if the probes only wait behind their own video", async () => {
   assert.equal(await choose(25, { [A]: [100, 100, 100, 100], [B]: [20, 20, 20, 20] }), A);
+});
+
+test("a viewer stays if the probes time out behind their own video", async () => {
+  assert.equal(await choose(25, { [A]: [900, 900, 900], [B]: [20, 20, 20, 20] }), A);
 });
 
 test("a viewer stays if all times vary by more than the nodes differ", async () => {
