@@ -172,11 +172,11 @@ impl Peer {
     /// Returns whether `request` has only a commit index, for a learner that lacks committed entries. openraft would
     /// wait for its response before it sends those, after each step of finding the end of the learner's log.
     fn delays_catching_up(&self, request: &AppendEntriesRequest<Types>) -> bool {
-        let is_learner = |core: Arc<Core>| pacing::is_learner(&core, self.peer.0);
+        let awaits_entries = |core: Arc<Core>| pacing::awaits_entries(&core, self.peer);
         !self.is_heartbeat
             && request.entries.is_empty()
             && request.prev_log_id < request.leader_commit
-            && self.core.upgrade().is_some_and(is_learner)
+            && self.core.upgrade().is_some_and(awaits_entries)
     }
 
     /// Returns whether another append may start while `in_flight` are in progress.

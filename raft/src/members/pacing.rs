@@ -13,6 +13,7 @@ use model::id::NodeId;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
+use transport::network::PeerId;
 
 use crate::core::Core;
 
@@ -77,6 +78,12 @@ impl Drop for WriteGuard {
 
 pub(crate) fn is_learner(core: &Core, node: u64) -> bool {
     core.status.borrow().learners.contains(&NodeId(node))
+}
+
+/// Returns whether `peer` is a learner that catches up from the log. During a snapshot's transfer, dropped appends would
+/// only make openraft back off.
+pub(crate) fn awaits_entries(core: &Core, peer: PeerId) -> bool {
+    is_learner(core, peer.0) && !core.outgoing_snapshots.is_sending(peer)
 }
 
 /// Returns how often `node` gets a heartbeat.

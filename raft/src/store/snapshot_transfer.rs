@@ -150,6 +150,10 @@ impl OutgoingSnapshots {
         OutgoingTransfer { all, peer }
     }
 
+    pub(crate) fn is_sending(&self, peer: PeerId) -> bool {
+        self.lock().get(&peer).is_some_and(|it| it.transfers > 0)
+    }
+
     /// Returns whether a peer still needs the latest snapshot or the log behind it.
     ///
     /// `replicated` has the last entry of each follower. A follower that has the entry `enough` needs no
