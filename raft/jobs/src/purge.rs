@@ -15,6 +15,8 @@ use crate::job::{Job, Progress, Spec};
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause after a step, as a multiple of the step's duration. Purges thus slow down in a busy cluster.
 pub const PAUSE_FACTOR: u32 = 3;
+/// The scan for references changes few of the keys that it visits, so its steps visit this many times as many.
+const SCAN_FACTOR: u32 = 4;
 
 /// Removes the data of deleted videos and accounts, one step at a time.
 pub struct Purger {
@@ -26,8 +28,8 @@ pub struct Purger {
 }
 
 impl Purger {
-    /// An idle job looks for work every `interval`. A step visits at most `limit` keys; other writes wait while
-    /// it is applied.
+    /// An idle job looks for work every `interval`. A step removes about `limit` keys; other writes wait while it is
+    /// applied.
     #[must_use]
     pub fn new(replica: Replica, interval: Duration, limit: u32) -> Self {
         Self {
@@ -48,13 +50,16 @@ impl Job for Purger {
     fn work(&mut self) -> BoxFuture<'_, Result<Progress>> {
         Box::pin(async move {
             let mut progress = Progress::Done;
-            let limit = self.limit;
             for (part, owner) in Part::ALL.into_iter().zip(&mut self.owners) {
                 let view = self.replica.read(Consistency::Local, TIMEOUT).await?.view;
                 let next = purge::next(&view, part, *owner)?;
                 drop(view);
                 let Some(id) = next else { continue };
                 *owner = id.owner;
+                let limit = match part {
+                    Part::References => self.limit * SCAN_FACTOR,
+                    _ => self.limit,
+                };
                 let started = Instant::now();
                 let reply = self.replica.propose(Purge { id, limit }.into(), TIMEOUT);
                 // A rejection means that this node's view was stale.

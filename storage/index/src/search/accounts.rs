@@ -85,8 +85,12 @@ impl Accounts {
             self.edit(user, |it| *it = account);
             return Ok(());
         }
-        if self.accounts.len() >= self.capacity {
+        let length = self.accounts.len();
+        if length >= self.capacity {
             self.accounts.pop_front();
+        } else if length == self.accounts.capacity() {
+            // Doubling would waste up to half of the memory.
+            self.accounts.reserve_exact(length / 8 + 4);
         }
         self.accounts.push_back(account);
         Ok(())
