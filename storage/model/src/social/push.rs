@@ -132,8 +132,8 @@ fn addressees(view: &impl View, entry: PushEntry) -> Result<Vec<UserId>, Fault> 
 }
 
 /// Returns the latest undeleted message from `id` on and its sender, if the message `id` from `peer`, a user or a group,
-/// is still unread. `None` also if `user` has replied, has muted the conversation or the sender, or no longer sees the
-/// conversation.
+/// is still unread. `None` also if `user` has replied, has muted the conversation or the sender, has declined the
+/// conversation, or no longer sees it.
 pub fn unread_message(
     view: &impl View,
     user: UserId,
@@ -187,7 +187,8 @@ fn is_unread(view: &impl View, user: UserId, peer: UserId, id: MessageId) -> Res
     if peer.is_group() {
         return Ok(conversation::read_mark(view, user, peer)?.is_none_or(|read| read < id));
     }
-    let Some(unread) = conversation::unread_from(view, user, peer)? else {
+    let is_declined = conversation::folder(view, user, peer)? == conversation::Folder::Declined;
+    let Some(unread) = conversation::unread_from(view, user, peer)?.filter(|_| !is_declined) else {
         return Ok(false);
     };
     let first = view.read(&ConversationId::of(user, peer).message(unread.first))?;

@@ -5,7 +5,7 @@ use model::engine::level;
 use model::engine::record::Record as _;
 use model::id::{MessageId, UserId};
 use model::privacy::block::{SetBlock, SetMute};
-use model::social::conversation::MarkRead;
+use model::social::conversation::{MarkRead, ResolveMessageRequest};
 use model::social::message::{DeleteMessage, SendMessage};
 use model::social::push::{
     self, Lane, PushBounds, PushEntry, QUEUED_MAX, SETTLED_MAX, SUBSCRIPTIONS_MAX, SettlePushes,
@@ -101,8 +101,11 @@ fn a_message_is_pushed_only_while_it_is_unread_and_wanted() {
     let up_to = None;
     let mute = |is_on| SetMute { user, is_on }.into();
     let block = |is_on| SetBlock { user, is_on }.into();
+    let resolve = |is_accepted| ResolveMessageRequest { peer, is_accepted }.into();
     let steps = [
         ("bob", message(alice, "second"), Some("second")),
+        ("alice", resolve(false), None),
+        ("alice", resolve(true), Some("second")),
         ("alice", mute(true), None),
         ("alice", mute(false), Some("second")),
         ("alice", block(true), None),

@@ -298,7 +298,9 @@ impl History {
         let Some(queued) = all.iter().rev().nth(self.rng.index(3)) else {
             return;
         };
-        let is_wanted = known.is_open(user, peer) && !known.muted_chats.contains(&(user, peer));
+        let is_wanted = known.is_open(user, peer)
+            && !known.muted_chats.contains(&(user, peer))
+            && conversation::folder(&self.world.memory, user, peer) != Ok(Folder::Declined);
         let may_push = |it: &Message| {
             is_wanted
                 && known.is_unread(user, it)
