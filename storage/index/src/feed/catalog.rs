@@ -312,17 +312,19 @@ impl Catalog {
         }
         let author = self[slot].author;
         let has_trial = |it: &Self| it.list(List::first_trials(author)).next().is_some();
-        let had_trial = has_trial(self);
+        let is_first = |it: Option<(u16, Trial)>| it.is_some_and(|it| it.1 == Trial::First);
+        let was_first = is_first(self[slot].position);
+        if !was_first && is_first(position) && !has_trial(self) {
+            self.trial_authors.push(author);
+        }
         let video = &mut self.videos[slot as usize];
         for entry in video.list_entries() {
             self.lists.remove(&entry);
         }
         video.position = position;
         self.lists.extend(video.list_entries());
-        match (had_trial, has_trial(self)) {
-            (false, true) => self.trial_authors.push(author),
-            (true, false) => self.trial_authors.retain(|it| *it != author),
-            _ => {}
+        if was_first && !is_first(position) && !has_trial(self) {
+            self.trial_authors.retain(|it| *it != author);
         }
     }
 }
