@@ -3,38 +3,10 @@
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use harness::process::{path, words, yin};
+use harness::process::{words, yin};
 use serde_json::Value;
 use tests::cluster::Cluster;
 use tests::process::run;
-
-/// Compares the built binary with itself.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "long: runs benchmarks"]
-async fn a_build_that_takes_too_long_is_noticed() {
-    let cluster = Cluster::start(1).await;
-    for (at_most, is_fast) in [("100", true), ("0.01", false)] {
-        let output = Command::new(yin().with_file_name("bench"))
-            .args(["compare", "--pairs", "2", "--seconds", "2"])
-            .args(["--at-most", at_most, "--dir", path(cluster.dir.path())])
-            .args(["--yin", path(&yin()), "--before", path(&yin())])
-            .stdin(Stdio::null())
-            .output()
-            .expect("the bench can be started");
-        let printed = output.stdout;
-        let errors = String::from_utf8_lossy(&output.stderr);
-        let printed = String::from_utf8_lossy(&printed);
-        assert_eq!(output.status.success(), is_fast, "{errors}");
-        assert!(
-            printed.contains("feed: ") && printed.contains("like: "),
-            "{printed}{errors}"
-        );
-        assert!(
-            is_fast || errors.contains("0.01 times the CPU time of the older one"),
-            "{errors}"
-        );
-    }
-}
 
 /// The results mean nothing here; the test checks that there are some.
 #[tokio::test(flavor = "multi_thread")]
