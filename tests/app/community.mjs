@@ -162,10 +162,12 @@ async function takeDownAndRestore({ mira, guest, theo, step, look }, video) {
     const { promise: measured, resolve: release } = Promise.withResolvers();
     await mira.context.route("**/v1/moderation/stats", (route) => measured.then(() => route.fallback()));
     await mira.link("Manage").click();
-    const place = await mira.link("Audit log").boundingBox();
+    // Its width depends on whether the page has a scroll bar.
+    const measure = async () => ({ ...(await mira.link("Audit log").boundingBox()), width: 0 });
+    const place = await measure();
     release();
     await mira.reads("This site has no backups");
-    assert.deepEqual(await mira.link("Audit log").boundingBox(), place);
+    assert.deepEqual(await measure(), place);
     await mira.link("Audit log").click();
     await mira.sees("Appeal accepted");
     await look(mira, "audit-log");
