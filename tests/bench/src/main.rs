@@ -98,7 +98,7 @@ struct Run {
     #[arg(long, value_delimiter = ',', default_value = "50,500")]
     rates: Vec<NonZeroU32>,
     /// Two numbers of objects, to compare the cost of a request. Restarts are timed with the larger
-    /// one. The default takes ten minutes to fill.
+    /// one. The default takes over half an hour to fill.
     #[arg(long, value_delimiter = ',', default_value = "10000,10000000")]
     depth: Vec<usize>,
     /// Seconds for which each case of `depth` first warms the larger site's caches. Default: `--seconds`.

@@ -34,6 +34,8 @@ pub(super) struct Site {
     client: Client,
     variables: BTreeMap<String, Value>,
     round: usize,
+    /// The node's CPU time at the end of the last step.
+    cpu: Duration,
 }
 
 impl Site {
@@ -68,6 +70,7 @@ impl Site {
             client: Client::new(base),
             variables,
             round: 0,
+            cpu: Duration::ZERO,
         })
     }
 
@@ -111,7 +114,7 @@ impl Site {
         } else {
             send(self.request(step, &arguments)?).await?
         };
-        let cpu = cpu_when_idle(pid)?.saturating_sub(before);
+        self.cpu = cpu_when_idle(pid)?;
         if let Some(applied) = applied {
             ensure!(self.applied()? > applied, "the write changed nothing");
         }
@@ -121,17 +124,16 @@ impl Site {
             self.variables.insert(name.clone(), value);
         }
         Ok(Cost {
-            cpu,
+            cpu: self.cpu.saturating_sub(before),
             bytes: body.len(),
         })
     }
 
-    /// Waits until the node has finished its background work, and returns the CPU time of that.
+    /// Waits until the node has finished its background work, and returns its CPU time since the last step.
     pub(super) fn finish_work(&self) -> Result<Duration> {
         let pids = self.cluster.pids();
-        let before = cpu_when_idle(pids[0])?;
         rest(&pids);
-        Ok(cpu_when_idle(pids[0])?.saturating_sub(before))
+        Ok(cpu_when_idle(pids[0])?.saturating_sub(self.cpu))
     }
 
     fn applied(&self) -> Result<u64> {
