@@ -38,14 +38,15 @@ const SAMPLE_MS = 100;
 const VIDEOS = 5;
 /**
  * `calm` is the number of videos before the crowd comes. With `isJoining`, the idle nodes join after the page has
- * loaded, which a cluster allows only once. `ownMbits` limits the viewer's own link.
+ * loaded, which a cluster allows only once. `ownMbits` limits the viewer's own link. It is the slow part only if the
+ * crowd has so few `viewers` that each gets more.
  */
 const CASES = {
   joins: { calm: 2, isJoining: true },
   none: { calm: 2, isEmpty: true },
   arrives: { calm: 2 },
   opens: { calm: 0 },
-  slow: { calm: 2, ownMbits: 0.5 },
+  slow: { calm: 2, ownMbits: 0.5, viewers: 4 },
 };
 const sum = (numbers) => numbers.reduce((all, it) => all + it, 0);
 
@@ -96,8 +97,8 @@ async function addIdleNodes({ cluster }) {
 }
 
 /** Fills the link of the site's first node. Returns a function that ends this. */
-function startCrowd({ home, file }) {
-  const viewers = Array.from({ length: CROWD.viewers }, () => connect(home, { rejectUnauthorized: false }));
+function startCrowd({ home, file }, length = CROWD.viewers) {
+  const viewers = Array.from({ length }, () => connect(home, { rejectUnauthorized: false }));
   const headers = { ":path": new URL(file.url).pathname, range: `bytes=0-${CROWD.requestBytes - 1}` };
   const download = (viewer) => {
     const stream = viewer.request(headers).resume();
@@ -108,7 +109,7 @@ function startCrowd({ home, file }) {
   return () => viewers.forEach((it) => it.destroy());
 }
 
-async function visit(site, { calm, isJoining, isEmpty, ownMbits }) {
+async function visit(site, { calm, isJoining, isEmpty, ownMbits, viewers }) {
   const seen = { samples: [], loads: [], reloads: -1, lastUrl: "" };
   if (!isJoining) await addIdleNodes(site);
   const context = await browser.newContext(PHONE);
@@ -128,7 +129,7 @@ async function visit(site, { calm, isJoining, isEmpty, ownMbits }) {
   if (calm > 0) await open();
   if (isJoining) await addIdleNodes(site);
   for (let place = 0; place < calm; place++) await watch(page, place);
-  const endCrowd = isEmpty ? null : startCrowd(site);
+  const endCrowd = isEmpty ? null : startCrowd(site, viewers);
   if (calm === 0) await sleep(CROWD.warmUpMs).then(open);
   seen.samples.length = 0;
   const began = performance.now();
