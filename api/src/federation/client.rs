@@ -7,7 +7,7 @@ use api_common::http::json::check_values;
 use api_common::http::outgoing::{PublicResolver, describe};
 use futures_util::future::BoxFuture;
 use http::HeaderName;
-use http::header::{CONTENT_TYPE, LOCATION, RETRY_AFTER};
+use http::header::{CONTENT_TYPE, LOCATION};
 use model::cluster::setting::{SettingKind, SettingSpec};
 use model::engine::key;
 use model::engine::read::Read as _;
@@ -140,12 +140,11 @@ impl HttpClient for PublicClient {
             }
             check_values(&body).map_err(|error| SendError::Rejected(error.to_string()))?;
             let header = |name: HeaderName| received.headers().get(name)?.to_str().ok();
-            let retry_after_s = header(RETRY_AFTER).and_then(|it| it.parse().ok());
             Ok(Response {
                 status: received.status().as_u16(),
                 content_type: header(CONTENT_TYPE).unwrap_or_default().to_owned(),
                 location: header(LOCATION).map(str::to_owned),
-                retry_after: retry_after_s.map(Duration::from_secs),
+                retry_after: api_common::http::outgoing::retry_after(received.headers()),
                 body,
             })
         })

@@ -1,14 +1,17 @@
 //! The HTTP client for the CA, and its renewal information (ARI, RFC 9773).
 use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use api_common::http::outgoing::retry_after;
 use bytes::Bytes;
 use http_body_util::BodyExt as _;
 use instant_acme::{
     Account, AccountBuilder, BodyWrapper, BytesResponse, CertificateIdentifier, Error, HttpClient,
 };
-use reqwest::header::{CONTENT_TYPE, RETRY_AFTER};
+use parking_lot::Mutex;
+use reqwest::header::CONTENT_TYPE;
 use reqwest::{Certificate, Client};
 use serde_json::Value;
 
@@ -18,16 +21,10 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Clone)]
 pub(super) struct Ca {
-    client: Client,
+    pub(super) client: Client,
     directory: String,
-}
-
-/// When the CA wants a certificate to be renewed.
-pub(super) struct Suggestion {
-    /// The start and the end, in Unix time.
-    pub(super) window_s: (u64, u64),
-    /// After how many seconds to ask again.
-    pub(super) retry_after_s: Option<u64>,
+    /// The `Retry-After` of the latest response.
+    retry_after: Arc<Mutex<Option<Duration>>>,
 }
 
 impl Ca {
@@ -45,43 +42,58 @@ impl Ca {
         Ok(Self {
             client: builder.build().context(advice)?,
             directory: settings.directory.clone(),
+            retry_after: Arc::default(),
         })
+    }
+
+    /// Returns how long the latest response has asked this client to wait.
+    pub(super) fn retry_after(&self) -> Option<Duration> {
+        *self.retry_after.lock()
+    }
+
+    async fn execute(&self, request: reqwest::Request) -> Result<reqwest::Response> {
+        let response = self.client.execute(request).await;
+        *self.retry_after.lock() = response
+            .as_ref()
+            .ok()
+            .and_then(|it| retry_after(it.headers()));
+        Ok(response?)
     }
 
     pub(super) fn account(&self) -> AccountBuilder {
         Account::builder_with_http(Box::new(self.clone()))
     }
 
-    /// Returns `None` if the CA does not support ARI.
+    /// Returns the start and the end of the CA's window for a renewal, in Unix time; `None` if it does not support ARI.
     pub(super) async fn suggestion(
         &self,
         certificate: &CertificateIdentifier<'_>,
-    ) -> Result<Option<Suggestion>> {
-        let directory = self.client.get(&self.directory).send().await?;
+    ) -> Result<Option<(u64, u64)>> {
+        let directory = self
+            .execute(self.client.get(&self.directory).build()?)
+            .await?;
         let directory: Value = directory.error_for_status()?.json().await?;
         let Some(url) = directory["renewalInfo"].as_str() else {
             return Ok(None);
         };
         let url = format!("{}/{certificate}", url.trim_end_matches('/'));
-        let response = self.client.get(url).send().await?.error_for_status()?;
-        let retry_after = response.headers().get(RETRY_AFTER);
-        let retry_after_s = retry_after.and_then(|it| it.to_str().ok()?.parse().ok());
+        let response = self
+            .execute(self.client.get(url).build()?)
+            .await?
+            .error_for_status()?;
         let body: Value = response.json().await?;
         let time = |name: &str| -> Result<u64> {
             let text = body["suggestedWindow"][name].as_str();
             let time: jiff::Timestamp = text.context("the response has no window")?.parse()?;
             Ok(u64::try_from(time.as_second())?)
         };
-        Ok(Some(Suggestion {
-            window_s: (time("start")?, time("end")?),
-            retry_after_s,
-        }))
+        Ok(Some((time("start")?, time("end")?)))
     }
 
     async fn send(self, request: hyper::Request<BodyWrapper<Bytes>>) -> Result<BytesResponse> {
         let (head, body) = request.into_parts();
         let request = hyper::Request::from_parts(head, body.collect().await?.to_bytes());
-        let response = self.client.execute(request.try_into()?).await?;
+        let response = self.execute(request.try_into()?).await?;
         let status = response.status();
         let kind = response.headers().get(CONTENT_TYPE);
         let is_json = kind.is_some_and(|it| it.to_str().is_ok_and(|it| it.contains("json")));

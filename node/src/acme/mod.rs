@@ -4,7 +4,9 @@
 //! requests the certificate's key from a voter. Each node keeps the pair in a file, to serve it from the first
 //! moment of its next start.
 mod client;
+mod failure;
 mod order;
+mod renewal;
 mod secrets;
 
 use std::io::ErrorKind;
@@ -108,6 +110,11 @@ pub(crate) fn serve_redirects(
 }
 
 impl Acme {
+    /// Returns a client that trusts the CA, and the URL of its directory.
+    pub(crate) fn directory(&self) -> (reqwest::Client, String) {
+        (self.ca.client.clone(), self.wanted.directory.clone())
+    }
+
     /// Starts to respond challenges, and returns the jobs that order and install the certificate.
     pub(crate) fn jobs(&self, node: &ClusterAdmission) -> [Box<dyn Job>; 2] {
         self.certificate.serve_challenges(&node.replica);

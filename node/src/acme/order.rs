@@ -2,63 +2,42 @@
 //!
 //! Each run takes one step at the CA and commits its result: create the account, create an order, finish it. Only
 //! a committed order is finalised, so a change of leader at any moment leads to one certificate.
-use std::collections::BTreeSet;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use futures_util::future::BoxFuture;
 use instant_acme::{
-    Account, AuthorizationStatus, CertificateIdentifier, ChallengeStatus, ChallengeType, Error,
-    Identifier, NewAccount, NewOrder, Order, OrderStatus,
+    Account, AuthorizationStatus, ChallengeStatus, ChallengeType, Error, Identifier, NewAccount,
+    NewOrder, Order, OrderStatus,
 };
 use jobs::{Job, Progress, Spec};
 use model::cluster::acme::{AcmeState, UpdateAcme};
 use model::engine::command::Reply;
 use raft::interface::{Consistency, Role};
 use rcgen::{CertificateParams, DistinguishedName, KeyPair};
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject as _;
 use transport::identity::SealKey;
-use transport::tls::{valid_from, valid_until};
 use yin_data::random;
 
 use super::TIMEOUT;
 use super::client::Ca;
-use super::secrets::{OpenOrder, PAUSE_MAX_S, Request, Secrets};
+use super::failure::{self, FailedNames};
+use super::renewal::{Leaf, Plan, calendar, is_overdue, now_s};
+use super::secrets::{OpenOrder, Request, Secrets};
 use crate::membership::admission::ClusterAdmission;
 
-const HOUR_S: u64 = 3_600;
 /// How often one attempt polls its order. The delay grows by [`POLL_STEP`], so this is 116 s in all.
 const POLLS_MAX: u32 = 30;
 const POLL_STEP: Duration = Duration::from_millis(250);
-/// The longest part of an error that is replicated.
-const REASON_CHARS_MAX: usize = 1_000;
+/// If the CA asks for a longer delay between two polls, the attempt ends, and the next one continues the order.
+const POLL_DELAY_MAX: Duration = Duration::from_secs(60);
 
 pub(super) struct OrderCertificate {
     node: ClusterAdmission,
     ca: Ca,
     wanted: Request,
     plan: Plan,
-    /// Selects this node's moment in a renewal window.
-    jitter: u16,
     /// The result of a step whose commit failed. Repeating the step instead would ignore the backoff.
     uncommitted: Option<AcmeState>,
-}
-
-/// When to renew `chain`, and when to ask the CA again, in Unix time.
-#[derive(Default)]
-struct Plan {
-    chain: String,
-    renew_s: u64,
-    request_s: u64,
-}
-
-/// The first certificate of a chain.
-struct Leaf {
-    begins_s: u64,
-    lifetime_s: u64,
-    /// `None` if it cannot be named in ARI.
-    id: Option<CertificateIdentifier<'static>>,
 }
 
 impl Job for OrderCertificate {
@@ -88,7 +67,7 @@ impl Job for OrderCertificate {
             let (mut state, mut secrets, seal) =
                 current.context("the seal key was just replaced")?;
             if secrets.request != self.wanted {
-                let may_order = secrets.adopt(&self.wanted, unix_s(SystemTime::now()));
+                let may_order = secrets.adopt(&self.wanted, now_s());
                 state.failure = (!may_order).then(|| {
                     format!(
                         "the https.acme settings keep changing, so the next HTTPS certificate is ordered at {}: use \
@@ -98,17 +77,8 @@ impl Job for OrderCertificate {
                 });
             } else if !self.is_due(&state, &secrets).await? {
                 return Ok(Progress::Done);
-            } else if let Err(error) = self.step(&mut state, &mut secrets).await {
-                if secrets.order.is_none()
-                    && secrets.omit(&failed_names(&error), is_overdue(&state.chain)?)
-                {
-                    tracing::warn!(
-                        error = format!("{error:#}"),
-                        "ordering the HTTPS certificate without the names that failed"
-                    );
-                } else {
-                    state.failure = Some(record_failure(&mut secrets, &error));
-                }
+            } else {
+                self.attempt(&mut state, &mut secrets).await?;
             }
             state.revision += 1;
             state.sealed = secrets.seal(&seal)?;
@@ -125,8 +95,7 @@ impl OrderCertificate {
             node,
             ca,
             wanted,
-            plan: Plan::default(),
-            jitter: u16::from_ne_bytes(random::bytes()),
+            plan: Plan::new(u16::from_ne_bytes(random::bytes())),
             uncommitted: None,
         }
     }
@@ -165,49 +134,41 @@ impl OrderCertificate {
     }
 
     async fn is_due(&mut self, state: &AcmeState, secrets: &Secrets) -> Result<bool> {
-        let now_s = unix_s(SystemTime::now());
-        // A longer pause was set by a wrong clock.
-        if (1..=PAUSE_MAX_S).contains(&secrets.paused_until_s.saturating_sub(now_s)) {
+        let now_s = now_s();
+        if secrets.is_paused(now_s) {
             return Ok(false);
         }
-        let issued = secrets.issued.as_ref();
-        let is_suitable = issued.is_some_and(|it| it.request.covers(&self.wanted));
-        if !is_suitable
-            || secrets.order.is_some()
-            || secrets.failures > 0
-            || !secrets.omitted.is_empty()
-        {
+        if secrets.order.is_some() || !secrets.omitted.is_empty() || secrets.failures > 0 {
             return Ok(true);
         }
-        if self.plan.chain != state.chain || now_s >= self.plan.request_s {
-            self.plan_renewal(&state.chain, now_s).await?;
+        if secrets.served().is_empty() || secrets.is_retry_due(now_s) {
+            return Ok(true);
         }
-        Ok(now_s >= self.plan.renew_s)
+        self.plan.is_due(&self.ca, &state.chain, now_s).await
     }
 
-    /// Asks the CA when to renew. Without a response, an earlier suggestion or the default stays.
-    async fn plan_renewal(&mut self, chain: &str, now_s: u64) -> Result<()> {
-        let leaf = Leaf::of(chain)?;
-        if self.plan.chain != chain {
-            chain.clone_into(&mut self.plan.chain);
-            self.plan.renew_s = leaf.renewal_s(None, self.jitter);
-        }
-        self.plan.request_s = now_s + HOUR_S;
-        let Some(id) = &leaf.id else { return Ok(()) };
-        match self.ca.suggestion(id).await {
-            Ok(None) => {}
-            Ok(Some(it)) => {
-                self.plan.renew_s = leaf.renewal_s(Some(it.window_s), self.jitter);
-                let delay_s = it.retry_after_s.unwrap_or(6 * HOUR_S);
-                self.plan.request_s = now_s + delay_s.clamp(60, 24 * HOUR_S);
-                let at = calendar(self.plan.renew_s);
-                tracing::info!(at, "scheduled the HTTPS renewal as the CA suggests");
-            }
-            Err(error) => tracing::warn!(
+    /// Takes a step, and deals with its failure.
+    async fn attempt(&self, state: &mut AcmeState, secrets: &mut Secrets) -> Result<()> {
+        secrets.choose_names(now_s());
+        let Err(error) = self.step(state, secrets).await else {
+            return Ok(());
+        };
+        let failed = failure::names(&error);
+        // A name's problem ends its order, and only the CA's own rejections ask for a pause.
+        secrets.order.take_if(|_| !failed.is_empty());
+        let wait_s = self
+            .ca
+            .retry_after()
+            .filter(|_| failed.is_empty())
+            .map_or(0, |it| it.as_secs());
+        let is_expiring = is_overdue(&state.chain)? || self.plan.is_missed(secrets.failures);
+        if secrets.omit(&failed, is_expiring) {
+            tracing::warn!(
                 error = format!("{error:#}"),
-                at = calendar(self.plan.renew_s),
-                "the CA's renewal information is unavailable; keeping the time of the HTTPS renewal"
-            ),
+                "ordering the HTTPS certificate without the names that failed"
+            );
+        } else {
+            state.failure = Some(failure::record(secrets, &error, wait_s));
         }
         Ok(())
     }
@@ -238,11 +199,15 @@ impl OrderCertificate {
             }
             // Some CAs respond to an unknown predecessor with a server error, so it is named only a few times.
             let issued = secrets.issued.as_ref().filter(|_| secrets.failures < 4);
-            let issued = issued.filter(|it| it.request.covers(&self.wanted));
+            let issued = issued.filter(|it| it.request.covers(&secrets.ordered()));
             let former = issued.map(|_| state.chain.as_str());
-            let url = self
+            let url = match self
                 .create_order(&account, &secrets.ordered(), former)
-                .await?;
+                .await
+            {
+                Ok(url) => url,
+                Err(error) => return Err(self.blame(&account, &secrets.ordered(), error).await),
+            };
             let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?.serialize_pem();
             tracing::info!(url, "ordering an HTTPS certificate");
             secrets.order = Some(OpenOrder {
@@ -253,22 +218,55 @@ impl OrderCertificate {
             return Ok(());
         };
         let mut order = account.order(open.url).await?;
-        let Some(chain) = finish(&mut order, &csr(&secrets.ordered(), &open.key)?).await? else {
+        let Some(chain) =
+            finish(&self.ca, &mut order, &csr(&secrets.ordered(), &open.key)?).await?
+        else {
             secrets.order = None;
-            return Err(reason(&mut order).await?);
+            return Err(failure::reason(&mut order).await?);
         };
         let lifetime_s = Leaf::of(&chain)?.lifetime_s;
         let omitted = Vec::from_iter(secrets.omitted.clone()).join(", ");
         let failure = (!omitted.is_empty()).then(|| {
             format!(
-                "the HTTPS certificate omits {omitted}, which failed validation and will be \
-                 tried again: correct the DNS record, or remove the name from the settings"
+                "the HTTPS certificate omits {omitted}, which the CA rejected and yin will \
+                 try again: correct the DNS record, or remove the name from the settings"
             )
         });
-        secrets.complete(open.key, unix_s(SystemTime::now()), lifetime_s);
+        secrets.complete(open.key, now_s(), lifetime_s);
         state.chain = chain;
         state.failure = failure;
         Ok(())
+    }
+
+    /// Adds the names that caused the rejection of a new order to `error`, by ordering each alone. Let's Encrypt lists no
+    /// subproblem if it has paused a name, or rejects exactly one.
+    async fn blame(
+        &self,
+        account: &Account,
+        request: &Request,
+        error: anyhow::Error,
+    ) -> anyhow::Error {
+        let is_final =
+            |error: &anyhow::Error| failure::is_rejection(error) && self.ca.retry_after().is_none();
+        if request.domains.len() < 2 || !is_final(&error) || !failure::names(&error).is_empty() {
+            return error;
+        }
+        let mut failed = Vec::new();
+        for name in &request.domains {
+            let alone = Request {
+                domains: [name.clone()].into(),
+                ..request.clone()
+            };
+            match self.create_order(account, &alone, None).await {
+                Ok(_) => {}
+                Err(other) if is_final(&other) => failed.push(name.clone()),
+                Err(other) => return other,
+            }
+        }
+        match failed.is_empty() || failed.len() == request.domains.len() {
+            true => error,
+            false => error.context(FailedNames(failed)),
+        }
     }
 
     /// Returns the URL of a new order. It names the chain that it replaces, which exempts it from rate limits.
@@ -303,12 +301,12 @@ impl OrderCertificate {
 }
 
 /// Continues the order from any status. Returns its chain, or `None` if it is invalid.
-async fn finish(order: &mut Order, csr: &[u8]) -> Result<Option<String>> {
+async fn finish(ca: &Ca, order: &mut Order, csr: &[u8]) -> Result<Option<String>> {
     if order.state().status == OrderStatus::Pending
         && let Err(error) = request_validation(order).await
     {
         // A validation can fail before the CA responds to the request that starts it.
-        if order.refresh().await?.status != OrderStatus::Invalid {
+        if ca.retry_after().is_some() || order.refresh().await?.status != OrderStatus::Invalid {
             return Err(error);
         }
     }
@@ -316,7 +314,11 @@ async fn finish(order: &mut Order, csr: &[u8]) -> Result<Option<String>> {
     for poll in 1..=POLLS_MAX {
         match order.state().status {
             OrderStatus::Pending | OrderStatus::Processing => {
-                tokio::time::sleep(poll * POLL_STEP).await;
+                let delay = ca.retry_after().unwrap_or_default().max(poll * POLL_STEP);
+                if delay > POLL_DELAY_MAX {
+                    break;
+                }
+                tokio::time::sleep(delay).await;
                 order.refresh().await?;
             }
             OrderStatus::Ready => order.finalize_csr(csr).await?,
@@ -332,43 +334,6 @@ fn csr(request: &Request, key: &str) -> Result<Vec<u8>> {
     params.distinguished_name = DistinguishedName::new();
     let request = params.serialize_request(&KeyPair::from_pem(key)?)?;
     Ok(request.der().to_vec())
-}
-
-/// The names for which an order failed validation.
-#[derive(Debug)]
-struct FailedNames(Vec<String>);
-
-impl std::fmt::Display for FailedNames {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "validating {}", self.0.join(", "))
-    }
-}
-
-/// Returns the names that caused `error`: by a failed validation, or because the CA rejects orders for them.
-fn failed_names(error: &anyhow::Error) -> BTreeSet<String> {
-    if let Some(Error::Api(problem)) = error.downcast_ref() {
-        let names = problem
-            .subproblems
-            .iter()
-            .filter_map(|it| it.identifier.as_ref());
-        return names
-            .map(|name| name.authorized(false).to_string())
-            .collect();
-    }
-    error
-        .downcast_ref()
-        .into_iter()
-        .flat_map(|FailedNames(names)| names.clone())
-        .collect()
-}
-
-/// Returns whether the leader has missed the latest time of renewal, for example because it has no ACME settings.
-fn is_overdue(chain: &str) -> Result<bool> {
-    if chain.is_empty() {
-        return Ok(false);
-    }
-    let leaf = Leaf::of(chain)?;
-    Ok(unix_s(SystemTime::now()) > leaf.begins_s + leaf.lifetime_s * 74 / 100)
 }
 
 /// Returns whether an order may succeed without `replaces`: the certificate is replaced already, belongs to
@@ -387,113 +352,15 @@ async fn request_validation(order: &mut Order) -> Result<()> {
     while let Some(authorization) = authorizations.next().await {
         let mut authorization = authorization?;
         if authorization.status == AuthorizationStatus::Pending {
+            let name = FailedNames(vec![authorization.identifier().to_string()]);
             let challenge = authorization.challenge(ChallengeType::Http01);
-            let mut challenge = challenge.context("the CA offers no HTTP-01 challenge")?;
+            let mut challenge = challenge
+                .context("the CA offers no HTTP-01 challenge")
+                .context(name)?;
             if challenge.status == ChallengeStatus::Pending {
                 challenge.set_ready().await?;
             }
         }
     }
     Ok(())
-}
-
-/// Returns why an order is invalid. The reason for a failed validation need not be in the order itself.
-async fn reason(order: &mut Order) -> Result<anyhow::Error> {
-    let own = order.state().error.clone();
-    let mut names = Vec::new();
-    let mut first = None;
-    let mut authorizations = order.authorizations();
-    while let Some(authorization) = authorizations.next().await {
-        let mut authorization = authorization?;
-        let state = authorization.refresh().await?;
-        if let Some(problem) = state.challenges.iter().find_map(|it| it.error.as_ref()) {
-            names.push(state.identifier().to_string());
-            first.get_or_insert_with(|| problem.clone());
-        }
-    }
-    if let Some(problem) = first {
-        let advice = "Check that each name resolves to this cluster, and that port 80 is open";
-        return Ok(anyhow!("{problem}. {advice}").context(FailedNames(names)));
-    }
-    Ok(own.map_or_else(|| anyhow!("the order has expired"), anyhow::Error::from))
-}
-
-/// Backs off, and forgets what the CA no longer knows. Logs and returns the message for operators.
-fn record_failure(secrets: &mut Secrets, error: &anyhow::Error) -> String {
-    if let Some(Error::Api(problem)) = error.downcast_ref() {
-        if problem.r#type.as_deref() == Some("urn:ietf:params:acme:error:accountDoesNotExist") {
-            secrets.account = None;
-            secrets.order = None;
-        } else if problem.status == Some(404) {
-            secrets.order = None;
-        }
-    }
-    secrets.back_off(unix_s(SystemTime::now()));
-    let reason = format!("{error:#}");
-    let message = format!(
-        "ordering the HTTPS certificate failed: {reason:.REASON_CHARS_MAX$}. The next attempt is at {}",
-        calendar(secrets.paused_until_s)
-    );
-    tracing::warn!(failures = secrets.failures, "{message}");
-    message
-}
-
-impl Leaf {
-    fn of(chain: &str) -> Result<Self> {
-        let leaf = CertificateDer::from_pem_slice(chain.as_bytes());
-        let leaf = leaf.context("the CA's response contains no certificate")?;
-        let begins_s = unix_s(valid_from(&leaf)?);
-        let ends_s = unix_s(valid_until(&leaf)?);
-        ensure!(begins_s < ends_s, "the certificate is never valid");
-        let id = CertificateIdentifier::try_from(&leaf).ok();
-        Ok(Self {
-            begins_s,
-            lifetime_s: ends_s - begins_s,
-            id: id.map(CertificateIdentifier::into_owned),
-        })
-    }
-
-    /// Returns a moment in the CA's window, or else after two thirds of the lifetime. It always precedes the
-    /// expiry warning, which may begin after three quarters.
-    fn renewal_s(&self, window_s: Option<(u64, u64)>, jitter: u16) -> u64 {
-        let Some((start, end)) = window_s.filter(|(start, end)| start < end) else {
-            return self.begins_s + self.lifetime_s * 2 / 3;
-        };
-        let chosen = start + (((end - start) * u64::from(jitter)) >> 16);
-        chosen.min(self.begins_s + self.lifetime_s * 7 / 10)
-    }
-}
-
-fn unix_s(time: SystemTime) -> u64 {
-    let since = time.duration_since(SystemTime::UNIX_EPOCH);
-    since.unwrap_or_default().as_secs()
-}
-
-fn calendar(unix_s: u64) -> String {
-    api_common::calendar::time(unix_s * 1_000)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn renewal_follows_the_window_but_precedes_the_expiry_warning() {
-        let leaf = Leaf {
-            begins_s: 1_000,
-            lifetime_s: 900,
-            id: None,
-        };
-        for (window_s, jitter, expected) in [
-            (None, 7, 1_600),
-            (Some((1_100, 1_200)), 0, 1_100),
-            (Some((1_100, 1_200)), 1 << 15, 1_150),
-            // Revoked: the window is in the past.
-            (Some((10, 11)), u16::MAX, 10),
-            (Some((1_850, 1_900)), 0, 1_630),
-            (Some((1_200, 1_100)), 0, 1_600),
-        ] {
-            assert_eq!(leaf.renewal_s(window_s, jitter), expected, "{window_s:?}");
-        }
-    }
 }

@@ -14,10 +14,16 @@ const CONTEXT: &[u8] = b"yin acme secrets";
 /// The first delay after a failure. Let's Encrypt allows five failed validations per hour.
 const RETRY_FIRST_S: u64 = 60;
 const RETRY_MAX_S: u64 = 3_600;
+/// After this many rejections, which take three days, attempts are daily. Let's Encrypt pauses a name that has failed
+/// 1,152 times, and forgives one failure a day.
+const HOURLY_REJECTIONS_MAX: u32 = 72;
+const DAY_S: u64 = 24 * 3_600;
+/// The longest `Retry-After` that is obeyed. No limit of Let's Encrypt lasts longer.
+const WAIT_MAX_S: u64 = 7 * DAY_S;
 /// An order is abandoned after this many failed attempts, which take about six hours.
 const ORDER_ATTEMPTS_MAX: u32 = 12;
-/// The longest pause. It also separates certificates for settings that keep changing.
-pub(super) const PAUSE_MAX_S: u64 = 12 * 3_600;
+/// Separates certificates for settings that keep changing.
+const CHANGE_PAUSE_S: u64 = 12 * 3_600;
 
 /// The settings that determine an order.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,8 +48,16 @@ pub(super) struct Secrets {
     pub(super) omitted: BTreeSet<String>,
     /// Consecutive failed attempts.
     pub(super) failures: u32,
+    /// The attempts since the last certificate that the CA has rejected, or could not validate.
+    rejections: u32,
     /// Unix time before which the CA is not contacted.
     pub(super) paused_until_s: u64,
+    /// The part of that pause for which the CA has asked.
+    long_pause_s: u64,
+    /// The failed attempts to add the names that the certificate lacks, and the Unix time of the next one. Renewals
+    /// leave those names out until then, so that they cannot block the others.
+    retries: u32,
+    retry_s: u64,
 }
 
 /// It is committed before it is finalised, so the key of an issued certificate is never lost.
@@ -123,9 +137,53 @@ impl Secrets {
         }
         let issued = self.issued.as_ref();
         let issued = issued.filter(|it| it.changes >= 2 && !it.request.covers(wanted));
-        self.paused_until_s = issued.map_or(0, |it| it.at_s + PAUSE_MAX_S);
+        self.paused_until_s = issued.map_or(0, |it| it.at_s + CHANGE_PAUSE_S);
         self.failures = 0;
+        self.rejections = 0;
+        self.retries = 0;
+        self.retry_s = 0;
         self.paused_until_s <= now_s
+    }
+
+    pub(super) fn is_paused(&self, now_s: u64) -> bool {
+        self.is_ahead(self.paused_until_s, now_s)
+    }
+
+    /// Returns whether the certificate lacks names, and it is time to try them.
+    pub(super) fn is_retry_due(&self, now_s: u64) -> bool {
+        self.served() != self.request.domains && !self.is_ahead(self.retry_s, now_s)
+    }
+
+    /// A time that is further ahead than any pause was set by a wrong clock.
+    fn is_ahead(&self, time_s: u64, now_s: u64) -> bool {
+        (1..=self.long_pause_s + DAY_S + RETRY_MAX_S).contains(&time_s.saturating_sub(now_s))
+    }
+
+    /// Returns the wanted names that the certificate has.
+    pub(super) fn served(&self) -> BTreeSet<String> {
+        let nameless = Request {
+            domains: BTreeSet::new(),
+            ..self.request.clone()
+        };
+        let issued = self
+            .issued
+            .as_ref()
+            .filter(|it| it.request.covers(&nameless));
+        issued.map_or_else(BTreeSet::new, |it| {
+            &it.request.domains & &self.request.domains
+        })
+    }
+
+    /// Before a new order: omits the names that the certificate lacks, unless it is time to try them.
+    pub(super) fn choose_names(&mut self, now_s: u64) {
+        let served = self.served();
+        if self.order.is_none()
+            && self.omitted.is_empty()
+            && !served.is_empty()
+            && !self.is_retry_due(now_s)
+        {
+            self.omitted = &self.request.domains - &served;
+        }
     }
 
     /// Returns the request without the omitted names.
@@ -159,6 +217,12 @@ impl Secrets {
     /// Records that the open order, with this key, has ended with a certificate.
     pub(super) fn complete(&mut self, key: String, now_s: u64, lifetime_s: u64) {
         let request = self.ordered();
+        if self.omitted.is_empty() {
+            self.retries = 0;
+            self.retry_s = 0;
+        } else if !self.is_ahead(self.retry_s, now_s) {
+            self.postpone_retry(now_s);
+        }
         self.omitted.clear();
         let former = self.issued.take().filter(|it| !it.request.covers(&request));
         let former = former.filter(|it| now_s < it.at_s + 7 * 24 * 3_600);
@@ -170,24 +234,50 @@ impl Secrets {
         });
         self.order = None;
         self.failures = 0;
+        self.rejections = 0;
         // This limits the orders that a wrong clock or a wrong suggestion can cause.
-        self.paused_until_s = now_s + (lifetime_s / 4).clamp(1, PAUSE_MAX_S / 2);
+        self.paused_until_s = now_s + (lifetime_s / 4).clamp(1, CHANGE_PAUSE_S / 2);
     }
 
-    /// Counts a failure, and doubles the pause.
-    pub(super) fn back_off(&mut self, now_s: u64) {
-        let delay_s = RETRY_FIRST_S << self.failures.min(16);
-        self.paused_until_s = now_s + delay_s.min(RETRY_MAX_S);
+    /// Counts a failure, and pauses for at least `wait_s`. Returns the time of the next attempt with the same names.
+    pub(super) fn back_off(&mut self, now_s: u64, wait_s: u64, is_rejected: bool) -> u64 {
+        let served = self.served();
+        let is_addition = !served.is_empty() && !self.ordered().domains.is_subset(&served);
+        let wait_s = wait_s.min(WAIT_MAX_S);
+        let delay_s = match self.rejections {
+            HOURLY_REJECTIONS_MAX.. if is_rejected => DAY_S,
+            _ => doubled_s(self.failures).min(RETRY_MAX_S),
+        };
+        self.rejections += u32::from(is_rejected && !is_addition);
+        self.long_pause_s = wait_s;
+        self.paused_until_s = now_s + delay_s.max(wait_s);
         self.failures = self.failures.saturating_add(1);
         // An order survives an outage of the CA, but one that can never finish must not block all others.
         self.order.take_if(|order| {
             order.failures += 1;
             order.failures >= ORDER_ATTEMPTS_MAX
         });
-        if self.order.is_none() {
-            self.omitted.clear();
+        if self.order.is_some() {
+            return self.paused_until_s;
         }
+        self.omitted.clear();
+        if !is_addition {
+            return self.paused_until_s;
+        }
+        self.failures = 0;
+        self.paused_until_s = now_s + wait_s;
+        self.postpone_retry(self.paused_until_s);
+        self.retry_s
     }
+
+    fn postpone_retry(&mut self, from_s: u64) {
+        self.retry_s = from_s + doubled_s(self.retries).min(DAY_S);
+        self.retries = self.retries.saturating_add(1);
+    }
+}
+
+fn doubled_s(failures: u32) -> u64 {
+    RETRY_FIRST_S << failures.min(16)
 }
 
 fn cipher(key: &SealKey) -> LessSafeKey {
@@ -259,13 +349,53 @@ mod tests {
         assert_eq!(may_order, [true, true, true, false]);
     }
 
+    /// The CA rejects every order with `dead`, and does not say why.
+    #[test]
+    fn a_lapsed_name_is_tried_daily_and_never_delays_a_renewal() {
+        let mut secrets = Secrets::default();
+        secrets.request.domains = ["dead", "good"].map(String::from).into();
+        secrets.omitted.insert("dead".to_owned());
+        secrets.complete(String::new(), 0, 90 * DAY_S);
+        let mut failures = 0;
+        let mut renewed_days = vec![0];
+        for now_s in (0..400 * DAY_S).step_by(600) {
+            let is_old = now_s >= (renewed_days[renewed_days.len() - 1] + 60) * DAY_S;
+            if secrets.is_paused(now_s) || !(is_old || secrets.is_retry_due(now_s)) {
+                continue;
+            }
+            secrets.choose_names(now_s);
+            if secrets.ordered().domains.contains("dead") {
+                failures += 1;
+                secrets.back_off(now_s, 0, true);
+            } else {
+                renewed_days.push(now_s / DAY_S);
+                secrets.complete(String::new(), now_s, 90 * DAY_S);
+            }
+        }
+        assert_eq!(renewed_days, [0, 60, 120, 180, 240, 300, 360]);
+        assert!((380..420).contains(&failures), "{failures}");
+    }
+
+    #[test]
+    fn the_only_name_does_not_reach_the_limit_of_failures_and_retry_after_is_obeyed() {
+        let mut secrets = Secrets::default();
+        let end_s = (0..500).fold(0, |now_s, _| secrets.back_off(now_s, 0, true));
+        assert!(end_s > 400 * DAY_S);
+        assert_eq!(
+            secrets.back_off(end_s, 0, false),
+            end_s + 3_600,
+            "the CA is unreachable"
+        );
+        secrets.back_off(end_s, 3 * DAY_S, true);
+        let is_paused = [0, 3 * DAY_S - 1, 3 * DAY_S].map(|it| secrets.is_paused(end_s + it));
+        assert_eq!(is_paused, [true, true, false]);
+        assert!(!secrets.is_paused(0), "a wrong clock has set it");
+    }
+
     #[test]
     fn the_pause_doubles_up_to_an_hour() {
         let mut secrets = Secrets::default();
-        let minutes = [(); 8].map(|()| {
-            secrets.back_off(0);
-            secrets.paused_until_s / 60
-        });
+        let minutes = [(); 8].map(|()| secrets.back_off(0, 0, true) / 60);
         assert_eq!(minutes, [1, 2, 4, 8, 16, 32, 60, 60]);
     }
 }

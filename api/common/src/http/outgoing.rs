@@ -2,7 +2,11 @@
 use std::error::Error;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs as _};
 use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
+use http::HeaderMap;
+use http::header::{DATE, HeaderName, RETRY_AFTER};
+use jiff::Timestamp;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use tokio::sync::Semaphore;
 
@@ -41,6 +45,24 @@ impl Resolve for PublicResolver {
             Ok(Box::new(public.into_iter()) as Addrs)
         })
     }
+}
+
+/// Returns the delay that `Retry-After` asks for. A date counts from the server's own `Date`, if it has sent one.
+#[must_use]
+pub fn retry_after(headers: &HeaderMap) -> Option<Duration> {
+    if let Ok(seconds) = headers.get(RETRY_AFTER)?.to_str().ok()?.parse::<u32>() {
+        return Some(Duration::from_secs(seconds.into()));
+    }
+    let now = date(headers, DATE).unwrap_or_else(Timestamp::now);
+    let delay_s = date(headers, RETRY_AFTER)?.as_second() - now.as_second();
+    Some(Duration::from_secs(delay_s.try_into().unwrap_or(0)))
+}
+
+/// Returns the value of a header that is a date.
+#[must_use]
+pub fn date(headers: &HeaderMap, name: HeaderName) -> Option<Timestamp> {
+    let text = headers.get(name)?.to_str().ok()?;
+    Some(jiff::fmt::rfc2822::parse(text).ok()?.timestamp())
 }
 
 /// Returns whether `address` belongs to a host on the Internet.
