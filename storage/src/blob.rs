@@ -11,7 +11,7 @@
 //! A request to the real bucket takes these steps:
 //! 1. `bucket` validates the key.
 //! 2. The [circuit breaker](crate::breaker) admits the request, or rejects it after too many slow ones.
-//! 3. The whole request has a deadline. Each attempt has a shorter one, in `transport`.
+//! 3. The whole request has a deadline. Each attempt has a shorter one, in `transport`. A slow `line` extends both.
 //! 4. `transport` distinguishes a rejection (403, no such bucket) from a failure (5xx, no connection).
 //! 5. object_store retries a failed attempt up to three times.
 //!
@@ -20,11 +20,13 @@
 pub mod bucket;
 pub mod buffer;
 mod check;
+mod checksum;
 pub mod config;
 pub mod credentials;
 mod disk;
 mod failure;
-mod folders;
+mod line;
+mod listing;
 pub mod local;
 pub mod memory;
 mod partial;

@@ -62,7 +62,7 @@ pub struct BackupName {
 }
 
 /// The names in the folder of one cluster.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Catalog {
     /// Those with a file in `timelines`.
     pub(crate) timelines: BTreeSet<TimelineId>,
@@ -142,30 +142,43 @@ impl fmt::Display for BackupName {
 impl Catalog {
     /// Lists the folder of a cluster.
     pub async fn load(store: &BackupStore) -> Result<Self> {
-        let timeline = |name: &str| name.parse().ok();
-        // In this order, because a manifest is written before its note is deleted.
-        let mut begun: Vec<_> = store.parse_names(BEGUN, BackupName::parse).await?;
-        let mut backups: Vec<_> = store.parse_names(BACKUPS, BackupName::parse).await?;
-        begun.retain(|name| !backups.contains(name));
-        begun.sort_by_key(BackupName::order);
-        backups.sort_by_key(BackupName::order);
-        let mut segments: Vec<_> = store.parse_names(LOG, Segment::parse).await?;
-        if let Some(latest) = backups.last().filter(|it| it.timeline == UNNAMED) {
-            match abandoned::segments(store, latest, &segments).await {
-                Ok(abandoned) => segments.retain(|it| !abandoned.contains(it)),
+        let mut catalog = Self::load_backups(store).await?;
+        catalog.segments = store.parse_names(LOG, Segment::parse).await?;
+        if let Some(latest) = catalog.backups.last().filter(|it| it.timeline == UNNAMED) {
+            match abandoned::segments(store, latest, &catalog.segments).await {
+                Ok(abandoned) => catalog.segments.retain(|it| !abandoned.contains(it)),
                 // A restore reports the file again, if it needs it.
                 Err(error) => {
                     tracing::warn!(error = format!("{error:#}"), "an old backup is unreadable");
                 }
             }
         }
+        catalog.with_notes(store).await
+    }
+
+    /// The first part of [`Self::load`].
+    pub(crate) async fn load_backups(store: &BackupStore) -> Result<Self> {
+        // In this order, because a manifest is written before its note is deleted.
+        let mut begun: Vec<_> = store.parse_names(BEGUN, BackupName::parse).await?;
+        let mut backups: Vec<_> = store.parse_names(BACKUPS, BackupName::parse).await?;
+        begun.retain(|name| !backups.contains(name));
+        begun.sort_by_key(BackupName::order);
+        backups.sort_by_key(BackupName::order);
         Ok(Self {
             backups,
             begun,
-            segments,
+            ..Self::default()
+        })
+    }
+
+    /// The last part of [`Self::load`].
+    pub(crate) async fn with_notes(self, store: &BackupStore) -> Result<Self> {
+        let timeline = |name: &str| name.parse().ok();
+        Ok(Self {
             timelines: store.parse_names(TIMELINES, timeline).await?,
             conflicts: store.parse_names(CONFLICTS, timeline).await?,
             resets: store.parse_names(RESETS, timeline).await?,
+            ..self
         })
     }
 

@@ -20,6 +20,7 @@ use tokio::time::Instant;
 use crate::options::BackupOptions;
 use crate::source::BackupSource;
 
+pub const JOB: &str = "erase-files";
 /// Followers get at most this long to fetch the entries before they are purged. Later they need a snapshot.
 const GRACE_MAX: Duration = Duration::from_secs(600);
 /// In a directory with corrupt data: the request time at which a pass first saw it.
@@ -117,7 +118,7 @@ impl EraseFiles {
 
 impl Job for EraseFiles {
     fn spec(&self) -> Spec {
-        let spec = Spec::every_node("erase-files");
+        let spec = Spec::every_node(JOB);
         spec.every(Duration::from_secs(1))
     }
 

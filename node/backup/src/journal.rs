@@ -69,6 +69,12 @@ pub(crate) async fn extend(
     if length == 0 {
         return Ok(());
     }
+    // The folder grows for the life of the site, so a round with a cached catalog does not list it for nothing.
+    let state = (owned.listed, timeline, length);
+    let journaled = &source.access.last_catalog.journaled;
+    if !is_checking && *journaled.lock() == Some(state) {
+        return Ok(());
+    }
     let mut files = list(&owned.store).await?;
     files.retain(|file| file.timeline == timeline);
     let mut next = files.first().map_or(1, |file| file.first);
@@ -92,6 +98,7 @@ pub(crate) async fn extend(
         manifest::write_json(&owned.store, &file.path(), &entries).await?;
         next = file.last + 1;
     }
+    *journaled.lock() = Some(state);
     Ok(())
 }
 

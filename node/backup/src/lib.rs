@@ -17,6 +17,7 @@
 mod abandoned;
 pub mod archive;
 pub mod catalog;
+mod catalog_cache;
 pub mod config;
 pub mod create;
 pub mod drill;

@@ -13,11 +13,13 @@ use model::cluster::backup::{self, BackupEvent};
 use model::cluster::timeline::{self, Cause, StartTimeline, Timeline, TimelineId};
 use model::engine::command::Operation;
 use storage::state::SharedView;
+use tokio::time::Instant;
 use yin_data::backup_location::BackupLocation;
 use yin_data::random;
 
 use crate::archive::Segment;
 use crate::catalog::{CONFLICTS, Catalog, History, RESETS, TIMELINES};
+use crate::catalog_cache::{self, Cached};
 use crate::manifest::BackupManifest;
 use crate::source::BackupSource;
 use crate::store::BackupStore;
@@ -31,6 +33,8 @@ pub(crate) struct OwnedLocation {
     pub(crate) cluster_id: String,
     pub(crate) store: BackupStore,
     pub(crate) catalog: Catalog,
+    /// When all of the catalog was listed.
+    pub(crate) listed: Instant,
     pub(crate) timeline: Timeline,
     /// The last log entry that this node had applied when it checked.
     pub(crate) applied: u64,
@@ -158,7 +162,18 @@ pub(crate) async fn acquire(
     source: &BackupSource,
     location: &BackupLocation,
 ) -> Result<OwnedLocation> {
-    let (store, catalog) = open(source, location).await?;
+    // The caller may change the location.
+    drop(source.access.last_catalog.take(location));
+    acquire_again(source, location, None).await
+}
+
+/// Like [`acquire`], but lists only what may have changed since `cached`.
+pub(crate) async fn acquire_again(
+    source: &BackupSource,
+    location: &BackupLocation,
+    cached: Option<Cached>,
+) -> Result<OwnedLocation> {
+    let (store, (catalog, listed)) = open(source, location, cached).await?;
     // After the listing, so that the state has everything that this cluster wrote there.
     let (reading, is_current) = source.read().await?;
     let timeline = timeline::current(&reading.view)?;
@@ -166,6 +181,7 @@ pub(crate) async fn acquire(
         cluster_id: source.cluster_id.clone(),
         store,
         catalog,
+        listed,
         timeline,
         applied: reading.position.index,
     };
@@ -213,7 +229,7 @@ pub(crate) async fn claim(
     location: &BackupLocation,
     unchecked_end: Option<u64>,
 ) -> Result<()> {
-    let (_, catalog) = open(source, location).await?;
+    let (_, (catalog, _)) = open(source, location, None).await?;
     let view = source.read().await?.0.view;
     let latest = catalog.end().map_or(0, |(id, _)| id.number);
     let own = timeline::current(&view)?.id;
@@ -253,7 +269,11 @@ pub fn verified_index(view: &SharedView, location: &BackupLocation) -> Result<u6
         .unwrap_or(0))
 }
 
-async fn open(source: &BackupSource, location: &BackupLocation) -> Result<(BackupStore, Catalog)> {
+async fn open(
+    source: &BackupSource,
+    location: &BackupLocation,
+    cached: Option<Cached>,
+) -> Result<(BackupStore, (Catalog, Instant))> {
     // Such a location follows `s3.endpoint`, so it is on the wrong server if that is wrong.
     if matches!(location, BackupLocation::Bucket { .. }) && source.access.backup.s3.is_none() {
         let is_authoritative = source.integrity.standing.borrow().is_authoritative();
@@ -265,9 +285,9 @@ async fn open(source: &BackupSource, location: &BackupLocation) -> Result<(Backu
         .access
         .open_for_writing(location)?
         .folder(&source.cluster_id);
-    let catalog = Catalog::load(&store).await?;
+    let (catalog, listed) = catalog_cache::load(&store, cached).await?;
     catalog.check_key_for_writing(&store).await?;
-    Ok((store, catalog))
+    Ok((store, (catalog, listed)))
 }
 
 impl fmt::Display for NotOwner {

@@ -228,6 +228,7 @@ mod tests {
             cluster_id: "c".to_owned(),
             store: store.clone(),
             catalog: Catalog::load(store).await.unwrap(),
+            listed: tokio::time::Instant::now(),
             timeline: Timeline::default(),
             applied: 0,
         };

@@ -1,6 +1,8 @@
 //! Reads and writes the files of backups, in a directory or in a bucket, with optional encryption.
 //!
 //! A file appears under its name only once it is complete and durable.
+mod access;
+
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -10,16 +12,14 @@ use anyhow::{Context as _, Result, bail, ensure};
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
-use storage::blob::{self, Blobs, ByteRange};
+use storage::blob::bucket::S3Bucket;
+use storage::blob::{self, Blobs as _, ByteRange};
 use tokio::fs::{self, File};
 use tokio::io::AsyncWriteExt as _;
 use tokio_util::io::ReaderStream;
-use yin_data::backup_location::BackupLocation;
-use yin_data::bucket::BucketSlot;
-use yin_data::config::S3Config;
-use yin_data::{bucket, random};
+use yin_data::random;
 
-use crate::config::BackupConfig;
+pub use self::access::BackupAccess;
 use crate::encryption::{BackupKey, MAGIC};
 use crate::stored_file::{Checksum, FileStream, StoredFile};
 use crate::throttle::Throttle;
@@ -33,17 +33,7 @@ const WHOLE_BYTES_MAX: usize = 320 << 20;
 const UNFINISHED: &str = ".new";
 const CONTENT_TYPE: &str = "application/octet-stream";
 
-/// The servers, credentials and key with which one node opens locations. None of it is replicated.
-#[derive(Clone, Debug, Default)]
-pub struct BackupAccess {
-    /// The bucket with the videos. Its server also holds backups, unless `backup` names another.
-    pub videos: S3Config,
-    /// The bucket that replaces `videos` if that is not named.
-    pub moved_to: BucketSlot,
-    pub backup: BackupConfig,
-}
-
-/// An open [`BackupLocation`], or a folder in it. Names have `/` between their parts.
+/// An open backup location, or a folder in it. Names have `/` between their parts.
 #[derive(Clone)]
 pub struct BackupStore {
     backend: Backend,
@@ -53,65 +43,7 @@ pub struct BackupStore {
 #[derive(Clone)]
 enum Backend {
     Directory(PathBuf),
-    Bucket {
-        blobs: Arc<dyn Blobs>,
-        folder: String,
-    },
-}
-
-impl BackupAccess {
-    pub fn of(videos: &S3Config, backup: &BackupConfig) -> Self {
-        Self {
-            videos: videos.clone(),
-            moved_to: BucketSlot::default(),
-            backup: backup.clone(),
-        }
-    }
-
-    fn server(&self) -> &S3Config {
-        let moved_to = self.moved_to.get().filter(|_| !self.videos.is_named());
-        moved_to.map_or(&self.videos, |(s3, _)| s3)
-    }
-
-    /// Returns whether `location` is on the S3 server of the video bucket.
-    pub(crate) fn shares_server(&self, location: &BackupLocation) -> bool {
-        let videos = self.moved_to.get().map_or(&self.videos, |(s3, _)| s3);
-        let backups = self.backup.s3.as_ref().unwrap_or(self.server());
-        matches!(location, BackupLocation::Bucket { .. }) && backups.server() == videos.server()
-    }
-
-    /// Opens a location, without sending a request.
-    pub fn open(&self, location: &BackupLocation) -> Result<BackupStore> {
-        let backend = match location {
-            BackupLocation::Directory(path) => Backend::Directory(path.clone()),
-            BackupLocation::Bucket { bucket, folder } => {
-                let s3 = S3Config {
-                    bucket: bucket.clone(),
-                    is_for_backups: self.backup.s3.is_some(),
-                    ..self.backup.s3.as_ref().unwrap_or(self.server()).clone()
-                };
-                Backend::Bucket {
-                    blobs: Arc::new(bucket::build(&s3)?),
-                    folder: folder.clone(),
-                }
-            }
-        };
-        let key = self.backup.key_file.as_deref().map(BackupKey::read);
-        let key = key.transpose()?.map(Arc::new);
-        Ok(BackupStore { backend, key })
-    }
-
-    /// Opens a location for new backups.
-    ///
-    /// # Errors
-    /// As [`BackupAccess::open`]. Also when a node would delete what is stored there.
-    pub(crate) fn open_for_writing(&self, location: &BackupLocation) -> Result<BackupStore> {
-        let other = self.backup.s3.as_ref();
-        let videos = self.moved_to.get().map_or(&self.videos, |(s3, _)| s3);
-        let is_same_server = other.unwrap_or(self.server()).endpoint == videos.endpoint;
-        location.check_is_permanent(is_same_server.then_some(&videos.bucket))?;
-        self.open(location)
-    }
+    Bucket { blobs: S3Bucket, folder: String },
 }
 
 impl BackupStore {
@@ -149,25 +81,33 @@ impl BackupStore {
 
     /// Returns the names of the files and folders in it, sorted.
     pub(crate) async fn names(&self) -> Result<BTreeSet<String>> {
-        let mut names = BTreeSet::new();
-        match &self.backend {
+        Ok(match &self.backend {
             Backend::Directory(path) => {
                 let all = all_names(path).await?.into_iter();
-                names.extend(all.filter(|name| !name.ends_with(UNFINISHED)));
+                all.filter(|name| !name.ends_with(UNFINISHED)).collect()
             }
             Backend::Bucket { blobs, folder } => {
-                let prefix = join(folder, "");
-                let mut keys = blobs.list(&prefix);
-                while let Some((key, _)) = keys.try_next().await? {
-                    let name = key.strip_prefix(&prefix).unwrap_or_default();
-                    let name = name.split('/').next().unwrap_or_default();
-                    if !name.is_empty() {
-                        names.insert(name.to_owned());
-                    }
-                }
+                BTreeSet::from_iter(blobs.children(&join(folder, "")).await?)
             }
-        }
-        Ok(names)
+        })
+    }
+
+    /// Returns the names of the files in it that begin with `start`.
+    pub(crate) async fn names_from(&self, start: &str) -> Result<BTreeSet<String>> {
+        let Backend::Bucket { blobs, folder } = &self.backend else {
+            return Ok(self
+                .names()
+                .await?
+                .into_iter()
+                .filter(|it| it.starts_with(start))
+                .collect());
+        };
+        let name_at = join(folder, "").len();
+        let keys = blobs.list(&join(folder, start));
+        Ok(keys
+            .map_ok(|(key, _)| key[name_at..].to_owned())
+            .try_collect()
+            .await?)
     }
 
     /// Returns the names in one of its folders that `parse` accepts.
@@ -457,6 +397,7 @@ fn join(folder: &str, name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use tokio::sync::mpsc;
+    use yin_data::backup_location::BackupLocation;
 
     use super::*;
 

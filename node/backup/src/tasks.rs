@@ -67,13 +67,9 @@ pub async fn archive_log(
     options: &BackupOptions,
     depth: Depth,
 ) -> Result<Survey> {
-    let mut owned = ownership::acquire(source, location).await?;
-    let applied = owned.applied;
     let throttle = Throttle::new(options.mib_per_s);
-    archive::extend(source, &mut owned, applied, &throttle).await?;
-    journal::extend(source, &owned, false)
-        .await
-        .context("writing the journal of deletions")?;
+    let owned = extend(source, location, depth, &throttle).await?;
+    let applied = owned.applied;
     let history = owned.history();
     let backups = &owned.catalog.backups;
     let mut survey = Survey {
@@ -133,6 +129,28 @@ pub async fn archive_log(
         Err(error) => survey.defect = Some(format!("the latest backup is unusable: {error:#}")),
     }
     Ok(survey)
+}
+
+/// Writes what the location lacks of the log and the journal.
+async fn extend(
+    source: &BackupSource,
+    location: &BackupLocation,
+    depth: Depth,
+    throttle: &Throttle,
+) -> Result<OwnedLocation> {
+    let cache = &source.access.last_catalog;
+    let cached = cache
+        .take(location)
+        .filter(|_| !matches!(depth, Depth::Contents(_)));
+    let mut owned = ownership::acquire_again(source, location, cached).await?;
+    let known = owned.catalog.segments.len();
+    let applied = owned.applied;
+    archive::extend(source, &mut owned, applied, throttle).await?;
+    journal::extend(source, &owned, false)
+        .await
+        .context("writing the journal of deletions")?;
+    cache.keep(location, &owned, owned.catalog.segments.len() - known);
+    Ok(owned)
 }
 
 /// Returns whether a restore of this backup would put the videos on the disk, although they have moved since.

@@ -21,10 +21,11 @@ use tokio::time::Instant;
 use super::config::{BucketConfig, BucketConfigError};
 use super::credentials;
 use super::failure::{OUTSIDE, not_missing, reason, translate};
+use super::line::Line;
 use super::rejected_write::RejectedWrite;
 use super::rules::ObservedRules;
 use super::store_clock::StoreClock;
-use super::transport::Connector;
+use super::transport::{Connector, TimedOut};
 use super::upload::BucketUpload;
 use super::{Blobs, ByteRange, Download, Error, Writer};
 use crate::breaker::{BreakerCall, CircuitBreaker};
@@ -58,6 +59,7 @@ pub(super) struct S3BucketInner {
     store: AmazonS3,
     config: BucketConfig,
     clock: StoreClock,
+    line: Line,
     breaker: CircuitBreaker,
     /// Notified after each request that failed or was rejected.
     failed: Notify,
@@ -76,7 +78,8 @@ impl S3Bucket {
         let clock = StoreClock::default();
         let rules = ObservedRules::default();
         let http = Arc::default();
-        let store = client(&config, &clock, &rules, &http);
+        let line = Line::new(&config);
+        let store = client(&config, &clock, &line, &rules, &http);
         let store = store.map_err(|error| BucketConfigError::Client {
             reason: reason(&error),
         })?;
@@ -86,6 +89,7 @@ impl S3Bucket {
                 store,
                 config,
                 clock,
+                line,
                 breaker,
                 failed: Notify::new(),
                 rejected_write: Mutex::default(),
@@ -132,19 +136,23 @@ impl S3Bucket {
         request: impl Future<Output = object_store::Result<T>>,
     ) -> Result<T, Error> {
         let limit = self.config().response_timeout + self.config().sending(sends_bytes);
-        self.send_within(operation, key, limit, request).await
+        self.send_within(operation, key, (limit, sends_bytes), request)
+            .await
     }
 
     pub(super) async fn send_within<T>(
         &self,
         operation: &'static str,
         key: &str,
-        limit: Duration,
+        (limit, sends_bytes): (Duration, u64),
         request: impl Future<Output = object_store::Result<T>>,
     ) -> Result<T, Error> {
         let mut watch = self.pass(operation)?;
         let sending = limit.saturating_sub(self.config().response_timeout);
-        let response = watch.until(sending, within(limit, key, request)).await;
+        let overdue = self.inner.line.overdue(limit, sends_bytes);
+        let response = watch
+            .until((sending, sends_bytes), before(overdue, key, request))
+            .await;
         watch.report(response)
     }
 
@@ -190,7 +198,7 @@ impl S3Bucket {
             let (bucket, key, mut stream, left) = state?;
             let limit = bucket.config().response_timeout;
             let next = async { stream.next().await.transpose() };
-            match within(limit, &key, next).await {
+            match before(tokio::time::sleep(limit), &key, next).await {
                 Ok(None) if left == 0 => None,
                 Ok(Some(piece)) if piece.len() as u64 <= left => {
                     let left = left - piece.len() as u64;
@@ -225,13 +233,21 @@ struct RequestObserver {
 
 impl RequestObserver {
     /// Waits for the response. `sending`: the time that the request's own data may take.
-    async fn until<T>(&mut self, sending: Duration, response: impl Future<Output = T>) -> T {
+    async fn until<T>(
+        &mut self,
+        (sending, bytes): (Duration, u64),
+        response: impl Future<Output = T>,
+    ) -> T {
         let more = self.bucket.config().longer_timeout() + sending;
         let late = self.bucket.breaker().slow_after() + more;
         let late = async {
-            tokio::time::sleep(late).await;
-            // The caller may give up before the request fails.
-            self.bucket.inner.failed.notify_one();
+            let inner = &self.bucket.inner;
+            let check = async {
+                tokio::time::sleep(late).await;
+                // The caller may give up before the request fails, and a store may accept everything but writes.
+                inner.failed.notify_one();
+            };
+            tokio::join!(check, inner.line.overdue(late, bytes));
         };
         self.call.watch(late, response).await
     }
@@ -355,38 +371,16 @@ impl Blobs for S3Bucket {
     }
 
     fn list(&self, prefix: &str) -> BoxStream<'static, Result<(String, u64), Error>> {
-        let watch = match self.pass(LIST) {
-            Ok(watch) => watch,
-            Err(error) => return stream::iter([Err(error)]).boxed(),
-        };
-        // The client only lists directories, but a prefix may end inside a name.
-        let directory = prefix
-            .rsplit_once('/')
-            .map(|(directory, _)| Path::from(directory));
-        let found = self.store().list(directory.as_ref());
-        let limit = self.config().response_timeout;
-        let prefix = prefix.to_owned();
-        let listed = stream::unfold(Some((found, Some(watch))), move |state| async move {
-            let (mut found, watch) = state?;
-            let next = within(limit, "", async { found.try_next().await });
-            let next = match watch {
-                Some(mut watch) => {
-                    let next = watch.until(Duration::ZERO, next).await;
-                    watch.report(next)
-                }
-                None => next.await,
-            };
-            match next {
-                Ok(None) => None,
-                Ok(Some(meta)) => Some((Ok(meta), Some((found, None)))),
-                Err(error) => Some((Err(error), None)),
-            }
-        });
         let clock = self.clock().clone();
-        let named = listed.map_ok(move |meta: ObjectMeta| {
+        let pages = self.pages(prefix, None);
+        let objects = pages
+            .map_ok(|page| stream::iter(page.objects).map(Ok))
+            .try_flatten();
+        let named = objects.map_ok(move |meta: ObjectMeta| {
             let age_s = clock.age_s(meta.last_modified.timestamp());
             (String::from(meta.location), age_s)
         });
+        let prefix = prefix.to_owned();
         named
             .try_filter(move |(key, _)| std::future::ready(key.starts_with(&prefix)))
             .boxed()
@@ -424,6 +418,7 @@ fn count(operation: &'static str, outcome: &'static str) {
 fn client(
     config: &BucketConfig,
     clock: &StoreClock,
+    line: &Line,
     rules: &ObservedRules,
     http: &Arc<OnceLock<HttpClient>>,
 ) -> object_store::Result<AmazonS3> {
@@ -453,6 +448,7 @@ fn client(
         .with_http_connector(Connector {
             config: config.clone(),
             clock: clock.clone(),
+            line: line.clone(),
             keys,
             rules: rules.clone(),
             http: http.clone(),
@@ -476,16 +472,16 @@ pub(super) fn attributes(content_type: &str) -> Attributes {
     Attributes::from_iter([(Attribute::ContentType, content_type.to_owned())])
 }
 
-async fn within<T>(
-    limit: Duration,
+/// Runs `request` until it is `overdue`.
+async fn before<T>(
+    overdue: impl Future<Output = ()>,
     key: &str,
     request: impl Future<Output = object_store::Result<T>>,
 ) -> Result<T, Error> {
-    match tokio::time::timeout(limit, request).await {
-        Ok(result) => result.map_err(|error| translate(key, error)),
-        Err(_) => Err(Error::unavailable(format!(
-            "no response within {} ms",
-            limit.as_millis()
-        ))),
+    let began = Instant::now();
+    tokio::select! {
+        biased;
+        result = request => result.map_err(|error| translate(key, error)),
+        () = overdue => Err(Error::unavailable(TimedOut::since(began).to_string())),
     }
 }

@@ -5,6 +5,7 @@
 //! videos, and its sweep would mistake the blobs of uploads in progress for old ones. Each response contains
 //! the store's time (`Date`). If the clocks differ, requests are signed again with that time, and the age of
 //! blobs is computed from it.
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -13,6 +14,8 @@ use object_store::aws::AwsCredential;
 use object_store::client::{HttpRequest, HttpResponse};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
 use ring::{digest, hmac};
+
+use super::checksum;
 
 /// Up to this difference object_store's own signature is used. Stores allow 15 minutes.
 const TOLERANCE_S: u64 = 5 * 60;
@@ -64,7 +67,7 @@ impl StoreClock {
 }
 
 /// Sets the date of the request and returns its `Authorization` header: AWS signature version 4 over
-/// the same headers as before.
+/// the same headers as before, and a checksum that was added since.
 fn signature(
     request: &mut HttpRequest,
     keys: &AwsCredential,
@@ -73,7 +76,14 @@ fn signature(
 ) -> Option<http::HeaderValue> {
     let before = request.headers().get("authorization")?.to_str().ok()?;
     let (_, signed) = before.split_once("SignedHeaders=")?;
-    let signed = signed.split(',').next()?.to_owned();
+    let mut names = BTreeSet::from_iter(signed.split(',').next()?.split(';'));
+    names.extend(
+        request
+            .headers()
+            .contains_key(checksum::HEADER)
+            .then_some(checksum::HEADER),
+    );
+    let signed = Vec::from_iter(names).join(";");
     let time = now.strftime("%Y%m%dT%H%M%SZ").to_string();
     let scope = format!("{}/{region}/s3/aws4_request", &time[..8]);
     let headers = request.headers_mut();

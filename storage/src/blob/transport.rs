@@ -13,17 +13,20 @@ use async_trait::async_trait;
 use futures_util::StreamExt;
 use http::header::RANGE;
 use object_store::ClientOptions;
-use object_store::aws::AwsCredentialProvider;
+use object_store::aws::{AwsAuthorizer, AwsCredentialProvider};
 use object_store::client::{
-    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse,
-    HttpResponseBody, HttpService, ReqwestConnector,
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody,
+    HttpResponse, HttpResponseBody, HttpService, ReqwestConnector,
 };
 
+use tokio::time::Instant;
+
 use super::config::BucketConfig;
+use super::line::{InFlight, Line};
 use super::partial::partial;
 use super::rules::ObservedRules;
 use super::store_clock::StoreClock;
-use super::trace_context;
+use super::{checksum, listing, trace_context};
 
 /// How much of an error's body is read. S3's error bodies are below 1 KiB.
 const ERROR_BYTES_MAX: usize = 64 << 10;
@@ -105,8 +108,17 @@ impl StoreRejection {
 
 #[derive(Debug, thiserror::Error)]
 #[error("no response within {} ms", after.as_millis())]
-struct TimedOut {
+pub(super) struct TimedOut {
     after: Duration,
+}
+
+impl TimedOut {
+    /// The time is rounded down, so that the same failure has the same text.
+    pub(super) fn since(began: Instant) -> Self {
+        let tenths = began.elapsed().as_millis() / 100;
+        let after = Duration::from_millis(100) * u32::try_from(tenths).unwrap_or(u32::MAX);
+        Self { after }
+    }
 }
 
 /// Builds clients that run each attempt through [`AttemptService`].
@@ -114,6 +126,7 @@ struct TimedOut {
 pub(super) struct Connector {
     pub(super) config: BucketConfig,
     pub(super) clock: StoreClock,
+    pub(super) line: Line,
     pub(super) keys: AwsCredentialProvider,
     pub(super) rules: ObservedRules,
     /// Receives the client, for requests that object_store lacks.
@@ -127,6 +140,7 @@ impl HttpConnector for Connector {
             client,
             config: self.config.clone(),
             clock: self.clock.clone(),
+            line: self.line.clone(),
             keys: self.keys.clone(),
             rules: self.rules.clone(),
         });
@@ -139,6 +153,7 @@ struct AttemptService {
     client: HttpClient,
     config: BucketConfig,
     clock: StoreClock,
+    line: Line,
     keys: AwsCredentialProvider,
     rules: ObservedRules,
 }
@@ -150,25 +165,65 @@ impl HttpService for AttemptService {
         let after = self.limit(&request);
         let range = request.headers().get(RANGE).cloned();
         let is_completion = completes(&request);
-        let attempt = async {
-            let response = self.execute(request).await?;
-            if response.status().is_success() {
-                self.rules.observe(response.headers());
+        let is_listing = request
+            .uri()
+            .query()
+            .is_some_and(|it| it.contains("list-type="));
+        let bytes = request.body().content_length() as u64;
+        let uri = request.uri().clone();
+        let began = Instant::now();
+        let _in_flight = InFlight::new(if is_completion { 0 } else { bytes });
+        let response = tokio::select! {
+            biased;
+            response = self.attempt(request) => response?,
+            () = self.line.overdue(after, bytes) => {
+                return Err(HttpError::new(HttpErrorKind::Timeout, TimedOut::since(began)));
             }
-            evaluate(response).await
+            never = self.line.watch(bytes, || self.responds(&uri)), if bytes > 0 && !is_completion => never,
         };
-        match tokio::time::timeout(after, attempt).await {
-            Ok(response) => match range {
-                Some(range) => partial(response?, &range),
-                None if is_completion => evaluate_completion(response?).await,
-                None => response,
-            },
-            Err(_) => Err(HttpError::new(HttpErrorKind::Timeout, TimedOut { after })),
+        match range {
+            Some(range) => partial(response, &range),
+            None if is_completion => evaluate_completion(response).await,
+            None if is_listing => listing::without_foreign_keys(response).await,
+            None => Ok(response),
         }
     }
 }
 
 impl AttemptService {
+    /// Sends the request, and again with a checksum if the store demands one.
+    async fn attempt(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        loop {
+            let has_checksum = checksum::add(&self.config, &mut request).await?;
+            if has_checksum {
+                self.sign(&mut request).await?;
+            }
+            let response = self.execute(request.clone()).await?;
+            if response.status().is_success() {
+                self.rules.observe(response.headers());
+            }
+            let may_add = !has_checksum && request.method() == http::Method::PUT;
+            match evaluate(response).await {
+                Err(error) if may_add && checksum::note_demand(&self.config, &error) => {}
+                result => return result,
+            }
+        }
+    }
+
+    /// Returns whether the store responds to a request for the metadata of the blob at `uri`.
+    async fn responds(&self, uri: &http::Uri) -> bool {
+        let probe = async {
+            let url = uri.to_string();
+            let request = http::Request::head(url.split('?').next()?);
+            let mut request = request.body(HttpRequestBody::empty()).ok()?;
+            let keys = self.keys.get_credential().await.ok()?;
+            let authorizer = AwsAuthorizer::new(&keys, "s3", &self.config.region);
+            authorizer.try_authorize(&mut request, None).ok()?;
+            self.execute(request).await.ok()
+        };
+        probe.await.is_some_and(|it| !it.status().is_server_error())
+    }
+
     /// Sends the request. If the clocks differ, it is signed with the store's time.
     async fn execute(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
         if self.clock.is_strange() {

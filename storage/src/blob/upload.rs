@@ -142,7 +142,10 @@ impl BucketUpload {
         let completed = self.bucket.send_within(
             PUT,
             &self.key,
-            COMPLETE_TIMEOUT.max(self.bucket.config().response_timeout) + copying,
+            (
+                COMPLETE_TIMEOUT.max(self.bucket.config().response_timeout) + copying,
+                0,
+            ),
             parts.upload.complete(),
         );
         completed.await.map_err(not_forgotten)?;

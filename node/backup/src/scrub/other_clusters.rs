@@ -91,7 +91,7 @@ impl FindOtherClusters {
     /// Returns the id of another cluster with videos.
     async fn find(&self, client: &S3Bucket) -> Result<Option<String>> {
         let sweeper = &self.scrub.sweeper;
-        let mut folders = client.top_folders().await?;
+        let mut folders = client.children("").await?;
         folders.retain(|it| it.len() == ID_DIGITS && *it != sweeper.cluster);
         for other in folders.into_iter().take(CLUSTERS_MAX) {
             if sweeper.has_videos_of(&other).await? {

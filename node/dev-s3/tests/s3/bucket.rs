@@ -266,6 +266,33 @@ async fn slow_a_persistent_failure_is_an_error_in_bounded_time() {
 }
 
 #[tokio::test]
+async fn slow_a_late_upload_gets_more_time_only_while_the_store_responds() {
+    let running = Running::start().await;
+    let config = BucketConfig {
+        response_timeout: Duration::from_secs(3),
+        attempt_timeout: Duration::from_secs(2),
+        ..running.config()
+    };
+    let bucket = S3Bucket::new(config).unwrap();
+    let all = || {
+        futures_util::future::join_all(
+            ["a", "b", "c"].map(|key| bucket.put(key, "x", pattern(2 * MIB).into())),
+        )
+    };
+    // Alone, each would be overdue after 5 s.
+    running.faults.some(
+        Some(Method::PUT),
+        "",
+        3,
+        InjectedFault::Delay(Duration::from_secs(7)),
+    );
+    assert_eq!(all().await, [Ok(()), Ok(()), Ok(())]);
+    running.faults.always(InjectedFault::Hang);
+    let results = within(Duration::from_secs(15), all()).await;
+    assert!(results.iter().all(is_unavailable), "{results:?}");
+}
+
+#[tokio::test]
 async fn a_body_is_whole_or_an_error() {
     let running = Running::start().await;
     let bucket = S3Bucket::new(hasty(&running)).unwrap();
