@@ -35,6 +35,9 @@ pub(crate) struct NodeCondition {
     is_leaving: bool,
     is_disk_low: bool,
     is_disk_stalled: bool,
+    /// See [`maintenance_failure`].
+    maintenance_failure: Option<String>,
+    erasure_failure: Option<String>,
     /// `None` from a build without this service.
     last_log_index: Option<u64>,
     pub(crate) settings: SettingsReport,
@@ -149,6 +152,32 @@ pub(crate) async fn setting_warnings(
     Ok(warnings)
 }
 
+/// Returns the warning if this node cannot write snapshots, on which backups and erasure depend too.
+pub(crate) fn maintenance_failure(admin: &AdminContext) -> Option<String> {
+    let error = admin.state.write_failure()?;
+    Some(format!(
+        "node {} cannot write its state to disk, so its snapshots, backups and erasure fail: {error}. It recovers \
+         when the disk does: check `sudo dmesg` and the quota there",
+        admin.me
+    ))
+}
+
+/// Returns the [`maintenance_failure`] of each other live member, and its erasure job's if that keeps failing.
+pub(crate) async fn failures_of_others(state: &AdminState, admin: &AdminContext) -> Vec<String> {
+    let gossip = admin.members.borrow().clone();
+    let members = admin.replica.status().addresses.into_keys();
+    let alive =
+        Vec::from_iter(members.filter(|it| *it != admin.me && admin.is_alive(*it, &gossip)));
+    let conditions = query_all(state, admin, &alive, false, WARNINGS_TIMEOUT).await;
+    let failures = conditions.into_iter().filter_map(|(node, it)| {
+        let of_erasure = it
+            .erasure_failure
+            .map(|text| format!("on node {node}, {text}"));
+        it.maintenance_failure.or(of_erasure)
+    });
+    failures.collect()
+}
+
 /// Queries `nodes` concurrently. Returns the responses that arrived within `time_limit`.
 pub(crate) async fn query_all(
     state: &AdminState,
@@ -205,10 +234,14 @@ async fn own(
     } else {
         SettingsReport::default()
     };
+    let mut erasure_jobs = admin.jobs.statuses();
+    erasure_jobs.retain(|it| it.name == yin_backup::erasure::JOB);
     Ok(NodeCondition {
         is_leaving,
         is_disk_low: status.is_disk_low,
         is_disk_stalled: admin.replica.disk().stall().is_some(),
+        maintenance_failure: maintenance_failure(admin),
+        erasure_failure: super::jobs::warnings(&erasure_jobs).next(),
         last_log_index: Some(status.last_log_index),
         settings,
     })

@@ -61,7 +61,7 @@ pub(crate) async fn accept(ReadyNode(admin): ReadyNode) -> Result<Json<AcceptedC
 }
 
 /// Checks that accepting the clocks is safe. Cluster time never decreases, so a wrong jump is permanent.
-fn check(survey: &Survey) -> Result<(), String> {
+pub(super) fn check(survey: &Survey) -> Result<(), String> {
     let ahead_ms = survey.ahead_of_log_ms.unwrap_or_default();
     if ahead_ms.unsigned_abs() <= LAG_MS_MAX {
         return Ok(());
@@ -110,7 +110,7 @@ pub(crate) fn warnings(survey: &Survey) -> Vec<String> {
     let far = survey.ahead_of_log_ms;
     if let Some(far) = far.filter(|far| far.unsigned_abs() > LAG_MS_MAX) {
         let remedy = if far > 0 {
-            "correct them or, if they are correct, run `yin clock --accept`"
+            "neither NTP nor another server confirms them. Correct them or, if they are correct, run `yin clock --accept`"
         } else {
             "cluster time pauses until they catch up, and no login expires until then"
         };

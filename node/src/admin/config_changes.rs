@@ -45,9 +45,12 @@ pub(crate) type Differences = BTreeMap<String, [Option<String>; 2]>;
 /// Describes how a new value affects existing data, logins and requests.
 pub(crate) fn consequence(stored_name: &str, new: Option<&str>) -> Option<&'static str> {
     Some(match (setting::split_node(stored_name).0, new) {
-        ("token.lifetime_days", _) => {
-            "this applies to new logins only. Existing logins keep the expiry that they were given, so a \
-             shorter lifetime does not end them"
+        ("token.lifetime_days", None) => {
+            "a login now ends only when it has been unused for 90 days"
+        }
+        ("token.lifetime_days", Some(_)) => {
+            "this applies to new logins only. Existing logins keep their present expiry, so a shorter lifetime \
+             does not end them. Use no longer extends any login"
         }
         ("cluster.voters", Some("1")) => {
             "with one voter, a write is acknowledged when it is on one disk. If that node fails, writes \

@@ -75,6 +75,7 @@ pub(crate) struct AdminContext {
     /// `None` if it could not be opened.
     pub(crate) cache: Option<MediaCache>,
     pub(crate) reserve: Arc<Reserve>,
+    pub(crate) state: Arc<storage::state::rocks::RocksState>,
     pub(crate) ca_certificate: Vec<u8>,
     pub(crate) address: String,
     /// The setting `api.public_url`.

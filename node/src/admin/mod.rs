@@ -8,6 +8,7 @@ pub(crate) mod area;
 pub(crate) mod availability;
 pub(crate) mod backups;
 pub(crate) mod blobs;
+pub(crate) mod clock_witness;
 pub(crate) mod clocks;
 pub(crate) mod community;
 pub(crate) mod config_changes;

@@ -118,6 +118,7 @@ pub(crate) async fn show(
     warnings.extend(warnings_of_replication(&admin));
     warnings.extend(backups.warnings);
     warnings.extend(warnings_of_jobs(&admin, &members).await);
+    warnings.extend(availability::failures_of_others(&state, &admin).await);
     warnings.extend(clocks::warnings(&survey));
     warnings.extend(views.as_ref().and_then(views::warning_of_cluster));
     let bucket_problem = shape.bucket_problem.clone();
@@ -372,6 +373,7 @@ pub(crate) fn warnings_of_node(
         rejected
             .map(|what| format!("this node's disk has read errors: {what}. Check `sudo dmesg`")),
     );
+    warnings.extend(availability::maintenance_failure(admin));
     warnings.extend(warnings_of_corruption(admin));
     warnings.extend(bucket_problem);
     warnings.extend(blobs::warnings(admin));

@@ -12,8 +12,8 @@ pub(crate) struct ClockArgs {
     #[command(flatten)]
     pub(crate) admin: AdminArgs,
     /// Confirms that the clocks are correct. Cluster time, which determines when logins expire, then jumps to the
-    /// majority's time. Only needed for jumps of more than 7 days, or 30 minutes while there is a leader. The jump
-    /// is irreversible, so it is rejected while the clocks differ by more than an hour.
+    /// majority's time. Only needed for a long jump that neither NTP nor another server confirms. The jump is
+    /// irreversible, so it is rejected while the clocks differ by more than an hour.
     #[arg(long)]
     pub(crate) accept: bool,
 }

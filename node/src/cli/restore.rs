@@ -110,7 +110,8 @@ pub(crate) async fn run(flags: &RestoreArgs) -> Result<ExitCode> {
         );
         if manifest::now_ms().saturating_sub(restored.moment.written_ms) > JUMP_MS_MAX {
             println!(
-                "The last write is more than a week old: after the start, check the clock and run `yin clock --accept`."
+                "The last write is more than a week old. If `yin status` warns of the clocks after the start, check them and run \
+                 `yin clock --accept`."
             );
         }
         restored

@@ -5,6 +5,7 @@ mod older_copy;
 pub(crate) mod operator_ports;
 pub(crate) mod peers;
 pub(crate) mod prepare;
+mod reopen;
 pub(crate) mod run_count;
 pub(crate) mod services;
 pub(crate) mod signals;

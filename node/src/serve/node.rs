@@ -66,7 +66,7 @@ pub(crate) enum ExitReason {
     Stopped,
     /// Its data is corrupt. A new start joins again as a learner.
     Corrupt,
-    /// It has another address now, or its data is an older copy. A new start deals with either.
+    /// It has another address now, its data is an older copy, or its state has halted. A new start deals with each.
     Moved,
 }
 
@@ -164,7 +164,7 @@ struct NodeTasks {
     retired: CancellationToken,
     /// Cancelled by a signal to stop.
     signalled: CancellationToken,
-    /// Cancelled when this node has another address, or turns out to be an older copy.
+    /// Cancelled when this node has to start again: see [`ExitReason::Moved`].
     moved: CancellationToken,
     own_address: OwnAddress,
     /// Set when an operator drains this node.

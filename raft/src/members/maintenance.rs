@@ -58,7 +58,7 @@ pub(crate) async fn act(core: &Core, term: u64, members: &Members, surveyed: &Su
     core.stamps.settle(term);
 }
 
-/// Moves log time to the clocks of a majority, however far that is: an operator has confirmed them.
+/// Moves log time to the clocks of a majority, however far that is: the caller has confirmed them.
 pub(crate) async fn accept_clocks(core: &Core, members: &Members) -> AdminOutcome {
     let rejected = |reason: String| AdminOutcome::Rejected { reason };
     if !old_builds::is_upgraded(core) {

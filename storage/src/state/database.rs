@@ -6,6 +6,9 @@
 //!
 //! RocksDB reads few blocks when it opens, so corruption usually appears later, in a read or a compaction. It
 //! is then recorded in the file `damaged` next to the database, and the next open fails.
+//!
+//! After any other error in a compaction or in its manifest, except a full disk, RocksDB *halts*: it returns that error
+//! for every change until it is opened again.
 use std::fs;
 use std::io;
 use std::ops::Deref;
@@ -40,6 +43,7 @@ pub(super) struct Database {
     /// The file that records corruption.
     corrupted: PathBuf,
     corruption: OnceLock<String>,
+    halt: OnceLock<String>,
     /// The last read that failed, and when.
     read_error: Mutex<Option<(Instant, String)>>,
     /// The number of background errors of RocksDB that were already checked.
@@ -136,6 +140,7 @@ impl Database {
             db,
             corrupted: dir.join(CORRUPT),
             corruption: OnceLock::new(),
+            halt: OnceLock::new(),
             read_error: Mutex::default(),
             background_errors: AtomicU64::new(0),
         }
@@ -146,6 +151,8 @@ impl Database {
         if is_corruption(error) {
             self.record_corruption(error.to_string());
         }
+        // RocksDB does not count the errors of an ingestion, although they can halt it.
+        self.background_errors.store(u64::MAX, Ordering::Relaxed);
         fault(what, error)
     }
 
@@ -188,6 +195,12 @@ impl Database {
         self.corruption.get().map(String::as_str)
     }
 
+    /// Returns the error that has halted RocksDB, if one has.
+    pub(super) fn halt(&self) -> Option<&str> {
+        self.check_background_errors();
+        self.halt.get().map(String::as_str)
+    }
+
     /// Asks RocksDB for errors of its compaction threads. It reports them only on request.
     fn check_background_errors(&self) {
         let errors = self.db.property_int_value(properties::BACKGROUND_ERRORS);
@@ -203,6 +216,12 @@ impl Database {
             // Another compaction still runs, so RocksDB does not report what failed. The next call asks again.
             Err(error) if error.kind() == ErrorKind::TimedOut => return,
             Err(error) if is_corruption(&error) => self.record_corruption(error.to_string()),
+            Err(error)
+                if error.kind() == ErrorKind::IOError
+                    && !error.as_ref().contains("No space left") =>
+            {
+                self.halt.get_or_init(|| error.to_string());
+            }
             Ok(()) | Err(_) => {}
         }
         self.background_errors.store(errors, Ordering::Relaxed);

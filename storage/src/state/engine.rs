@@ -37,6 +37,9 @@ pub(super) struct StateEngine {
     pub(super) snapshots: SnapshotStore,
     /// Only one snapshot is built at a time.
     pub(super) building: Mutex<()>,
+    /// Why the latest snapshot could not be built, and why the latest commits could not be made durable.
+    pub(super) snapshot_failure: Mutex<Option<Fault>>,
+    pub(super) sync_failure: Mutex<Option<Fault>>,
     /// Lock order: `durable` before `committed`.
     pub(super) durable: Mutex<DurableFile>,
     /// The last commit. Locked during each commit and installation.
@@ -75,6 +78,8 @@ impl StateEngine {
             options,
             snapshots,
             building: Mutex::new(()),
+            snapshot_failure: Mutex::default(),
+            sync_failure: Mutex::default(),
             durable: Mutex::new(durable),
             committed: Mutex::new(record),
             latest_view: Arc::default(),
@@ -161,6 +166,12 @@ impl StateEngine {
     }
 
     pub(super) fn make_durable(&self) -> Result<Bytes, Fault> {
+        let synced = self.sync();
+        *self.sync_failure.lock() = synced.as_ref().err().cloned();
+        synced
+    }
+
+    fn sync(&self) -> Result<Bytes, Fault> {
         self.db.check()?;
         let mut durable = self.durable.lock();
         let record = self.flush_all()?;

@@ -92,8 +92,7 @@ impl Flusher {
 
     /// Like [`Flusher::flush`], but fails at once while another thread retries a failed flush.
     pub(super) fn flush_or_fail_fast(&self) -> Result<(), Fault> {
-        let failure = self.retry.lock().failure.clone();
-        failure.map_or_else(|| self.flush(), Err)
+        self.failure().map_or_else(|| self.flush(), Err)
     }
 
     /// Repeats [`Flusher::flush`] until it succeeds, the state is closed, or corruption is found.
@@ -113,6 +112,11 @@ impl Flusher {
             self.closed.wait_for(&mut retry, pause);
             pause = (2 * pause).min(PAUSE_MAX);
         }
+    }
+
+    /// Returns why a flush is being retried, if one is.
+    pub(super) fn failure(&self) -> Option<Fault> {
+        self.retry.lock().failure.clone()
     }
 
     /// Ends the retries of [`Flusher::flush_with_retries`].

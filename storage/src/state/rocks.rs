@@ -257,6 +257,24 @@ impl RocksState {
     }
 }
 
+impl RocksState {
+    /// Returns the disk error after which the state writes no more files until it is opened again, if there was one.
+    #[must_use]
+    pub fn halt(&self) -> Option<String> {
+        self.engine.db.halt().map(str::to_owned)
+    }
+
+    /// Returns why the latest flush or snapshot failed, until one succeeds.
+    #[must_use]
+    pub fn write_failure(&self) -> Option<String> {
+        let engine = &*self.engine;
+        let failure = engine.flusher.failure();
+        let failure = failure.or_else(|| engine.sync_failure.lock().clone());
+        let failure = failure.or_else(|| engine.snapshot_failure.lock().clone());
+        self.halt().or(failure.map(|it| it.0))
+    }
+}
+
 impl StateStore for RocksState {
     fn corruption(&self) -> Option<String> {
         self.engine.db.corruption().map(str::to_owned)
@@ -299,7 +317,9 @@ impl StateStore for RocksState {
         let _one = engine.building.lock();
         engine.make_durable()?;
         let view = RocksView::take(&engine.db)?;
-        snapshot_build::build(engine, &view, is_wanted)
+        let built = snapshot_build::build(engine, &view, is_wanted);
+        *engine.snapshot_failure.lock() = built.as_ref().err().filter(|_| is_wanted()).cloned();
+        built
     }
 
     fn snapshots(&self) -> Result<Vec<SnapshotInfo>, Fault> {

@@ -23,6 +23,7 @@ use yin_data::disk_space::UploadDisks;
 
 use super::RunningNode;
 use crate::admin::area::AdminArea;
+use crate::admin::clock_witness::{self, ConfirmClocks};
 use crate::admin::context::{AdminContext, AdminState};
 use crate::admin::{community, erasure};
 use crate::config::settings::Config;
@@ -35,6 +36,7 @@ use crate::membership::reachability::Reachability;
 use crate::membership::seal::{NewKeys, SealExchange};
 use crate::rpc::gossip_reporter::GossipReporter;
 use crate::serve::http_api::{self, ApiDependencies, HttpApi, UpdateReadiness};
+use crate::serve::reopen;
 use crate::telemetry::traffic::report::{self, ReportTraffic};
 
 impl RunningNode {
@@ -116,6 +118,7 @@ impl RunningNode {
             disks: UploadDisks::new(self.directory.path(), &config.storage),
             public_url: config.api.public_url.clone(),
             reserve: self.reserve.clone(),
+            state: self.stores.state.clone(),
             ca_certificate: self.identity.ca_certificate.0.clone(),
             address: self.address.to_string(),
             draining: self.draining.subscribe(),
@@ -222,6 +225,12 @@ impl RunningNode {
         jobs.extend(self.services.edge.jobs(members, replica(), directory));
         jobs.extend(self.storage_jobs(config));
         jobs.push(community::metrics_job(replica()));
+        let witnesses = clock_witness::Servers {
+            ca: self.tasks.acme.as_ref().map(crate::acme::Acme::directory),
+            access: self.tasks.backups.access.clone(),
+            own_names: own_names(config),
+        };
+        jobs.push(ConfirmClocks::job(me, replica(), witnesses));
         let acme = self.tasks.acme.iter();
         jobs.extend(acme.flat_map(|it| it.jobs(&self.services.admission)));
         jobs
@@ -232,6 +241,11 @@ impl RunningNode {
         let integrity = self.bucket.integrity.clone();
         let disks = UploadDisks::new(self.directory.path(), &config.storage);
         let mut jobs = Vec::from_iter(self.bucket.check_job());
+        jobs.push(reopen::job(
+            self.stores.state.clone(),
+            self.directory.clone(),
+            self.tasks.moved.clone(),
+        ));
         jobs.push(self.services.site_bucket.clone().job(members()));
         jobs.push(disks.clone().probe_job(self.replica.disk().clone()));
         jobs.push(self.bucket.reclaim_job(self.sweeper.clone(), disks));
@@ -312,4 +326,15 @@ impl RunningNode {
             draining: self.draining.subscribe(),
         }
     }
+}
+
+fn own_names(config: &Config) -> Vec<String> {
+    let url = config
+        .api
+        .public_url
+        .as_deref()
+        .and_then(|it| reqwest::Url::parse(it).ok());
+    let host = url.and_then(|it| Some(it.host_str()?.trim_matches(['[', ']']).to_owned()));
+    let domains = config.https.acme.domains.iter().cloned();
+    domains.chain(host).collect()
 }
