@@ -3,6 +3,7 @@
 //! Codes have no queue: a mail that the server does not accept is logged and lost, and the user requests
 //! another. Links are built from `api.public_url`, never from a request's `Host` header.
 pub(crate) mod alerts;
+mod backoff;
 pub(crate) mod texts;
 
 use std::collections::HashSet;
@@ -19,17 +20,25 @@ use api_common::options::InvalidSetting;
 use lettre::message::Mailbox;
 use lettre::message::header::ContentType;
 use lettre::transport::smtp::authentication::Credentials;
+use lettre::transport::smtp::extension::ClientId;
 use lettre::{Address, AsyncSmtpTransport, AsyncTransport, Message, Tokio1Executor};
 use model::account::alert::Mail;
 use model::id::UserId;
 use parking_lot::Mutex;
 use serde::Deserialize;
+use sha2::{Digest as _, Sha256};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use url::{Host, Url};
 
+use self::backoff::Backoff;
 use self::texts::Language;
 
-/// Time limit for sending one mail.
+/// How long a request waits for the server.
 const TIMEOUT: Duration = Duration::from_secs(20);
+/// How long the server may take for one mail. RFC 5321, section 4.5.3.2.6, asks for this much to avoid duplicates.
+const DELIVERY_TIMEOUT: Duration = Duration::from_mins(10);
+/// The replies by which a server rejects the login, or demands one.
+const LOGIN_REJECTED: [u16; 4] = [530, 534, 535, 538];
 /// Maximum number of mails that one node sends concurrently.
 const SENDING_MAX: usize = 64;
 /// Verification mails that one client address may request on one node: the burst, and the interval after it.
@@ -71,6 +80,16 @@ pub(crate) enum MailKind {
     ResetPassword,
 }
 
+/// What became of a mail.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Delivery {
+    Accepted,
+    /// The server will never accept this mail.
+    Rejected,
+    /// A later attempt may succeed.
+    Deferred,
+}
+
 /// An SMTP client. Clones share the limits.
 #[derive(Clone)]
 pub struct Mailer {
@@ -82,6 +101,8 @@ pub struct Mailer {
     recipients: Arc<KeyedLimit<String>>,
     /// The users who have a [`Turn`].
     verifying: Arc<Mutex<HashSet<UserId>>>,
+    /// Servers lock an account, or ban an address, after many wrong passwords.
+    login: Arc<Mutex<Backoff>>,
 }
 
 /// The right to mail a user's next verification code from this node.
@@ -135,6 +156,9 @@ impl Mailer {
             )),
         };
         let mut builder = builder.map_err(|error| invalid("host", &error.to_string()))?;
+        let own_name = own_name(public_url)
+            .ok_or_else(|| invalid("host", "`api.public_url` names no host"))?;
+        builder = builder.hello_name(own_name);
         if let Some(port) = options.port {
             builder = builder.port(port);
         }
@@ -155,6 +179,7 @@ impl Mailer {
             slots: Arc::new(Semaphore::new(SENDING_MAX)),
             clients: Arc::new(KeyedLimit::new(MAILS, PER_CLIENT)),
             verifying: Arc::default(),
+            login: Arc::default(),
             recipients: Arc::new(KeyedLimit::new(MAILS, PER_RECIPIENT)),
         }))
     }
@@ -177,14 +202,7 @@ impl Mailer {
         to: &Address,
     ) -> Result<(), ApiError> {
         self.clients.count(&subnet(client))?;
-        let connecting = async {
-            match self.transport.test_connection().await {
-                Ok(true) => Ok(()),
-                Ok(false) => Err("the server closed the connection".to_owned()),
-                Err(error) => Err(error.to_string()),
-            }
-        };
-        if !attempt("a test of the connection", to, connecting).await {
+        if !self.can_log_in(to).await {
             return Err(Code::MailFailed.into());
         }
         self.recipients.count(&mailbox(to))
@@ -201,10 +219,11 @@ impl Mailer {
         Ok(Turn { mailer: self, user })
     }
 
-    /// Mails `code` for the account `name` on the site named `site`, and returns whether the server accepted the mail.
+    /// Mails `code` for the account `name` on the site named `site`. Returns `false` if that has failed; a server
+    /// that is slow to confirm may still deliver the mail, so the code must work.
     pub(crate) async fn send(
         &self,
-        site: &str,
+        (site, slot): (&str, OwnedSemaphorePermit),
         kind: MailKind,
         language: Language,
         to: Address,
@@ -218,19 +237,28 @@ impl Mailer {
             ("link", &link),
             ("code", code),
         ];
-        self.deliver(site, to, language.code_mail(kind, &values))
-            .await
+        let texts = language.code_mail(kind, &values);
+        let site = site.to_owned();
+        let mailer = self.clone();
+        let sending = tokio::spawn(async move {
+            let _slot = slot;
+            mailer.deliver(&site, to, texts, rand::random()).await
+        });
+        match tokio::time::timeout(TIMEOUT, sending).await {
+            Ok(delivery) => delivery.is_ok_and(|it| it == Delivery::Accepted),
+            Err(_) => true,
+        }
     }
 
-    /// Mails an alert about the account `name` on the site named `site`, and returns whether the server accepted it.
+    /// Mails an alert about the account `name` on the site named `site`. Each attempt has the same `Message-ID`.
     /// `language` is the account's BCP 47 tag.
-    pub async fn send_alert(
+    pub(crate) async fn send_alert(
         &self,
         site: &str,
         mail: &Mail,
         name: &str,
         language: Option<&str>,
-    ) -> bool {
+    ) -> Delivery {
         let values = [
             ("site", site),
             ("url", self.public_url.trim_end_matches('/')),
@@ -239,54 +267,129 @@ impl Mailer {
         let texts = Language::default()
             .unless_set(language)
             .alert_mail(mail.alert, &values);
+        let id = Sha256::digest(format!("{} {name} {mail:?}", self.public_url));
         match mail.address.parse() {
-            Ok(to) => self.deliver(site, to, texts).await,
-            Err(_) => false,
+            Ok(to) => {
+                self.deliver(site, to, texts, std::array::from_fn(|at| id[at]))
+                    .await
+            }
+            Err(_) => Delivery::Rejected,
         }
     }
 
-    async fn deliver(&self, site: &str, to: Address, (subject, text): (String, String)) -> bool {
+    async fn deliver(
+        &self,
+        site: &str,
+        to: Address,
+        (subject, text): (String, String),
+        id: [u8; 16],
+    ) -> Delivery {
         let mut from = self.from.clone();
         from.name.get_or_insert_with(|| site.to_owned());
-        let sending = async {
-            let message = Message::builder()
-                .message_id(Some(format!(
-                    "<{:032x}@{}>",
-                    rand::random::<u128>(),
-                    self.from.email.domain()
-                )))
-                .from(from)
-                .to(to.clone().into())
-                .subject(format!("{site}: {subject}"))
-                .header(ContentType::TEXT_PLAIN)
-                .body(text);
-            let message = message.map_err(|error| error.to_string())?;
-            let sent = self.transport.send(message).await;
-            sent.map(drop).map_err(|error| error.to_string())
+        let id = format!(
+            "<{:032x}@{}>",
+            u128::from_be_bytes(id),
+            self.from.email.domain()
+        );
+        let message = Message::builder()
+            .message_id(Some(id))
+            .from(from)
+            .to(to.clone().into())
+            .subject(format!("{site}: {subject}"))
+            .header(ContentType::TEXT_PLAIN)
+            .body(text);
+        let message = match message {
+            Ok(message) => message,
+            Err(error) => {
+                report(&subject, &to, &error.to_string());
+                return Delivery::Rejected;
+            }
         };
-        let is_sent = attempt(&subject, &to, sending).await;
-        if is_sent {
-            metrics::counter!("yin_mails_total", "result" => "sent").increment(1);
+        match self
+            .attempt(
+                &subject,
+                &to,
+                DELIVERY_TIMEOUT,
+                self.transport.send(message),
+            )
+            .await
+        {
+            Ok(_) => {
+                metrics::counter!("yin_mails_total", "result" => "sent").increment(1);
+                Delivery::Accepted
+            }
+            // A server that rejects this node before it has seen any mail says nothing about this one.
+            Err(Delivery::Rejected) if self.can_log_in(&to).await => Delivery::Rejected,
+            Err(_) => Delivery::Deferred,
         }
-        is_sent
+    }
+
+    async fn can_log_in(&self, to: &Address) -> bool {
+        let what = "a test of the connection";
+        let tested = self
+            .attempt(what, to, TIMEOUT, self.transport.test_connection())
+            .await;
+        if tested == Ok(false) {
+            report(what, to, "the server closed the connection");
+        }
+        tested == Ok(true)
+    }
+
+    /// Runs an exchange with the server, unless that has recently rejected the login. Logs and counts a failure.
+    async fn attempt<T>(
+        &self,
+        subject: &str,
+        to: &Address,
+        limit: Duration,
+        exchange: impl Future<Output = Result<T, lettre::transport::smtp::Error>>,
+    ) -> Result<T, Delivery> {
+        if self.login.lock().is_waiting() {
+            report(
+                subject,
+                to,
+                "the server has recently rejected the login (535)",
+            );
+            return Err(Delivery::Deferred);
+        }
+        let error = match tokio::time::timeout(limit, exchange).await {
+            Ok(Ok(done)) => {
+                *self.login.lock() = Backoff::default();
+                return Ok(done);
+            }
+            Ok(Err(error)) => error,
+            Err(_) => {
+                report(subject, to, "timeout");
+                return Err(Delivery::Deferred);
+            }
+        };
+        report(subject, to, &error.to_string());
+        if error
+            .status()
+            .is_some_and(|it| LOGIN_REJECTED.contains(&it.into()))
+        {
+            self.login.lock().fail();
+            return Err(Delivery::Deferred);
+        }
+        match error.is_permanent() || error.is_client() {
+            true => Err(Delivery::Rejected),
+            false => Err(Delivery::Deferred),
+        }
     }
 }
 
-/// Runs an exchange with the server within the time limit, and returns whether it succeeded. Logs and counts a
-/// failure.
-async fn attempt(
-    subject: &str,
-    to: &Address,
-    exchange: impl Future<Output = Result<(), String>>,
-) -> bool {
-    let result = tokio::time::timeout(TIMEOUT, exchange).await;
-    let Err(error) = result.unwrap_or_else(|_| Err("timeout".to_owned())) else {
-        return true;
-    };
+/// Returns the name with which this node greets the server (RFC 5321, section 4.1.4).
+fn own_name(public_url: &str) -> Option<ClientId> {
+    Some(match Url::parse(public_url).ok()?.host()? {
+        Host::Domain(name) => ClientId::Domain(name.trim_end_matches('.').to_owned()),
+        Host::Ipv4(address) => ClientId::Ipv4(address),
+        Host::Ipv6(address) => ClientId::Ipv6(address),
+    })
+}
+
+fn report(subject: &str, to: &Address, error: &str) {
     metrics::counter!("yin_mails_total", "result" => "failed").increment(1);
-    let error = explain(&error, to);
+    let error = explain(error, to);
     tracing::error!(error, subject, "a mail could not be sent");
-    false
 }
 
 /// Returns `error` with advice for the operator, and without the user's address, which servers often quote.

@@ -33,7 +33,7 @@ use tokio::time::Instant;
 
 use crate::notify::push::VapidKey;
 use crate::notify::push::limit::Limit;
-use crate::notify::push::sender::Sender;
+use crate::notify::push::sender::{DEADLINE, Sender};
 
 /// How long something must stay unread. A user who has the app open reads it earlier.
 const DELAY: Duration = Duration::from_secs(10);
@@ -64,8 +64,8 @@ pub(crate) struct Push {
     limit: Limit<(UserId, Category)>,
     /// A task returns its subscription if that is dead.
     tasks: JoinSet<Option<(UserId, String)>>,
-    /// The number of each task's entry.
-    numbers: HashMap<task::Id, u64>,
+    /// The number of each task's entry, and the task's start.
+    numbers: HashMap<task::Id, (u64, Instant)>,
     gone: Vec<(UserId, String)>,
 }
 
@@ -126,7 +126,12 @@ impl Job for Push {
                 self.numbers.remove(&id);
                 self.gone.extend(ended.context("sending a push message")?.1);
             }
-            let until = self.numbers.values().copied().min().unwrap_or(self.next);
+            // A message that waits out a pause would have a new leader repeat all later ones.
+            let recent = self
+                .numbers
+                .values()
+                .filter(|it| it.1.elapsed() <= DEADLINE);
+            let until = recent.map(|it| it.0).min().unwrap_or(self.next);
             if until > queue.first || !self.gone.is_empty() {
                 self.covered.retain(|_, end| *end > self.next);
                 // If the proposal fails, the next message finds out again that they are dead.
@@ -205,7 +210,8 @@ impl Push {
                 self.covered.insert((user, tag), end);
                 for subscription in push::subscriptions(view, user)? {
                     let task = sender.send(user, subscription, &payload);
-                    self.numbers.insert(self.tasks.spawn(task).id(), number);
+                    self.numbers
+                        .insert(self.tasks.spawn(task).id(), (number, Instant::now()));
                 }
             }
         }

@@ -6,18 +6,19 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, anyhow, bail};
-use api_common::http::outgoing::PublicResolver;
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use api_common::http::outgoing::{PublicResolver, retry_after};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use metrics::counter;
 use model::id::UserId;
 use model::social::push::Subscription;
+use parking_lot::Mutex;
 use reqwest::header::{AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE};
-use reqwest::{Client, ClientBuilder, RequestBuilder, Url, redirect};
+use reqwest::{Client, ClientBuilder, RequestBuilder, Response, Url, redirect};
 use ring::hmac;
 use tokio::sync::Semaphore;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::encryption::encrypt;
 use crate::notify::push::job::Payload;
@@ -38,7 +39,11 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_DELAYS_S: [u64; 3] = [2, 8, 30];
 /// The time for one message, with its retries and waits. A known service that responds within 750 ms can be sent
 /// the largest backlog in this time.
-const DEADLINE: Duration = Duration::from_secs(60);
+pub(super) const DEADLINE: Duration = Duration::from_secs(60);
+/// How much longer a message may take because its service has asked for pauses.
+const PAUSES_MAX: Duration = Duration::from_mins(5);
+/// The pause after a 429 without `Retry-After`, as FCM specifies it.
+const THROTTLED: Duration = Duration::from_secs(60);
 /// How long a push service keeps a message for a device that is offline, in seconds.
 const TTL_S: u32 = 24 * 3_600;
 /// Maximum number of cached `Authorization` headers.
@@ -55,6 +60,18 @@ pub(super) struct Sender {
     services: HashMap<String, Arc<Semaphore>>,
     /// By origin, contact and expiry time. Apple requests at most one new token per hour.
     tokens: HashMap<(String, String, i64), String>,
+    pauses: Pauses,
+}
+
+/// Until when an origin or an endpoint must get no request.
+type Pauses = Arc<Mutex<HashMap<String, Instant>>>;
+
+struct Message {
+    request: RequestBuilder,
+    limits: [Arc<Semaphore>; 3],
+    origin: String,
+    endpoint: String,
+    pauses: Pauses,
 }
 
 struct Pool {
@@ -76,12 +93,15 @@ impl Sender {
             users: HashMap::new(),
             services: HashMap::new(),
             tokens: HashMap::new(),
+            pauses: Pauses::default(),
         })
     }
 
     pub(super) fn forget_idle(&mut self) {
         self.users.retain(|_, it| Arc::strong_count(it) > 1);
         self.services.retain(|_, it| Arc::strong_count(it) > 1);
+        let now = Instant::now();
+        self.pauses.lock().retain(|_, end| *end > now);
         if self.tokens.len() > TOKENS_MAX {
             self.tokens.clear();
         }
@@ -96,11 +116,7 @@ impl Sender {
     ) -> impl Future<Output = Option<(UserId, String)>> + use<> {
         let prepared = self.prepare(user, &device, payload);
         async move {
-            let sent = async {
-                let (request, limits) = prepared?;
-                let sent = timeout(DEADLINE, post(request, &limits)).await;
-                sent.context("the push service is too slow")?
-            };
+            let sent = async { prepared?.post().await };
             let result = match sent.await {
                 Ok(true) => "ok",
                 Ok(false) => "gone",
@@ -121,7 +137,7 @@ impl Sender {
         user: UserId,
         device: &Subscription,
         payload: &Payload,
-    ) -> Result<(RequestBuilder, [Arc<Semaphore>; 3])> {
+    ) -> Result<Message> {
         // Again, because this node may trust other origins than the one that accepted the subscription.
         let endpoint = Endpoint::parse(&device.endpoint, &self.trusted_origins);
         let Endpoint { url, is_trusted } =
@@ -146,22 +162,33 @@ impl Sender {
             let signed = self.key.authorization(&origin, &device.site, expires_s);
             *token = signed.map_err(|_| anyhow!("signing failed"))?;
         }
-        // The service replaces an undelivered message with the same topic. It must not learn the ids in the tag.
-        let topic = hmac::Key::new(hmac::HMAC_SHA256, &device.auth_secret);
-        let topic = hmac::sign(&topic, payload.tag.as_bytes());
         let body = encrypt(device, &serde_json::to_vec(payload)?);
         let is_urgent = payload.kind == "message";
         let trusted = is_trusted.then_some(&self.trusted);
-        let request = (trusted.unwrap_or(&pool.guarded))
+        let is_fcm = is_fcm(&url);
+        let mut request = (trusted.unwrap_or(&pool.guarded))
             .post(url)
             .header(AUTHORIZATION, token.as_str())
             .header(CONTENT_ENCODING, "aes128gcm")
             .header(CONTENT_TYPE, "application/octet-stream")
             .header("ttl", TTL_S)
-            .header("topic", URL_SAFE_NO_PAD.encode(&topic.as_ref()[..24]))
             .header("urgency", if is_urgent { "high" } else { "normal" })
             .body(body.map_err(|_| anyhow!("encryption failed"))?);
-        Ok((request, limits))
+        // A service replaces an undelivered message with the same topic. FCM also limits messages that have one to one
+        // in three minutes, and keeps only four topics.
+        if !is_fcm {
+            // The service must not learn the ids in the tag.
+            let topic = hmac::Key::new(hmac::HMAC_SHA256, &device.auth_secret);
+            let topic = hmac::sign(&topic, payload.tag.as_bytes());
+            request = request.header("topic", URL_SAFE_NO_PAD.encode(&topic.as_ref()[..24]));
+        }
+        Ok(Message {
+            request,
+            limits,
+            origin,
+            endpoint: device.endpoint.clone(),
+            pauses: self.pauses.clone(),
+        })
     }
 }
 
@@ -185,34 +212,92 @@ fn is_browser_service(url: &Url) -> bool {
     url.port().is_none() && prefixes.any(|it| it.is_empty() || it.ends_with('.'))
 }
 
+/// Builds of Chromium use other hosts of Google than Chrome does, with the same paths.
+fn is_fcm(url: &Url) -> bool {
+    url.host_str() == Some("fcm.googleapis.com") || url.path().starts_with("/fcm/send/")
+}
+
 fn client() -> ClientBuilder {
     let builder = Client::builder().redirect(redirect::Policy::none());
     let builder = builder.pool_idle_timeout(Duration::from_secs(15));
     builder.user_agent("yin").timeout(REQUEST_TIMEOUT)
 }
 
-/// Sends a request, with retries. Returns whether the subscription still exists.
-async fn post(request: RequestBuilder, limits: &[Arc<Semaphore>]) -> Result<bool> {
-    let mut delays = RETRY_DELAYS_S.into_iter();
-    loop {
+impl Message {
+    /// Sends it, with retries. Returns whether the subscription still exists.
+    async fn post(self) -> Result<bool> {
+        let mut deadline = Instant::now() + DEADLINE;
+        let last_deadline = deadline + PAUSES_MAX;
+        let mut delays = RETRY_DELAYS_S.into_iter();
+        loop {
+            if let Some(end) = self.paused_until() {
+                deadline += end.saturating_duration_since(Instant::now());
+                ensure!(
+                    deadline <= last_deadline,
+                    "the push service has asked for a long pause"
+                );
+                sleep_until(end).await;
+            }
+            let attempt = timeout_at(deadline, self.attempt()).await;
+            let Some(response) = attempt.context("the push service is too slow")?? else {
+                continue;
+            };
+            let error = match response {
+                Ok(response) => match self.evaluate(&response) {
+                    200..300 => return Ok(true),
+                    404 | 410 => return Ok(false),
+                    status @ (406 | 429 | 500..) => {
+                        anyhow!("the push service failed with status {status}")
+                    }
+                    status => bail!("the push service rejected it with status {status}"),
+                },
+                // The path of an endpoint is a secret.
+                Err(error) => error.without_url().into(),
+            };
+            sleep(Duration::from_secs(delays.next().ok_or(error)?)).await;
+        }
+    }
+
+    /// Returns `None` if a pause has begun while the message waited for its turn.
+    async fn attempt(&self) -> Result<Option<reqwest::Result<Response>>> {
         let mut permits = Vec::new();
-        for limit in limits {
+        for limit in &self.limits {
             permits.push(limit.acquire().await?);
         }
-        let attempt = request.try_clone().context("the request is not valid")?;
-        let response = attempt.send().await;
-        drop(permits);
-        // The path of an endpoint is a secret.
-        let response = response.map_err(reqwest::Error::without_url);
-        let error = match response.map(|it| it.status().as_u16()) {
-            Ok(200..300) => return Ok(true),
-            Ok(404 | 410) => return Ok(false),
-            Ok(status @ 500..) => anyhow!("the push service failed with status {status}"),
-            // This includes 429: a retry would add to the load.
-            Ok(status) => bail!("the push service rejected it with status {status}"),
-            Err(error) => error.into(),
+        if self.paused_until().is_some() {
+            return Ok(None);
+        }
+        let request = self
+            .request
+            .try_clone()
+            .context("the request is not valid")?;
+        Ok(Some(request.send().await))
+    }
+
+    /// Begins the pause that `response` asks for, and returns its status.
+    fn evaluate(&self, response: &Response) -> u16 {
+        let status = response.status().as_u16();
+        let (paused, pause) = match (status, retry_after(response.headers())) {
+            // Anybody can exceed the limit of their own device, which must not delay others. Microsoft sends 406.
+            (406 | 429, pause) => (&self.endpoint, pause.unwrap_or(THROTTLED)),
+            (503, Some(pause)) => (&self.origin, pause),
+            (500.., Some(pause)) => (&self.endpoint, pause),
+            _ => return status,
         };
-        sleep(Duration::from_secs(delays.next().ok_or(error)?)).await;
+        let end = Instant::now() + pause.min(Duration::from_secs(TTL_S.into()));
+        let mut pauses = self.pauses.lock();
+        let known = pauses.entry(paused.clone()).or_insert(end);
+        *known = end.max(*known);
+        status
+    }
+
+    fn paused_until(&self) -> Option<Instant> {
+        let pauses = self.pauses.lock();
+        let ends = [&self.origin, &self.endpoint].map(|it| pauses.get(it).copied());
+        ends.into_iter()
+            .flatten()
+            .max()
+            .filter(|end| *end > Instant::now())
     }
 }
 

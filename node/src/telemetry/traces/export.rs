@@ -1,10 +1,17 @@
 //! Exports traces to a collector with OTLP over HTTP.
 //!
-//! Requests never wait for the export. If the collector is slow or down, traces are dropped and counted.
+//! Requests never wait for the export. While the collector is busy or down, one batch waits for it. Traces that do
+//! not fit into the queue meanwhile are dropped and counted.
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
+use anyhow::anyhow;
+use api_common::http::outgoing::retry_after;
+use bytes::Bytes;
+use http_body_util::{BodyExt as _, Limited};
+use opentelemetry_proto::tonic::collector::trace::v1::{
+    ExportTraceServiceRequest, ExportTraceServiceResponse,
+};
 use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::common::v1::{AnyValue, InstrumentationScope, KeyValue};
 use opentelemetry_proto::tonic::resource::v1::Resource;
@@ -13,7 +20,7 @@ use opentelemetry_proto::tonic::trace::v1::status::StatusCode;
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span as WireSpan, Status};
 use prost::Message as _;
 use reqwest::header::CONTENT_TYPE;
-use reqwest::{Client, Response, Url};
+use reqwest::{Client, Url};
 use tokio::sync::mpsc;
 use yin_data::random;
 
@@ -25,6 +32,24 @@ const WAITING_MAX: usize = 2_048;
 const BATCH_MAX: usize = 256;
 /// How long the collector may take for one request.
 const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The first and the longest pause before a retry, unless the collector names one.
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(30);
+/// After this many such pauses, about three minutes, a batch is lost. It may itself be what fails.
+const RETRIES_MAX: u32 = 10;
+/// The longest `Retry-After` that is obeyed.
+const RETRY_AFTER_MAX: Duration = Duration::from_hours(1);
+const RESPONSE_BYTES_MAX: usize = 64 << 10;
+
+/// What became of one request. See "OTLP/HTTP Response" in the protocol's specification.
+enum Export {
+    /// The number of rejected spans, with the collector's reason or warning, which may be empty.
+    Accepted(u64, String),
+    /// The same request may succeed later, after the delay if the collector has named one.
+    Deferred(anyhow::Error, Option<Duration>),
+    Rejected(anyhow::Error),
+}
 
 /// The way to the collector.
 #[derive(Debug)]
@@ -54,35 +79,99 @@ async fn send_all(collector: Url, mut waiting: mpsc::Receiver<Trace>) {
         }
     };
     let mut batch = Vec::new();
-    let mut is_away = false;
+    let mut has_warned = false;
     while waiting.recv_many(&mut batch, BATCH_MAX).await > 0 {
-        let count = u64::try_from(batch.len()).unwrap_or(u64::MAX);
-        let body = request(&batch).encode_to_vec();
+        let count = batch.len() as u64;
+        let message = request(&batch);
+        let scopes = message.resource_spans.iter().flat_map(|it| &it.scope_spans);
+        let spans = scopes.map(|it| it.spans.len() as u64).sum::<u64>();
+        let body = Bytes::from(message.encode_to_vec());
         batch.clear();
-        let requested = client.post(collector.clone()).body(body);
-        let requested = requested
-            .header(CONTENT_TYPE, "application/x-protobuf")
-            .send();
-        match requested.await.and_then(Response::error_for_status) {
-            Ok(_) => {
-                metrics::counter!("yin_traces_sent_total").increment(count);
-                if std::mem::take(&mut is_away) {
-                    tracing::info!("the collector accepts traces again");
+        let mut pause = PAUSE_MIN;
+        let mut retries = 0..RETRIES_MAX;
+        let lost = loop {
+            let export = post(&client, &collector, body.clone()).await;
+            report(&export, &mut has_warned);
+            match export {
+                // The collector does not say which traces lack spans.
+                Export::Accepted(rejected, _) => {
+                    break (count * rejected.min(spans)).div_ceil(spans.max(1));
+                }
+                Export::Rejected(_) => break count,
+                Export::Deferred(..) if waiting.is_closed() => return,
+                Export::Deferred(_, None) if retries.next().is_none() => break count,
+                Export::Deferred(_, delay) => {
+                    tokio::time::sleep(
+                        delay.map_or(pause, |it| it.clamp(PAUSE_MIN, RETRY_AFTER_MAX)),
+                    )
+                    .await;
+                    pause = PAUSE_MAX.min(2 * pause);
                 }
             }
-            Err(error) => {
-                metrics::counter!("yin_traces_lost_total", "reason" => "collector")
-                    .increment(count);
-                if !std::mem::replace(&mut is_away, true) {
-                    // The URL may have a key in its query.
-                    let error = anyhow::Error::from(error.without_url());
-                    tracing::warn!(
-                        error = format!("{error:#}"),
-                        "could not export traces: check trace.endpoint; requests are not affected"
-                    );
-                }
-            }
+        };
+        metrics::counter!("yin_traces_sent_total").increment(count - lost);
+        metrics::counter!("yin_traces_lost_total", "reason" => "collector").increment(lost);
+    }
+}
+
+async fn post(client: &Client, collector: &Url, body: Bytes) -> Export {
+    let request = client.post(collector.clone()).body(body);
+    let response = match request
+        .header(CONTENT_TYPE, "application/x-protobuf")
+        .send()
+        .await
+    {
+        Ok(response) => response,
+        // The URL may have a key in its query.
+        Err(error) => {
+            let error = anyhow::Error::from(error.without_url());
+            return Export::Deferred(error.context("check trace.endpoint"), None);
         }
+    };
+    let status = response.status();
+    match status.as_u16() {
+        200..300 => {}
+        429 | 502..=504 => {
+            let error = anyhow!("the collector is busy or unavailable ({status})");
+            return Export::Deferred(error, retry_after(response.headers()));
+        }
+        _ => {
+            return Export::Rejected(anyhow!(
+                "the collector responded with {status}: check trace.endpoint"
+            ));
+        }
+    }
+    let body = Limited::new(reqwest::Body::from(response), RESPONSE_BYTES_MAX)
+        .collect()
+        .await;
+    // Some collectors respond with other contents, which report no rejection.
+    let decoded = body
+        .ok()
+        .and_then(|it| ExportTraceServiceResponse::decode(it.to_bytes()).ok());
+    let partial = decoded
+        .and_then(|it| it.partial_success)
+        .unwrap_or_default();
+    Export::Accepted(
+        partial.rejected_spans.try_into().unwrap_or(0),
+        partial.error_message,
+    )
+}
+
+/// Logs the first problem of a series, and its end.
+fn report(export: &Export, has_warned: &mut bool) {
+    let problem = match export {
+        Export::Accepted(0, reason) if reason.is_empty() => None,
+        Export::Accepted(rejected, reason) => Some(format!(
+            "the collector rejected {rejected} spans: {reason:.1000}"
+        )),
+        Export::Deferred(error, _) | Export::Rejected(error) => Some(format!("{error:#}")),
+    };
+    match (std::mem::replace(has_warned, problem.is_some()), problem) {
+        (false, Some(error)) => {
+            tracing::warn!(error, "could not export traces; requests are not affected");
+        }
+        (true, None) => tracing::info!("the collector accepts traces again"),
+        _ => {}
     }
 }
 

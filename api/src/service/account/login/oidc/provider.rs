@@ -19,6 +19,8 @@ use super::client::{CACHE_LIFETIME, Cache, Client, Document, is_protected};
 use super::failures::Failures;
 use super::id_token::{SignedClaims, UnverifiedToken};
 
+/// It cannot be made to authenticate a person again, and sends `auth_time` only to some apps.
+const GOOGLE: &str = "https://accounts.google.com";
 /// A year, in seconds. Many providers send `auth_time` only if the request has some `max_age`.
 const MAX_AGE: &str = "31536000";
 /// How far the provider's clock may differ from this node's without an effect on the age of a login.
@@ -148,6 +150,8 @@ impl OidcProvider {
             PkceCodeChallenge::from_code_verifier_sha256(&PkceCodeVerifier::new(request.verifier));
         let scope = format!("openid profile {}", self.options.scopes.join(" "));
         let age: &[_] = match request.login_after {
+            // Google has no `prompt=login`. This at least needs a tap by the person.
+            Some(_) if *self.issuer == GOOGLE => &[("prompt", "select_account")],
             Some(_) => &[("prompt", "login"), ("max_age", "0")],
             None => &[("max_age", MAX_AGE)],
         };
@@ -295,7 +299,7 @@ impl OidcProvider {
         login_after: Option<Timestamp>,
         Timestamp(now): Timestamp,
     ) -> Result<Option<u64>, Code> {
-        if self.options.ignore_auth_time {
+        if self.options.ignore_auth_time || *self.issuer == GOOGLE {
             return Ok(Some(0));
         }
         let issued = claims
