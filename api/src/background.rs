@@ -20,6 +20,7 @@ use crate::federation::status;
 use crate::notify::mail::alerts::MailAlerts;
 use crate::notify::push::job::Push;
 use crate::notify::webhooks::Deliver;
+use crate::service::account::extension;
 use crate::service::account::names::NameIndexer;
 use crate::service::app::App;
 use crate::service::video::{details, views};
@@ -35,6 +36,7 @@ pub fn jobs(app: &App, media_jobs_max: usize) -> Vec<Box<dyn Job>> {
         Box::new(CommentRanker { replica: replica() }),
         MailAlerts::job(replica(), app.parts.mailer.clone()),
         Box::new(NameIndexer { replica: replica() }),
+        extension::job(app.clone()),
         piece_cache::job(app.uploads.clone(), replica()),
         backlog::metrics_job(replica()),
         status::metrics_job(replica()),

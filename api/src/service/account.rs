@@ -2,6 +2,7 @@
 //!
 //! Every password check here counts against the same limit as logins for that name.
 pub mod codes;
+pub(crate) mod extension;
 pub(crate) mod login;
 pub mod names;
 pub(crate) mod password;
@@ -190,7 +191,7 @@ pub(crate) async fn set_email(
     let mailer = mailer(&call.app)?;
     let verified_hash = confirm_password(call, caller, password).await?;
     let _turn = mailer.take_turn(caller.user)?;
-    let _slot = mailer.reserve().ok_or(Code::Overloaded)?;
+    let slot = mailer.reserve().ok_or(Code::Overloaded)?;
     mailer
         .admit_verification(call.origin.address, &address)
         .await?;
@@ -216,7 +217,7 @@ pub(crate) async fn set_email(
     drop(view);
     if !mailer
         .send(
-            &Identity::of(&call.app).await?.name,
+            (&Identity::of(&call.app).await?.name, slot),
             MailKind::VerifyEmail,
             language,
             address,
@@ -251,10 +252,9 @@ pub(crate) async fn request_reset(
     let slot = mailer.reserve().ok_or(Code::Overloaded)?;
     let app = call.app.clone();
     tokio::spawn(async move {
-        if let Err(error) = mail_reset_code(&app, &mailer, &name, accepted).await {
+        if let Err(error) = mail_reset_code(&app, (&mailer, slot), &name, accepted).await {
             tracing::warn!(error.message, "a password reset code could not be issued");
         }
-        drop(slot);
     });
     Ok(())
 }
@@ -283,7 +283,7 @@ pub(crate) async fn reset_password(
 
 async fn mail_reset_code(
     app: &App,
-    mailer: &Mailer,
+    (mailer, slot): (&Mailer, tokio::sync::OwnedSemaphorePermit),
     name: &str,
     accepted: Language,
 ) -> Result<(), ApiError> {
@@ -319,7 +319,7 @@ async fn mail_reset_code(
     } else {
         mailer
             .send(
-                &Identity::of(app).await?.name,
+                (&Identity::of(app).await?.name, slot),
                 MailKind::ResetPassword,
                 language,
                 address,

@@ -47,6 +47,7 @@ use crate::edge::Edge;
 use crate::federation::FederationState;
 use crate::federation::client::HttpClient;
 use crate::notify::mail::Mailer;
+use crate::service::account::extension::UsedSessions;
 use crate::service::account::login::attempts::Logins;
 use crate::service::account::login::oidc::provider::OidcProvider;
 use crate::service::account::password::Hasher;
@@ -188,6 +189,7 @@ pub struct AppState {
     pub uploads: Arc<Uploads>,
     pub(crate) newest_videos: NewestVideos,
     pub(crate) views: Views,
+    pub(crate) used_sessions: UsedSessions,
     pub search: Arc<Searcher>,
     pub(crate) federation: FederationState,
     pub(crate) meters: Meters,
@@ -265,6 +267,7 @@ impl App {
             uploads: Arc::new(Uploads::new(&options.upload, &parts.spool, upload_parts)?),
             newest_videos: NewestVideos::new(fetcher.clone()),
             views: Views::new(&parts),
+            used_sessions: UsedSessions::default(),
             fetcher,
             segments: SegmentCache::default(),
             search: Searcher::start(&parts),

@@ -6,6 +6,7 @@ pub(crate) mod dates;
 pub(crate) mod details;
 pub(crate) mod form;
 pub(crate) mod media_access;
+mod recall;
 mod remix;
 pub(crate) mod resumable;
 pub mod views;

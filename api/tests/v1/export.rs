@@ -239,6 +239,18 @@ async fn an_export_has_the_users_data_and_hides_what_the_api_hides() {
 }
 
 #[tokio::test]
+async fn an_export_has_the_videos_that_the_feed_remembers() {
+    use model::video::recall::{RememberSeen, Seen};
+    let (cluster, guest) = start(1).await;
+    let anna = guest.register("anna").await;
+    let seen = Seen([7, 5].map(VideoId).into());
+    let users = vec![(UserId(anna.id().parse().unwrap()), 0, seen)];
+    cluster.propose(RememberSeen { users }.into()).await;
+    let export = Export::of(&anna, &anna.export_url("secret-anna").await).await;
+    assert_eq!(export.column("seen.json", "/video_id"), json!(["7", "5"]));
+}
+
+#[tokio::test]
 async fn an_export_marks_a_deleted_message_and_does_not_call_it_unread() {
     let (_cluster, guest) = start(1).await;
     let anna = guest.register("anna").await;

@@ -1,6 +1,6 @@
 //! The quality and trend of videos, similar videos and each user's history, derived from the stored batches of views.
 //!
-//! Quality and trend are exact functions of the indexed batches. If all fit, they are the same on a node that has
+//! Quality and trend are exact functions of the indexed batches and the lasting sums. If all fit, they are the same on a node that has
 //! followed the log for weeks and on one that has just started. For that, their counters are integers from which an
 //! expired signal is subtracted, and a repeated signal replaces the earlier one.
 //!
@@ -13,6 +13,7 @@ mod count;
 mod entry;
 mod quality;
 mod rank;
+mod recall;
 mod similar;
 mod taste;
 mod trend;
@@ -32,8 +33,11 @@ pub use self::batches::UserBatches;
 pub use self::catalog::Description;
 use self::catalog::{Catalog, Video};
 pub use self::count::Uncounted;
-use self::entry::{APPROVAL, Entry, FIRST_VIEW, IMPRESSION, LONG_VIEW, VIEW, WEIGHT, roles};
+use self::entry::{
+    APPROVAL, Entry, FIRST_VIEW, IMPRESSION, LONG_VIEW, REMEMBERED, VIEW, WEIGHT, roles,
+};
 pub use self::rank::{CANDIDATES_MIN, Reason, Request, VideoSet};
+pub use self::recall::{Recall, Unremembered};
 pub use self::taste::{SOURCES_MAX, Viewer};
 pub use self::tuning::{SETTINGS, Tuning};
 
@@ -66,6 +70,8 @@ pub struct FeedIndex {
     last: Timestamp,
     /// The batches up to this id have expired, or did not fit.
     expired: Timestamp,
+    /// The batches up to this id are included in the lasting sums.
+    remembered: Timestamp,
     epoch: Timestamp,
     /// Each user's signals, oldest first.
     users: HashMap<UserId, Vec<Entry>>,
@@ -134,6 +140,7 @@ impl FeedIndex {
         self.rescale(self.tuning, batch.max(self.epoch));
         self.last = batch;
         self.trending = OnceLock::new();
+        let remembered = REMEMBERED * u8::from(batch <= self.remembered);
         for group in groups {
             let mut entries = self.users.remove(&group.user).unwrap_or_default();
             let count = group.signals.len().min(USER_INDEXED_MAX - entries.len());
@@ -150,7 +157,7 @@ impl FeedIndex {
                     slot,
                     generation: group.generation,
                     signal,
-                    flags: roles(signal) | self.weight(group.user, slot),
+                    flags: roles(signal) | self.weight(group.user, slot) | remembered,
                 };
                 self.push(group.user, &mut entries, entry);
             }
@@ -235,7 +242,7 @@ impl FeedIndex {
         let mut first = entry;
         for old in entries.iter_mut() {
             if old.slot == entry.slot && old.flags & taken != 0 {
-                let flags = old.flags & (taken | WEIGHT);
+                let flags = old.flags & (taken | WEIGHT | REMEMBERED);
                 Entry { flags, ..*old }.count(&mut self.catalog, scale, -1);
                 first.flags &= !(old.flags & taken);
                 old.flags &= !taken;

@@ -2,7 +2,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use harness::rng::Rng;
-use index::feed::{Description, FeedIndex, Reason, Request, Uncounted, VideoSet, Viewer};
+use index::feed::{
+    Description, FeedIndex, Reason, Recall, Request, Uncounted, Unremembered, VideoSet, Viewer,
+};
 use index::{Coverage, Index as _};
 use model::account::registration::Register;
 use model::account::token::TokenHash;
@@ -233,6 +235,100 @@ fn slow_a_rebuilt_index_has_the_same_ranks_after_repeats_expiry_and_new_settings
         assert_eq!(counted, usize::from(is_first));
     }
     assert!(viewing::progress(&state).unwrap().stored < 200);
+}
+
+/// One site keeps its views, and the other has only their sums in the end. Each user sees each video once.
+#[test]
+fn slow_scores_do_not_change_when_views_are_remembered_or_expire() {
+    let mut rng = Rng::new(harness::tier::seed());
+    let mut kept = latest_state();
+    let mut users = Vec::new();
+    for number in 0..20 {
+        let token = TokenHash([number; 32]);
+        let time_ms = 10 + 2 * u64::from(number);
+        apply(
+            &mut kept,
+            time_ms,
+            Register::new(format!("u{number}"), "$h".to_owned(), token).into(),
+        );
+        let mut publish = Publish::default();
+        publish.video.key = format!("v{number}");
+        publish.cover.key = format!("c{number}");
+        apply_as(&mut kept, time_ms + 1, Some(token), publish.into());
+        users.push(model::account::token::user(&kept, token).unwrap().unwrap());
+    }
+    let videos = Vec::from_iter(model::video::records(&kept, VideoId(0)).map(|it| it.unwrap().0));
+    let mut state = kept.clone();
+    apply(&mut state, 99, set("erasure.deadline_s", "7200"));
+    let mut followed = FeedIndex::build(&state, Coverage::FULL).unwrap();
+    let mut recall = Recall::default();
+    for step in 0..460 {
+        let mut time_ms = 30_000 * (step as u64 + 1);
+        let mut operations = vec![Sweep { limit: 99 }.into()];
+        if step < 400 {
+            operations.push(record(
+                users[step % 20],
+                vec![(videos[step / 20], SIGNALS[rng.index(4)])],
+            ));
+        }
+        for operation in &operations {
+            time_ms += 1;
+            apply(&mut kept, time_ms, operation.clone());
+        }
+        if let Some(due) = Unremembered::read(&state, followed.expired()).unwrap() {
+            let (seen, outcomes) = recall.commands(&followed, &due);
+            operations.splice(
+                ..0,
+                seen.into_iter().map(Into::into).chain([outcomes.into()]),
+            );
+        }
+        for (time_ms, operation) in (time_ms - operations.len() as u64 + 1..).zip(operations) {
+            let events = apply(&mut state, time_ms, operation);
+            followed.update(&state, &events).unwrap();
+        }
+        followed.refresh(time::last_stamp(&state).unwrap());
+        if step % 10 == 9 {
+            let scores = |state| {
+                FeedIndex::build(state, Coverage::FULL)
+                    .unwrap()
+                    .scores(None, &videos)
+            };
+            assert_eq!(followed.scores(None, &videos), scores(&kept), "{step}");
+            assert_eq!(scores(&state), scores(&kept), "{step}");
+        }
+    }
+    assert_eq!(viewing::progress(&state).unwrap().stored, 0);
+    let latest_first = Vec::from_iter(videos.into_iter().rev());
+    for user in users {
+        assert_eq!(
+            model::video::recall::seen(&state, user).unwrap().0,
+            latest_first
+        );
+    }
+}
+
+#[test]
+fn the_search_for_earlier_views_ends_when_all_are_found() {
+    let mut state = latest_state();
+    let view = |video| record(UserId(1), vec![(VideoId(video), Signal::Watched)]);
+    apply(&mut state, 1_000, view(1));
+    apply(&mut state, 2_000, view(2));
+    let counted = viewing::progress(&state).unwrap().last;
+    let batches = (Timestamp(0), counted);
+    apply(
+        &mut state,
+        2_001,
+        CountViews {
+            batches,
+            views: Vec::new(),
+        }
+        .into(),
+    );
+    apply(&mut state, 3_000, view(1));
+    // Reading the second batch would fail.
+    state.commit([(key::ViewBatch { id: counted }.encode(), Some(vec![255]))].into());
+    let uncounted = Uncounted::read(&state, 0).unwrap().unwrap();
+    assert_eq!(uncounted.into_commands(&state).unwrap()[0].views, []);
 }
 
 #[test]

@@ -41,8 +41,7 @@ pub struct Timestamp(pub u64);
 /// every 30 s, so request time keeps up with real time even without other writes.
 const REQUEST_STEP_MS_MAX: u64 = 60 * 1000;
 
-/// The maximum forward jump of log time without an operator's confirmation, in milliseconds: 7
-/// days.
+/// The maximum forward jump of log time without a confirmation, in milliseconds: 7 days.
 pub const JUMP_MS_MAX: u64 = 7 * 24 * 60 * 60 * 1000;
 
 /// Moves log time to `to`, for example after the cluster was off for a weekend. A new leader
@@ -50,8 +49,7 @@ pub const JUMP_MS_MAX: u64 = 7 * 24 * 60 * 60 * 1000;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AdvanceClock {
     pub to: Timestamp,
-    /// An operator confirmed that the clocks are right. Then the leap may be longer than
-    /// [`JUMP_MS_MAX`].
+    /// An operator or an independent clock confirmed the time. Then the leap may be longer than [`JUMP_MS_MAX`].
     pub is_ordered: bool,
 }
 

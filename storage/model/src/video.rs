@@ -13,6 +13,7 @@ pub mod original;
 pub mod pin;
 pub mod popular;
 mod publish;
+pub mod recall;
 pub mod remake;
 pub mod remix;
 pub mod replaced;

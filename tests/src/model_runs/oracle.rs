@@ -322,6 +322,7 @@ impl Oracle {
             Operation::EditComment(it) => self.edit_comment(actor?, it),
             Operation::PinComment(it) => self.pin_comment(actor?, it),
             Operation::RankComments(_) => Ok(Reply::Done),
+            Operation::ExtendSessions(it) => Ok(self.extend_sessions(&it.tokens, now)),
             Operation::ChangeName(it) => self.change_name(actor?, it, now),
             Operation::LimitReach(_)
             | Operation::SetLanguage(_)

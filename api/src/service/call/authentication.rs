@@ -63,6 +63,11 @@ impl Call {
                 Err(error) => return Err(error),
             }
         }
+        if let Some(record) = &record {
+            self.app
+                .used_sessions
+                .note(&reader.view, token.hash, record)?;
+        }
         self.trace.set_user(record.map(|it| it.user));
         reader.caller = record.map(|it| Caller {
             user: it.user,

@@ -12,7 +12,7 @@ use model::page::SKIPPED_MAX;
 use model::social::marks;
 use model::time::Timestamp;
 use model::video::media::Status;
-use model::video::{VideoItem, feed, viewing};
+use model::video::{VideoItem, feed, recall, viewing};
 use storage::state::SharedView;
 
 use crate::service::app::App;
@@ -56,6 +56,8 @@ struct Draft<'a> {
     scanned: usize,
     /// Most recently seen first.
     seen: Vec<VideoId>,
+    /// The viewer's lasting list, until it is appended to `seen`.
+    seen_earlier: Vec<VideoId>,
 }
 
 /// Returns the next page and whether more may follow, and advances `walk`.
@@ -71,6 +73,10 @@ pub(crate) async fn page(
     let viewer = reader.viewer().filter(|_| is_for_you);
     let viewer = viewer
         .map(|user| read_viewer(app, view, user))
+        .transpose()?;
+    let seen_earlier = viewer
+        .as_ref()
+        .map(|it| recall::seen(view, it.user))
         .transpose()?;
     let mut skip = VideoSet::with_capacity(walk.shown.len() + 4 * limit);
     skip.extend(&walk.shown);
@@ -88,6 +94,7 @@ pub(crate) async fn page(
         skip,
         scanned: 0,
         seen: Vec::new(),
+        seen_earlier: seen_earlier.unwrap_or_default().0,
     };
     let mut rankings = 0;
     let mut has_more = loop {
@@ -120,6 +127,9 @@ impl Draft<'_> {
         }
         if let Some(viewer) = self.viewer.filter(|_| self.scanned == 0) {
             self.seen = index.seen(viewer, &mut self.skip);
+            self.skip.reserve(self.seen_earlier.len());
+            let earlier = self.seen_earlier.drain(..);
+            self.seen.extend(earlier.filter(|it| self.skip.insert(*it)));
             self.skip.extend(&viewer.liked);
         }
         index.recommend(Request {

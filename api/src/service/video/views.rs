@@ -7,7 +7,7 @@ use api_common::http::error::{ApiError, Code};
 use api_common::limits::rate_limit::LimitKey;
 use api_common::runtime;
 use futures_util::future::BoxFuture;
-use index::feed::{FeedIndex, Uncounted};
+use index::feed::{FeedIndex, Recall, Uncounted};
 use jobs::{Job, Progress, Spec};
 use model::id::{UserId, VideoId};
 use model::time::{self, Timestamp};
@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use storage::state::SharedView;
 use tokio::sync::Notify;
 
+use super::recall::RememberViews;
 use crate::service::app::{App, NodeParts};
 use crate::service::call::Call;
 use crate::service::discovery::indexes::Followed;
@@ -175,12 +176,18 @@ struct Record {
     interval: Duration,
 }
 
-/// Returns both jobs: each node commits a batch every `interval`, or earlier if it is full, and the leader counts them.
+/// Returns the jobs: each node commits a batch every `interval`, or earlier if it is full. The leader counts the batches,
+/// and remembers them before they expire.
 #[must_use]
-pub fn jobs(app: App, interval: Duration) -> [Box<dyn Job>; 2] {
+pub fn jobs(app: App, interval: Duration) -> [Box<dyn Job>; 3] {
     let record = Box::new(Record {
         app: app.clone(),
         interval,
+    });
+    let remember = Box::new(RememberViews {
+        app: app.clone(),
+        interval: 2 * interval,
+        recall: Recall::default(),
     });
     let counter = Spec::leader("count-views")
         .every(2 * interval)
@@ -188,7 +195,7 @@ pub fn jobs(app: App, interval: Duration) -> [Box<dyn Job>; 2] {
             let app = app.clone();
             async move { count(&app, COUNT_DELAY_INTERVALS * interval).await }
         });
-    [record, counter]
+    [record, counter, remember]
 }
 
 impl Job for Record {

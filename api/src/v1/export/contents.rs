@@ -66,6 +66,11 @@ pub(super) const LISTS: &[(&str, List)] = &[
             Ok(Some(json!({"video_id": Id(key.video.0)})))
         })
     }),
+    ("seen.json", |view, user, _| {
+        let all = model::video::recall::seen(view, user)?.0.into_iter();
+        let items = all.map(|it| json!({"video_id": Id(it.0)})).collect();
+        Ok(Page { items, next: None })
+    }),
     ("bookmarks.json", saved::<key::BookmarkBy>),
     ("reposts.json", saved::<key::RepostBy>),
     ("comment-likes.json", |view, user, from| {

@@ -8,6 +8,7 @@ use std::ops::{Index, IndexMut};
 use hashbrown::HashMap;
 use model::id::{ID_MAX, UserId, VideoId};
 use model::time::Timestamp;
+use model::video::recall;
 use smallvec::SmallVec;
 
 use super::UNKNOWN;
@@ -50,6 +51,8 @@ pub(super) struct Video {
     pub(super) author: UserId,
     pub(super) tags: SmallVec<List, 3>,
     pub(super) outcomes: Outcomes,
+    /// The part of `outcomes` that is from the lasting sums.
+    lasting: recall::Outcomes,
     /// One counter for each half-life.
     pub(super) trend: [u64; 3],
     pub(super) links: Vec<(u32, f32)>,
@@ -224,6 +227,17 @@ impl Catalog {
         }
     }
 
+    pub(super) fn set_lasting(&mut self, slot: u32, new: recall::Outcomes) {
+        if self[slot].lasting != new {
+            self.change(slot, |video| {
+                let old = std::mem::replace(&mut video.lasting, new);
+                video.outcomes.impressions +=
+                    new.impressions.cast_signed() - old.impressions.cast_signed();
+                video.outcomes.long += new.long.cast_signed() - old.long.cast_signed();
+            });
+        }
+    }
+
     /// Records the outcome of an impression that has just been counted.
     pub(super) fn observe(&mut self, slot: u32, is_long: bool) {
         let usual = self.rates.estimate(self[slot].class);
@@ -255,6 +269,7 @@ impl Catalog {
         let id = video.id;
         if !video.is_used && !video.is_newest && self.find(id) == Some(slot) {
             self.unlist(slot);
+            self.set_lasting(slot, recall::Outcomes::default());
             self[slot] = Video::new(id);
             self.slots.remove(&id);
             self.free_slots.push(slot);
@@ -359,6 +374,7 @@ impl Video {
             author: UNKNOWN,
             tags: SmallVec::new(),
             outcomes: Outcomes::default(),
+            lasting: recall::Outcomes::default(),
             trend: [0; 3],
             links: Vec::new(),
             is_listed: false,

@@ -147,6 +147,9 @@ impl Uncounted {
                     self.views.remove(&(group.user, *video));
                 }
             }
+            if self.views.is_empty() {
+                break;
+            }
         }
         Ok(())
     }

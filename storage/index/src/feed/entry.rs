@@ -18,6 +18,8 @@ pub(super) const APPROVAL: u8 = 1 << 4;
 pub(super) const WEIGHT: u8 = 1 << 5;
 /// Not a role: when it was added, the index had no other view of this video by this user.
 pub(super) const FIRST_VIEW: u8 = 1 << 6;
+/// Not a role: its batch is included in the lasting sums, so it adds only to the trend.
+pub(super) const REMEMBERED: u8 = 1 << 7;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Entry {
@@ -25,7 +27,7 @@ pub(super) struct Entry {
     pub(super) slot: u32,
     pub(super) generation: u16,
     pub(super) signal: Signal,
-    /// The roles that no later signal has taken, [`WEIGHT`] and [`FIRST_VIEW`].
+    /// The roles that no later signal has taken, [`WEIGHT`], [`FIRST_VIEW`] and [`REMEMBERED`].
     pub(super) flags: u8,
 }
 
@@ -47,11 +49,21 @@ impl Entry {
     /// Adds this signal to the counters of its video if `sign` is 1, and subtracts it if that is -1.
     pub(super) fn count(self, catalog: &mut Catalog, scale: Scale, sign: i32) {
         catalog.change(self.slot, |video| {
-            video.outcomes.impressions += sign * i32::from(self.has(WEIGHT | IMPRESSION));
-            video.outcomes.long += sign * i32::from(self.has(WEIGHT | APPROVAL));
-            video.outcomes.forget_removed();
+            self.count_outcome(video, sign);
             self.count_trend(video, scale, sign);
         });
+    }
+
+    /// Returns whether it adds an impression to the quality of its video, and whether it adds a long one.
+    pub(super) fn outcome(self) -> [bool; 2] {
+        [IMPRESSION, APPROVAL].map(|role| self.has(WEIGHT | role) && !self.has(REMEMBERED))
+    }
+
+    pub(super) fn count_outcome(self, video: &mut Video, sign: i32) {
+        let [is_impression, is_long] = self.outcome();
+        video.outcomes.impressions += sign * i32::from(is_impression);
+        video.outcomes.long += sign * i32::from(is_long);
+        video.outcomes.forget_removed();
     }
 
     pub(super) fn count_trend(self, video: &mut Video, (tuning, epoch): Scale, sign: i32) {

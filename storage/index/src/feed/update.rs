@@ -13,7 +13,7 @@ use model::social::marks;
 use model::time::{self, Timestamp};
 use model::video::media::Status;
 use model::video::viewing::{self, Group};
-use model::video::{dates, details, following, import};
+use model::video::{dates, details, following, import, recall};
 
 use super::entry::WEIGHT;
 use super::{Description, FeedIndex, LINKED, Tuning, catalog};
@@ -23,6 +23,7 @@ impl Index for FeedIndex {
     fn build(view: &impl View, coverage: Coverage) -> Result<Self, Fault> {
         let mut index = Self::default();
         index.catalog.coverage = coverage;
+        index.remembered = recall::remembered(view)?;
         for entry in view.list::<key::PublishedBy>((), None) {
             let (key, ()) = entry?;
             let author = key.author;
@@ -50,6 +51,7 @@ impl Index for FeedIndex {
             let (video, record) = entry?;
             index.catalog.push_newest(video);
             index.describe(view, video, &record)?;
+            index.read_outcomes(view, video)?;
         }
         index.skip_oldest(view)?;
         index.update(view, &[Event::ViewsChanged])?;
@@ -86,7 +88,10 @@ impl Index for FeedIndex {
         events.iter().any(|it| {
             matches!(
                 it,
-                Event::ViewsChanged | Event::SettingsChanged | Event::StandingChanged { .. }
+                Event::ViewsChanged
+                    | Event::OutcomesRemembered { .. }
+                    | Event::SettingsChanged
+                    | Event::StandingChanged { .. }
             )
         })
     }
@@ -98,6 +103,7 @@ impl FeedIndex {
         match *event {
             Event::VideoPublished { video, author } | Event::VideoReleased { video, author } => {
                 self.catalog.push_newest(video);
+                self.read_outcomes(view, video)?;
                 let Some(record) = model::video::record(view, video)? else {
                     return Ok(());
                 };
@@ -109,6 +115,7 @@ impl FeedIndex {
             Event::VideoEdited { video }
             | Event::DetailsEdited { video }
             | Event::VideoAccessChanged { video, .. } => self.read_video(view, video),
+            Event::OutcomesRemembered { ref videos } => self.follow_outcomes(view, videos),
             Event::Reposted { user, position } => {
                 let bound = self.reposts.entry(user).or_default();
                 *bound = position.max(*bound);
@@ -205,6 +212,7 @@ impl FeedIndex {
         if self.catalog.find(video).is_none() {
             self.catalog.hold(video);
             self.read_video(view, video)?;
+            self.read_outcomes(view, video)?;
         }
         Ok(())
     }

@@ -3,6 +3,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::account;
 use crate::account::api_token::{API_TOKENS_MAX, Scopes};
+use crate::cluster::setting::{self, TOKEN_LIFETIME_DAYS};
 use crate::engine::command::Reply;
 use crate::engine::key;
 use crate::engine::read::{MultiGet, Read};
@@ -18,6 +19,9 @@ use crate::time::Timestamp;
 pub const SESSIONS_PER_USER_MAX: u32 = 1000;
 
 const DAY_MS: u64 = 24 * 60 * 60 * 1000;
+
+/// The default of `token.lifetime_days`, which counts from the last use.
+const IDLE_DAYS: u32 = 90;
 
 /// SHA-256 of a token's secret bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -39,6 +43,12 @@ impl From<TokenHash> for SessionId {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EndSession {
     pub session: SessionId,
+}
+
+/// Gives sessions that were just used their whole lifetime again, as far as they are [extendable](is_extendable).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExtendSessions {
+    pub tokens: Vec<TokenHash>,
 }
 
 /// A session or an API token, as its user sees it.
@@ -111,6 +121,30 @@ impl EndSession {
             return Err(Rejection::SessionNotFound.into());
         }
         Ok(Reply::SessionsEnded { sessions })
+    }
+}
+
+/// Returns whether a use at the log time `now` extends this token. That happens once a day, and never to an API token
+/// or while the operator has set `token.lifetime_days`.
+pub fn is_extendable(view: &impl View, record: &Token, now: Timestamp) -> Result<bool, Fault> {
+    Ok(record.scopes.is_session()
+        && now < record.expires
+        && record.expires <= expiry(now, IDLE_DAYS - 1)
+        && !setting::is_set(view, TOKEN_LIFETIME_DAYS.name)?)
+}
+
+impl ExtendSessions {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        for token in self.tokens {
+            if let Some(old) = tx.db.read(&key::Session { token })?
+                && is_extendable(&tx.db, &old, tx.now)?
+            {
+                let expires = expiry(tx.now, IDLE_DAYS);
+                unlist(tx, token, old.user, old.expires);
+                store(tx, token, Token { expires, ..old });
+            }
+        }
+        Ok(Reply::Done)
     }
 }
 
@@ -190,7 +224,7 @@ pub(crate) fn insert(
     record: Token,
     mut count: u32,
 ) -> Result<u32, Fault> {
-    let Token { user, expires, .. } = record;
+    let user = record.user;
     if count >= SESSIONS_PER_USER_MAX {
         // API tokens are few, and are never displaced.
         let listed = tx.db.list::<key::SessionOf>(user, None);
@@ -204,6 +238,12 @@ pub(crate) fn insert(
             }
         }
     }
+    store(tx, token, record);
+    Ok(count + 1)
+}
+
+fn store(tx: &mut Transaction<'_, impl View>, token: TokenHash, record: Token) {
+    let Token { user, expires, .. } = record;
     tx.db.put(&key::Session { token }, &record);
     tx.db.put(
         &key::SessionOf {
@@ -215,7 +255,15 @@ pub(crate) fn insert(
     );
     tx.db
         .put(&key::Expiry { expires, token }, &Expiring::Session);
-    Ok(count + 1)
+}
+
+fn unlist(tx: &mut Transaction<'_, impl View>, token: TokenHash, user: UserId, expires: Timestamp) {
+    tx.db.delete(&key::SessionOf {
+        user,
+        expires,
+        token,
+    });
+    tx.db.delete(&key::Expiry { expires, token });
 }
 
 /// Removes one session, its export link and its push subscriptions. The caller counts it.
@@ -226,12 +274,7 @@ pub(crate) fn remove(
     expires: Timestamp,
 ) -> Result<(), Fault> {
     tx.db.delete(&key::Session { token });
-    tx.db.delete(&key::SessionOf {
-        user,
-        expires,
-        token,
-    });
-    tx.db.delete(&key::Expiry { expires, token });
+    unlist(tx, token, user, expires);
     if tx.db.read_once(&key::SessionStart { token })?.is_some() {
         tx.db.delete(&key::SessionStart { token });
     }

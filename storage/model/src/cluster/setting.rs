@@ -105,7 +105,7 @@ pub(crate) const TOKEN_LIFETIME_DAYS: SettingSpec = SettingSpec {
     kind: SettingKind::Number { min: 1, max: 3650 },
     unit: "days",
     default: Some("90"),
-    purpose: "The lifetime of new session tokens.",
+    purpose: "The fixed lifetime of new sessions. While this is not set, the default counts from a session's last use.",
 };
 
 /// The settings that commands or the leader's plan read from the state. They are the same on every

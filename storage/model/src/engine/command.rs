@@ -352,6 +352,9 @@ commands! {
     193 SetAlerts in social::post_alert: EssentialIf(|it| !it.is_on) [since V0_14],
     194 SendAlerts in social::post_alert::delivery: Ordinary [since V0_14],
     195 RankComments in social::comment::ranking: Ordinary [since V0_14],
+    199 ExtendSessions in account::token: Essential [since V0_14],
+    200 RememberSeen in video::recall: Ordinary [since V0_14],
+    201 RememberOutcomes in video::recall: Ordinary [since V0_14],
 
     forms:
     82 SendVideo of SendMessage,

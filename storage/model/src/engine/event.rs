@@ -160,6 +160,10 @@ pub enum Event {
     // Views and feeds.
     /// Batches of views were stored, counted or deleted.
     ViewsChanged,
+    /// Further batches are included in the lasting sums, which have changed for these videos.
+    OutcomesRemembered {
+        videos: Vec<VideoId>,
+    },
     HistoryCleared {
         user: UserId,
     },

@@ -151,6 +151,7 @@ records! {
 
     // Views and feeds.
     crate::video::viewing::Batch, crate::video::viewing::Progress, Vec<String>, PlayList, Statistics,
+    crate::video::recall::Outcomes, crate::video::recall::Seen,
 
     // Bookmarks, reposts, pinned comments and message requests.
     Saved, VideoRef, CommentId, Folder,

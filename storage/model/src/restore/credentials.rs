@@ -33,10 +33,13 @@ const RESTRICTIONS: &[(SettingSpec, &[&str])] = &[
 
 pub(super) fn session<V: View>(
     tx: &mut Transaction<'_, V>,
-    _: &V,
+    latest: &V,
     key: key::Session,
 ) -> Result<(), Error> {
-    if let Some(session) = tx.db.read(&key)? {
+    // A session that both states have differs only because it was extended.
+    if let Some(session) = tx.db.read(&key)?
+        && !latest.has(&key)?
+    {
         let user = session.user;
         let mut account = account::of(&tx.db, session.user)?;
         token::remove(tx, key.token, user, session.expires)?;

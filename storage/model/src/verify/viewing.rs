@@ -7,7 +7,7 @@ use crate::engine::record::VideoCounts;
 use crate::engine::view::View;
 use crate::error::Fault;
 use crate::privacy::visibility::VideoRef;
-use crate::video::viewing;
+use crate::video::{recall, viewing};
 
 pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
     let progress = viewing::progress(audit.view)?;
@@ -44,7 +44,28 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
             is_same,
         )?;
     }
+    recalled(audit, progress)?;
     saved(audit)
+}
+
+fn recalled<V: View>(audit: &mut Audit<'_, V>, progress: viewing::Progress) -> Result<(), Fault> {
+    let remembered = recall::remembered(audit.view)?;
+    let name = || "the last remembered batch of views".to_owned();
+    audit.compare(name, &remembered.0, &remembered.min(progress.last).0);
+    for entry in audit.view.list((), None) {
+        let (key @ key::OutcomesOf { video }, sums) = entry?;
+        let is_bounded = sums.impressions.max(sums.long) <= recall::OUTCOMES_MAX;
+        let claim = "a video with bounded sums";
+        audit.expect_that(&key, &key::VideoById { video }, claim, move |_| is_bounded)?;
+    }
+    for entry in audit.view.list((), None) {
+        let (key @ key::SeenBy { user }, _) = entry?;
+        let claim = "a user who is not purged";
+        audit.expect_that(&key, &key::UserById { user }, claim, |it| {
+            !it.name.is_empty()
+        })?;
+    }
+    Ok(())
 }
 
 fn saved<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {

@@ -17,7 +17,7 @@ use crate::id::{UserId, VideoId};
 use crate::privacy::erasure;
 use crate::privacy::visibility::{Context, VideoState};
 use crate::time::Timestamp;
-use crate::video::{self, statistics};
+use crate::video::{self, recall, statistics};
 
 /// The maximum number of signals that a node puts into one batch. A [`CountViews`] names at most twice as many videos.
 pub const BATCH_MAX: usize = 5_000;
@@ -203,7 +203,7 @@ pub(crate) fn sweep(tx: &mut Transaction<'_, impl View>, limit: usize) -> Result
     Ok(due.len())
 }
 
-/// Hides the user's stored signals.
+/// Hides the user's stored signals, and forgets what the user has seen.
 pub(crate) fn clear(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result<(), Fault> {
     let mut preferences = preferences(&tx.db, user)?;
     preferences.generation = preferences.generation.wrapping_add(1);
@@ -212,7 +212,7 @@ pub(crate) fn clear(tx: &mut Transaction<'_, impl View>, user: UserId) -> Result
     }
     tx.db.put(&key::FeedOf { user }, &preferences);
     tx.emit(Event::HistoryCleared { user });
-    Ok(())
+    recall::forget(tx, user)
 }
 
 fn store(tx: &mut Transaction<'_, impl View>, progress: Progress) {

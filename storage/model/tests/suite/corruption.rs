@@ -189,6 +189,7 @@ fn add_interactions(world: &mut World, video: VideoId, carol: UserId) {
     world.run("bob", crate::viewing::mute_words());
     world.run("bob", crate::admin::set_language("de"));
     crate::viewing::add_plays(world, video, carol);
+    crate::recall::add_data(world, video, carol);
     crate::approvals::add_data(world, carol, video);
 }
 
@@ -340,6 +341,9 @@ const OPTIONAL: &[&str] = &[
     "PinnedComment",
     "PinsOf",
     "PlayBatch",
+    "OutcomesOf",
+    "SeenBy",
+    "ViewsRemembered",
     "StatisticsOf",
     "InvitedWith",
     "QueuedMail",

@@ -47,6 +47,7 @@ mod privacy;
 mod provider;
 mod push;
 mod rebootstrap;
+mod recall;
 mod regain;
 mod remix;
 mod remix_laws;

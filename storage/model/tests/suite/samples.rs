@@ -251,6 +251,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.push(crate::derived::remake("r"));
     operations.extend(crate::post_alerts::operations());
     operations.extend(crate::site::follow_operations());
+    operations.extend(crate::recall::operations());
     operations
 }
 

@@ -148,6 +148,11 @@ impl Store {
         Ok(())
     }
 
+    /// Lets time pass without commands.
+    pub fn wait(&mut self, ms: u64) {
+        self.begin.0 += ms;
+    }
+
     fn now(&self) -> Timestamp {
         Timestamp(self.begin.0 + self.count / COMMANDS_PER_MS)
     }

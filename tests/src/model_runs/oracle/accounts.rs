@@ -30,6 +30,21 @@ pub(in super::super) struct Account {
 }
 
 impl Oracle {
+    pub(super) fn extend_sessions(&mut self, tokens: &[TokenHash], now: u64) -> Reply {
+        let is_fixed = self.settings.contains_key("token.lifetime_days");
+        for token in tokens
+            .iter()
+            .filter(|it| !is_fixed && !self.scopes.contains_key(it))
+        {
+            if let Some((_, end)) = self.sessions.get_mut(token)
+                && (now + 1..=now + 89 * DAY_MS).contains(end)
+            {
+                *end = now + 90 * DAY_MS;
+            }
+        }
+        Reply::Done
+    }
+
     /// `token` and `actor` are those of the command.
     pub(super) fn act_on_account(
         &mut self,

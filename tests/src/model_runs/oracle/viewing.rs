@@ -4,14 +4,15 @@ use model::engine::command::{Command, Operation, Reply};
 use model::error::Rejection;
 use model::id::{UserId, VideoId};
 use model::time::Timestamp;
+use model::video::recall::{Outcomes, RememberOutcomes, RememberSeen, Seen};
 use model::video::statistics::{PlayList, Plays};
 use model::video::viewing::{CountViews, Group, RecordViews, Signal, TuneFeed};
 
 use super::{Expected, Oracle};
 
-/// The ids of the last stored batch and of the last counted one.
+/// The ids of the last stored batch, of the last counted one, and of the last remembered one.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Batches(Timestamp, Timestamp);
+pub(super) struct Batches(Timestamp, Timestamp, Timestamp);
 
 impl Oracle {
     /// Returns `None` for other operations.
@@ -22,7 +23,7 @@ impl Oracle {
         time: u64,
     ) -> Option<Expected> {
         let actor = self.actor(command.actor, now);
-        let Batches(last, counted) = self.batches;
+        let Batches(last, counted, remembered) = self.batches;
         match &command.operation {
             Operation::RecordViews(_) => {
                 self.batches.0.0 = time.max(last.0 + 1);
@@ -36,6 +37,13 @@ impl Oracle {
                 }
                 _ => return Some(Err(Rejection::JobTaken)),
             },
+            Operation::RememberSeen(_) => {}
+            Operation::RememberOutcomes(it) => match it.batches {
+                (after, until) if after == remembered && after < until && until <= last => {
+                    self.batches.2 = until
+                }
+                _ => return Some(Err(Rejection::JobTaken)),
+            },
             Operation::TuneFeed(TuneFeed::Dismiss(video)) => {
                 return Some(actor.and_then(|me| self.open(Some(me), *video).map(|_| Reply::Done)));
             }
@@ -46,7 +54,7 @@ impl Oracle {
     }
 
     pub(crate) fn views_operation(&self, rng: &mut Rng, video: VideoId) -> Operation {
-        let Batches(last, counted) = self.batches;
+        let Batches(last, counted, remembered) = self.batches;
         let [after, until] = [counted, last].map(|it| Timestamp(it.0 + rng.below(5) / 4));
         let batches = (after, until);
         let views = vec![(video, 1)];
@@ -58,6 +66,9 @@ impl Oracle {
             Signal::Repeated,
         ][choice / 6];
         let groups = vec![Group::new(UserId(1), 0, vec![(video, signal)])];
+        if rng.in_thousand(250) {
+            return recall_operation(rng, video, (remembered, until));
+        }
         match choice % 6 {
             0 => RecordViews {
                 groups,
@@ -83,4 +94,20 @@ impl Oracle {
             _ => TuneFeed::ClearHistory.into(),
         }
     }
+}
+
+fn recall_operation(rng: &mut Rng, video: VideoId, batches: (Timestamp, Timestamp)) -> Operation {
+    if rng.in_thousand(500) {
+        let videos = vec![(
+            video,
+            Outcomes {
+                impressions: 3,
+                long: 1,
+            },
+        )];
+        return RememberOutcomes { batches, videos }.into();
+    }
+    let user = UserId((1 + rng.below(6)) << model::id::SLOT_BITS);
+    let users = vec![(user, 0, Seen(vec![video]))];
+    RememberSeen { users }.into()
 }

@@ -122,6 +122,14 @@ keys! {
     /// The `CommentLike` key from which comments that were liked before level 15 may lack their `TopComment`.
     0xfe69 UnrankedFrom {} => Vec<u8> [Global, Temporary, Bookkeeping];
 
+    // What the feed recalls of expired views.
+    /// The last `ViewBatch` that is included in `OutcomesOf`; absent: none.
+    0xfe6a ViewsRemembered {} => Timestamp [Global, Impersonal, Bookkeeping];
+    /// How often a video was shown, and how often that led to a long view or a like.
+    0xfe6b OutcomesOf { video: VideoId } => crate::video::recall::Outcomes [Video, Derived, Bookkeeping];
+    /// The videos that a user has seen since the history was last cleared, latest first.
+    0xfe6c SeenBy { user: UserId } => crate::video::recall::Seen [User, File("seen.json"), Indirect];
+
     /// What `UnreadFrom` holds, for a conversation that is not accepted, from level 15 on.
     0xfe6f UnreadRequest { user: UserId, peer: UserId } => Unread [User, File("messages/"), Undone, List];
 

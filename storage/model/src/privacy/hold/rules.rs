@@ -62,6 +62,7 @@ pub(super) fn of<V: View>(row: &Row) -> Rule<V> {
         key::VideoById::TAG => Rule::Owned(video),
         key::DetailsOf::TAG => Rule::Owned(details),
         key::FeedOf::TAG => Rule::Owned(preferences),
+        key::SeenBy::TAG => Rule::Owned(seen),
         key::PushOf::TAG => Rule::Owned(subscriptions),
         key::RemoteOf::TAG => Rule::Owned(whole),
 
@@ -182,6 +183,15 @@ fn preferences(change: &Change<'_>) -> Selected {
     old.dismissed
         .retain(|it| staying.binary_search(it).is_err());
     Ok((old != new).then(|| old.encode()))
+}
+
+/// Keeps the videos that have left the list.
+fn seen(change: &Change<'_>) -> Selected {
+    let (mut old, new) = change.decode::<crate::video::recall::Seen>()?;
+    let mut staying = new.unwrap_or_default().0;
+    staying.sort_unstable();
+    old.0.retain(|it| staying.binary_search(it).is_err());
+    Ok((!old.0.is_empty()).then(|| old.encode()))
 }
 
 /// Keeps the subscriptions that have ended, without their keys.

@@ -140,7 +140,10 @@ impl<V: View> Step<'_, '_, V> {
                 step.comment(video, key.comment.0)
             }),
             VideoStage::Details => self.details(video),
-            VideoStage::Statistics => self.delete_all::<key::StatisticsOf>(video),
+            VideoStage::Statistics => {
+                video::recall::forget_video(self.tx, video)?;
+                self.delete_all::<key::StatisticsOf>(video)
+            }
             VideoStage::CommentLikes => self.each(video, |step, key, ()| {
                 change::unlike(step.tx, &key).map(drop)
             }),
@@ -386,6 +389,7 @@ impl<V: View> Step<'_, '_, V> {
         if self.tx.db.has(&key::PinsOf { user })? {
             self.tx.db.delete(&key::PinsOf { user });
         }
+        video::recall::forget(self.tx, user)?;
         video::upload::forget(&mut self.tx.db, user)?;
         self.tx.db.delete(&key::RecoveryOf { user });
         notification::forget_user(self.tx, user)?;

@@ -410,6 +410,7 @@ impl Player {
                     .or_else(|| crate::chat::operation(word, args, |it| self.user(it), message))
                     .or_else(|| crate::privacy::operation(word, args, self.user(name), video))
                     .or_else(|| crate::viewing::operation(word, args, video))
+                    .or_else(|| crate::recall::operation(word, args, self.user(name), video))
                     .or_else(|| super::moderation::operation(word, args, self.subject(args)))
                     .or_else(|| {
                         super::deletion::operation(word, args, self.user(name), video, author)

@@ -1,6 +1,7 @@
-//! Measures alerts for new posts and the first page of top comments, on RocksDB in a temporary directory.
+//! Measures alerts for new posts, the first page of top comments, and views, on RocksDB in a temporary directory.
 mod alerts;
 mod comments;
+mod views;
 
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use micro::store::Store;
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> Result<()> {
-    for measure in [alerts::print, comments::print] {
+    for measure in [alerts::print, comments::print, views::print] {
         let dir = tempfile::tempdir()?;
         measure(&mut Filler::new(Store::create(dir.path())?, 0)?)?;
     }
