@@ -51,6 +51,11 @@ install_ffmpeg() {
     fi
 }
 
+for key in access-key secret-key; do
+    [ ! -L "/etc/yin/credentials/$key" ] || runuser -u yin -- test -r "/etc/yin/credentials/$key" ||
+        fail "the user yin cannot read the link /etc/yin/credentials/$key: replace it by a file"
+done
+
 if [ $# -eq 1 ]; then
     [ -e "$data/identity.json" ] || fail "there is no node on this machine yet: add --found or --join HOST:PORT"
     # This script's unit would replace the one for `yin up`, and could not start.
@@ -70,7 +75,7 @@ if [ $# -eq 1 ]; then
         cp -p "$unit" "$unit.old"
         log_step "replaced the unit. If you had changed it, move your changes from $unit.old to $unit.d/own.conf"
     fi
-    install -m 0644 "$deploy/yin.service" "$unit"
+    install -m 0644 "$deploy"/{yin,yin-credentials}.service /etc/systemd/system
     systemctl daemon-reload
     # This also drains the node, if http.drain_s is set.
     if ! systemctl restart yin || ! ready; then
@@ -92,7 +97,7 @@ install_ffmpeg
 install -m 0755 "$binary" /usr/local/bin/yin
 install -D -m 0644 "$deploy/yin.sysusers" /usr/lib/sysusers.d/yin.conf
 systemd-sysusers yin.conf
-install -m 0644 "$deploy/yin.service" /etc/systemd/system/yin.service
+install -m 0644 "$deploy"/{yin,yin-credentials}.service /etc/systemd/system
 install -d -o yin -g yin -m 0700 "$data"
 case $2 in
     --found)

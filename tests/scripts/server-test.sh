@@ -113,21 +113,21 @@ if [ -n "$library" ]; then
         >/etc/systemd/system/yin.service.d/library.conf
 fi
 '
-# Some kernels and containers cannot give credentials to a service. Then use the replacement that the unit names.
-if ! inside systemd-run --quiet --wait --property=DynamicUser=yes \
-    --property=LoadCredential=key:/etc/yin/credentials/access-key sh -c 'cat "$CREDENTIALS_DIRECTORY/key"'; then
-    echo "server-test: LoadCredential does not work here, so the alternative is tested"
-    inside bash -euc '
-    cp /opt/test/deploy/yin.sysusers /usr/lib/sysusers.d/yin.conf && systemd-sysusers yin.conf
-    chgrp yin /etc/yin/credentials/* && chmod 0640 /etc/yin/credentials/*
-    sed -n "s/^#: //p" /opt/test/deploy/yin.service >/etc/systemd/system/yin.service.d/credentials.conf
-    '
-fi
 
 server /opt/test/yin --found | grep -q '^YINJOIN-'
 ready() { inside yin status --ready --data /var/lib/yin; }
 until_true "the first node is ready" ready
 must_reject "has a node already" server /opt/test/yin --found
+
+# The store gets other keys, and a program replaces the files with ones that only root may read.
+inside bash -euc '
+systemctl stop s3
+systemd-run --quiet --unit=s3 --setenv=YIN_S3_ACCESS_KEY=yin --setenv=YIN_S3_SECRET_KEY=a-later-secret \
+    /opt/test/yin dev s3 --dir /opt/s3 --bucket yin
+echo a-later-secret | install -m 0600 /dev/stdin /etc/yin/secret-key
+mv /etc/yin/secret-key /etc/yin/credentials/secret-key
+'
+until_true "the node uses the rotated key" inside yin backup --data /var/lib/yin --to s3://yin/rotated
 
 process() { inside systemctl show --property=MainPID --value yin; }
 before=$(process)
