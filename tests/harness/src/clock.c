@@ -2,6 +2,8 @@
  * requests for CLOCK_REALTIME. It adds an offset and a rate from a shared file. The monotonic clock
  * is not changed.
  *
+ * With JEPSEN_CLOCK_IS_TRUE, the kernel reports that NTP has synchronised that time. Otherwise it reports that nothing has.
+ *
  * The library does not allocate or lock, because allocators read the time while they start.
  * (libfaketime allocates, and deadlocks with a jemalloc that is linked in.) */
 #define _GNU_SOURCE
@@ -11,6 +13,7 @@
 #include <sys/mman.h>
 #include <sys/syscall.h>
 #include <sys/time.h>
+#include <sys/timex.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -23,10 +26,12 @@ struct setting {
 };
 
 static const struct setting *setting;
+static int is_true;
 
 __attribute__((constructor)) static void open_setting(void) {
     const char *path = getenv("JEPSEN_CLOCK");
     if (path == NULL) return;
+    is_true = getenv("JEPSEN_CLOCK_IS_TRUE") != NULL;
     int file = open(path, O_RDONLY | O_CLOEXEC);
     if (file < 0) return;
     void *mapped = mmap(NULL, sizeof(struct setting), PROT_READ, MAP_SHARED, file, 0);
@@ -65,4 +70,10 @@ time_t time(time_t *copy) {
     clock_gettime(CLOCK_REALTIME, &now);
     if (copy != NULL) *copy = now.tv_sec;
     return now.tv_sec;
+}
+
+int adjtimex(struct timex *clock) {
+    clock->maxerror = is_true ? 1000 : 16000000;
+    gettimeofday(&clock->time, NULL);
+    return is_true ? TIME_OK : TIME_ERROR;
 }

@@ -70,4 +70,11 @@ impl Clock {
         let variables = variables.map(|(name, file)| (name.to_owned(), path(file).to_owned()));
         variables.to_vec()
     }
+
+    /// Like [`Self::environment`], but NTP confirms this clock.
+    pub fn true_environment(&self) -> Vec<(String, String)> {
+        let mut variables = self.environment();
+        variables.push(("JEPSEN_CLOCK_IS_TRUE".to_owned(), "1".to_owned()));
+        variables
+    }
 }

@@ -85,6 +85,9 @@ mod social {
     pub(crate) mod push;
 }
 
+#[cfg(test)]
+mod unattended;
+
 mod video {
     pub(crate) mod backlog;
     pub(crate) mod bucket;
