@@ -73,10 +73,30 @@ fn a_seed_repeats_bit_for_bit() {
 
 #[test]
 fn seeds_with_learners_pass() {
-    passed(&sim(&["--seed", "1", "--count", "6", "--learners", "3"]));
+    let count = if tier::is_long() { "6" } else { "2" };
+    passed(&sim(&["--seed", "1", "--count", count, "--learners", "3"]));
 }
 
 #[test]
+fn the_first_seeds_pass() {
+    let stdout = passed(&sim(&["--seed", "1", "--count", "10"]));
+    for name in ["settings", "transcodes", "deletions", "views", "uploads"] {
+        assert!(total(&stdout, name) > 0, "no {name}");
+    }
+    passed(&sim(&[
+        "--seed",
+        "1",
+        "--count",
+        "2",
+        "--seconds",
+        "20",
+        "--profile",
+        "machines",
+    ]));
+}
+
+#[test]
+#[ignore = "long: about ten CPU minutes"]
 fn fixed_seeds_pass() {
     let (first, count) = FIXED;
     let stdout = passed(&sim(&[
@@ -149,6 +169,7 @@ fn scripts_reach_their_situations_and_pass() {
 }
 
 #[test]
+#[ignore = "long: about three CPU minutes"]
 fn scenarios_stay_within_their_budgets() {
     let seed = tier::seed().to_string();
     for name in SCENARIOS.iter().map(|it| it.name) {

@@ -15,9 +15,10 @@ fn four_histories_violate_no_invariant() {
 
 #[test]
 fn slow_fixed_seeds_violate_no_invariant() {
-    let mut stats = run_seeds(5, 296, STEPS).unwrap_or_else(|violation| panic!("{violation}"));
+    let (short, long) = if tier::is_long() { (296, 8) } else { (100, 3) };
+    let mut stats = run_seeds(5, short, STEPS).unwrap_or_else(|violation| panic!("{violation}"));
     // Some bugs need long histories, and so do operations that depend on a rare earlier one.
-    stats += run_seeds(1_000_000, 8, 4_000).unwrap_or_else(|violation| panic!("{violation}"));
+    stats += run_seeds(1_000_000, long, 4_000).unwrap_or_else(|violation| panic!("{violation}"));
     // Only golden scripts cover these. Add every new command to `steps.rs` and to the oracle.
     // Remote activities have their own histories, in the model's `suite/remote/histories.rs`.
     let operational = "RegisterUntracked LoginUntracked PublishUncleaned ConfigureUnchecked MarkBucket ClaimBucket ReportTraffic StartTimeline ReportBackup EditTitle CountVideos Receive CheckNotes ReceiveSuspended";

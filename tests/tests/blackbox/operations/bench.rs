@@ -10,7 +10,8 @@ use tests::process::run;
 
 /// The results mean nothing here; the test checks that there are some.
 #[tokio::test(flavor = "multi_thread")]
-async fn slow_a_cluster_is_measured_and_a_bench_runs_to_its_report() {
+#[ignore = "long: more than a CPU minute"]
+async fn a_cluster_is_measured_and_a_bench_runs_to_its_report() {
     let _ipv6 = harness::ports::prefer_ipv6();
     let cluster = Cluster::start(1).await;
     measure_with_yin_bench(&cluster.nodes[0].url());

@@ -22,8 +22,9 @@ const SMALLEST_BUDGET: &str = "134217728";
 
 /// Defines a test for each story of `tests/app/story.mjs`, in both browsers, with its number of nodes.
 macro_rules! stories {
-    ($($name:ident: $nodes:literal,)*) => {
+    ($($(#[$attribute:meta])* $name:ident: $nodes:literal,)*) => {
         $(#[tokio::test]
+        $(#[$attribute])*
         async fn $name() {
             play("story.mjs", stringify!($name), $nodes, "chromium").await;
         })*
@@ -52,6 +53,7 @@ stories! {
     slow_live: 1,
     slow_meeting: 3,
     slow_outage: 3,
+    #[ignore = "long: about three CPU minutes"]
     slow_playback: 3,
     slow_processing: 1,
     slow_screens: 1,
@@ -141,7 +143,8 @@ async fn videos_move_to_another_site_unchanged() {
 }
 
 #[tokio::test]
-async fn slow_uploads_survive_a_tunnel_and_a_dead_node() {
+#[ignore = "long: more than a CPU minute"]
+async fn uploads_survive_a_tunnel_and_a_dead_node() {
     play("uploads.mjs", "uploads", 3, "chromium").await;
 }
 

@@ -189,7 +189,8 @@ async fn story_an_hevc_upload_is_served_as_h264() {
 }
 
 #[tokio::test]
-async fn slow_each_job_completes_once_although_its_learner_and_the_leader_are_killed() {
+#[ignore = "long: more than a CPU minute"]
+async fn each_job_completes_once_although_its_learner_and_the_leader_are_killed() {
     if tier::lacks(&["ffmpeg"]) {
         return;
     }
