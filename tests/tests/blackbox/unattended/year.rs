@@ -45,7 +45,7 @@ impl Site {
         .await;
         let node = &cluster.nodes[0];
         wait::until("HTTPS", TIMEOUT, || Ca::served(&ca, node)).await;
-        node.yin(&["config", "set", "erasure.deadline_s", "1200"])
+        node.yin(&["config", "set", "erasure.deadline_s", "14400"])
             .await;
         let client = Client::new(format!("https://{}", node.http)).over(any_certificate());
         Self {
@@ -64,8 +64,7 @@ impl Site {
 
     /// Each day, `user` opens the app and changes something.
     async fn live(&self, user: &Login, days: std::ops::RangeInclusive<i64>) {
-        let step = std::env::var("STEP").map_or(1, |it| it.parse().unwrap());
-        for day in days.clone().step_by(step).chain([*days.end()]) {
+        for day in days {
             self.set_day(day);
             use_session(&self.client, user, day + 90).await;
             let bio = serde_json::json!({"bio": format!("day {day}")});
