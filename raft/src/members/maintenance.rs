@@ -46,7 +46,7 @@ pub(crate) async fn act(core: &Core, term: u64, members: &Members, surveyed: &Su
                 reply: Reply::Rejected(reason),
                 ..
             } => {
-                tracing::error!(%reason, "log time was not advanced to match the clocks; writes continue");
+                tracing::info!(%reason, "log time waits for a confirmation of the clocks; writes continue");
             }
             WriteOutcome::Done { .. } => {}
             other => {

@@ -45,9 +45,8 @@ impl WrongClock {
             if is_log_off {
                 tracing::warn!(
                     ahead_of_log_ms,
-                    "the clocks of a majority differ too much from cluster time, which will not \
-                     follow them: correct the clocks, or run `yin clock --accept` if they are \
-                     correct"
+                    "the clocks of a majority differ too much from cluster time. If this lasts, \
+                     correct the clocks, or run `yin clock --accept` if they are correct"
                 );
             } else {
                 tracing::info!("cluster time agrees with the clocks again");

@@ -184,7 +184,9 @@ impl Comparison {
                 let now = tx.now;
                 crate::privacy::hold::follow_writes(&mut tx, now)?;
             }
-            if tx.db.get(key)? != before {
+            let after = tx.db.get(key)?;
+            let is_extension = rule.tag == key::Session::TAG && after.is_some();
+            if after != before && !is_extension {
                 *self.changed.entry(rule.description).or_default() += 1;
             }
         }

@@ -139,13 +139,22 @@ impl ExtendSessions {
             if let Some(old) = tx.db.read(&key::Session { token })?
                 && is_extendable(&tx.db, &old, tx.now)?
             {
-                let expires = expiry(tx.now, IDLE_DAYS);
-                unlist(tx, token, old.user, old.expires);
-                store(tx, token, Token { expires, ..old });
+                extend(tx, token, old, expiry(tx.now, IDLE_DAYS));
             }
         }
         Ok(Reply::Done)
     }
+}
+
+/// Moves the expiry of a stored session.
+pub(crate) fn extend(
+    tx: &mut Transaction<'_, impl View>,
+    token: TokenHash,
+    old: Token,
+    expires: Timestamp,
+) {
+    unlist(tx, token, old.user, old.expires);
+    store(tx, token, Token { expires, ..old });
 }
 
 /// Ends the sessions of `user` that `is_ended` selects, and returns their ids.

@@ -36,16 +36,18 @@ pub(super) fn session<V: View>(
     latest: &V,
     key: key::Session,
 ) -> Result<(), Error> {
-    // A session that both states have differs only because it was extended.
-    if let Some(session) = tx.db.read(&key)?
-        && !latest.has(&key)?
-    {
-        let user = session.user;
-        let mut account = account::of(&tx.db, session.user)?;
-        token::remove(tx, key.token, user, session.expires)?;
-        account.tokens = account.tokens.saturating_sub(1);
-        tx.db.put(&key::AccountOf { user }, &account);
+    let Some(session) = tx.db.read(&key)? else {
+        return Ok(());
+    };
+    if let Some(later) = latest.read(&key)? {
+        token::extend(tx, key.token, session, session.expires.max(later.expires));
+        return Ok(());
     }
+    let user = session.user;
+    let mut account = account::of(&tx.db, user)?;
+    token::remove(tx, key.token, user, session.expires)?;
+    account.tokens = account.tokens.saturating_sub(1);
+    tx.db.put(&key::AccountOf { user }, &account);
     Ok(())
 }
 

@@ -153,4 +153,5 @@ fn a_restore_keeps_a_session_that_was_extended_since() {
         restored.commit(changes);
     }
     assert_eq!(token::user(&restored, hash).unwrap(), Some(user));
+    assert_eq!(expiry(&restored), expiry(&world.memory));
 }
