@@ -121,12 +121,15 @@ impl RememberOutcomes {
         }
         let mut videos = Vec::with_capacity(self.videos.len());
         for (video, new) in self.videos {
-            // The purge deletes the sums after the record has become a stub.
-            let record = video::record(&tx.db, video)?;
-            if record.is_none_or(|it| it.access.state == VideoState::Deleted) {
+            let stored = tx.db.read(&key::OutcomesOf { video })?;
+            // The purge of a deleted video removes stored sums, but nothing may be added behind it.
+            if stored.is_none()
+                && video::record(&tx.db, video)?
+                    .is_none_or(|it| it.access.state == VideoState::Deleted)
+            {
                 continue;
             }
-            let mut sums = outcomes(&tx.db, video)?;
+            let mut sums = stored.unwrap_or_default();
             sums.impressions = sums.impressions.saturating_add(new.impressions);
             sums.long = sums.long.saturating_add(new.long);
             while sums.impressions.max(sums.long) > OUTCOMES_MAX {

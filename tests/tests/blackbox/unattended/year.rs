@@ -2,7 +2,6 @@
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Instant;
 
 use harness::client::{Client, Login};
 use harness::clock::Clock;
@@ -77,21 +76,21 @@ impl Site {
         }
     }
 
-    /// Returns the bucket requests of the idle site in a minute, and then the bytes of its log and state.
-    async fn idle(&self) -> (usize, u64, u64) {
+    /// Lets `days` pass without users. Returns the bucket requests of such a day, which has one backup, and then the
+    /// bytes of the log and of the state. Jobs with longer periods fall into some days, so the quietest one counts.
+    async fn idle(&self, days: std::ops::RangeInclusive<i64>) -> (usize, u64, u64) {
         let node = &self.cluster.nodes[0];
         let has_backup = || async {
             let made_ms = node.query("status").ok()?["backup"]["made_ms"].as_i64()?;
-            (self.ca.lock().now_s() - made_ms / 1_000 < DAY_S + 3_600).then_some(())
+            (self.ca.lock().now_s() - made_ms / 1_000 < 3_600).then_some(())
         };
-        wait::until("a backup of the last day", TIMEOUT, has_backup).await;
-        archived(&self.cluster).await;
-        self.bucket_requests.store(0, Ordering::Relaxed);
-        let began = Instant::now();
-        wait::until("the end of the measurement", 2 * TIMEOUT, || async {
-            (began.elapsed() > TIMEOUT).then_some(())
-        })
-        .await;
+        let mut requests = Vec::new();
+        for day in days {
+            self.set_day(day);
+            wait::until("the day's backup", TIMEOUT, has_backup).await;
+            requests.push(self.bucket_requests.swap(0, Ordering::Relaxed));
+        }
+        println!("bucket requests by day: {requests:?}");
         let data = &self.cluster.nodes[0].data;
         let bytes = |folder| {
             let files = files_below(&data.join(folder)).into_iter();
@@ -101,7 +100,7 @@ impl Site {
                 .sum()
         };
         (
-            self.bucket_requests.load(Ordering::Relaxed),
+            requests.into_iter().min().unwrap(),
             bytes("log"),
             bytes("state"),
         )
@@ -124,7 +123,7 @@ impl Site {
         ];
         run(&restore).await.unwrap();
         let restored = start(&self.cluster, &data, &[]).await;
-        assert_eq!(get(&restored.client(), user, "/me").await["bio"], "day 400");
+        assert_eq!(get(&restored.client(), user, "/me").await["bio"], "day 392");
         assert_eq!(
             column(&restored.client(), user, "/feeds/latest", "title")
                 .await
@@ -135,7 +134,7 @@ impl Site {
 }
 
 #[tokio::test]
-#[ignore = "long: about 20 minutes"]
+#[ignore = "long: about 12 minutes"]
 async fn a_site_runs_for_400_days_without_its_operator() {
     let dir = tempfile::tempdir().unwrap();
     let mut site = Site::start(dir.path()).await;
@@ -158,8 +157,8 @@ async fn a_site_runs_for_400_days_without_its_operator() {
         watch(&client, fan, &videos[0], 60_000).await;
     }
     watch(&client, &client.register("three").await, &videos[2], 0).await;
-    site.live(&daily, 1..=100).await;
-    let early = site.idle().await;
+    site.live(&daily, 1..=92).await;
+    let early = site.idle(93..=100).await;
     site.ca.lock().paused = Some("lapsed.example");
     site.live(&daily, 101..=200).await;
 
@@ -168,15 +167,17 @@ async fn a_site_runs_for_400_days_without_its_operator() {
     site.cluster.run(0);
     site.cluster.nodes[0].ready().await;
     use_session(&client, &daily, 231 + 90).await;
-    site.live(&daily, 231..=400).await;
-    let late = site.idle().await;
+    site.live(&daily, 231..=392).await;
+    let late = site.idle(393..=400).await;
     let rejections = site.ca.lock().rejections;
     println!(
         "idle bucket requests, bytes of log, bytes of state: day 100 {early:?}, day 400 {late:?}; {rejections} rejected orders"
     );
-    // A minute may contain a pass of erasure, the log may have a spare MiB, and RocksDB keeps its previous info log.
+    // The log may have a spare MiB, and RocksDB keeps its previous info log.
     assert!(
-        late.0 <= early.0 + 50 && late.1 <= early.1 + (1 << 20) && late.2 <= early.2 + (128 << 10)
+        late.0 <= early.0 + early.0 / 10
+            && late.1 <= early.1 + (1 << 20)
+            && late.2 <= early.2 + (128 << 10)
     );
     assert!(rejections < 600);
 
@@ -198,9 +199,6 @@ async fn a_site_runs_for_400_days_without_its_operator() {
             .unwrap()
             .contains("omits lapsed.example")
     );
-    let backup_age_s =
-        site.ca.lock().now_s() - status["backup"]["made_ms"].as_i64().unwrap() / 1_000;
-    assert!(backup_age_s < 2 * DAY_S, "{backup_age_s}");
     assert_eq!(status["views"]["stored"], 0);
     let newcomer = client.register("newcomer").await;
     assert_eq!(
