@@ -151,7 +151,6 @@ fn records_are_encoded_as_before() {
     media_records(&mut out);
     crate::privacy::records(&mut out);
     crate::viewing::records(&mut out);
-    crate::recall::records(&mut out);
     line(&mut out, "Pending", &crate::deletion::pending());
     let (progress, entry) = crate::erasure::records();
     line(&mut out, "ErasureProgress", &progress);

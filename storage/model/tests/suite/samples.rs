@@ -239,14 +239,12 @@ pub(crate) fn operations() -> Vec<Operation> {
     let avatar = Some(SetAvatar {
         image: Some(blob("a", "image/jpeg")),
     });
-    operations.push(
-        EditProfile {
-            display_name: None,
-            bio: Some("b".to_owned()),
-            avatar,
-        }
-        .into(),
-    );
+    let edit = EditProfile {
+        display_name: None,
+        bio: Some("b".to_owned()),
+        avatar,
+    };
+    operations.push(edit.into());
     operations.push(crate::details::edit_with_cover(VideoId(2)));
     operations.push(crate::derived::remake("r"));
     operations.extend(crate::post_alerts::operations());

@@ -107,6 +107,7 @@ pub(crate) fn records(out: &mut String) {
     line(out, "crate::video::viewing::Progress", &progress);
     line(out, "crate::video::viewing::Batch", &batch.unwrap().1);
     line(out, "crate::video::viewing::Preferences", &preferences);
+    crate::recall::records(out);
 }
 
 #[test]

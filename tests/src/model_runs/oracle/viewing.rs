@@ -40,7 +40,7 @@ impl Oracle {
             Operation::RememberSeen(_) => {}
             Operation::RememberOutcomes(it) => match it.batches {
                 (after, until) if after == remembered && after < until && until <= last => {
-                    self.batches.2 = until
+                    self.batches.2 = until;
                 }
                 _ => return Some(Err(Rejection::JobTaken)),
             },

@@ -106,6 +106,29 @@ impl Site {
         )
     }
 
+    /// Only the lapsed name needs an operator, and all views have expired.
+    async fn check_status(&self) {
+        let node = &self.cluster.nodes[0];
+        let status = node.query("status").unwrap();
+        assert_eq!(
+            Ca::served(&self.ca, node).await.unwrap().names,
+            ["good.example"]
+        );
+        assert_eq!(
+            status["warnings"].as_array().unwrap().len(),
+            1,
+            "{:?}",
+            warnings(node)
+        );
+        assert!(
+            status["warnings"][0]
+                .as_str()
+                .unwrap()
+                .contains("omits lapsed.example")
+        );
+        assert_eq!(status["views"]["stored"], 0);
+    }
+
     /// Restores the latest moment beside the site, where `user` must still be logged in.
     async fn restore(&self, from: &str, user: &Login) {
         archived(&self.cluster).await;
@@ -181,25 +204,7 @@ async fn a_site_runs_for_400_days_without_its_operator() {
     );
     assert!(rejections < 600);
 
-    let node = &site.cluster.nodes[0];
-    let status = node.query("status").unwrap();
-    assert_eq!(
-        Ca::served(&site.ca, node).await.unwrap().names,
-        ["good.example"]
-    );
-    assert_eq!(
-        status["warnings"].as_array().unwrap().len(),
-        1,
-        "{:?}",
-        warnings(node)
-    );
-    assert!(
-        status["warnings"][0]
-            .as_str()
-            .unwrap()
-            .contains("omits lapsed.example")
-    );
-    assert_eq!(status["views"]["stored"], 0);
+    site.check_status().await;
     let newcomer = client.register("newcomer").await;
     assert_eq!(
         column(&client, &newcomer, "/feeds/for-you", "title").await,
