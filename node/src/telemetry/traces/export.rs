@@ -124,8 +124,13 @@ async fn post(client: &Client, collector: &Url, body: Bytes) -> Export {
         Ok(response) => response,
         // The URL may have a key in its query.
         Err(error) => {
-            let error = anyhow::Error::from(error.without_url());
-            return Export::Deferred(error.context("check trace.endpoint"), None);
+            // A collector that is merely slow would store each retry again.
+            let may_have_arrived = error.is_timeout();
+            let error = anyhow::Error::from(error.without_url()).context("check trace.endpoint");
+            return match may_have_arrived {
+                true => Export::Rejected(error),
+                false => Export::Deferred(error, None),
+            };
         }
     };
     let status = response.status();

@@ -101,13 +101,19 @@ async fn slow_only_a_confirmed_clock_ends_a_long_outage() {
             .as_u64()
             .unwrap()
     };
-    let before = last_index();
-    let is_busy = || async { (last_index() > before + 7).then_some(()) };
-    assert_eq!(
-        wait::within(Duration::from_secs(10), is_busy).await,
-        None,
-        "the due post fills the log"
-    );
+    wait::until(
+        "an idle log, although a post is due by the clock",
+        TIMEOUT,
+        || async {
+            let before = last_index();
+            let has_grown = || async { (last_index() > before).then_some(()) };
+            wait::within(Duration::from_secs(4), has_grown)
+                .await
+                .is_none()
+                .then_some(())
+        },
+    )
+    .await;
     assert_eq!(publish(&client, &anna, "wrong").await.1, 0);
 
     cluster.stop(0).await;

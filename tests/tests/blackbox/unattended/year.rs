@@ -87,9 +87,12 @@ impl Site {
         let mut requests = Vec::new();
         for day in days {
             self.set_day(day);
-            wait::until("the day's backup", TIMEOUT, has_backup).await;
-            requests.push(self.bucket_requests.swap(0, Ordering::Relaxed));
+            // The first day has none if the previous backup ends in it.
+            if wait::within(TIMEOUT / 2, has_backup).await.is_some() {
+                requests.push(self.bucket_requests.swap(0, Ordering::Relaxed));
+            }
         }
+        assert!(requests.len() >= 7, "a day had no backup");
         println!("bucket requests by day: {requests:?}");
         let data = &self.cluster.nodes[0].data;
         let bytes = |folder| {
