@@ -49,6 +49,7 @@ stories! {
     slow_discovery: 1,
     slow_federation: 1,
     slow_home: 1,
+    #[ignore = "long: about a CPU minute or more"]
     slow_inbox: 3,
     slow_live: 1,
     slow_meeting: 3,
@@ -149,7 +150,8 @@ async fn uploads_survive_a_tunnel_and_a_dead_node() {
 }
 
 #[tokio::test]
-async fn slow_login_methods_work_at_every_node_and_after_a_restore() {
+#[ignore = "long: about a CPU minute or more"]
+async fn login_methods_work_at_every_node_and_after_a_restore() {
     let Some(browser) = require_browser("chromium").filter(|_| !tier::lacks(&["oathtool"])) else {
         return;
     };
@@ -230,6 +232,7 @@ mod webkit {
     use super::play;
 
     #[tokio::test]
+    #[ignore = "long: about a CPU minute or more"]
     async fn slow_messages() {
         play("story.mjs", "messages", 1, "webkit").await;
     }
