@@ -20,7 +20,7 @@ use model::account::login::Proof;
 use model::account::profile::{EditProfile, SetAvatar};
 use model::account::registration::{NameForms, Register};
 use model::account::rename::ChangeName;
-use model::account::token::{EndSession, ExtendSessions, TokenHash};
+use model::account::token::{EndSession, TokenHash};
 use model::account::user::{Login, Logout};
 use model::account::{
     ChangePassword, CodeHash, IssueResetCode, ResetPassword, SetEmail, SetRecoveryCodes,
@@ -307,11 +307,7 @@ impl Steps {
         let text = format!("{}", rng.below(1000));
         let optional = rng.in_thousand(700).then(|| text.clone());
         let address = rng.in_thousand(850).then(|| format!("{}@x", rng.below(2)));
-        match rng.below(37) {
-            35.. => ExtendSessions {
-                tokens: oracle.tokens(),
-            }
-            .into(),
+        match rng.below(35) {
             32.. => change_name(rng, verified_hash),
             0 => Register {
                 user_agent: text,

@@ -19,6 +19,8 @@ fn slow_fixed_seeds_violate_no_invariant() {
     let mut stats = run_seeds(5, short, STEPS).unwrap_or_else(|violation| panic!("{violation}"));
     // Some bugs need long histories, and so do operations that depend on a rare earlier one.
     stats += run_seeds(1_000_000, long, 4_000).unwrap_or_else(|violation| panic!("{violation}"));
+    // About one history in a thousand releases an original.
+    stats += run_seeds(836, 1, STEPS).unwrap_or_else(|violation| panic!("{violation}"));
     // Only golden scripts cover these. Add every new command to `steps.rs` and to the oracle.
     // Remote activities have their own histories, in the model's `suite/remote/histories.rs`.
     let operational = "RegisterUntracked LoginUntracked PublishUncleaned ConfigureUnchecked MarkBucket ClaimBucket ReportTraffic StartTimeline ReportBackup EditTitle CountVideos Receive CheckNotes ReceiveSuspended";

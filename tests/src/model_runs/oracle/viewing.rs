@@ -1,5 +1,6 @@
 //! The oracle's rules for views, and the choice of such commands. No history lasts long enough for a batch to expire.
 use harness::rng::Rng;
+use model::account::token::ExtendSessions;
 use model::engine::command::{Command, Operation, Reply};
 use model::error::Rejection;
 use model::id::{UserId, VideoId};
@@ -66,9 +67,6 @@ impl Oracle {
             Signal::Repeated,
         ][choice / 6];
         let groups = vec![Group::new(UserId(1), 0, vec![(video, signal)])];
-        if rng.in_thousand(250) {
-            return recall_operation(rng, video, (remembered, until));
-        }
         match choice % 6 {
             0 => RecordViews {
                 groups,
@@ -91,23 +89,42 @@ impl Oracle {
             }
             2 | 3 => CountViews { batches, views }.into(),
             4 => TuneFeed::Dismiss(video).into(),
-            _ => TuneFeed::ClearHistory.into(),
+            _ => self.rare_operation(choice / 6, video, (remembered, until)),
         }
     }
 }
 
-fn recall_operation(rng: &mut Rng, video: VideoId, batches: (Timestamp, Timestamp)) -> Operation {
-    if rng.in_thousand(500) {
-        let videos = vec![(
-            video,
-            Outcomes {
-                impressions: 3,
-                long: 1,
-            },
-        )];
-        return RememberOutcomes { batches, videos }.into();
+impl Oracle {
+    fn rare_operation(
+        &self,
+        choice: usize,
+        video: VideoId,
+        batches: (Timestamp, Timestamp),
+    ) -> Operation {
+        match choice {
+            0 => TuneFeed::ClearHistory.into(),
+            1 => ExtendSessions {
+                tokens: self.tokens(),
+            }
+            .into(),
+            2 => {
+                let users = self
+                    .users
+                    .iter()
+                    .map(|it| (it.id, 0, Seen(vec![video])))
+                    .collect();
+                RememberSeen { users }.into()
+            }
+            _ => {
+                let videos = vec![(
+                    video,
+                    Outcomes {
+                        impressions: 3,
+                        long: 1,
+                    },
+                )];
+                RememberOutcomes { batches, videos }.into()
+            }
+        }
     }
-    let user = UserId((1 + rng.below(6)) << model::id::SLOT_BITS);
-    let users = vec![(user, 0, Seen(vec![video]))];
-    RememberSeen { users }.into()
 }

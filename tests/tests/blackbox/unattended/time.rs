@@ -114,18 +114,21 @@ async fn slow_only_a_confirmed_clock_ends_a_long_outage() {
         },
     )
     .await;
-    assert_eq!(publish(&client, &anna, "wrong").await.1, 0);
+    let ends = column(&client, &anna, "/me/sessions", "expires_at").await;
+    assert_eq!(days_ahead(&ends[0]), 90);
 
     cluster.stop(0).await;
     clock.set_ahead(14 * DAY_S).unwrap();
-    restart_s3(&mut cluster, &clock).await;
+    // Its files have the times of this machine, so with a shifted clock it would take new uploads for old ones.
+    cluster.s3.kill();
+    cluster.start_s3().await;
     cluster.nodes[0].environment = clock.true_environment();
     cluster.run(0);
     let node = &cluster.nodes[0];
     node.ready().await;
     wait::until("the scheduled post", TIMEOUT, || async {
         let latest = column(&client, &anna, "/feeds/latest", "title").await;
-        (latest == ["later", "wrong"]).then_some(())
+        (latest == ["later"]).then_some(())
     })
     .await;
     assert_eq!(publish(&client, &anna, "right").await.1, 14);
