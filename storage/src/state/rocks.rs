@@ -317,8 +317,14 @@ impl StateStore for RocksState {
         let _one = engine.building.lock();
         engine.make_durable()?;
         let view = RocksView::take(&engine.db)?;
-        let built = snapshot_build::build(engine, &view, is_wanted);
-        *engine.snapshot_failure.lock() = built.as_ref().err().filter(|_| is_wanted()).cloned();
+        let was_wanted = std::cell::Cell::new(true);
+        let ask = || {
+            was_wanted.set(is_wanted());
+            was_wanted.get()
+        };
+        let built = snapshot_build::build(engine, &view, &ask);
+        let failure = built.as_ref().err().filter(|_| was_wanted.get());
+        *engine.snapshot_failure.lock() = failure.cloned();
         built
     }
 
