@@ -61,4 +61,6 @@ PLAIN:
   server_prompts = :
   server_condition = \${if eq{\$auth2:\$auth3}{yin:mail-secret}}
 EOF
-LD_LIBRARY_PATH=/run/lib exec ./exim4 -C /run/exim.conf -bdf -oX "127.0.0.1.$2"
+# The shell stays the first process, because a change of user would end the effect of --kill-child.
+LD_LIBRARY_PATH=/run/lib ./exim4 -C /run/exim.conf -bdf -oX "127.0.0.1.$2" &
+wait
