@@ -46,7 +46,13 @@ fn problem(error: &anyhow::Error) -> Option<&Problem> {
 
 /// Returns why an order is invalid. The reason for a failed validation need not be in the order itself.
 pub(super) async fn reason(order: &mut Order) -> Result<anyhow::Error> {
-    let own = order.state().error.clone();
+    let own = order.state().error.clone().map(anyhow::Error::from);
+    let reason = failed_validation(order).await?.or(own);
+    Ok(reason.unwrap_or_else(|| anyhow!("the order has expired")))
+}
+
+/// Returns the first error of a challenge, with all names that have one.
+pub(super) async fn failed_validation(order: &mut Order) -> Result<Option<anyhow::Error>> {
     let mut names = Vec::new();
     let mut first = None;
     let mut authorizations = order.authorizations();
@@ -58,11 +64,8 @@ pub(super) async fn reason(order: &mut Order) -> Result<anyhow::Error> {
             first.get_or_insert_with(|| problem.clone());
         }
     }
-    if let Some(problem) = first {
-        let advice = "Check that each name resolves to this cluster, and that port 80 is open";
-        return Ok(anyhow!("{problem}. {advice}").context(FailedNames(names)));
-    }
-    Ok(own.map_or_else(|| anyhow!("the order has expired"), anyhow::Error::from))
+    let advice = "Check that each name resolves to this cluster, and that port 80 is open";
+    Ok(first.map(|problem| anyhow!("{problem}. {advice}").context(FailedNames(names))))
 }
 
 /// Backs off for at least `wait_s`, and forgets what the CA no longer knows. Logs and returns the message for operators.

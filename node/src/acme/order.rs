@@ -326,6 +326,12 @@ async fn finish(ca: &Ca, order: &mut Order, csr: &[u8]) -> Result<Option<String>
             OrderStatus::Invalid => return Ok(None),
         }
     }
+    // step-ca leaves a challenge open if it cannot reach the name, and RFC 8555 lets any CA keep trying.
+    if order.state().status == OrderStatus::Pending
+        && let Some(error) = failure::failed_validation(order).await?
+    {
+        return Err(error);
+    }
     bail!("the CA has not finished the order in time")
 }
 

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use transport::identity::SealKey;
 use yin_data::random;
 
+use super::renewal::BRIEF_FAILURES_MAX;
 use crate::config::https::AcmeConfig;
 
 /// Distinguishes this ciphertext from the CA's key, which is sealed with the same key.
@@ -58,6 +59,8 @@ pub(super) struct Secrets {
     /// leave those names out until then, so that they cannot block the others.
     retries: u32,
     retry_s: u64,
+    /// How many of those attempts in a row have failed because of a name that the certificate has.
+    served_failures: u32,
 }
 
 /// It is committed before it is finalised, so the key of an issued certificate is never lost.
@@ -142,6 +145,7 @@ impl Secrets {
         self.rejections = 0;
         self.retries = 0;
         self.retry_s = 0;
+        self.served_failures = 0;
         self.paused_until_s <= now_s
     }
 
@@ -195,7 +199,7 @@ impl Secrets {
     }
 
     /// Omits the `failed` names from the next order, if the other names need a certificate now: they have none, or it
-    /// `is_expiring`. Until then, a name that may only be failing briefly keeps its certificate. Returns whether it did.
+    /// `is_expiring`. A name that may only be failing briefly keeps a certificate that is still good. Returns whether it did.
     pub(super) fn omit(&mut self, failed: &BTreeSet<String>, is_expiring: bool) -> bool {
         let before = self.ordered();
         let rest = Request {
@@ -208,10 +212,17 @@ impl Secrets {
                 .as_ref()
                 .is_some_and(|it| it.request.covers(&rest));
         let is_useful = rest != before && !rest.domains.is_empty() && !is_served;
-        if is_useful {
-            self.omitted = &self.request.domains - &rest.domains;
+        let failures = std::mem::take(&mut self.served_failures);
+        if !is_useful {
+            return false;
         }
-        is_useful
+        if !is_expiring && !self.served().is_disjoint(failed) && failures < BRIEF_FAILURES_MAX {
+            self.served_failures = failures + 1;
+            self.retries = failures;
+            return false;
+        }
+        self.omitted = &self.request.domains - &rest.domains;
+        true
     }
 
     /// Records that the open order, with this key, has ended with a certificate.
@@ -235,6 +246,7 @@ impl Secrets {
         self.order = None;
         self.failures = 0;
         self.rejections = 0;
+        self.served_failures = 0;
         // This limits the orders that a wrong clock or a wrong suggestion can cause.
         self.paused_until_s = now_s + (lifetime_s / 4).clamp(1, CHANGE_PAUSE_S / 2);
     }
@@ -265,8 +277,9 @@ impl Secrets {
             return self.paused_until_s;
         }
         self.failures = 0;
-        self.paused_until_s = now_s + wait_s;
-        self.postpone_retry(self.paused_until_s);
+        // The limit may be that of the missing name alone. If not, a renewal gets its own `Retry-After`.
+        self.paused_until_s = if is_rejected { now_s } else { now_s + wait_s };
+        self.postpone_retry(now_s + wait_s);
         self.retry_s
     }
 
@@ -332,6 +345,38 @@ mod tests {
             !secrets.omit(&old, false),
             "the new name has its certificate"
         );
+    }
+
+    #[test]
+    fn a_served_name_gives_way_to_a_missing_one_only_after_an_hour_of_failures() {
+        let mut secrets = Secrets::default();
+        secrets.request.domains = ["flaky", "good", "missing"].map(String::from).into();
+        secrets.omitted.insert("missing".to_owned());
+        secrets.complete(String::new(), 0, 90 * DAY_S);
+        let start_s = (0..20).fold(0, |now_s, _| secrets.back_off(now_s, 0, true));
+        let flaky = BTreeSet::from(["flaky".to_owned()]);
+        let mut now_s = start_s;
+        for _ in 0..6 {
+            assert!(!secrets.omit(&flaky, false));
+            now_s = secrets.back_off(now_s, 0, true);
+        }
+        assert_eq!((now_s - start_s) / 60, 63);
+        assert!(secrets.omit(&flaky, false));
+        secrets.complete(String::new(), now_s, 90 * DAY_S);
+        assert_eq!(Vec::from_iter(secrets.served()), ["good", "missing"]);
+    }
+
+    #[test]
+    fn the_rate_limit_of_a_missing_name_does_not_pause_renewals() {
+        for is_rejected in [true, false] {
+            let mut secrets = Secrets::default();
+            secrets.request.domains = ["good", "missing"].map(String::from).into();
+            secrets.omitted.insert("missing".to_owned());
+            secrets.complete(String::new(), 0, 6 * DAY_S);
+            secrets.back_off(DAY_S, 7 * DAY_S, is_rejected);
+            assert_eq!(secrets.is_paused(4 * DAY_S), !is_rejected);
+            assert!(!secrets.is_retry_due(8 * DAY_S));
+        }
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! A CA with the rejections of Let's Encrypt, and a clock that a test sets. It checks no signatures or challenges.
+//! A CA with the rejections of Let's Encrypt and step-ca, and a clock that a test sets. It checks no signatures or challenges.
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,6 +20,8 @@ pub(super) struct Ca {
     pub(super) ahead_s: i64,
     /// Every order with this name gets 429, without a subproblem.
     pub(super) paused: Option<&'static str>,
+    /// Every order with this name stays pending, with an error in its challenge.
+    pub(super) unreachable: Option<&'static str>,
     pub(super) rejections: usize,
     /// Every order gets 429 with this `Retry-After`.
     pub(super) wait_s: Option<u64>,
@@ -100,17 +102,24 @@ impl Ca {
                     self.rejections += 1;
                     return response(429, &format!("{headers}retry-after: {wait_s}\r\n"), limited);
                 }
-                if self
-                    .ordered
-                    .iter()
-                    .any(|it| Some(it.as_str()) == self.paused)
-                {
+                if self.is_ordered(self.paused) {
                     self.rejections += 1;
                     return response(429, &headers, limited);
                 }
                 order("ready")
             }
+            "/order" if self.is_ordered(self.unreachable) => {
+                let mut pending = order("pending");
+                pending["authorizations"] = json!([format!("{base}/authorization")]);
+                // This ends the polling.
+                let headers = format!("{headers}retry-after: 100\r\n");
+                return response(200, &headers, pending.to_string());
+            }
             "/order" => order("ready"),
+            "/authorization" => {
+                let headers = format!("{headers}retry-after: 100\r\n");
+                return response(200, &headers, self.open_authorization(&base).to_string());
+            }
             "/finalize" => {
                 self.issue(decode(&payload["csr"]), root);
                 order("valid")
@@ -125,6 +134,16 @@ impl Ca {
             _ => return response(404, "", ""),
         };
         response(200, &headers, body.to_string())
+    }
+
+    fn is_ordered(&self, name: Option<&str>) -> bool {
+        self.ordered.iter().any(|it| Some(it.as_str()) == name)
+    }
+
+    fn open_authorization(&self, base: &str) -> Value {
+        let error = json!({"type": "urn:ietf:params:acme:error:dns", "detail": "no such host"});
+        let challenge = json!({"type": "http-01", "url": format!("{base}/challenge"), "token": "t", "status": "processing", "error": error});
+        json!({"identifier": {"type": "dns", "value": self.unreachable}, "status": "pending", "challenges": [challenge]})
     }
 
     fn issue(&mut self, csr: Vec<u8>, root: &CertifiedIssuer<'_, KeyPair>) {

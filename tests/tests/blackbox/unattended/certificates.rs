@@ -53,3 +53,15 @@ async fn slow_the_next_order_waits_as_long_as_the_ca_asks() {
     assert!(*day >= tomorrow.to_string()[..10], "{warning}");
     assert_eq!(ca.lock().rejections, 1);
 }
+
+#[tokio::test]
+async fn slow_a_validation_that_never_ends_does_not_block_the_other_name() {
+    let dir = tempfile::tempdir().unwrap();
+    let (ca, flags) = Ca::start(dir.path(), "good.example,lapsed.example");
+    ca.lock().unreachable = Some("lapsed.example");
+    let cluster = Cluster::start_with(1, |_, node| node.extra.clone_from(&flags)).await;
+    let node = &cluster.nodes[0];
+    let issued = wait::until("HTTPS", TIMEOUT, || Ca::served(&ca, node)).await;
+    assert_eq!(issued.names, ["good.example"]);
+    warns(node, "omits lapsed.example").await;
+}
