@@ -3,7 +3,7 @@
 //! A witness is the kernel, if NTP has synchronised it, or the `Date` of a server that this node uses anyway. A jump
 //! cannot be undone, so a server counts only if it cannot share a clock with a node, and one that disagrees prevents it.
 use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv4Addr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::path::Path;
 use std::time::Duration;
 
@@ -137,7 +137,8 @@ async fn server_ahead_ms(
     let response = client.head(url).timeout(TIMEOUT).send().await?;
     let address = response.remote_addr().context("its address is unknown")?;
     let address = address.ip().to_canonical();
-    if nodes.contains(&address) || may_be_this_machine(address)? {
+    let is_plain = response.url().scheme() == "http";
+    if nodes.contains(&address) || may_be_this_machine(address, is_plain, Path::new("/"))? {
         return Ok(None);
     }
     let theirs = date(response.headers(), DATE).context("the response has no date")?;
@@ -146,44 +147,56 @@ async fn server_ahead_ms(
     ))
 }
 
-/// Containers have their own addresses, but the clock of their host.
-fn may_be_this_machine(address: IpAddr) -> Result<bool> {
+/// Containers have their own addresses, but the clock of their host. `root` has the kernel's `sys` and `proc`.
+fn may_be_this_machine(address: IpAddr, is_plain: bool, root: &Path) -> Result<bool> {
     // Only a local address can be bound.
     if address.is_loopback() || UdpSocket::bind((address, 0)).is_ok() {
         return Ok(true);
     }
-    let address = match address {
-        IpAddr::V4(it)
-            if it.is_private()
-                || it.is_link_local()
-                || matches!(it.octets(), [100, 64..128, ..]) =>
-        {
-            it
-        }
-        IpAddr::V4(_) => return Ok(false),
-        // Only IPv4 routes are examined.
-        IpAddr::V6(it) => return Ok(it.is_unique_local() || it.is_unicast_link_local()),
-    };
-    let interfaces = Path::new("/sys/class/net");
-    let mut all = std::fs::read_dir(interfaces)?;
-    // In a container, all interfaces are virtual, and any private address may be a neighbour.
-    if !all.any(|it| it.is_ok_and(|it| it.path().join("device").try_exists().is_ok_and(|it| it))) {
+    let interfaces = root.join("sys/class/net");
+    let mut all = std::fs::read_dir(&interfaces)?;
+    let is_container =
+        !all.any(|it| it.is_ok_and(|it| it.path().join("device").try_exists().is_ok_and(|it| it)));
+    // There, any private address may be a neighbour, and a server without TLS is likely the host itself.
+    if is_container && (is_plain || is_private(address)) {
         return Ok(true);
     }
-    let routes = std::fs::read_to_string("/proc/self/net/route")?;
-    let is_bridge =
-        |name: &str| !matches!(interfaces.join(name).join("bridge").try_exists(), Ok(false));
-    Ok(links_to(&routes, address).any(is_bridge))
+    let table = if address.is_ipv4() {
+        "route"
+    } else {
+        "ipv6_route"
+    };
+    let routes = std::fs::read_to_string(root.join("proc/self/net").join(table))?;
+    let mut links = routes.lines().filter_map(|route| match address {
+        IpAddr::V4(it) => link_v4(route, it),
+        IpAddr::V6(it) => link_v6(route, it),
+    });
+    Ok(links.any(|it| !matches!(interfaces.join(it).join("bridge").try_exists(), Ok(false))))
 }
 
-/// Returns the interfaces on which the kernel's `routes` reach `address` without a gateway.
-fn links_to(routes: &str, address: Ipv4Addr) -> impl Iterator<Item = &str> {
-    routes.lines().filter_map(move |line| {
-        let columns = Vec::from_iter(line.split_whitespace());
-        let number = |at: usize| u32::from_str_radix(columns.get(at)?, 16).ok();
-        let is_inside = u32::from_ne_bytes(address.octets()) & number(7)? == number(1)?;
-        (is_inside && number(2)? == 0).then_some(columns[0])
-    })
+fn is_private(address: IpAddr) -> bool {
+    match address {
+        IpAddr::V4(it) => {
+            it.is_private() || it.is_link_local() || matches!(it.octets(), [100, 64..128, ..])
+        }
+        IpAddr::V6(it) => it.is_unique_local() || it.is_unicast_link_local(),
+    }
+}
+
+/// Returns the interface of a line of the kernel's routes, if that reaches `address` without a gateway.
+fn link_v4(route: &str, address: Ipv4Addr) -> Option<&str> {
+    let columns = Vec::from_iter(route.split_whitespace());
+    let number = |at: usize| u32::from_str_radix(columns.get(at)?, 16).ok();
+    let is_inside = u32::from_ne_bytes(address.octets()) & number(7)? == number(1)?;
+    (is_inside && number(2)? == 0).then_some(columns[0])
+}
+
+/// The same for IPv6.
+fn link_v6(route: &str, address: Ipv6Addr) -> Option<&str> {
+    let columns = Vec::from_iter(route.split_whitespace());
+    let number = |at: usize| u128::from_str_radix(columns.get(at)?, 16).ok();
+    let is_inside = u128::from((address.to_bits() ^ number(0)?).leading_zeros()) >= number(1)?;
+    (is_inside && number(4)? == 0).then_some(columns.get(9)?)
 }
 
 /// Returns how far the kernel's clock is ahead of this process's, if NTP has synchronised it. Setting the clock by
@@ -203,24 +216,50 @@ fn kernel_ahead_ms() -> Option<i64> {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_server_on_this_machine_or_behind_its_bridge_is_no_witness() {
-        assert!(may_be_this_machine([127, 0, 0, 9].into()).unwrap());
-        assert!(may_be_this_machine(std::net::Ipv6Addr::LOCALHOST.into()).unwrap());
-        let hex = |octets| format!("{:08X}", u32::from_ne_bytes(octets));
-        let route = |name, to, via, mask| {
-            format!(
-                "{name}\t{}\t{}\t1\t0\t0\t0\t{}\n",
-                hex(to),
-                hex(via),
-                hex(mask)
-            )
+    /// A machine with the bridge `docker0`, whose networks are public ones for documentation.
+    fn machine() -> tempfile::TempDir {
+        let root = tempfile::tempdir().unwrap();
+        let folders = [
+            "sys/class/net/eth0/device",
+            "sys/class/net/docker0/bridge",
+            "proc/self/net",
+        ];
+        for folder in folders {
+            std::fs::create_dir_all(root.path().join(folder)).unwrap();
+        }
+        let v4 = |name, addresses: [[u8; 4]; 3]| {
+            let [to, via, mask] = addresses.map(u32::from_ne_bytes);
+            format!("{name}\t{to:08X}\t{via:08X}\t1\t0\t0\t0\t{mask:08X}\n")
         };
         let routes = "Iface\tDestination\tGateway\n".to_owned()
-            + &route("eth0", [0; 4], [10, 0, 0, 1], [0; 4])
-            + &route("docker0", [172, 17, 0, 0], [0; 4], [255, 255, 0, 0]);
-        let links = |address: [u8; 4]| Vec::from_iter(links_to(&routes, address.into()));
-        assert_eq!(links([172, 17, 0, 2]), ["docker0"]);
-        assert_eq!(links([172, 18, 0, 2]), [""; 0]);
+            + &v4("eth0", [[0; 4], [10, 0, 0, 1], [0; 4]])
+            + &v4("docker0", [[203, 0, 113, 0], [0; 4], [255, 255, 255, 0]]);
+        std::fs::write(root.path().join("proc/self/net/route"), routes).unwrap();
+        let v6 = |name, to: u128, bits: u8, via: u128| {
+            format!("{to:032x} {bits:02x} 0 00 {via:032x} 400 1 0 1 {name}\n")
+        };
+        let routes = v6("eth0", 0, 0, 1) + &v6("docker0", 0x2001_0db8_0007 << 80, 48, 0);
+        std::fs::write(root.path().join("proc/self/net/ipv6_route"), routes).unwrap();
+        root
+    }
+
+    #[test]
+    fn a_server_on_this_machine_or_behind_its_bridge_is_no_witness() {
+        let root = machine();
+        let is_near = |address: &str, is_plain| {
+            may_be_this_machine(address.parse().unwrap(), is_plain, root.path()).unwrap()
+        };
+        for address in ["127.0.0.9", "::1", "203.0.113.2", "2001:db8:7::2"] {
+            assert!(is_near(address, false), "{address}");
+        }
+        let others = ["198.51.100.2", "2001:db8:8::2", "10.251.3.7", "fd00:251::7"];
+        assert_eq!(others.map(|it| is_near(it, true)), [false; 4]);
+
+        std::fs::remove_dir(root.path().join("sys/class/net/eth0/device")).unwrap();
+        assert_eq!(others.map(|it| is_near(it, true)), [true; 4]);
+        assert_eq!(
+            others.map(|it| is_near(it, false)),
+            [false, false, true, true]
+        );
     }
 }
