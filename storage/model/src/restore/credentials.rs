@@ -119,6 +119,9 @@ pub(super) fn setting<V: View>(
     if key.name == site::ACCESS.name && site::is_members_only(latest)? {
         return access::close_restored(tx);
     }
+    if key.name == setting::TOKEN_LIFETIME_DAYS.name {
+        return session_lifetime(tx, latest, &key);
+    }
     let Some((spec, order)) = RESTRICTIONS.iter().find(|it| it.0.name == key.name) else {
         return Ok(());
     };
@@ -128,6 +131,20 @@ pub(super) fn setting<V: View>(
     let rank = |value: &str| order.iter().take_while(|it| **it != value).count();
     if rank(&new) > rank(&old) || rank(&new) == order.len() {
         setting::restrict(tx, spec.name, &new)?;
+    }
+    Ok(())
+}
+
+/// Without a value, sessions in use last forever, so that is the most permissive.
+fn session_lifetime<V: View>(
+    tx: &mut Transaction<'_, V>,
+    latest: &V,
+    key: &key::Configured,
+) -> Result<(), Error> {
+    let stored = [tx.db.read(key)?, latest.read(key)?];
+    let [old, new] = stored.map(|it| it?.value.parse::<u32>().ok());
+    if let Some(days) = new.filter(|new| old.is_none_or(|old| *new < old)) {
+        setting::restrict(tx, &key.name, &days.to_string())?;
     }
     Ok(())
 }

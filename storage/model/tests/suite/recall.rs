@@ -155,3 +155,25 @@ fn a_restore_keeps_a_session_that_was_extended_since() {
     assert_eq!(token::user(&restored, hash).unwrap(), Some(user));
     assert_eq!(expiry(&restored), expiry(&world.memory));
 }
+
+#[test]
+fn a_restore_keeps_the_shorter_fixed_lifetime_of_sessions() {
+    let name = "token.lifetime_days";
+    for (before, after, expected) in [
+        ("", "90", "90"),
+        ("90", "7", "7"),
+        ("7", "90", "7"),
+        ("7", "", "7"),
+    ] {
+        let (mut world, ..) = site();
+        world.run("", world.setting(name, before));
+        let mut restored = world.memory.clone();
+        world.run("", world.setting(name, after));
+        let mut comparison = model::restore::Comparison::new(false);
+        while let Some(changes) = comparison.step(&restored, &world.memory, 100).unwrap() {
+            restored.commit(changes);
+        }
+        let settings = model::cluster::setting::stored(&restored).unwrap();
+        assert_eq!(settings[name].value, expected);
+    }
+}
