@@ -4,6 +4,7 @@
 //! another. Links are built from `api.public_url`, never from a request's `Host` header.
 pub(crate) mod alerts;
 mod backoff;
+mod relay;
 pub(crate) mod texts;
 
 use std::collections::HashSet;
@@ -21,7 +22,7 @@ use lettre::message::Mailbox;
 use lettre::message::header::ContentType;
 use lettre::transport::smtp::authentication::Credentials;
 use lettre::transport::smtp::extension::ClientId;
-use lettre::{Address, AsyncSmtpTransport, AsyncTransport, Message, Tokio1Executor};
+use lettre::{Address, Message};
 use model::account::alert::Mail;
 use model::id::UserId;
 use parking_lot::Mutex;
@@ -31,14 +32,17 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use url::{Host, Url};
 
 use self::backoff::Backoff;
+use self::relay::Relay;
 use self::texts::Language;
 
-/// How long a request waits for the server.
+/// How long the login may take, and how long a request waits for the server.
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// How long the server may take for one mail. RFC 5321, section 4.5.3.2.6, asks for this much to avoid duplicates.
 const DELIVERY_TIMEOUT: Duration = Duration::from_mins(10);
 /// The replies by which a server rejects the login, or demands one.
 const LOGIN_REJECTED: [u16; 4] = [530, 534, 535, 538];
+/// The enhanced status with which Gmail rejects all mail until its daily quota is renewed.
+const QUOTA_EXCEEDED: &str = "): 5.4.5 ";
 /// Maximum number of mails that one node sends concurrently.
 const SENDING_MAX: usize = 64;
 /// Verification mails that one client address may request on one node: the burst, and the interval after it.
@@ -93,7 +97,7 @@ pub(crate) enum Delivery {
 /// An SMTP client. Clones share the limits.
 #[derive(Clone)]
 pub struct Mailer {
-    transport: AsyncSmtpTransport<Tokio1Executor>,
+    relay: Arc<Relay>,
     from: Mailbox,
     public_url: String,
     slots: Arc<Semaphore>,
@@ -148,32 +152,19 @@ impl Mailer {
         let from = options.from.as_deref().and_then(|from| from.parse().ok());
         let from = from
             .ok_or_else(|| invalid("from", "give an address, such as `Yin <yin@example.org>`"))?;
-        let builder = match options.tls {
-            MailTls::Starttls => AsyncSmtpTransport::<Tokio1Executor>::starttls_relay(host),
-            MailTls::Implicit => AsyncSmtpTransport::<Tokio1Executor>::relay(host),
-            MailTls::None => Ok(AsyncSmtpTransport::<Tokio1Executor>::builder_dangerous(
-                host,
-            )),
-        };
-        let mut builder = builder.map_err(|error| invalid("host", &error.to_string()))?;
         let own_name = own_name(public_url)
             .ok_or_else(|| invalid("host", "`api.public_url` names no host"))?;
-        builder = builder.hello_name(own_name);
-        if let Some(port) = options.port {
-            builder = builder.port(port);
-        }
-        match (options.user.clone(), password) {
-            (Some(user), Some(password)) => {
-                builder = builder.credentials(Credentials::new(user, password));
-            }
-            (None, None) => {}
+        let credentials = match (options.user.clone(), password) {
+            (Some(user), Some(password)) => Some(Credentials::new(user, password)),
+            (None, None) => None,
             _ => {
                 let reason = "give both a user and a password (`mail.password_file` or YIN_MAIL_PASSWORD), or neither";
                 return Err(invalid("user", reason));
             }
-        }
+        };
+        let relay = Relay::new(host, options, own_name, credentials);
         Ok(Some(Self {
-            transport: builder.build(),
+            relay: Arc::new(relay.map_err(|error| invalid("host", &error.to_string()))?),
             from,
             public_url: public_url.to_owned(),
             slots: Arc::new(Semaphore::new(SENDING_MAX)),
@@ -202,9 +193,9 @@ impl Mailer {
         to: &Address,
     ) -> Result<(), ApiError> {
         self.clients.count(&subnet(client))?;
-        if !self.can_log_in(to).await {
-            return Err(Code::MailFailed.into());
-        }
+        let login = self.relay.log_in();
+        let tested = self.attempt("a test of the connection", to, TIMEOUT, login);
+        relay::quit(tested.await.map_err(|_| Code::MailFailed)?).await;
         self.recipients.count(&mailbox(to))
     }
 
@@ -305,34 +296,20 @@ impl Mailer {
                 return Delivery::Rejected;
             }
         };
-        match self
-            .attempt(
-                &subject,
-                &to,
-                DELIVERY_TIMEOUT,
-                self.transport.send(message),
-            )
-            .await
-        {
-            Ok(_) => {
-                metrics::counter!("yin_mails_total", "result" => "sent").increment(1);
-                Delivery::Accepted
-            }
-            // A server that rejects this node before it has seen any mail says nothing about this one.
-            Err(Delivery::Rejected) if self.can_log_in(&to).await => Delivery::Rejected,
-            Err(_) => Delivery::Deferred,
+        let login = self.attempt(&subject, &to, TIMEOUT, self.relay.log_in());
+        // A server that rejects this node before it has seen the mail says nothing about that.
+        let Ok(mut connection) = login.await else {
+            return Delivery::Deferred;
+        };
+        let data = message.formatted();
+        let sending = connection.send(message.envelope(), &data);
+        if let Err(delivery) = self.attempt(&subject, &to, DELIVERY_TIMEOUT, sending).await {
+            return delivery;
         }
-    }
-
-    async fn can_log_in(&self, to: &Address) -> bool {
-        let what = "a test of the connection";
-        let tested = self
-            .attempt(what, to, TIMEOUT, self.transport.test_connection())
-            .await;
-        if tested == Ok(false) {
-            report(what, to, "the server closed the connection");
-        }
-        tested == Ok(true)
+        *self.login.lock() = Backoff::default();
+        metrics::counter!("yin_mails_total", "result" => "sent").increment(1);
+        relay::quit(connection).await;
+        Delivery::Accepted
     }
 
     /// Runs an exchange with the server, unless that has recently rejected the login. Logs and counts a failure.
@@ -352,10 +329,7 @@ impl Mailer {
             return Err(Delivery::Deferred);
         }
         let error = match tokio::time::timeout(limit, exchange).await {
-            Ok(Ok(done)) => {
-                *self.login.lock() = Backoff::default();
-                return Ok(done);
-            }
+            Ok(Ok(done)) => return Ok(done),
             Ok(Err(error)) => error,
             Err(_) => {
                 report(subject, to, "timeout");
@@ -370,7 +344,8 @@ impl Mailer {
             self.login.lock().fail();
             return Err(Delivery::Deferred);
         }
-        match error.is_permanent() || error.is_client() {
+        let is_final = error.is_permanent() && !error.to_string().contains(QUOTA_EXCEEDED);
+        match is_final || error.is_client() {
             true => Err(Delivery::Rejected),
             false => Err(Delivery::Deferred),
         }

@@ -22,6 +22,8 @@ struct Relay {
     mails: Vec<String>,
     /// The commands that contain the first text get the second as their reply.
     rejects: Option<(&'static str, &'static str)>,
+    /// This command gets no reply.
+    ignores: Option<&'static str>,
     /// The time until the reply to a mail's data.
     delay: Duration,
 }
@@ -49,6 +51,9 @@ fn converse(mut stream: TcpStream, relay: &Shared) -> io::Result<()> {
     stream.write_all(b"220 ready\r\n")?;
     while let Some(line) = lines.next() {
         relay.lock().commands.push(line.clone());
+        if relay.lock().ignores == Some(&line[..4]) {
+            continue;
+        }
         let rejection = relay.lock().rejects.filter(|it| line.contains(it.0));
         let reply = match (rejection, &line[..4]) {
             (Some((_, reply)), _) => reply,
@@ -167,9 +172,11 @@ async fn slow_only_a_permanent_rejection_ends_an_alert() {
     let mut cluster = plain_site(port).await;
     let anna = member(&cluster.nodes[0], &relay, "anna").await;
     let ben = member(&cluster.nodes[0], &relay, "ben").await;
+    let cem = member(&cluster.nodes[0], &relay, "cem").await;
     for (user, recipient, reply) in [
         (&anna, "<anna@", "550 5.1.1 no such user"),
         (&ben, "<ben@", "451 4.7.1 greylisted"),
+        (&cem, "<cem@", "550 5.4.5 Daily user sending limit exceeded"),
     ] {
         relay.lock().rejects = Some((recipient, reply));
         alert(&cluster.nodes[0], user).await;
@@ -179,7 +186,9 @@ async fn slow_only_a_permanent_rejection_ends_an_alert() {
     cluster.stop(0).await;
     relay.lock().rejects = None;
     cluster.run(0);
-    until("the retry", || count(&relay, "<ben@") == 3).await;
+    for recipient in ["<ben@", "<cem@"] {
+        until("the retry", || count(&relay, recipient) == 3).await;
+    }
     assert_eq!(count(&relay, "<anna@"), 2);
 }
 
@@ -198,6 +207,22 @@ async fn slow_a_late_confirmation_causes_no_second_mail() {
     };
     until("the confirmations", || results().iter().sum::<u64>() == 3).await;
     assert_eq!((results(), relay.lock().mails.len()), ([3, 0], 3));
+}
+
+#[tokio::test]
+async fn slow_a_silent_server_holds_up_no_mail_and_causes_no_second_one() {
+    let (relay, port) = relay();
+    let cluster = plain_site(port).await;
+    let node = &cluster.nodes[0];
+    let anna = member(node, &relay, "anna").await;
+    let mails = |result| metric(node, &format!("yin_mails_total{{result=\"{result}\"}}"));
+    relay.lock().ignores = Some("QUIT");
+    alert(node, &anna).await;
+    until("the alert", || mails("sent") == 2).await;
+    relay.lock().ignores = Some("EHLO");
+    alert(node, &anna).await;
+    until("the timeout", || mails("failed") == 1).await;
+    assert_eq!(relay.lock().mails.len(), 2);
 }
 
 #[tokio::test]
