@@ -12,6 +12,7 @@ use api_common::options::Current;
 use api_video::delivery::url;
 use futures_util::future::BoxFuture;
 use jobs::{Job, Progress, Spec};
+use metrics::counter;
 use model::account::alert::Alert;
 use model::account::user::Profile;
 use model::cluster;
@@ -33,7 +34,8 @@ use tokio::time::Instant;
 
 use crate::notify::push::VapidKey;
 use crate::notify::push::limit::Limit;
-use crate::notify::push::sender::{DEADLINE, Sender};
+use crate::notify::push::paused::{Delivery, Paused};
+use crate::notify::push::sender::{Outcome, Sender};
 
 /// How long something must stay unread. A user who has the app open reads it earlier.
 const DELAY: Duration = Duration::from_secs(10);
@@ -62,10 +64,10 @@ pub(crate) struct Push {
     /// By user and tag: the end of the queue at the last push, which covered all entries up to there.
     covered: HashMap<(UserId, String), u64>,
     limit: Limit<(UserId, Category)>,
-    /// A task returns its subscription if that is dead.
-    tasks: JoinSet<Option<(UserId, String)>>,
-    /// The number of each task's entry, and the task's start.
-    numbers: HashMap<task::Id, (u64, Instant)>,
+    tasks: JoinSet<Outcome>,
+    /// What each task sends.
+    running: HashMap<task::Id, Delivery>,
+    paused: Paused,
     gone: Vec<(UserId, String)>,
 }
 
@@ -118,20 +120,14 @@ impl Job for Push {
                 self.due = end;
             }
             self.next = self.next.max(queue.first);
+            self.finish_tasks()?;
+            let has_resumed = self.resume(&view)?;
             let progress = self.start_batch(&view, queue.next)?;
             drop(view);
 
-            while let Some(ended) = self.tasks.try_join_next_with_id() {
-                let id = ended.as_ref().map_or_else(|it| it.id(), |it| it.0);
-                self.numbers.remove(&id);
-                self.gone.extend(ended.context("sending a push message")?.1);
-            }
-            // A message that waits out a pause would have a new leader repeat all later ones.
-            let recent = self
-                .numbers
-                .values()
-                .filter(|it| it.1.elapsed() <= DEADLINE);
-            let until = recent.map(|it| it.0).min().unwrap_or(self.next);
+            // A paused message does not hold the queue, or a new leader would repeat all later ones.
+            let running = self.running.values().filter(|it| it.pauses == 0);
+            let until = running.map(|it| it.number).min().unwrap_or(self.next);
             if until > queue.first || !self.gone.is_empty() {
                 self.covered.retain(|_, end| *end > self.next);
                 // If the proposal fails, the next message finds out again that they are dead.
@@ -141,7 +137,8 @@ impl Job for Push {
                 let settled = self.replica.propose(settle, TIMEOUT).await;
                 settled.context("removing entries from the push queue")?;
             }
-            let has_more = until > queue.first + SETTLED_MAX || !self.gone.is_empty();
+            let has_more =
+                has_resumed || until > queue.first + SETTLED_MAX || !self.gone.is_empty();
             Ok(if has_more { Progress::More } else { progress })
         })
     }
@@ -164,9 +161,62 @@ impl Push {
             covered: HashMap::new(),
             limit: Limit::new(),
             tasks: JoinSet::new(),
-            numbers: HashMap::new(),
+            running: HashMap::new(),
+            paused: Paused::default(),
             gone: Vec::new(),
         })
+    }
+
+    /// Acts on the outcomes of the tasks that have ended.
+    fn finish_tasks(&mut self) -> Result<()> {
+        while let Some(ended) = self.tasks.try_join_next_with_id() {
+            let id = ended.as_ref().map_or_else(|it| it.id(), |it| it.0);
+            let delivery = self
+                .running
+                .remove(&id)
+                .context("an unknown task has ended")?;
+            let (user, endpoint, _) = delivery.target.clone();
+            let failed = |error: &str| {
+                let host = endpoint.split('/').nth(2);
+                tracing::info!(%user, host, error, "a push message was not delivered");
+                "failed"
+            };
+            let result = match ended.context("sending a push message")?.1 {
+                Outcome::Sent => "ok",
+                Outcome::Gone => {
+                    self.gone.push((user, endpoint));
+                    "gone"
+                }
+                Outcome::Failed(error) => failed(&format!("{error:#}")),
+                Outcome::Paused(pause) => match self.paused.insert(delivery, pause) {
+                    true => continue,
+                    false => failed("the push service has asked for too many or too long pauses"),
+                },
+            };
+            counter!("yin_push_messages_total", "result" => result).increment(1);
+        }
+        Ok(())
+    }
+
+    /// Starts the tasks for messages whose pauses have ended, if they are still wanted. Returns whether any has ended.
+    fn resume(&mut self, view: &SharedView) -> Result<bool> {
+        let Some(sender) = &mut self.sender else {
+            return Ok(false);
+        };
+        let space = TASKS_MAX.saturating_sub(self.tasks.len());
+        let due = self.paused.take_due(space.min(BATCH_MAX));
+        for delivery in &due {
+            let (user, ref endpoint, _) = delivery.target;
+            let mut devices = push::subscriptions(view, user)?.into_iter();
+            if let Some(device) = devices.find(|it| it.endpoint == *endpoint)
+                && push::recipients(view, delivery.entry)?.contains(&user)
+                && let Some(payload) = payload(view, user, delivery.entry)?
+            {
+                let task = self.tasks.spawn(sender.send(user, &device, &payload));
+                self.running.insert(task.id(), delivery.clone());
+            }
+        }
+        Ok(!due.is_empty())
     }
 
     /// Starts the tasks for the next entries that are due. `end` is the end of the queue in `view`.
@@ -207,12 +257,18 @@ impl Push {
                         continue;
                     }
                 }
-                self.covered.insert((user, tag), end);
-                for subscription in push::subscriptions(view, user)? {
-                    let task = sender.send(user, subscription, &payload);
-                    self.numbers
-                        .insert(self.tasks.spawn(task).id(), (number, Instant::now()));
+                for device in push::subscriptions(view, user)? {
+                    let task = self.tasks.spawn(sender.send(user, &device, &payload));
+                    let delivery = Delivery {
+                        target: (user, device.endpoint, tag.clone()),
+                        entry,
+                        number,
+                        pauses: 0,
+                    };
+                    self.paused.remove(&delivery.target);
+                    self.running.insert(task.id(), delivery);
                 }
+                self.covered.insert((user, tag), end);
             }
         }
         Ok(progress)

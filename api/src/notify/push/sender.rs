@@ -6,11 +6,10 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use anyhow::{Context as _, Result, anyhow, bail};
 use api_common::http::outgoing::{PublicResolver, retry_after};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use metrics::counter;
 use model::id::UserId;
 use model::social::push::Subscription;
 use parking_lot::Mutex;
@@ -18,7 +17,7 @@ use reqwest::header::{AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE};
 use reqwest::{Client, ClientBuilder, RequestBuilder, Response, Url, redirect};
 use ring::hmac;
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::encryption::encrypt;
 use crate::notify::push::job::Payload;
@@ -39,9 +38,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_DELAYS_S: [u64; 3] = [2, 8, 30];
 /// The time for one message, with its retries and waits. A known service that responds within 750 ms can be sent
 /// the largest backlog in this time.
-pub(super) const DEADLINE: Duration = Duration::from_secs(60);
-/// How much longer a message may take because its service has asked for pauses.
-const PAUSES_MAX: Duration = Duration::from_mins(5);
+const DEADLINE: Duration = Duration::from_secs(60);
 /// The pause after a 429 without `Retry-After`, as FCM specifies it.
 const THROTTLED: Duration = Duration::from_secs(60);
 /// How long a push service keeps a message for a device that is offline, in seconds.
@@ -66,7 +63,25 @@ pub(super) struct Sender {
 /// Until when an origin or an endpoint must get no request.
 type Pauses = Arc<Mutex<HashMap<String, Instant>>>;
 
+/// What became of a message.
+pub(super) enum Outcome {
+    Sent,
+    /// The subscription is dead.
+    Gone,
+    Failed(anyhow::Error),
+    Paused(Pause),
+}
+
+/// A time in which a device must get no message.
+#[derive(Clone, Copy)]
+pub(super) struct Pause {
+    pub(super) end: Instant,
+    /// Whether its service is a browser's, or is trusted.
+    pub(super) is_known: bool,
+}
+
 struct Message {
+    is_known: bool,
     request: RequestBuilder,
     limits: [Arc<Semaphore>; 3],
     origin: String,
@@ -107,28 +122,17 @@ impl Sender {
         }
     }
 
-    /// Returns the task that sends one message. The task returns the user and the endpoint if the subscription is dead.
+    /// Returns the task that sends one message.
     pub(super) fn send(
         &mut self,
         user: UserId,
-        device: Subscription,
+        device: &Subscription,
         payload: &Payload,
-    ) -> impl Future<Output = Option<(UserId, String)>> + use<> {
-        let prepared = self.prepare(user, &device, payload);
+    ) -> impl Future<Output = Outcome> + use<> {
+        let prepared = self.prepare(user, device, payload);
         async move {
             let sent = async { prepared?.post().await };
-            let result = match sent.await {
-                Ok(true) => "ok",
-                Ok(false) => "gone",
-                Err(error) => {
-                    let error = format!("{error:#}");
-                    let host = device.endpoint.split('/').nth(2);
-                    tracing::info!(%user, host, error, "a push message was not delivered");
-                    "failed"
-                }
-            };
-            counter!("yin_push_messages_total", "result" => result).increment(1);
-            (result == "gone").then_some((user, device.endpoint))
+            sent.await.unwrap_or_else(Outcome::Failed)
         }
     }
 
@@ -183,6 +187,7 @@ impl Sender {
             request = request.header("topic", URL_SAFE_NO_PAD.encode(&topic.as_ref()[..24]));
         }
         Ok(Message {
+            is_known,
             request,
             limits,
             origin,
@@ -224,19 +229,14 @@ fn client() -> ClientBuilder {
 }
 
 impl Message {
-    /// Sends it, with retries. Returns whether the subscription still exists.
-    async fn post(self) -> Result<bool> {
-        let mut deadline = Instant::now() + DEADLINE;
-        let last_deadline = deadline + PAUSES_MAX;
+    /// Sends it, with retries.
+    async fn post(self) -> Result<Outcome> {
+        let deadline = Instant::now() + DEADLINE;
         let mut delays = RETRY_DELAYS_S.into_iter();
         loop {
             if let Some(end) = self.paused_until() {
-                deadline += end.saturating_duration_since(Instant::now());
-                ensure!(
-                    deadline <= last_deadline,
-                    "the push service has asked for a long pause"
-                );
-                sleep_until(end).await;
+                let is_known = self.is_known;
+                return Ok(Outcome::Paused(Pause { end, is_known }));
             }
             let attempt = timeout_at(deadline, self.attempt()).await;
             let Some(response) = attempt.context("the push service is too slow")?? else {
@@ -244,8 +244,8 @@ impl Message {
             };
             let error = match response {
                 Ok(response) => match self.evaluate(&response) {
-                    200..300 => return Ok(true),
-                    404 | 410 => return Ok(false),
+                    200..300 => return Ok(Outcome::Sent),
+                    404 | 410 => return Ok(Outcome::Gone),
                     status @ (406 | 429 | 500..) => {
                         anyhow!("the push service failed with status {status}")
                     }

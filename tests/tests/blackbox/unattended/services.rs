@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
+use harness::client::Login;
 use harness::process::path;
 use opentelemetry_proto::tonic::collector::trace::v1::{
     ExportTracePartialSuccess, ExportTraceServiceResponse,
@@ -39,8 +40,8 @@ fn recorder(first: Vec<u8>, later: Vec<u8>) -> (String, Requests) {
     (format!("http://{address}"), requests)
 }
 
-/// Causes one push to the endpoint `origin` + `path`.
-async fn push(origin: &str, path: &str) -> Cluster {
+/// Causes one push to the endpoint `origin` + `path`. Also returns its recipient and its sender.
+async fn push(origin: &str, path: &str) -> (Cluster, [Login; 2]) {
     let cluster =
         Cluster::start_configured(1, &format!("[api]\npush_trusted_origins = ['{origin}']")).await;
     let node = &cluster.nodes[0];
@@ -53,7 +54,7 @@ async fn push(origin: &str, path: &str) -> Cluster {
         .await;
     client.follow(&anna, ben.id, true).await;
     send_message(&client, &ben, &anna, "hello").await;
-    cluster
+    (cluster, [anna, ben])
 }
 
 #[tokio::test]
@@ -74,7 +75,30 @@ async fn slow_a_throttled_push_is_repeated_after_the_pause() {
     until("the retry", || requests.lock().len() > 1).await;
     let requests = requests.lock();
     assert!(requests[1].at - requests[0].at >= Duration::from_secs(5));
-    assert!(requests[1].body == requests[0].body && requests[1].header("topic").is_some());
+    assert_eq!(requests[1].body.len(), requests[0].body.len());
+    assert_eq!(
+        requests[1].header("topic").unwrap(),
+        requests[0].header("topic").unwrap()
+    );
+}
+
+#[tokio::test]
+async fn slow_a_push_that_is_answered_during_a_pause_is_not_sent() {
+    let (origin, requests) = recorder(
+        response(429, "retry-after: 8\r\n", ""),
+        response(201, "", ""),
+    );
+    let (cluster, [anna, ben]) = push(&origin, "/device").await;
+    until("the attempt", || !requests.lock().is_empty()).await;
+    let client = cluster.nodes[0].client();
+    send_message(&client, &anna, &ben, "seen").await;
+    // Its push is due after the pause.
+    let cem = client.register("cem").await;
+    client.follow(&anna, cem.id, true).await;
+    send_message(&client, &cem, &anna, "hello").await;
+    until("the next push", || requests.lock().len() > 1).await;
+    let requests = requests.lock();
+    assert_ne!(requests[1].header("topic"), requests[0].header("topic"));
 }
 
 async fn traced(origin: &str) -> Cluster {
