@@ -261,6 +261,7 @@ impl BackupWriter<'_> {
         {
             store.discard(&format!("{BEGUN}/{begun}")).await;
         }
+        source.access.note_rules(&order.to, store);
 
         let journaled = journal::extend(source, &owned, true).await;
         self.warn(

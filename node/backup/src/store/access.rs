@@ -3,6 +3,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use anyhow::Result;
+use parking_lot::Mutex;
+use storage::blob::rules::BucketRule;
 use yin_data::backup_location::BackupLocation;
 use yin_data::bucket::{self, BucketSlot};
 use yin_data::config::S3Config;
@@ -21,6 +23,8 @@ pub struct BackupAccess {
     pub moved_to: BucketSlot,
     pub backup: BackupConfig,
     pub(crate) last_catalog: CatalogCache,
+    /// The location of this node's latest backup and the evidence, if that bucket has retained a deleted file.
+    retaining: Arc<Mutex<Option<(BackupLocation, String)>>>,
 }
 
 impl BackupAccess {
@@ -30,6 +34,7 @@ impl BackupAccess {
             moved_to: BucketSlot::default(),
             backup: backup.clone(),
             last_catalog: CatalogCache::default(),
+            retaining: Arc::default(),
         }
     }
 
@@ -46,6 +51,28 @@ impl BackupAccess {
             Some(endpoint) => endpoint.to_owned(),
         };
         configured.chain(&self.backup.s3).map(url).collect()
+    }
+
+    /// Remembers what the responses to `store`, which has written and deleted files, have revealed.
+    pub(crate) fn note_rules(&self, location: &BackupLocation, store: &BackupStore) {
+        if let Backend::Bucket { blobs, .. } = &store.backend {
+            let rules = [BucketRule::ObjectLock, BucketRule::Versioning];
+            let evidence = rules.into_iter().find_map(|it| blobs.evidence_of(it));
+            *self.retaining.lock() = evidence.map(|it| (location.clone(), it));
+        }
+    }
+
+    /// Returns advice for operators, if `location` is known to retain the backups that this node deletes.
+    pub fn describe_rules(&self, location: &BackupLocation) -> Option<String> {
+        let (_, evidence) = self
+            .retaining
+            .lock()
+            .clone()
+            .filter(|it| it.0 == *location)?;
+        Some(format!(
+            "{location} retains deleted backups as versions ({evidence}). They use space and outlive the erasure \
+             deadline, unless a lifecycle rule expires noncurrent versions and no object lock lasts longer"
+        ))
     }
 
     /// Returns whether `location` is on the S3 server of the video bucket.

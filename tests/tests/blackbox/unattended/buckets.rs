@@ -88,6 +88,25 @@ async fn slow_a_bucket_with_an_object_lock_takes_videos_and_backups() {
 }
 
 #[tokio::test]
+async fn slow_the_status_notes_that_deleted_backups_remain_as_versions() {
+    let mut cluster = Cluster::start_without_transcoding().await;
+    reroute(&mut cluster, Mock::default(), |request, s3| {
+        let forwarded = request.forward(s3);
+        match request.method() == "DELETE" && request.target().contains("/saved/") {
+            true => response(204, "x-amz-delete-marker: true\r\n", ""),
+            false => forwarded,
+        }
+    })
+    .await;
+    let to = back_up(&cluster).await;
+    let notes = cluster.nodes[0].query("status").unwrap()["suggestions"].to_string();
+    assert!(
+        notes.contains(&format!("{to} retains deleted backups")),
+        "{notes}"
+    );
+}
+
+#[tokio::test]
 async fn slow_the_keys_of_other_programs_do_not_hide_the_backups() {
     let cluster = Cluster::start(1).await;
     let to = back_up(&cluster).await;
