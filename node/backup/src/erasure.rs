@@ -149,7 +149,10 @@ impl Job for EraseFiles {
                 self.pass = Some(self.begin(&schedule).await?);
                 return Ok(Progress::Done);
             };
-            let grace = Duration::from_millis(schedule.step_ms() / 8).min(GRACE_MAX);
+            let grace = match status.addresses.len() {
+                1 => Duration::ZERO,
+                _ => Duration::from_millis(schedule.step_ms() / 8).min(GRACE_MAX),
+            };
             let is_ready = pass.begun.elapsed() >= grace
                 && reading.position.index > pass.cut
                 && self.is_archived(&reading.view, &schedule, pass)?;

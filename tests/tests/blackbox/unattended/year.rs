@@ -44,7 +44,7 @@ impl Site {
         .await;
         let node = &cluster.nodes[0];
         wait::until("HTTPS", TIMEOUT, || Ca::served(&ca, node)).await;
-        node.yin(&["config", "set", "erasure.deadline_s", "14400"])
+        node.yin(&["config", "set", "erasure.deadline_s", "3600"])
             .await;
         let client = Client::new(format!("https://{}", node.http)).over(any_certificate());
         Self {
@@ -92,7 +92,7 @@ impl Site {
                 requests.push(self.bucket_requests.swap(0, Ordering::Relaxed));
             }
         }
-        assert!(requests.len() >= 7, "a day had no backup");
+        assert!(requests.len() >= 13, "a day had no backup");
         println!("bucket requests by day: {requests:?}");
         let data = &self.cluster.nodes[0].data;
         let bytes = |folder| {
@@ -112,16 +112,17 @@ impl Site {
     /// Only the lapsed name needs an operator, and all views have expired.
     async fn check_status(&self) {
         let node = &self.cluster.nodes[0];
-        let status = node.query("status").unwrap();
+        // The bucket is swept by the machine's uptime, every two minutes, so it is days behind.
+        let status = wait::within(3 * TIMEOUT, || async {
+            let status = node.query("status").ok()?;
+            (status["warnings"].as_array()?.len() == 1).then_some(status)
+        });
+        let status = status
+            .await
+            .unwrap_or_else(|| panic!("{:?}", warnings(node)));
         assert_eq!(
             Ca::served(&self.ca, node).await.unwrap().names,
             ["good.example"]
-        );
-        assert_eq!(
-            status["warnings"].as_array().unwrap().len(),
-            1,
-            "{:?}",
-            warnings(node)
         );
         assert!(
             status["warnings"][0]
@@ -149,7 +150,7 @@ impl Site {
         ];
         run(&restore).await.unwrap();
         let restored = start(&self.cluster, &data, &[]).await;
-        assert_eq!(get(&restored.client(), user, "/me").await["bio"], "day 392");
+        assert_eq!(get(&restored.client(), user, "/me").await["bio"], "day 386");
         assert_eq!(
             column(&restored.client(), user, "/feeds/latest", "title")
                 .await
@@ -183,8 +184,8 @@ async fn a_site_runs_for_400_days_without_its_operator() {
         watch(&client, fan, &videos[0], 60_000).await;
     }
     watch(&client, &client.register("three").await, &videos[2], 0).await;
-    site.live(&daily, 1..=92).await;
-    let early = site.idle(93..=100).await;
+    site.live(&daily, 1..=86).await;
+    let early = site.idle(87..=100).await;
     site.ca.lock().paused = Some("lapsed.example");
     site.live(&daily, 101..=200).await;
 
@@ -193,8 +194,8 @@ async fn a_site_runs_for_400_days_without_its_operator() {
     site.cluster.run(0);
     site.cluster.nodes[0].ready().await;
     use_session(&client, &daily, 231 + 90).await;
-    site.live(&daily, 231..=392).await;
-    let late = site.idle(393..=400).await;
+    site.live(&daily, 231..=386).await;
+    let late = site.idle(387..=400).await;
     let rejections = site.ca.lock().rejections;
     println!(
         "idle bucket requests, bytes of log, bytes of state: day 100 {early:?}, day 400 {late:?}; {rejections} rejected orders"
