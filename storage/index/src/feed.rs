@@ -34,7 +34,7 @@ pub use self::catalog::Description;
 use self::catalog::{Catalog, Video};
 pub use self::count::Uncounted;
 use self::entry::{
-    APPROVAL, Entry, FIRST_VIEW, IMPRESSION, LONG_VIEW, REMEMBERED, VIEW, WEIGHT, roles,
+    APPROVAL, Entry, FIRST_VIEW, IMPRESSION, LONG_VIEW, REMEMBERED, VIEW, WEIGHT, candidates, roles,
 };
 pub use self::rank::{CANDIDATES_MIN, Reason, Request, VideoSet};
 pub use self::recall::{Recall, Unremembered};
@@ -150,8 +150,10 @@ impl FeedIndex {
             // Doubling would waste a quarter of their memory.
             entries.reserve_exact(count);
             self.signals += count as u64;
-            for &(video, signal) in &group.signals[..count] {
-                let slot = self.catalog.hold(video);
+            let signals = &group.signals[..count];
+            let slots = Vec::from_iter(signals.iter().map(|it| self.catalog.hold(it.0)));
+            let mut earlier = candidates(&entries, slots.iter().copied());
+            for (&slot, &(_, signal)) in slots.iter().zip(signals) {
                 let entry = Entry {
                     batch,
                     slot,
@@ -159,7 +161,8 @@ impl FeedIndex {
                     signal,
                     flags: roles(signal) | self.weight(group.user, slot) | remembered,
                 };
-                self.push(group.user, &mut entries, entry);
+                self.push(group.user, &mut entries, &earlier, entry);
+                earlier.push(entries.len() - 1);
             }
             self.users.insert(group.user, entries);
         }
@@ -199,10 +202,16 @@ impl FeedIndex {
             |(video, _): &(VideoId, Signal)| latest.iter().any(|it| self.id(it.slot) == *video);
         let limit = self.user_limit();
         let keeps_repeats = entries.len() < limit / 2 && !group.signals.iter().all(is_latest);
+        let slots = group
+            .signals
+            .iter()
+            .filter_map(|it| self.catalog.find(it.0));
+        let earlier = candidates(entries, slots);
         group.signals.retain_mut(|(video, signal)| {
             let key = (self.catalog.find(*video), group.generation);
-            let old = entries
+            let old = earlier
                 .iter()
+                .map(|at| &entries[*at])
                 .filter(|it| (Some(it.slot), it.generation) == key);
             let is_new = old.fold(roles(*signal), |new, it| new & !roles(it.signal)) != 0;
             if !is_new {
@@ -233,14 +242,21 @@ impl FeedIndex {
             .map(|(number, it)| ((it.batch.0 << 16) + number as u64, self.id(it.slot)))
     }
 
-    /// Appends a signal to the user's `entries`, and counts it.
-    fn push(&mut self, user: UserId, entries: &mut Vec<Entry>, mut entry: Entry) {
+    /// Appends a signal to the user's `entries`, and counts it. Those of its video are among the positions `earlier`.
+    fn push(
+        &mut self,
+        user: UserId,
+        entries: &mut Vec<Entry>,
+        earlier: &[usize],
+        mut entry: Entry,
+    ) {
         let scale = (self.tuning, self.epoch);
         let taken = roles(entry.signal);
         entry.count(&mut self.catalog, scale, 1);
         // Keeps the roles that no earlier signal had.
         let mut first = entry;
-        for old in entries.iter_mut() {
+        for &at in earlier {
+            let old = &mut entries[at];
             if old.slot == entry.slot && old.flags & taken != 0 {
                 let flags = old.flags & (taken | WEIGHT | REMEMBERED);
                 Entry { flags, ..*old }.count(&mut self.catalog, scale, -1);

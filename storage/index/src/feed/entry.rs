@@ -41,6 +41,16 @@ pub(super) fn roles(signal: Signal) -> u8 {
     }
 }
 
+/// Returns the positions of the `entries` that have one of `slots`, and of a few others. A user has thousands of
+/// entries, so they are scanned once for a whole group of signals.
+pub(super) fn candidates(entries: &[Entry], slots: impl Iterator<Item = u32>) -> Vec<usize> {
+    const BUCKETS: usize = 1_024;
+    let mut is_wanted = [false; BUCKETS];
+    slots.for_each(|it| is_wanted[it as usize % BUCKETS] = true);
+    let positions = 0..entries.len();
+    Vec::from_iter(positions.filter(|at| is_wanted[entries[*at].slot as usize % BUCKETS]))
+}
+
 impl Entry {
     pub(super) fn has(self, flags: u8) -> bool {
         self.flags & flags == flags
