@@ -11,10 +11,11 @@ use index::feed::{FeedIndex, Recall, Uncounted};
 use jobs::{Job, Progress, Spec};
 use model::id::{UserId, VideoId};
 use model::time::{self, Timestamp};
+use model::video::recall;
 use model::video::statistics::{PlayList, Plays};
 use model::video::viewing::{self, BATCH_MAX, Group, RecordViews, Signal};
 use parking_lot::Mutex;
-use raft::interface::{Consistency, Error, Reading};
+use raft::interface::{Consistency, Reading};
 use serde::{Deserialize, Serialize};
 use storage::state::SharedView;
 use tokio::sync::Notify;
@@ -204,7 +205,7 @@ impl Job for Record {
     }
 
     fn work(&mut self) -> BoxFuture<'_, anyhow::Result<Progress>> {
-        Box::pin(async move { Ok(flush(&self.app).await.map(|()| Progress::Done)?) })
+        Box::pin(async move { flush(&self.app).await.map(|()| Progress::Done) })
     }
 
     fn wait(&mut self) -> BoxFuture<'_, ()> {
@@ -230,9 +231,9 @@ impl Job for Record {
 /// Commits the gathered signals, without the repeats that the index knows. Calls must not overlap.
 ///
 /// # Errors
-/// If the log is unavailable. The next call sends the same signals again, which cannot count them twice.
+/// If the state cannot be read, or the log is unavailable. The next call sends the same signals again, which cannot count them twice.
 /// Plays could, so those of a failed call are lost.
-pub async fn flush(app: &App) -> Result<(), Error> {
+pub async fn flush(app: &App) -> anyhow::Result<()> {
     let views = &app.views;
     let replica = app.parts.replica.for_node();
     let plays = std::mem::take(&mut views.buffer.lock().plays);
@@ -249,7 +250,13 @@ pub async fn flush(app: &App) -> Result<(), Error> {
     if groups.is_empty() && plays.is_none() {
         return Ok(());
     }
-    let position = replica.read(Consistency::Local, TIMEOUT).await?.position;
+    let Reading { view, position, .. } = replica.read(Consistency::Local, TIMEOUT).await?;
+    let mark = move || {
+        let mut all = groups.iter_mut();
+        let marked = all.try_for_each(|it| recall::mark_repeats(&view, it));
+        marked.map(|()| groups)
+    };
+    let mut groups = runtime::run(&app.parts.blocking, mark).await??;
     let filter = |index: &FeedIndex| groups.iter_mut().for_each(|it| index.retain_new(it));
     views.index.read(position, filter).await;
     groups.retain(|it| !it.signals.is_empty());

@@ -18,7 +18,7 @@ const BAD_START: f64 = 0.75;
 /// The second trial ignores this many skips: those of ten hostile accounts, and five for bad luck.
 const FORGIVEN: i32 = 15;
 
-/// The impressions of a video. Each user counts once.
+/// The impressions of a video. Each user counts once while their signals are stored.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Outcomes {
     pub(super) impressions: i32,

@@ -17,6 +17,7 @@ use crate::error::{Fault, Rejection};
 use crate::id::{UserId, VideoId};
 use crate::privacy::visibility::{UserState, VideoState};
 use crate::time::Timestamp;
+use crate::video::viewing::{Group, Signal};
 use crate::video::{self, viewing};
 
 /// The encoded ids of one [`Seen`] take at most this much, so the record stays within 8 kB.
@@ -64,6 +65,20 @@ pub fn outcomes(view: &impl View, video: VideoId) -> Result<Outcomes, Fault> {
 
 pub fn seen(view: &impl View, user: UserId) -> Result<Seen, Fault> {
     Ok(view.read(&key::SeenBy { user })?.unwrap_or_default())
+}
+
+/// Turns the skips of videos that the user has seen before into repeats. Otherwise the regulars of a small site would
+/// wear down its best videos, by passing them again whenever their stored views have expired.
+pub fn mark_repeats(view: &impl View, group: &mut Group) -> Result<(), Fault> {
+    let is_skip = |it: &&mut (VideoId, Signal)| it.1 == Signal::Skipped;
+    let mut skips = group.signals.iter_mut().filter(is_skip).peekable();
+    if skips.peek().is_some() {
+        let Seen(earlier) = seen(view, group.user)?;
+        for (_, signal) in skips.filter(|it| earlier.contains(&it.0)) {
+            *signal = Signal::Repeated;
+        }
+    }
+    Ok(())
 }
 
 /// Deletes what `user` has seen.

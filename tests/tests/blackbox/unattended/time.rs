@@ -230,3 +230,41 @@ async fn slow_the_feed_remembers_quality_and_what_was_seen_until_the_history_is_
     assert_eq!(feed(&anna).await, ["good", "seen", "dull"]);
     cluster.verify().await;
 }
+
+#[tokio::test]
+async fn slow_passing_a_video_again_after_its_views_expired_does_not_lower_its_quality() {
+    let cluster = Cluster::start_without_transcoding().await;
+    let node = &cluster.nodes[0];
+    let client = node.client();
+    let mut videos = Vec::new();
+    for title in ["good", "fair"] {
+        let author = client.register(title).await;
+        videos.push(publish(&client, &author, title).await.0);
+    }
+    let mut regulars = Vec::new();
+    for name in ["one", "two", "three", "four"] {
+        let regular = client.register(name).await;
+        watch(&client, &regular, &videos[0], 60_000).await;
+        regulars.push(regular);
+    }
+    for regular in &regulars[..3] {
+        watch(&client, regular, &videos[1], 60_000).await;
+    }
+    let stored = || node.query("status").unwrap()["views"]["stored"].clone();
+    until("the views", || stored() == 7).await;
+    node.yin(&["config", "set", "erasure.deadline_s", "30"])
+        .await;
+    wait::until("their expiry", 2 * TIMEOUT, || async {
+        (stored() == 0).then_some(())
+    })
+    .await;
+    node.yin(&["config", "set", "erasure.deadline_s", "86400"])
+        .await;
+    for regular in &regulars {
+        watch(&client, regular, &videos[0], 0).await;
+    }
+    until("the skips", || stored() == 4).await;
+    let newcomer = client.register("newcomer").await;
+    let feed = column(&client, &newcomer, "/feeds/for-you", "title").await;
+    assert_eq!(feed, ["good", "fair"]);
+}

@@ -45,10 +45,11 @@ pub(super) fn print(filler: &mut Filler) -> Result<()> {
             )
         };
         let active = (0..ACTIVE).map(|it| users[(minute / 30 * ACTIVE + it) % USERS]);
-        let groups = Vec::from_iter(
+        let mut groups = Vec::from_iter(
             active.map(|user| Group::new(user, 0, (0..REPORTED).map(&mut signal).collect())),
         );
         store.wait(60_000);
+        times[1] += cpu_time(|| mark(store, &mut groups))?;
         times[0] += cpu_time(|| record(store, &mut index, groups))?;
         times[1] += cpu_time(|| remember(store, &mut index, &mut recall))?;
     }
@@ -58,8 +59,8 @@ pub(super) fn print(filler: &mut Filler) -> Result<()> {
     ensure!(bytes > 1_000, "nothing was remembered");
     println!("a view: {usual:.2} µs to store, index, count and expire; {added:.2} µs to remember");
     println!(
-        "that is {:.2} times as much; a user's seen videos take {bytes} bytes",
-        1.0 + added / usual
+        "{:.2} µs in all; a user's seen videos take {bytes} bytes",
+        usual + added
     );
     Ok(())
 }
@@ -83,6 +84,15 @@ fn record(store: &mut Store, index: &mut FeedIndex, mut groups: Vec<Group>) -> R
         for command in uncounted.into_commands(&view)? {
             store.apply_one(None, command.into())?;
         }
+    }
+    Ok(())
+}
+
+/// Does what `record-views` does with the lists of seen videos.
+fn mark(store: &Store, groups: &mut [Group]) -> Result<()> {
+    let view = store.view()?;
+    for group in groups {
+        recall::mark_repeats(&view, group)?;
     }
     Ok(())
 }
