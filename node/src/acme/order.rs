@@ -162,7 +162,7 @@ impl OrderCertificate {
             .filter(|_| failed.is_empty())
             .map_or(0, |it| it.as_secs());
         let is_expiring = is_overdue(&state.chain)? || self.plan.is_missed(secrets.failures);
-        if secrets.omit(&failed, is_expiring) {
+        if secrets.omit(&failed, is_expiring, now_s()) {
             tracing::warn!(
                 error = format!("{error:#}"),
                 "ordering the HTTPS certificate without the names that failed"

@@ -11,7 +11,7 @@ use super::client::Ca;
 
 const HOUR_S: u64 = 3_600;
 /// This many failures take about an hour.
-pub(super) const BRIEF_FAILURES_MAX: u32 = 6;
+const BRIEF_FAILURES_MAX: u32 = 6;
 
 /// When to renew `chain`, and when to ask the CA again, in Unix time.
 #[derive(Default)]

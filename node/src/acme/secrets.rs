@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 use transport::identity::SealKey;
 use yin_data::random;
 
-use super::renewal::BRIEF_FAILURES_MAX;
 use crate::config::https::AcmeConfig;
 
 /// Distinguishes this ciphertext from the CA's key, which is sealed with the same key.
@@ -23,6 +22,8 @@ const DAY_S: u64 = 24 * 3_600;
 const WAIT_MAX_S: u64 = 7 * DAY_S;
 /// An order is abandoned after this many failed attempts, which take about six hours.
 const ORDER_ATTEMPTS_MAX: u32 = 12;
+/// A name that the certificate has gives way to a missing one only after it has failed for this long.
+const BRIEF_FAILURE_S: u64 = 3_600;
 /// Separates certificates for settings that keep changing.
 const CHANGE_PAUSE_S: u64 = 12 * 3_600;
 
@@ -59,8 +60,8 @@ pub(super) struct Secrets {
     /// leave those names out until then, so that they cannot block the others.
     retries: u32,
     retry_s: u64,
-    /// How many of those attempts in a row have failed because of a name that the certificate has.
-    served_failures: u32,
+    /// The Unix time since which orders fail because of a name that the certificate has.
+    failing_since_s: Option<u64>,
 }
 
 /// It is committed before it is finalised, so the key of an issued certificate is never lost.
@@ -145,7 +146,7 @@ impl Secrets {
         self.rejections = 0;
         self.retries = 0;
         self.retry_s = 0;
-        self.served_failures = 0;
+        self.failing_since_s = None;
         self.paused_until_s <= now_s
     }
 
@@ -200,7 +201,12 @@ impl Secrets {
 
     /// Omits the `failed` names from the next order, if the other names need a certificate now: they have none, or it
     /// `is_expiring`. A name that may only be failing briefly keeps a certificate that is still good. Returns whether it did.
-    pub(super) fn omit(&mut self, failed: &BTreeSet<String>, is_expiring: bool) -> bool {
+    pub(super) fn omit(
+        &mut self,
+        failed: &BTreeSet<String>,
+        is_expiring: bool,
+        now_s: u64,
+    ) -> bool {
         let before = self.ordered();
         let rest = Request {
             domains: &before.domains - failed,
@@ -212,17 +218,18 @@ impl Secrets {
                 .as_ref()
                 .is_some_and(|it| it.request.covers(&rest));
         let is_useful = rest != before && !rest.domains.is_empty() && !is_served;
-        let failures = std::mem::take(&mut self.served_failures);
-        if !is_useful {
-            return false;
+        let served = self.served();
+        let mut is_brief = false;
+        if !served.is_disjoint(failed) {
+            is_brief = now_s < *self.failing_since_s.get_or_insert(now_s) + BRIEF_FAILURE_S;
+        } else if !failed.is_empty() && served.is_disjoint(&self.omitted) {
+            self.failing_since_s = None;
         }
-        if !is_expiring && !self.served().is_disjoint(failed) && failures < BRIEF_FAILURES_MAX {
-            self.served_failures = failures + 1;
-            self.retries = failures;
-            return false;
+        let omits = is_useful && (is_expiring || !is_brief);
+        if omits {
+            self.omitted = &self.request.domains - &rest.domains;
         }
-        self.omitted = &self.request.domains - &rest.domains;
-        true
+        omits
     }
 
     /// Records that the open order, with this key, has ended with a certificate.
@@ -246,7 +253,7 @@ impl Secrets {
         self.order = None;
         self.failures = 0;
         self.rejections = 0;
-        self.served_failures = 0;
+        self.failing_since_s = None;
         // This limits the orders that a wrong clock or a wrong suggestion can cause.
         self.paused_until_s = now_s + (lifetime_s / 4).clamp(1, CHANGE_PAUSE_S / 2);
     }
@@ -261,7 +268,10 @@ impl Secrets {
             _ => doubled_s(self.failures).min(RETRY_MAX_S),
         };
         self.rejections += u32::from(is_rejected && !is_addition);
-        self.long_pause_s = wait_s;
+        self.long_pause_s = match self.is_ahead(self.retry_s, now_s) {
+            true => wait_s.max(self.retry_s - now_s),
+            false => wait_s,
+        };
         self.paused_until_s = now_s + delay_s.max(wait_s);
         self.failures = self.failures.saturating_add(1);
         // An order survives an outage of the CA, but one that can never finish must not block all others.
@@ -332,9 +342,9 @@ mod tests {
         let old = BTreeSet::from(["old".to_owned()]);
         secrets.request.domains = ["new", "old"].map(String::from).into();
         secrets.complete(String::new(), 1, 100);
-        assert!(!secrets.omit(&old, false));
-        assert!(!secrets.omit(&secrets.request.domains.clone(), true));
-        assert!(secrets.omit(&old, true));
+        assert!(!secrets.omit(&old, false, 75));
+        assert!(!secrets.omit(&secrets.request.domains.clone(), true, 75));
+        assert!(secrets.omit(&old, true, 75));
         secrets.complete(String::new(), 75, 100);
         assert_eq!(
             Vec::from_iter(&secrets.issued.as_ref().unwrap().request.domains),
@@ -342,28 +352,46 @@ mod tests {
         );
         assert!(secrets.ordered() == secrets.request);
         assert!(
-            !secrets.omit(&old, false),
+            !secrets.omit(&old, false, 75),
             "the new name has its certificate"
         );
     }
 
-    #[test]
-    fn a_served_name_gives_way_to_a_missing_one_only_after_an_hour_of_failures() {
+    /// Follows a certificate that lacks `missing` and is due for renewal, for `days`. The CA names only the first of
+    /// the `lapsed` names in an order. Returns the number of failed orders, and the time of the next certificate.
+    fn follow(lapsed: &[&str], days: u64) -> (u32, Option<u64>) {
         let mut secrets = Secrets::default();
         secrets.request.domains = ["flaky", "good", "missing"].map(String::from).into();
         secrets.omitted.insert("missing".to_owned());
-        secrets.complete(String::new(), 0, 90 * DAY_S);
-        let start_s = (0..20).fold(0, |now_s, _| secrets.back_off(now_s, 0, true));
-        let flaky = BTreeSet::from(["flaky".to_owned()]);
-        let mut now_s = start_s;
-        for _ in 0..6 {
-            assert!(!secrets.omit(&flaky, false));
-            now_s = secrets.back_off(now_s, 0, true);
+        secrets.complete(String::new(), 0, 4);
+        let mut failures = 0;
+        for now_s in (60..days * DAY_S).step_by(20) {
+            if secrets.is_paused(now_s) {
+                continue;
+            }
+            secrets.choose_names(now_s);
+            let ordered = secrets.ordered().domains;
+            let Some(name) = lapsed.iter().find(|it| ordered.contains(**it)) else {
+                return (failures, Some(now_s));
+            };
+            failures += 1;
+            if !secrets.omit(&[(*name).to_owned()].into(), false, now_s) {
+                secrets.back_off(now_s, 0, true);
+            }
         }
-        assert_eq!((now_s - start_s) / 60, 63);
-        assert!(secrets.omit(&flaky, false));
-        secrets.complete(String::new(), now_s, 90 * DAY_S);
-        assert_eq!(Vec::from_iter(secrets.served()), ["good", "missing"]);
+        (failures, None)
+    }
+
+    #[test]
+    fn a_served_name_gives_way_to_a_missing_one_only_after_an_hour_of_failures() {
+        let (failures, issued_s) = follow(&["flaky"], 1);
+        assert!(
+            (3_600..3 * 3_600).contains(&issued_s.unwrap()),
+            "{issued_s:?}"
+        );
+        assert!(failures < 40, "{failures}");
+        let (failures, issued_s) = follow(&["flaky", "missing"], 6);
+        assert!(issued_s.is_none() && failures < 6 * 40, "{failures}");
     }
 
     #[test]
@@ -375,7 +403,9 @@ mod tests {
             secrets.complete(String::new(), 0, 6 * DAY_S);
             secrets.back_off(DAY_S, 7 * DAY_S, is_rejected);
             assert_eq!(secrets.is_paused(4 * DAY_S), !is_rejected);
-            assert!(!secrets.is_retry_due(8 * DAY_S));
+            secrets.choose_names(2 * DAY_S);
+            secrets.back_off(2 * DAY_S, 0, true);
+            assert!(!secrets.is_retry_due(3 * DAY_S) && !secrets.is_retry_due(8 * DAY_S));
         }
     }
 
