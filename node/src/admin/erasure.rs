@@ -66,8 +66,11 @@ fn obstacles(view: &impl View, backup_to: Option<&str>) -> Result<Vec<String>, F
         let reason = failure.map_or_else(|| advice.to_owned(), |it| it.reason);
         obstacles.push(format!("old backups remain in {location}: {reason}"));
     }
-    for ((location, _), oldest) in replaced::holds(view)?.0 {
-        if age_ms(oldest) >= late_ms && late_location != Some(&location) {
+    let archiver = backup::status(view)?.restorable.map(|it| it.node);
+    for ((location, node), oldest) in replaced::holds(view)?.0 {
+        // yin deletes those itself. Their dates include outages, which do not count toward the deadline.
+        let is_current = backup_to == Some(&location) && (node.is_none() || node == archiver);
+        if age_ms(oldest) >= late_ms && !is_current && late_location != Some(&location) {
             obstacles.push(format!(
                 "old backups in {location} may contain it, and prevent the removal of deleted files: delete those \
                  backups, then run `yin backup forget --to {location}`"

@@ -112,8 +112,8 @@ impl Site {
     /// Only the lapsed name needs an operator, and all views have expired.
     async fn check_status(&self) {
         let node = &self.cluster.nodes[0];
-        // The bucket is swept by the machine's uptime, every two minutes, so it is days behind.
-        let status = wait::within(3 * TIMEOUT, || async {
+        // The bucket is swept by the machine's uptime, every four minutes, so it is days behind.
+        let status = wait::within(5 * TIMEOUT, || async {
             let status = node.query("status").ok()?;
             (status["warnings"].as_array()?.len() == 1).then_some(status)
         });
@@ -161,7 +161,7 @@ impl Site {
 }
 
 #[tokio::test]
-#[ignore = "long: about 12 minutes"]
+#[ignore = "long: about 15 minutes"]
 async fn a_site_runs_for_400_days_without_its_operator() {
     let dir = tempfile::tempdir().unwrap();
     let mut site = Site::start(dir.path()).await;
