@@ -3,7 +3,7 @@
 mod encryption;
 pub(crate) mod job;
 mod limit;
-mod paused;
+mod retries;
 mod sender;
 
 use api_common::http::outgoing::is_public;

@@ -34,8 +34,8 @@ use tokio::time::Instant;
 
 use crate::notify::push::VapidKey;
 use crate::notify::push::limit::Limit;
-use crate::notify::push::paused::{Delivery, Paused};
-use crate::notify::push::sender::{Outcome, Sender};
+use crate::notify::push::retries::{Delivery, Retries, Target};
+use crate::notify::push::sender::{DEADLINE, Outcome, Sender};
 
 /// How long something must stay unread. A user who has the app open reads it earlier.
 const DELAY: Duration = Duration::from_secs(10);
@@ -63,11 +63,13 @@ pub(crate) struct Push {
     next: u64,
     /// By user and tag: the end of the queue at the last push, which covered all entries up to there.
     covered: HashMap<(UserId, String), u64>,
+    /// The same for the pushes that were repeated for one device.
+    resumed: HashMap<Target, u64>,
     limit: Limit<(UserId, Category)>,
     tasks: JoinSet<Outcome>,
     /// What each task sends.
     running: HashMap<task::Id, Delivery>,
-    paused: Paused,
+    retries: Retries,
     gone: Vec<(UserId, String)>,
 }
 
@@ -121,13 +123,14 @@ impl Job for Push {
             }
             self.next = self.next.max(queue.first);
             self.finish_tasks()?;
-            let has_resumed = self.resume(&view)?;
+            let has_resumed = self.resume(&view, queue.next)?;
             let progress = self.start_batch(&view, queue.next)?;
             drop(view);
 
-            // A paused message does not hold the queue, or a new leader would repeat all later ones.
-            let running = self.running.values().filter(|it| it.pauses == 0);
-            let until = running.map(|it| it.number).min().unwrap_or(self.next);
+            // A message that waits out a pause would have a new leader repeat all later ones.
+            let unfinished = self.running.values().chain(self.retries.iter());
+            let recent = unfinished.filter(|it| it.begun.elapsed() <= DEADLINE);
+            let until = recent.map(|it| it.number).min().unwrap_or(self.next);
             if until > queue.first || !self.gone.is_empty() {
                 self.covered.retain(|_, end| *end > self.next);
                 // If the proposal fails, the next message finds out again that they are dead.
@@ -159,10 +162,11 @@ impl Push {
             due: 0,
             next: 0,
             covered: HashMap::new(),
+            resumed: HashMap::new(),
             limit: Limit::new(),
             tasks: JoinSet::new(),
             running: HashMap::new(),
-            paused: Paused::default(),
+            retries: Retries::default(),
             gone: Vec::new(),
         })
     }
@@ -176,7 +180,8 @@ impl Push {
                 .remove(&id)
                 .context("an unknown task has ended")?;
             let (user, endpoint, _) = delivery.target.clone();
-            let failed = |error: &str| {
+            let failed = |error: &anyhow::Error| {
+                let error = format!("{error:#}");
                 let host = endpoint.split('/').nth(2);
                 tracing::info!(%user, host, error, "a push message was not delivered");
                 "failed"
@@ -187,10 +192,10 @@ impl Push {
                     self.gone.push((user, endpoint));
                     "gone"
                 }
-                Outcome::Failed(error) => failed(&format!("{error:#}")),
-                Outcome::Paused(pause) => match self.paused.insert(delivery, pause) {
+                Outcome::Failed(error) => failed(&error),
+                Outcome::Retry(retry) => match self.retries.insert(delivery, &retry) {
                     true => continue,
-                    false => failed("the push service has asked for too many or too long pauses"),
+                    false => failed(&retry.error),
                 },
             };
             counter!("yin_push_messages_total", "result" => result).increment(1);
@@ -198,13 +203,14 @@ impl Push {
         Ok(())
     }
 
-    /// Starts the tasks for messages whose pauses have ended, if they are still wanted. Returns whether any has ended.
-    fn resume(&mut self, view: &SharedView) -> Result<bool> {
+    /// Starts the tasks for the retries that are due and still wanted. Returns whether any was due.
+    fn resume(&mut self, view: &SharedView, end: u64) -> Result<bool> {
+        self.resumed.retain(|_, end| *end > self.next);
         let Some(sender) = &mut self.sender else {
             return Ok(false);
         };
         let space = TASKS_MAX.saturating_sub(self.tasks.len());
-        let due = self.paused.take_due(space.min(BATCH_MAX));
+        let due = self.retries.take_due(space.min(BATCH_MAX));
         for delivery in &due {
             let (user, ref endpoint, _) = delivery.target;
             let mut devices = push::subscriptions(view, user)?.into_iter();
@@ -214,6 +220,7 @@ impl Push {
             {
                 let task = self.tasks.spawn(sender.send(user, &device, &payload));
                 self.running.insert(task.id(), delivery.clone());
+                self.resumed.insert(delivery.target.clone(), end);
             }
         }
         Ok(!due.is_empty())
@@ -258,14 +265,19 @@ impl Push {
                     }
                 }
                 for device in push::subscriptions(view, user)? {
+                    let target = (user, device.endpoint.clone(), tag.clone());
+                    if self.resumed.get(&target).is_some_and(|it| number < *it) {
+                        continue;
+                    }
                     let task = self.tasks.spawn(sender.send(user, &device, &payload));
                     let delivery = Delivery {
-                        target: (user, device.endpoint, tag.clone()),
+                        target,
                         entry,
                         number,
-                        pauses: 0,
+                        begun: Instant::now(),
+                        retries: 0,
                     };
-                    self.paused.remove(&delivery.target);
+                    self.retries.remove(&delivery.target);
                     self.running.insert(task.id(), delivery);
                 }
                 self.covered.insert((user, tag), end);

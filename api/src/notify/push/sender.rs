@@ -17,7 +17,7 @@ use reqwest::header::{AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE};
 use reqwest::{Client, ClientBuilder, RequestBuilder, Response, Url, redirect};
 use ring::hmac;
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, timeout};
 
 use super::encryption::encrypt;
 use crate::notify::push::job::Payload;
@@ -34,11 +34,9 @@ const UNKNOWN_BACKLOG_MAX: usize = 2_000;
 /// Concurrent DNS lookups per pool.
 const LOOKUPS_MAX: usize = 32;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// The delays before the retries, in seconds.
-const RETRY_DELAYS_S: [u64; 3] = [2, 8, 30];
-/// The time for one message, with its retries and waits. A known service that responds within 750 ms can be sent
-/// the largest backlog in this time.
-const DEADLINE: Duration = Duration::from_secs(60);
+/// The time for one attempt, with the wait for its turn. A known service that responds within 750 ms can be sent the
+/// largest backlog in this time.
+pub(super) const DEADLINE: Duration = Duration::from_secs(60);
 /// The pause after a 429 without `Retry-After`, as FCM specifies it.
 const THROTTLED: Duration = Duration::from_secs(60);
 /// How long a push service keeps a message for a device that is offline, in seconds.
@@ -69,13 +67,14 @@ pub(super) enum Outcome {
     /// The subscription is dead.
     Gone,
     Failed(anyhow::Error),
-    Paused(Pause),
+    Retry(Retry),
 }
 
-/// A time in which a device must get no message.
-#[derive(Clone, Copy)]
-pub(super) struct Pause {
-    pub(super) end: Instant,
+/// A failure that may pass.
+pub(super) struct Retry {
+    pub(super) error: anyhow::Error,
+    /// The end of the pause for which the service has asked.
+    pub(super) paused_until: Option<Instant>,
     /// Whether its service is a browser's, or is trusted.
     pub(super) is_known: bool,
 }
@@ -122,7 +121,7 @@ impl Sender {
         }
     }
 
-    /// Returns the task that sends one message.
+    /// Returns the task that makes one attempt.
     pub(super) fn send(
         &mut self,
         user: UserId,
@@ -229,36 +228,29 @@ fn client() -> ClientBuilder {
 }
 
 impl Message {
-    /// Sends it, with retries.
     async fn post(self) -> Result<Outcome> {
-        let deadline = Instant::now() + DEADLINE;
-        let mut delays = RETRY_DELAYS_S.into_iter();
-        loop {
-            if let Some(end) = self.paused_until() {
-                let is_known = self.is_known;
-                return Ok(Outcome::Paused(Pause { end, is_known }));
-            }
-            let attempt = timeout_at(deadline, self.attempt()).await;
-            let Some(response) = attempt.context("the push service is too slow")?? else {
-                continue;
-            };
-            let error = match response {
-                Ok(response) => match self.evaluate(&response) {
-                    200..300 => return Ok(Outcome::Sent),
-                    404 | 410 => return Ok(Outcome::Gone),
-                    status @ (406 | 429 | 500..) => {
-                        anyhow!("the push service failed with status {status}")
-                    }
-                    status => bail!("the push service rejected it with status {status}"),
-                },
-                // The path of an endpoint is a secret.
-                Err(error) => error.without_url().into(),
-            };
-            sleep(Duration::from_secs(delays.next().ok_or(error)?)).await;
-        }
+        let attempt = timeout(DEADLINE, self.attempt()).await;
+        let error = match attempt.context("the push service is too slow")?? {
+            None => anyhow!("the push service has asked for a pause"),
+            Some(Ok(response)) => match self.evaluate(&response) {
+                200..300 => return Ok(Outcome::Sent),
+                404 | 410 => return Ok(Outcome::Gone),
+                status @ (406 | 429 | 500..) => {
+                    anyhow!("the push service failed with status {status}")
+                }
+                status => bail!("the push service rejected it with status {status}"),
+            },
+            // The path of an endpoint is a secret.
+            Some(Err(error)) => error.without_url().into(),
+        };
+        Ok(Outcome::Retry(Retry {
+            error,
+            paused_until: self.paused_until(),
+            is_known: self.is_known,
+        }))
     }
 
-    /// Returns `None` if a pause has begun while the message waited for its turn.
+    /// Returns `None` during a pause.
     async fn attempt(&self) -> Result<Option<reqwest::Result<Response>>> {
         let mut permits = Vec::new();
         for limit in &self.limits {

@@ -83,22 +83,61 @@ async fn slow_a_throttled_push_is_repeated_after_the_pause() {
 }
 
 #[tokio::test]
+async fn slow_a_push_that_is_answered_before_its_retry_is_not_sent() {
+    // The retries would be 2 and 10 s after the first attempt.
+    let failure = response(503, "", "");
+    let (origin, requests) = recorder(failure.clone(), failure);
+    let (cluster, [anna, ben]) = push(&origin, "/device").await;
+    until("the retry", || requests.lock().len() > 1).await;
+    answer_and_expect_another(&cluster, [anna, ben], &requests, 2).await;
+}
+
+#[tokio::test]
 async fn slow_a_push_that_is_answered_during_a_pause_is_not_sent() {
     let (origin, requests) = recorder(
         response(429, "retry-after: 8\r\n", ""),
         response(201, "", ""),
     );
-    let (cluster, [anna, ben]) = push(&origin, "/device").await;
+    let (cluster, users) = push(&origin, "/device").await;
     until("the attempt", || !requests.lock().is_empty()).await;
+    answer_and_expect_another(&cluster, users, &requests, 1).await;
+}
+
+/// Checks that the push after the first `count` is for another conversation.
+async fn answer_and_expect_another(
+    cluster: &Cluster,
+    [anna, ben]: [Login; 2],
+    requests: &Requests,
+    count: usize,
+) {
     let client = cluster.nodes[0].client();
     send_message(&client, &anna, &ben, "seen").await;
-    // Its push is due after the pause.
+    // Its push is due after the retry would be.
     let cem = client.register("cem").await;
     client.follow(&anna, cem.id, true).await;
     send_message(&client, &cem, &anna, "hello").await;
-    until("the next push", || requests.lock().len() > 1).await;
+    until("the next push", || requests.lock().len() > count).await;
     let requests = requests.lock();
-    assert_ne!(requests[1].header("topic"), requests[0].header("topic"));
+    assert_ne!(requests[count].header("topic"), requests[0].header("topic"));
+}
+
+#[tokio::test]
+async fn slow_a_push_after_a_pause_covers_the_messages_since() {
+    let (origin, requests) = recorder(
+        response(429, "retry-after: 6\r\n", ""),
+        response(201, "", ""),
+    );
+    let (cluster, [anna, ben]) = push(&origin, "/device").await;
+    let client = cluster.nodes[0].client();
+    let cem = client.register("cem").await;
+    client.follow(&anna, cem.id, true).await;
+    until("the attempt", || !requests.lock().is_empty()).await;
+    send_message(&client, &ben, &anna, "hello again").await;
+    until("the retry", || requests.lock().len() > 1).await;
+    send_message(&client, &cem, &anna, "hello").await;
+    until("the next push", || requests.lock().len() > 2).await;
+    let requests = requests.lock();
+    assert_ne!(requests[2].header("topic"), requests[0].header("topic"));
 }
 
 async fn traced(origin: &str) -> Cluster {
