@@ -14,7 +14,7 @@ endif
 ENV := source deploy/env.sh
 # The release build links RocksDB statically and uses jemalloc. `yin --version` prints its commit.
 RELEASE_ENV := export YIN_ROCKSDB=static YIN_COMMIT=$${YIN_COMMIT:-$$(git --git-dir=.git rev-parse HEAD 2>/dev/null)}; $(ENV)
-RELEASE = cargo build --release --locked --features node/jemalloc
+RELEASE = cargo build --release --locked --features yin/jemalloc
 # rustc's allocator is jemalloc. With this setting it asks Linux for huge pages, which saves about 6 % of
 # its time on systems that only give them on request (`madvise`).
 HUGE_PAGES := MALLOC_CONF=thp:always,metadata_thp:always
@@ -68,7 +68,7 @@ help:
 
 # Only the programs of the demo. Their libraries have the features that the tests need
 # (deploy/demo/Cargo.toml).
-DEMO_PARTS = -p node -p demo --bins
+DEMO_PARTS = -p yin -p demo --bins
 demo: demo-deps rocksdb
 	@$(ENV); if [ ! -x $(DEMO) ]; then echo "building yin; the first build takes about 11 minutes on two cores"; fi; \
 		$(HUGE_PAGES) cargo build --locked $(DEMO_PARTS)
@@ -88,7 +88,7 @@ bench:
 
 # The benchmarks measure the release build, since operators run that.
 release-tools: release-rocksdb
-	@$(RELEASE_ENV); $(RELEASE),micro/jemalloc -p node -p bench -p micro --bin yin --bin bench --bin fill
+	@$(RELEASE_ENV); $(RELEASE),micro/jemalloc -p yin -p bench -p micro --bin yin --bin bench --bin fill
 
 compare: release-rocksdb
 	@tests/ratchet/compare.sh $(BEFORE)
@@ -97,7 +97,7 @@ install:
 	@deploy/install.sh
 
 release: release-rocksdb
-	@$(RELEASE_ENV); $(RELEASE) -p node --bin yin; deploy/smoke-test.sh "$$CARGO_TARGET_DIR/release/yin"; \
+	@$(RELEASE_ENV); $(RELEASE) -p yin --bin yin; deploy/smoke-test.sh "$$CARGO_TARGET_DIR/release/yin"; \
 		ls -l "$$CARGO_TARGET_DIR/release/yin"
 
 # `--test tidy` gives the libraries the features that the tests need. Otherwise cargo would compile tokio and
@@ -120,7 +120,7 @@ test: test-deps rocksdb
 # The load is low, because outages on a starved machine are inconclusive. At a rate of 50, `outbox` gets too few operations.
 BUDGET_RUN := RATE=80 SEED=$${YIN_SEED:-1} FLAGS=--enforce-budgets
 test-long: long-deps docs release
-	@$(RELEASE_ENV); YIN_LONG=1 YIN_RELEASE="$$CARGO_TARGET_DIR/release/yin" YIN_FEATURES=node/jemalloc \
+	@$(RELEASE_ENV); YIN_LONG=1 YIN_RELEASE="$$CARGO_TARGET_DIR/release/yin" YIN_FEATURES=yin/jemalloc \
 		YIN_WHISPER="$$(tests/scripts/whisper.sh)" \
 		TEST_TIMEOUT=$${TEST_TIMEOUT:-28800} tests/scripts/test.sh
 	@tests/scripts/ffmpeg-versions.sh

@@ -21,7 +21,7 @@ RUN --mount=type=cache,target=/cache \
     deploy/rocksdb.sh static \
     && export YIN_ROCKSDB=static \
     && source deploy/env.sh \
-    && cargo build --locked --release -p node --features jemalloc --bin yin \
+    && cargo build --locked --release -p yin --features jemalloc --bin yin \
     && deploy/smoke-test.sh "$CARGO_TARGET_DIR/release/yin" \
     && install -m 0755 "$CARGO_TARGET_DIR/release/yin" /usr/local/bin/yin \
     && mkdir -p /usr/share/doc/yin \

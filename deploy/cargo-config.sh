@@ -10,6 +10,9 @@ cat >"$YIN_ROOT/.cargo/local.toml" <<TOML
 [build]
 target-dir = "$CARGO_TARGET_DIR"
 
+# That library contains LZ4, so this table replaces the build script that would compile it.
+[target.$(rustc --print host-tuple).lz4]
+
 [env]
 ROCKSDB_LIB_DIR = "$ROCKSDB_LIB_DIR"
 TOML

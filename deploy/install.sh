@@ -64,7 +64,7 @@ build() {
     log_step "building yin; the first build takes about 11 minutes on two fast cores with 4 GB of memory"
     # See HUGE_PAGES in the Makefile. Huge pages cost memory.
     if ((mib > 2 * BUILD_MIB_MIN)); then local -x MALLOC_CONF=thp:always,metadata_thp:always; fi
-    cargo build --locked --profile local --jobs "${CARGO_BUILD_JOBS:-$jobs}" --features jemalloc -p node --bin yin
+    cargo build --locked --profile local --jobs "${CARGO_BUILD_JOBS:-$jobs}" --features jemalloc -p yin --bin yin
     binary=$CARGO_TARGET_DIR/local/yin
 }
 

@@ -34,9 +34,9 @@ print_crate() {
 
 files=$(mktemp)
 trap 'rm -f "$files"' EXIT
-crates=$(cargo tree --locked -p node --features jemalloc --edges normal,no-proc-macro --prefix none --no-dedupe \
+crates=$(cargo tree --locked -p yin --features jemalloc --edges normal,no-proc-macro --prefix none --no-dedupe \
     --format '{p}|{l}' | sort --unique)
-folders=$(cargo metadata --locked --features node/jemalloc --format-version 1 |
+folders=$(cargo metadata --locked --features yin/jemalloc --format-version 1 |
     grep -o '"manifest_path":"[^"]*' | sed 's|.*":"||; s|/Cargo.toml$||')
 
 echo "yin contains the following third-party code, and Rust's standard library (MIT OR Apache-2.0)."
@@ -51,10 +51,6 @@ while IFS='|' read -r package licence; do
     }
     print_crate "$folder" "$licence"
 done <<<"$crates"
-
-# deploy/rocksdb.sh links this one, not cargo.
-printf '\n=== LZ4 (BSD-2-Clause)\n'
-print_text liblz4/lib/LICENSE "$(grep '/lz4-sys-[0-9]' <<<"$folders")/liblz4/lib/LICENSE"
 
 printf '\n=== OpenCC (Apache-2.0)\n'
 grep '^#' storage/index/src/search/variants.txt

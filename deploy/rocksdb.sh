@@ -130,7 +130,8 @@ compile_static() {
     log_step "$version is in $static, compiled in $((SECONDS - began)) s"
 }
 
-# Adds LZ4 to the archive, unless it is there. The published library has its own, so cargo does not compile it.
+# Adds LZ4 to the archive, unless it is there. The published library has its own, so cargo compiles none for
+# either (cargo-config.sh).
 add_lz4() {
     local sources name
     [[ $(ar t "$static/librocksdb.a") != *lz4hc.o* ]] || return 0

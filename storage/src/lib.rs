@@ -3,7 +3,7 @@
 //!
 //! It has three parts, each a trait with a real and an in-memory implementation: [`log`] (never loses an
 //! acknowledged entry), [`state`] (one atomic commit per applied batch) and [`blob`] (an S3-compatible bucket).
-//! [`metadata`] is the trait for one small file, which the crate `node` implements. [`breaker`] is a circuit
+//! [`metadata`] is the trait for one small file, which the crate `yin` implements. [`breaker`] is a circuit
 //! breaker for slow services.
 pub mod blob;
 pub mod breaker;

@@ -9,7 +9,7 @@
 #   YIN_LONG=1       also runs the ignored tests (use `make test-long`, which provides their prerequisites)
 #   YIN_SEED         overrides the seed (seed.sh)
 #   YIN_CHROMIUM     the path of Chromium or Chrome (chromium.sh)
-#   YIN_FEATURES     cargo features, for example node/jemalloc
+#   YIN_FEATURES     cargo features, for example yin/jemalloc
 #   TEST_TIMEOUT     seconds for all tests, not counting the build; default 3600
 #
 # Fails if a test fails, if a test binary crashes or does not build, or on timeout. The output, with the time of each
@@ -53,7 +53,7 @@ build_programs() {
     cargo build "${cargo_flags[@]}" --bins --test tidy
 
     # `make demo` and the tests must share their compiled libraries.
-    rebuilt=$(cargo build --locked -p node -p demo --bins "${features[@]}" --message-format=json | sed -n \
+    rebuilt=$(cargo build --locked -p yin -p demo --bins "${features[@]}" --message-format=json | sed -n \
         '/"fresh":false/s/.*"reason":"compiler-artifact","package_id":"registry[^#]*#\([^"]*\)".*/\1/p')
     if [ -n "$rebuilt" ]; then
         echo "test: \`make demo\` recompiles these libraries, because the tests enable other features:" >&2

@@ -75,7 +75,7 @@ pub(crate) const LAYERS: [(&str, &str, &[&str]); 29] = [
         ],
     ),
     (
-        "node",
+        "yin",
         "node",
         &[
             "api",
@@ -208,7 +208,7 @@ pub(crate) const LIBRARY_USERS: [(&str, &[&str]); 17] = [
     ("chitchat", &["gossip"]),
     (
         "clap",
-        &["bench", "demo", "jepsen", "micro", "node", "ratchet", "sim"],
+        &["bench", "demo", "jepsen", "micro", "ratchet", "sim", "yin"],
     ),
     ("governor", &["api-common"]),
     ("mysql_async", &["bench"]),
@@ -216,7 +216,7 @@ pub(crate) const LIBRARY_USERS: [(&str, &[&str]); 17] = [
     ("openraft", &["raft"]),
     ("quinn", &["transport"]),
     ("rust_h264", &["media"]),
-    ("rcgen", &["api", "bench", "node", "tests", "transport"]),
+    ("rcgen", &["api", "bench", "tests", "transport", "yin"]),
     ("redis", &["bench"]),
     ("rocksdb", &["storage"]),
     ("rsa", &["activitypub"]),

@@ -2,7 +2,7 @@
 //!
 //! Commands read the few settings in [`APPLIED`]. All replicas must agree on them, so they are
 //! validated here, when a change is applied. The other settings only control node behaviour. Their
-//! table is in the `node` package, and the proposing node validates them. A new setting of that
+//! table is in the `yin` package, and the proposing node validates them. A new setting of that
 //! kind needs no feature level, because an older build simply stores it.
 //!
 //! A value can be limited to one node, as a canary. It is stored under the name `NAME@NODE`.
