@@ -31,6 +31,8 @@ pub struct NodeReport {
     pub is_disk_stalled: bool,
     /// This node is configured never to vote.
     pub is_voteless: bool,
+    /// This node is configured to vote in addition to the usual three, while it runs.
+    pub is_extra_voter: bool,
     /// Whether it stores no videos, because its bucket may not be the site's.
     pub lacks_bucket: bool,
     /// A digest of the keys of the corrupt files that it knows; 0 if there are none.
@@ -69,7 +71,7 @@ pub(crate) fn slowdown(nodes: usize) -> u32 {
 /// because nodes of other releases read them, too.
 impl NodeReport {
     /// Returns the keys and values for gossip. Texts longer than [`TEXT_BYTES_MAX`] are cut.
-    pub(crate) fn keys(&self) -> [(&'static str, String); 16] {
+    pub(crate) fn keys(&self) -> [(&'static str, String); 17] {
         [
             ("http_url", cut(&self.http_url)),
             ("http_url_source", cut(&self.http_url_source)),
@@ -82,6 +84,7 @@ impl NodeReport {
             ("disk_free_bytes", self.disk_free_bytes.to_string()),
             ("is_disk_stalled", self.is_disk_stalled.to_string()),
             ("is_voteless", self.is_voteless.to_string()),
+            ("is_extra_voter", self.is_extra_voter.to_string()),
             ("lacks_bucket", self.lacks_bucket.to_string()),
             ("corrupt_files", self.corrupt_files.to_string()),
             ("transcoding_problem", cut(&self.transcoding_problem)),
@@ -108,6 +111,7 @@ impl NodeReport {
             disk_free_bytes: number(get("disk_free_bytes")),
             is_disk_stalled: get("is_disk_stalled") == Some("true"),
             is_voteless: get("is_voteless") == Some("true"),
+            is_extra_voter: get("is_extra_voter") == Some("true"),
             lacks_bucket: get("lacks_bucket") == Some("true"),
             corrupt_files: number(get("corrupt_files")),
             transcoding_problem: text("transcoding_problem"),
@@ -201,6 +205,7 @@ mod tests {
             is_disk_stalled: true,
             disk_free_bytes: 1 << 40,
             is_voteless: true,
+            is_extra_voter: true,
             lacks_bucket: true,
             corrupt_files: 9,
             transcoding_problem: "no ffmpeg".into(),

@@ -121,6 +121,7 @@ fn member(members: &MemberList, peer: u64) -> &MemberView {
 fn report(applied: u64) -> NodeReport {
     NodeReport {
         is_voteless: false,
+        is_extra_voter: false,
         lacks_bucket: false,
         corrupt_files: 0,
         transcoding_problem: String::new(),

@@ -143,7 +143,7 @@ impl Repair {
         let small_files = check_small_files(&repair.directory, best).err();
         repair
             .findings
-            .extend(small_files.map(|error| error.to_string()));
+            .extend(small_files.map(|error| format!("{error:#}")));
         if repair.findings.is_empty() && !repair.is_complete() {
             repair
                 .findings

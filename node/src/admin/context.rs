@@ -135,7 +135,7 @@ pub(crate) async fn write(replica: &Replica, operation: Operation) -> anyhow::Re
 
 pub(crate) fn failure(status: StatusCode, error: impl std::fmt::Display) -> Response {
     let shape = ErrorResponse {
-        error: yin_data::permissions::with_user_id(error.to_string()),
+        error: yin_data::permissions::with_user_id(format!("{error:#}")),
     };
     (status, Json(shape)).into_response()
 }

@@ -14,6 +14,7 @@ pub(crate) mod community;
 pub(crate) mod config_changes;
 pub(crate) mod context;
 pub(crate) mod deletion;
+mod down_nodes;
 pub(crate) mod drain;
 pub(crate) mod erasure;
 pub(crate) mod gauges;

@@ -18,7 +18,9 @@ use yin_data::disk_space;
 
 use crate::admin::context::{AdminContext, AdminState, ReadyNode};
 use crate::admin::protocol::{MemberInfo, StatusResponse};
-use crate::admin::{availability, blobs, clocks, community, erasure, memory, roles, views};
+use crate::admin::{
+    availability, blobs, clocks, community, down_nodes, erasure, memory, roles, views,
+};
 use crate::membership::feature_level;
 use crate::membership::observer::{STUCK_AFTER, role_name};
 
@@ -258,20 +260,7 @@ fn warnings_of_cluster(status: &StatusResponse, members: &MemberList) -> Vec<Str
         ),
         0.. => {}
     }
-    for member in members.values().filter(|member| !member.is_alive) {
-        let peer = member.peer;
-        let is_voter = status.voters.contains(&peer.0);
-        let replace = match pod_of(&member.report.cluster_name).filter(|_| is_voter) {
-            Some((pod, namespace)) => format!(
-                "run `kubectl -n {namespace} delete pvc data-{pod} --wait=false` and \
-                 `kubectl -n {namespace} delete pod {pod} --force`"
-            ),
-            None => format!("add a node and run `yin retire {peer}`"),
-        };
-        warnings.push(format!(
-            "node {peer} is down: restart it or, if it is permanently lost, {replace}"
-        ));
-    }
+    warnings.extend(down_nodes::warnings(status, members));
     warnings.extend(warnings_of_links(members));
     warnings
 }
@@ -317,15 +306,6 @@ fn warnings_of_links(members: &MemberList) -> Vec<String> {
         )
     });
     warnings.collect()
-}
-
-/// Returns the pod and the namespace in a name as `deploy/chart` gives it, such as `yin-2.yin-nodes.video.svc:7001`.
-fn pod_of(name: &str) -> Option<(&str, &str)> {
-    let (host, _port) = name.rsplit_once(':')?;
-    match host.split('.').collect::<Vec<_>>()[..] {
-        [pod, service, namespace, "svc"] if service.ends_with("-nodes") => Some((pod, namespace)),
-        _ => None,
-    }
 }
 
 /// Returns the warnings about this node. The operator page shows those of all nodes.
@@ -404,7 +384,7 @@ async fn warning_of_seal_key(admin: &AdminContext) -> anyhow::Result<Option<Stri
     let advice = repair_advice(admin.directory.path());
     Ok(checked
         .err()
-        .map(|error| format!("{error}: stop the node, and {advice}")))
+        .map(|error| format!("{error:#}: stop the node, and {advice}")))
 }
 
 /// Warns about corrupt data that was set aside. It uses disk space until an operator deletes it.
@@ -472,14 +452,5 @@ mod tests {
         let warnings = warnings_of_links(&members.into());
         assert_eq!(warnings.len(), 1, "{warnings:?}");
         assert!(warnings[0].contains("node 1 and node 2 is broken, so node 5 relays"));
-    }
-
-    #[test]
-    fn only_names_of_the_chart_have_a_pod() {
-        let pod = pod_of("yin-2.yin-nodes.video.svc:7001");
-        assert_eq!(pod, Some(("yin-2", "video")));
-        for name in ["", "third.test:7001", "a.other.video.svc:7001"] {
-            assert_eq!(pod_of(name), None, "{name}");
-        }
     }
 }

@@ -154,7 +154,8 @@ where
     let bytes = http_body_util::Limited::new(response.into_body(), RESPONSE_BYTES_MAX)
         .collect()
         .await
-        .map_err(|error| anyhow::anyhow!("reading the node's response: {error}"))?
+        .map_err(anyhow::Error::from_boxed)
+        .context("reading the node's response")?
         .to_bytes();
     drop(sender);
     driver.await.context("closing the admin connection")??;

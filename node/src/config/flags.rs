@@ -55,6 +55,10 @@ pub(crate) struct ServeArgs {
     /// Whether this node may become a voter. Use `false` for autoscaled nodes.
     #[arg(long, env = "YIN_MAY_VOTE", num_args = 0..=1, default_missing_value = "true")]
     pub(crate) may_vote: Option<bool>,
+    /// Marks the fourth or fifth voter of a cluster that scales between three and five. Two such nodes raise the default
+    /// of `cluster.voters` to 5, and give up their votes when both stop.
+    #[arg(long, env = "YIN_EXTRA_VOTER", num_args = 0..=1, default_missing_value = "true")]
+    pub(crate) extra_voter: Option<bool>,
     /// The node's zone, such as a data centre. Default: the zone with which it joined.
     #[arg(long, env = "YIN_ZONE")]
     pub(crate) zone: Option<String>,

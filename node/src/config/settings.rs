@@ -94,6 +94,8 @@ pub(crate) struct ClusterConfig {
     pub(crate) gossip_interval_ms: Option<u64>,
     /// `false` for an autoscaled node. It serves clients, but its loss does not affect the quorum.
     pub(crate) may_vote: bool,
+    /// See [`crate::membership::extra_voters`].
+    pub(crate) extra_voter: bool,
     /// A learner replaces a voter that has been unreachable for this many seconds.
     pub(crate) replace_after_s: u64,
 }
@@ -148,6 +150,7 @@ impl Default for ClusterConfig {
             token_file: None,
             gossip_interval_ms: None,
             may_vote: true,
+            extra_voter: false,
             replace_after_s: 600,
         }
     }
@@ -277,6 +280,7 @@ impl Config {
         set(&mut self.cluster.zone, flags.zone.as_ref());
         set(&mut self.cluster.profile, flags.profile.as_ref());
         set(&mut self.cluster.may_vote, flags.may_vote.as_ref());
+        set(&mut self.cluster.extra_voter, flags.extra_voter.as_ref());
         set(&mut self.s3.bucket, flags.s3_bucket.as_ref());
         set(&mut self.s3.region, flags.s3_region.as_ref());
         set(&mut self.s3.path_style, flags.s3_path_style.as_ref());

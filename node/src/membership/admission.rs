@@ -103,7 +103,7 @@ pub(crate) struct ClusterAdmission {
 }
 
 pub(crate) fn reject(error: impl std::fmt::Display) -> HandlerError {
-    HandlerError(error.to_string())
+    HandlerError(format!("{error:#}"))
 }
 
 /// Rejects a node whose build cannot read this cluster's log.

@@ -3,6 +3,7 @@ pub(crate) mod address;
 pub(crate) mod admission;
 pub(crate) mod bootstrap;
 pub(crate) mod certificates;
+pub(crate) mod extra_voters;
 pub(crate) mod feature_level;
 pub(crate) mod init;
 pub(crate) mod jobs;

@@ -7,6 +7,7 @@ use anyhow::Result;
 use api::operator::NodeRole;
 use gossip::Gossip;
 use gossip::members::MemberList;
+use model::cluster::setting;
 use model::id::NodeId;
 use parking_lot::Mutex;
 use raft::interface::{Consistency, Role};
@@ -17,6 +18,7 @@ use tokio::sync::watch;
 use yin_data::directory::StoredIdentity;
 
 use crate::config::settings::Config;
+use crate::membership::extra_voters;
 
 const READ_TIMEOUT: Duration = Duration::from_secs(1);
 /// A node must be continuously alive for this long before it replaces a voter of another zone. A shorter
@@ -181,11 +183,10 @@ impl Observer {
                 .collect(),
             round_trips: round_trips(&members),
         };
-        Ok(Standing::new(
-            self.replica.status(),
-            &reading.view,
-            liveness,
-        )?)
+        let mut standing = Standing::new(self.replica.status(), &reading.view, liveness)?;
+        let is_number_set = setting::is_set(&reading.view, "cluster.voters")?;
+        extra_voters::apply(&mut standing, &members, is_number_set);
+        Ok(standing)
     }
 }
 

@@ -34,6 +34,7 @@ pub(crate) struct GossipReporter {
     pub(crate) cluster_name: String,
     pub(crate) zone: String,
     pub(crate) is_voteless: bool,
+    pub(crate) is_extra_voter: bool,
     /// See [`NodeReport::transcoding_problem`].
     pub(crate) transcoding_problem: String,
     pub(crate) draining: watch::Receiver<bool>,
@@ -77,6 +78,7 @@ impl GossipReporter {
             disk_free_bytes: disk_space::check(&self.reserve).free_bytes >> 20 << 20,
             is_disk_stalled: self.replica.disk().stall().is_some(),
             is_voteless: self.is_voteless,
+            is_extra_voter: self.is_extra_voter,
             lacks_bucket: self.integrity.lacks_bucket(),
             corrupt_files: self.integrity.digest_of_corrupt(),
             transcoding_problem: self.transcoding_problem.clone(),

@@ -5,6 +5,7 @@ use anyhow::Result;
 use model::engine::level;
 use model::error::Fault;
 use storage::log::{LogOpenError, salvage};
+use storage::metadata::MetadataStore;
 use storage::state::StateOpenError;
 use yin_data::bucket::MonitoredBucket;
 use yin_data::directory::{DataDirectory, REJOIN, StoredIdentity};
@@ -74,9 +75,11 @@ pub(crate) async fn node(
         let advice = identity.corruption_advice(directory.path(), REJOIN);
         match opened.map_err(|error| with_advice(error, &advice))? {
             OpenResult::Ready(stores) => {
+                // First without advice, because the file may only be unreadable.
+                MetadataStore::load(&**directory)?;
                 let checked = raft::rebootstrap::check_metadata(&**directory);
                 checked.map_err(|Fault(reason)| {
-                    anyhow::anyhow!("{reason}. If starts.json is readable, {advice}")
+                    anyhow::anyhow!("starts.json is corrupt ({reason}): {advice}")
                 })?;
                 return Ok((bucket, identity, stores));
             }
@@ -88,15 +91,54 @@ pub(crate) async fn node(
     }
 }
 
-/// Adds `advice` to an error that may mean a loss of data.
+/// Adds `advice` to an error that means damaged data. A repair cannot fix other causes, such as a missing permission.
 fn with_advice(error: anyhow::Error, advice: &str) -> anyhow::Error {
+    let causes = format!("{error:#}");
     match (error.downcast_ref(), error.downcast_ref()) {
         (Some(LogOpenError::Missing { .. }), _) | (_, Some(StateOpenError::Missing { .. })) => {
-            anyhow::anyhow!("{error}. Mount or restore it, or {advice}")
+            anyhow::anyhow!("{causes}. Mount or restore it, or {advice}")
         }
-        (Some(_), _) | (_, Some(_)) => {
-            anyhow::anyhow!("{error}. If that cannot be fixed, {advice}")
+        // RocksDB reports the system's error only as text.
+        _ if causes.contains("Input/output error") => {
+            anyhow::anyhow!("{causes}. Check `sudo dmesg`. If the disk has lost data, {advice}")
         }
-        (None, None) => error,
+        _ => error,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+
+    use super::*;
+
+    fn advised(error: impl Into<anyhow::Error>) -> String {
+        format!(
+            "{:#}",
+            with_advice(error.into().context("opening"), "repair it")
+        )
+    }
+
+    #[test]
+    fn only_damaged_data_gets_advice_and_no_cause_is_dropped() {
+        let no_lz4 = StateOpenError::from(Fault("LZ4 is not linked".into()));
+        assert_eq!(advised(no_lz4), "opening: LZ4 is not linked");
+        let denied = advised(LogOpenError::from(io::Error::from_raw_os_error(
+            libc::EACCES,
+        )));
+        assert!(
+            denied.contains("Permission denied") && !denied.contains("repair"),
+            "{denied}"
+        );
+        let unreadable = advised(LogOpenError::from(io::Error::from_raw_os_error(libc::EIO)));
+        assert!(
+            unreadable.contains("os error 5") && unreadable.ends_with("repair it"),
+            "{unreadable}"
+        );
+        let missing = advised(StateOpenError::Missing { dir: "data".into() });
+        assert!(
+            missing.contains("data is missing") && missing.ends_with("repair it"),
+            "{missing}"
+        );
     }
 }

@@ -1,7 +1,8 @@
 //! The membership plan: a pure function from the cluster's state to the next step.
 //!
 //! Only the leader acts on it. An unreachable voter is demoted only if a live learner replaces it, or if it is
-//! definitely gone: an operator retired it, or another node has its address or name.
+//! definitely gone: an operator retired it, or another node has its address or name. Voters that should not vote
+//! need no replacement if three others remain.
 //! [`crate::members::zone_spread`] distributes the voters across zones.
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -23,7 +24,7 @@ pub struct MemberLiveness {
     pub silent: BTreeSet<NodeId>,
     /// Members that have been unreachable for long enough to be replaced.
     pub lost: BTreeSet<NodeId>,
-    /// Nodes that are configured never to vote.
+    /// Nodes whose configuration forbids them to vote now.
     pub voteless: BTreeSet<NodeId>,
     /// Nodes that have been up for several minutes. Only these may replace a voter in another zone.
     pub steady: BTreeSet<NodeId>,
@@ -63,7 +64,7 @@ pub struct Standing {
     pub silent: BTreeSet<NodeId>,
     /// Nodes that have been unreachable for long enough to be replaced.
     pub lost: BTreeSet<NodeId>,
-    /// Nodes that are configured never to vote.
+    /// Nodes whose configuration forbids them to vote now.
     pub voteless: BTreeSet<NodeId>,
     /// Nodes that have been up for several minutes. Only these may replace a voter in another zone.
     pub steady: BTreeSet<NodeId>,
@@ -101,6 +102,7 @@ pub fn next(standing: &Standing) -> Option<Step> {
     standing
         .retire()
         .or_else(|| standing.replace())
+        .or_else(|| standing.shrink())
         .or_else(|| standing.forget())
         .or_else(|| standing.improve())
 }
@@ -256,6 +258,15 @@ impl Standing {
         None
     }
 
+    /// Demotes the voters that should not vote, if that leaves three. It is done in one step, because those may be
+    /// about to stop.
+    fn shrink(&self) -> Option<Step> {
+        let rest: BTreeSet<NodeId> = self.voters.difference(&self.voteless).copied().collect();
+        let is_due = rest.len() == 3 && rest.len() < self.voters.len();
+        (is_due && self.can_decide(&self.voters) && self.can_decide(&rest))
+            .then(|| self.change_to(rest))
+    }
+
     /// Removes a learner that is gone. If it comes back, it becomes a member again.
     fn forget(&self) -> Option<Step> {
         let is_gone = |node: &&NodeId| {
@@ -335,6 +346,22 @@ mod tests {
         let mut after = standing(&[1, 2], &[3, 4]);
         after.retired = ids(&[3]);
         assert_eq!(next(&after), Some(Step::Remove(NodeId(3))));
+    }
+
+    #[test]
+    fn two_of_five_voters_that_should_not_vote_leave_together() {
+        let mut five = standing(&[1, 2, 3, 4, 5], &[]);
+        five.voters_wanted = 5;
+        five.voteless = ids(&[2]);
+        assert_eq!(next(&five), None, "a restart changes nothing");
+        five.voteless = ids(&[2, 3]);
+        assert_eq!(voters(next(&five)), Some(ids(&[1, 4, 5])));
+        five.alive = ids(&[1, 2, 3, 4]);
+        assert_eq!(voters(next(&five)), Some(ids(&[1, 4, 5])));
+        five.alive = ids(&[1, 2, 3]);
+        assert_eq!(next(&five), None, "the others have no majority");
+        five.alive = ids(&[1, 4]);
+        assert_eq!(next(&five), None, "the five have no majority");
     }
 
     #[test]

@@ -16,6 +16,7 @@ mod abuse {
 mod cluster {
     pub(crate) mod clocks;
     pub(crate) mod credentials;
+    mod extra_voters;
     pub(crate) mod failover;
     pub(crate) mod growth;
     pub(crate) mod preconditions;

@@ -322,6 +322,7 @@ impl RunningNode {
             cluster_name: config.cluster.own_name(),
             zone: config.cluster.zone_or(&self.identity.zone),
             is_voteless: !config.cluster.may_vote,
+            is_extra_voter: config.cluster.may_vote && config.cluster.extra_voter,
             transcoding_problem: http_api::transcoding_problem(config, &self.cover_worker),
             draining: self.draining.subscribe(),
         }

@@ -98,7 +98,7 @@ pub(crate) const VOTERS: SettingSpec = SettingSpec {
     kind: SettingKind::Choice(&[1, 3, 5]),
     unit: "",
     default: Some("3"),
-    purpose: "The number of voters, if enough nodes are available.",
+    purpose: "The number of voters, if enough nodes are available. Nodes with `cluster.extra_voter` raise the default to 5.",
 };
 pub(crate) const TOKEN_LIFETIME_DAYS: SettingSpec = SettingSpec {
     name: "token.lifetime_days",

@@ -185,6 +185,11 @@ async fn slow_a_node_with_an_empty_disk_takes_the_vote_of_the_one_with_its_name(
     status_when(&cluster.nodes[2], "the new node to vote", votes).await;
     let is_gone = |it: &Value| it["learners"] == json!([]);
     status_when(&cluster.nodes[0], "the old one to be gone", is_gone).await;
+    let status = cluster.nodes[0].query("status").expect("a status");
+    assert!(
+        !status["warnings"].to_string().contains("is down"),
+        "{status}"
+    );
     // So the next disk can be lost.
     cluster.kill(1);
     let ben = cluster.nodes[2].client().register("ben").await;
