@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help demo stop node-kill node-start bench release-tools compare install release build check-web check test \
+.PHONY: help demo stop node-kill node-start bench release-tools compare install release deb build check-web check test \
 	test-long test-debian explore stores clients sim model-runs chaos chaos-profiles chaos-selftest \
 	mutants lint fmt docs book reference check-deps check-sources check-deploy rocksdb release-rocksdb deps \
 	packages check-packages demo-deps test-deps long-deps clean-data animation
@@ -46,6 +46,7 @@ Try yin
   make stop        stops the demo
   make clean-data  stops the demo and deletes ./data
   make install     installs an optimized `yin` and its unit (PREFIX=/usr/local)
+  make deb         builds a Debian package
 
 Develop
   make deps        installs missing packages and RocksDB, for plain cargo
@@ -100,6 +101,9 @@ release: release-rocksdb
 	@$(RELEASE_ENV); $(RELEASE) -p yin --bin yin; deploy/smoke-test.sh "$$CARGO_TARGET_DIR/release/yin"; \
 		ls -l "$$CARGO_TARGET_DIR/release/yin"
 
+deb: release
+	@$(ENV); deploy/debian/build.sh "$$CARGO_TARGET_DIR/release/yin"
+
 # `--test tidy` gives the libraries the features that the tests need. Otherwise cargo would compile tokio and
 # all that depends on it a second time for the tests.
 build: rocksdb
@@ -119,29 +123,30 @@ test: test-deps rocksdb
 
 # The load is low, because outages on a starved machine are inconclusive. At a rate of 50, `outbox` gets too few operations.
 BUDGET_RUN := RATE=80 SEED=$${YIN_SEED:-1} FLAGS=--enforce-budgets
-test-long: long-deps docs release
+test-long: long-deps docs deb
 	@$(RELEASE_ENV); YIN_LONG=1 YIN_RELEASE="$$CARGO_TARGET_DIR/release/yin" YIN_FEATURES=yin/jemalloc \
 		YIN_WHISPER="$$(tests/scripts/whisper.sh)" \
 		TEST_TIMEOUT=$${TEST_TIMEOUT:-28800} tests/scripts/test.sh
 	@tests/scripts/ffmpeg-versions.sh
 	@if command -v micromamba >/dev/null; then $(MAKE) stores; else echo "SKIPPED make stores: it needs micromamba"; fi
 	@$(MAKE) clients
-	@$(ENV); if [ "$$(id -u)" -eq 0 ] && command -v micromamba >/dev/null; then tests/scripts/chart-api-server.sh && \
+	@$(ENV); if [ "$$(id -u)" -eq 0 ] && command -v micromamba >/dev/null; then \
+		tests/kubernetes/run.sh "$$CARGO_TARGET_DIR/release/yin" "$$(tests/scripts/old-yin.sh)" && \
 		tests/scripts/compose-test.sh "$$CARGO_TARGET_DIR/release/yin"; \
-		else echo "SKIPPED chart-api-server.sh and compose-test.sh: they need root and micromamba"; fi
-	@$(ENV); if [ "$$(id -u)" -eq 0 ]; then tests/scripts/server-test.sh "$$CARGO_TARGET_DIR/debug/yin" && \
-		tests/scripts/chart-check.sh --pods "$$CARGO_TARGET_DIR/debug/yin" && \
+		else echo "SKIPPED tests/kubernetes and compose-test.sh: they need root and micromamba"; fi
+	@$(ENV); if [ "$$(id -u)" -eq 0 ]; then tests/scripts/package-test.sh yin_*.deb && \
 		unshare --net tests/clients/distance.py --yin "$$CARGO_TARGET_DIR/release/yin" && \
 		unshare --net tests/clients/edge.py --yin "$$CARGO_TARGET_DIR/release/yin" && \
 		unshare --net tests/clients/families.py --yin "$$CARGO_TARGET_DIR/release/yin" && \
 		$(MAKE) chaos BINARY="$$CARGO_TARGET_DIR/release/yin" PROFILE=grey SECONDS=300 $(BUDGET_RUN) && \
 		$(MAKE) chaos BINARY="$$CARGO_TARGET_DIR/release/yin" PROFILE=nat NODES=4 SECONDS=80 $(BUDGET_RUN) && \
 		$(MAKE) chaos-profiles test-debian; \
-		else echo "SKIPPED server-test.sh, the chart's pods, distance.py, edge.py, families.py, the chaos runs and test-debian: they need root"; fi
+		else echo "SKIPPED package-test.sh, distance.py, edge.py, families.py, the chaos runs and test-debian: they need root"; fi
 
 test-debian:
 	@tests/scripts/fresh-debian.sh quick_start $(SUITE)
 	@tests/scripts/fresh-debian.sh public_site $(SUITE)
+	@tests/scripts/fresh-debian.sh cargo_install $(SUITE)
 
 explore: test-deps rocksdb
 	@tests/scripts/explore.sh $(or $(MINUTES),10)

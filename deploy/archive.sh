@@ -15,7 +15,7 @@ install -m 0644 "$2" "$work/$name/THIRD-PARTY-NOTICES"
 (
     cd "$root"
     cp --recursive --parents LICENSE README.md CHANGELOG.md \
-        deploy/{install.sh,server.sh,smoke-test.sh,yin-credentials.service,yin-up.service,yin.service,yin.sysusers,yin.toml} \
+        deploy/{install.sh,smoke-test.sh,yin.service,yin.sysusers,yin.toml} \
         deploy/import-videos.mjs api/web/{import,locales/en.json,vendor/d3-dsv.*} "$work/$name"
 )
 tar --create --gzip --owner=0 --group=0 --file "$name.tar.gz" --directory "$work" "$name"

@@ -3,7 +3,7 @@
 #
 #   deploy/install-deps.sh          to build and run
 #   deploy/install-deps.sh --maven  also Maven, which downloads RocksDB (deploy/rocksdb.sh)
-#   deploy/install-deps.sh --demo   also for `make demo`; likewise --install, --check, --tests, --long and --ci
+#   deploy/install-deps.sh --demo   also for `make demo`; likewise --install, --deb, --check, --tests, --long and --ci
 #
 # Fails if a required package cannot be installed. For an optional one, it prints what is skipped without it. This
 # does not install Rust: get it from https://rustup.rs. rust-toolchain.toml has the version. Nor does it install the
@@ -11,8 +11,8 @@
 set -euo pipefail
 
 tier=${1:---build}
-if [[ ! $tier =~ ^--(build|maven|demo|install|check|tests|long|ci)$ ]]; then
-    echo "usage: deploy/install-deps.sh [--maven | --demo | --install | --check | --tests | --long | --ci]" >&2
+if [[ ! $tier =~ ^--(build|maven|demo|install|deb|check|tests|long|ci)$ ]]; then
+    echo "usage: deploy/install-deps.sh [--maven | --demo | --install | --deb | --check | --tests | --long | --ci]" >&2
     exit 2
 fi
 log() { echo "install-deps: $*" >&2; }
@@ -65,10 +65,11 @@ case $tier in
     --maven) need maven:mvn ;;
     --install) need patchelf:patchelf ;&
     --demo) want "uploads are not transcoded, so HEVC videos do not play in every browser" ffmpeg:ffmpeg ;;
+    --deb) need dpkg-dev:dpkg-shlibdeps ;;
     --ci) need shellcheck:shellcheck systemd:systemd-analyze ;;
     --long)
         need openssl patchelf iproute2 mariadb-server redis-server tini
-        need aardvark-dns buildah debian-archive-keyring debootstrap iptables mmdebstrap netavark nftables podman runc
+        need aardvark-dns buildah conntrack debian-archive-keyring debootstrap iptables mmdebstrap netavark nftables podman runc
         need gstreamer1.0-{tools,libav,plugins-good,plugins-bad} vlc-bin vlc-plugin-base
         want "the playback test with mpv is skipped" mpv:mpv
         want "the browser tests in Firefox are skipped" firefox-esr:firefox

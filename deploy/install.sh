@@ -93,6 +93,10 @@ is_writable() {
 prefix=${prefix%/}
 [ -z "$destdir" ] || destdir=$(realpath --canonicalize-missing "$destdir")
 
+if [ -z "$destdir" ] && [[ $prefix =~ ^/usr(/local)?$ ]] && dpkg-query --search /usr/bin/yin &>/dev/null; then
+    fail "the Debian package is installed, and these files would hide it and its upgrades. Upgrade it with \`make deb\`"
+fi
+
 as_root=()
 if ! is_writable "$destdir$prefix/bin" || ! is_writable "$destdir$prefix/lib"; then
     as_root=(sudo)
@@ -123,7 +127,7 @@ if [ -n "$library" ]; then
     # Not relative to $ORIGIN, which the loader rejects after `setcap`.
     patchelf --replace-needed "$library" "$prefix/$installed" "$work/yin"
 fi
-sed "s|/usr/local/bin/yin|$prefix/bin/yin|" "$deploy/yin-up.service" >"$work/yin.service"
+sed "s|/usr/bin/yin|$prefix/bin/yin|" "$deploy/yin.service" >"$work/yin.service"
 put 0644 "$work/yin.service" lib/systemd/system/yin.service
 put 0644 "$deploy/yin.sysusers" lib/sysusers.d/yin.conf
 put 0755 "$work/yin" bin/yin

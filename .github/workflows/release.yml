@@ -1,5 +1,5 @@
-# For a tag such as v1.2.3: publishes binaries with checksums as a GitHub release, and a container image.
-# When it is started by hand, it only builds them, and attaches the archives to its run.
+# For a tag such as v1.2.3: publishes binaries and Debian packages with checksums as a GitHub release, and a container image.
+# When it is started by hand, it only builds them, and attaches the files to its run.
 name: release
 on:
   workflow_dispatch:
@@ -40,10 +40,13 @@ jobs:
           docker cp "$container:/usr/local/bin/yin" "$RUNNER_TEMP"
           docker cp "$container:/usr/share/doc/yin/THIRD-PARTY-NOTICES" "$RUNNER_TEMP"
           deploy/archive.sh "$RUNNER_TEMP/yin" "$RUNNER_TEMP/THIRD-PARTY-NOTICES" "$ARCH"
+          deploy/debian/build.sh "$RUNNER_TEMP/yin"
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with:
           name: yin-${{ matrix.arch }}
-          path: yin-*.tar.gz
+          path: |
+            yin-*.tar.gz
+            yin_*.deb
           if-no-files-found: error
       - name: Push the image
         if: github.event_name == 'push'
@@ -88,8 +91,8 @@ jobs:
           docker buildx imagetools create "${tags[@]}" "$image-amd64" "$image-arm64"
       - name: Publish the release
         run: |
-          sha256sum yin-*.tar.gz >SHA256SUMS
+          sha256sum yin-*.tar.gz yin_*.deb >SHA256SUMS
           flags=("--latest=$IS_LATEST")
           if [[ $GITHUB_REF_NAME == *-* ]]; then flags+=(--prerelease); fi
           gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --verify-tag "${flags[@]}" \
-            --notes "See CHANGELOG.md for the changes and upgrade notes." yin-*.tar.gz SHA256SUMS
+            --notes "See CHANGELOG.md for the changes and upgrade notes." yin-*.tar.gz yin_*.deb SHA256SUMS

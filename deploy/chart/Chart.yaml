@@ -3,7 +3,7 @@ name: yin
 description: A backend for short videos, as a replicated cluster
 type: application
 # Raise it with each change of the chart.
-version: 0.2.4
+version: 0.3.0
 # The default tag of the image.
 appVersion: "0.13.0"
 kubeVersion: ">=1.27.0-0"

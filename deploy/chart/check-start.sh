@@ -10,34 +10,44 @@ trap 'rm -rf "$work"' EXIT
 export WORK=$work PATH=$work/bin:$PATH
 mkdir "$work/bin"
 
-# The files pod-0 to pod-2 have the name of the container that runs there, and yin-0 to yin-2 are their disks.
-# `secret` is the Secret.
+# The files pod-0 to pod-2 have the name of the container that runs there, yin-0 to yin-2 are their disks, and `new` is
+# the mark on the first one. `secret` is the Secret, and `learners` lists those that run.
 cat >"$work/bin/kubectl" <<'EOF'
 #!/usr/bin/env bash
 set -euo pipefail
 [ "${*:1:4}" = "--namespace video --context prod" ]
 shift 4
 case "$1 $2" in
-    "get pod")
-        case $6 in
-            *initContainerStatuses*"'place'"*) running=place ;;
-            *.containerStatuses*"'yin'"*) running=yin ;;
+    "get pod/"*)
+        case $(cat "$WORK/pod-${2##*-}")$5 in
+            place*running*) echo now ;;
+            yin*exitCode*) echo 0 ;;
         esac
-        [ "$(cat "$WORK/pod-${3##*-}")" != "$running" ] || echo now
         ;;
+    "get pods") cat "$WORK/learners" ;;
     "get statefulset/yin") echo 3 ;;
-    "get secret") [ ! -e "$WORK/secret" ] || echo secret/yin-join ;;
+    "get secret/yin-join") [ ! -e "$WORK/secret" ] || echo yin-join ;;
     "create secret") cat >"$WORK/secret" ;;
+    "delete secret") rm -f "$WORK/secret" ;;
+    "annotate pods") ;;
     "exec yin-"*)
         [ "$(cat "$WORK/pod-${2##*-}")" = "$4" ]
-        YIN_DATA=$WORK/$2 YIN_ZONE=a "${@:6}"
+        [ "$6" != rm ] || echo yin >"$WORK/pod-0"
+        command=("${@:6}")
+        YIN_DATA=$WORK/$2 YIN_ZONE=a "${command[@]/#\/var\/lib\/yin/$WORK}"
         ;;
     "rollout status") ;;
     *) echo "unexpected: $*" >&2 && exit 1 ;;
 esac
 EOF
 printf '#!/bin/sh\n[ "$*" = "--namespace video --kube-context prod upgrade --install yin ./chart --values a.yaml" ]\n' >"$work/bin/helm"
-printf '#!/bin/sh\necho "$*" >>"$WORK/calls"\n[ -e "$WORK/silent" ] || echo "YINJOIN-$1"\n' >"$work/bin/yin"
+cat >"$work/bin/yin" <<'EOF'
+#!/bin/sh
+echo "$*" >>"$WORK/calls"
+[ "$1" != init ] || { mkdir "$YIN_DATA" && touch "$YIN_DATA/identity.json" "$WORK/new"; }
+[ -e "$WORK/silent" ] || echo "YINJOIN-$1"
+EOF
+touch "$work/learners"
 chmod +x "$work"/bin/*
 
 # start POD0 POD1 POD2: runs the script while these containers run.
@@ -57,18 +67,32 @@ expect() {
     fi
 }
 
+has_token() { [ "$(cat "$work/secret")" = YINJOIN-token ]; }
+changes_nothing() { [ ! -e "$work/calls" ]; }
+
 touch "$work/silent"
 expect "an empty answer must not become a token" '! start place place place && [ ! -e "$work/secret" ]'
-rm "$work/silent"
+rm -r "$work/silent" "$work/yin-0"
 expect "new pods: it founds a cluster" 'start place place place && grep -q "^init --data .*0 --zone a" "$work/calls"'
-expect "the Secret has the token" '[ "$(cat "$work/secret")" = YINJOIN-init ]'
-expect "an upgrade founds nothing" 'start yin yin yin && [ ! -e "$work/calls" ]'
-expect "the first disk was lost: the pod joins by itself" 'start place yin yin && [ ! -e "$work/calls" ]'
+expect "the Secret has the token" has_token
+expect "an upgrade founds nothing" 'start yin yin yin && changes_nothing'
+rm -r "$work/yin-0"
+expect "the first disk was lost: the pod joins by itself" 'start place yin yin && changes_nothing'
+expect "all disks were lost: it refuses" '! start place place place && changes_nothing && grep -q Restore "$work/output"'
 rm "$work/secret"
-expect "the Secret was lost: it gets a new token" 'start yin yin yin && [ "$(cat "$work/secret")" = YINJOIN-token ]'
+expect "the Secret was lost: it gets a new token" 'start yin yin yin && has_token'
 rm "$work/secret"
-expect "both were lost: it refuses" '! start place yin yin && [ ! -e "$work/calls" ] && [ ! -e "$work/secret" ]'
+expect "both were lost: it refuses" '! start place yin yin && changes_nothing && [ ! -e "$work/secret" ]'
+echo yin-learner-0 >"$work/learners"
+expect "only a learner has data: it refuses" '! start place place place && changes_nothing'
+: >"$work/learners"
 mkdir "$work/yin-2"
 touch "$work/yin-2/identity.json"
-expect "a pod with data that still waits: it refuses" '! start place place place && [ ! -e "$work/calls" ]'
+expect "a pod with data that still waits: it refuses" '! start place place place && changes_nothing'
+echo former >"$work/secret"
+mkdir "$work/yin-0"
+touch "$work/yin-0/identity.json" "$work/new"
+expect "a restore beside the former cluster: it refuses" '! start place yin yin && changes_nothing && [ -e "$work/new" ]'
+rm -r "$work/yin-2"
+expect "a restore gets a new token" 'start place place place && has_token && ! grep -q ^init "$work/calls"'
 echo "  kubernetes.sh: founds a cluster once"

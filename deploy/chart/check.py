@@ -74,10 +74,9 @@ BREAKS = {
     "NOTES.txt": ('include "yin.name"', 'include "yin.nome"'),
     "_checks.tpl": ("(len $longest) 52 }}", "(len $longest) 2 }}"),
     "_names.tpl": ('define "yin.labels"', 'define "yin.lables"'),
-    "_pod.tpl": ("failureThreshold: 8640", "failureTreshold: 8640"),
+    "_pod.tpl": ("failureThreshold: 43200", "failureTreshold: 43200"),
     "autoscaler.yaml": ("maxReplicas: {{", "maxReplica: {{"),
     "budget.yaml": ("maxUnavailable: 1", "maxUnavailable: [1]"),
-    "config.yaml": ("yin.toml: |", "yin.toml:"),
     "ingress.yaml": ("pathType: Prefix", "path_type: Prefix"),
     "learners.yaml": ("replicas: {{ .Values.learners.replicas }}", "replicas: some"),
     "network-policy.yaml": ("policyTypes: [Ingress]", "policyTypes: Ingress"),
@@ -168,7 +167,10 @@ def check_sets(objects):
         require(not (is_voter and name in scaled), f"{name}: voters must not scale")
         volumes = {volume["name"] for volume in pod["volumes"]}
         volumes |= {claim["metadata"]["name"] for claim in spec.get("volumeClaimTemplates", [])}
-        mounts = {mount["name"] for mount in pod["containers"][0]["volumeMounts"]}
+        containers = [pod["initContainers"][0], pod["containers"][0]]
+        mounts = {mount["name"] for container in containers for mount in container["volumeMounts"]}
+        shared = [volume["name"] for volume in pod["volumes"] if "configMap" in volume]
+        require(shared == ["hold"], f"{name}: a change of {shared} would reach pods that were not replaced")
         require(mounts == volumes, f"{name}: mounts {mounts}, but has the volumes {volumes}")
 
 
@@ -304,6 +306,10 @@ def main(program):
         require(fixed_fields(old) == fixed_fields(new), "a new version of the chart could not be installed")
         pods = [[it["spec"]["template"] for it in of_kind(found, "StatefulSet")] for found in (old, new)]
         require(pods[0] == pods[1], "a new version of the chart alone restarts all pods")
+        five = folder / "five.yaml"
+        five.write_text((CHART / "examples/web.yaml").read_text() + "voters: {replicas: 5}\n")
+        more = [it["spec"]["template"] for it in of_kind(helm.render(CHART, five), "StatefulSet")]
+        require(more == pods[0], "adding pods restarts all pods")
         check_breaks(helm, folder)
 
 

@@ -1,14 +1,8 @@
-#!/usr/bin/env bash
 # The readiness probe: ready.sh OWN VOTER..., each as HOST:PORT.
 #
 # A Service has no fallback to pods that are not ready. So a pod without a quorum stays ready for viewers, unless one
 # of the voters has a quorum and can serve them better.
-
-responds() {
-    # shellcheck disable=SC2016
-    timeout 3 bash -c 'exec 3<>"/dev/tcp/${1/://}" && printf "GET %s HTTP/1.0\r\nHost: %s\r\n\r\n" "$2" "$1" >&3 &&
-        read -r _ status _ <&3 && [ "$status" = 200 ]' - "$@" 2>/dev/null
-}
+# shellcheck shell=bash
 
 responds "$1" /readyz && exit 0
 responds "$1" '/readyz?for=reads' || exit 1

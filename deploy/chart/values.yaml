@@ -21,9 +21,10 @@ s3:
   # On AWS, instead of the Secret: name of a ServiceAccount with a role for the bucket. The pods get temporary keys.
   serviceAccount: ""
 
-# These pods have all data on disks of their own, and three of them vote. They do not scale with the load: see
-# docs/guides/kubernetes.md. Each needs a machine of its own. 1 is for a trial: its loss stops the cluster.
+# These pods have all data on disks of their own, and vote. They do not scale with the load: see
+# docs/guides/kubernetes.md. Each needs a machine of its own.
 voters:
+  # 3 tolerate one failure, and 5 two. 1 is for a trial: its loss stops the cluster.
   replicas: 3
   storage:
     size: 20Gi
@@ -77,6 +78,11 @@ config: ""
 
 # More environment variables, for example YIN_TRACE_ENDPOINT. They replace those that the chart sets.
 env: {}
+
+secrets:
+  # Name of a Secret with further secrets, such as the mail password or the key that encrypts backups. Each of its keys
+  # is a file in /run/yin/secrets. Name those files in `config`, whose text everybody sees who may list the pods.
+  existingSecret: ""
 
 # The service for clients. It sends each request to any ready pod.
 service:

@@ -1,9 +1,6 @@
 #!/usr/bin/env bash
 # Renders the chart with real Helm and checks the result. The first time, it installs Kubernetes' schemas into
 # $YIN_CACHE/tools, with Helm: the installed one, else conda-forge's, else one that Go compiles.
-#
-#   tests/scripts/chart-check.sh                          Helm's lint, schemas and rules (chart/check.py)
-#   tests/scripts/chart-check.sh --pods YIN [OLDER_YIN]   runs real nodes as the chart's pods (chart/accidents.py); needs root
 set -euo pipefail
 
 source "$(dirname "${BASH_SOURCE[0]}")/../../deploy/env.sh"
@@ -26,9 +23,6 @@ if [ ! -e "$tools/done" ]; then
         CGO_ENABLED=0 GOBIN=$tools/bin go install "helm.sh/helm/v4/cmd/helm@v$helm"
     fi
     touch "$tools/done"
-fi
-if [ "${1:-}" = --pods ]; then
-    exec "$tools/bin/python" -u "$chart/accidents.py" "$tools/bin/helm" "${@:2}"
 fi
 "$chart/check-start.sh"
 "$tools/bin/python" -u "$chart/check.py" "$tools/bin/helm"

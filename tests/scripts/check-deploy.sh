@@ -68,28 +68,22 @@ deploy/logs/test.sh
 # systemd requires the program of ExecStart to exist, so substitute one. Its warnings count as errors.
 echo "check: systemd unit"
 mkdir "$broken/unit" "$broken/bad"
-sed 's|/usr/local/bin/yin|/bin/true|' deploy/yin.service >"$broken/unit/yin.service"
+sed 's|/usr/bin/yin|/bin/true|' deploy/yin.service >"$broken/unit/yin.service"
 sed 's/^RestrictRealtime=.*/RestrictRealtimes=yes/' "$broken/unit/yin.service" \
     >"$broken/bad/yin.service"
-# systemd before 254 does not support restart backoff and warns about its settings.
-newer="Unknown key( name)? '(RestartSteps|RestartMaxDelaySec)'"
 verify() {
     local output
-    output=$(systemd-analyze verify --man=no "$1" 2>&1 | grep -F yin.service | grep -vE "$newer") ||
-        return 0
+    output=$(systemd-analyze verify --man=no "$1" 2>&1 | grep -F yin.service) || return 0
     echo "$output"
     return 1
 }
 must_reject "systemd-analyze verify" verify "$broken/bad/yin.service"
 verify "$broken/unit/yin.service"
-mkdir "$broken/up"
-sed 's|/usr/local/bin/yin|/bin/true|' deploy/yin-up.service >"$broken/up/yin.service"
-verify "$broken/up/yin.service"
-# Exposure from 0 (none) to 100; it is 14 today.
+# Exposure from 0 (none) to 100. Backups need other directories, and HTTPS needs a capability.
 grep -vE '^(CapabilityBoundingSet|SystemCallFilter|Restrict|Private|Protect)' \
     "$broken/unit/yin.service" >"$broken/bad/yin.service"
 exposure() {
-    systemd-analyze security --offline=yes --no-pager --threshold=20 "$1" >"$broken/security"
+    systemd-analyze security --offline=yes --no-pager --threshold=35 "$1" >"$broken/security"
 }
 must_reject "systemd-analyze security" exposure "$broken/bad/yin.service"
 exposure "$broken/unit/yin.service"

@@ -7,6 +7,7 @@
 # The parts:
 #   quick_start   `make demo`, where a phone's HEVC video must play at another node than its own, and `make test`
 #   public_site   `make install`; then, without the clone and the cache, `yin up` under hosted-site.sh
+#   cargo_install `cargo install --git`, outside the clone; then likewise
 #
 # The root has only git, make, sudo, CA certificates and libatomic, for Node.js. From this machine, it gets the Rust
 # toolchain, Node.js, the name servers and the local CAs.
@@ -33,11 +34,26 @@ quick_start() {
 public_site() {
     local TIMEFORMAT='fresh-debian: make install took %0R s (CPU time: %0U s user, %0S s system)'
     time make install
+    host_site yin
+}
+
+# Runs inside the root, with the packages that docs/guides/install.md names.
+cargo_install() {
+    local TIMEFORMAT='fresh-debian: cargo install took %0R s (CPU time: %0U s user, %0S s system)'
+    sudo apt-get update -q
+    sudo DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends g++ libclang-dev ffmpeg
+    time (cd && cargo install --locked --git "file://$HOME/yin" --root ~/installed yin)
+    sudo apt-get install -y -q --no-install-recommends curl
+    host_site ~/installed/bin/yin
+}
+
+# host_site YIN
+host_site() {
     sudo apt-get install -y -q --no-install-recommends iproute2 mount
     sudo cp tests/scripts/{hosted-site,phone-video}.sh /opt
     cd /
     rm -rf ~/yin ~/.cache ~/.cargo
-    sudo /opt/hosted-site.sh /opt/pebble yin up --data /var/lib/yin --domain videos.example.org
+    sudo /opt/hosted-site.sh /opt/pebble "$1" up --data /var/lib/yin --domain videos.example.org
     echo "fresh-debian: passed on Debian $(cat /etc/debian_version)"
 }
 
@@ -55,11 +71,15 @@ enter() {
 }
 
 if [ "${1:-}" = --inside ]; then
-    if [ "$2" = quick_start ]; then quick_start; else public_site; fi
+    case $2 in
+        quick_start) quick_start ;;
+        public_site) public_site ;;
+        cargo_install) cargo_install ;;
+    esac
     exit
 fi
-if [[ ! ${1:-} =~ ^(quick_start|public_site)$ ]]; then
-    echo "usage: tests/scripts/fresh-debian.sh quick_start|public_site [SUITE]" >&2
+if [[ ! ${1:-} =~ ^(quick_start|public_site|cargo_install)$ ]]; then
+    echo "usage: tests/scripts/fresh-debian.sh quick_start|public_site|cargo_install [SUITE]" >&2
     exit 2
 fi
 if [ "$(id -u)" -ne 0 ] || ! command -v mmdebstrap >/dev/null; then

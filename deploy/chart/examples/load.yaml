@@ -1,4 +1,4 @@
-# Much load: five nodes with disks, and two to twenty learners that come and go. Clients reach the pods by a
+# Much load: five voters, and two to twenty learners that come and go. Clients reach the pods by a
 # balancer of the cloud, which passes HTTPS on to them.
 image:
   repository: registry.example/yin

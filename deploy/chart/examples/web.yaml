@@ -10,6 +10,10 @@ config: |
   [api]
   # The network of the Ingress controller's pods.
   trusted_proxies = ["10.0.0.0/8"]
+  [backup]
+  key_file = "/run/yin/secrets/backup.key"
+secrets:
+  existingSecret: yin-secrets
 env:
   YIN_PUBLIC_URL: https://yin.example
   YIN_TRACE_ENDPOINT: http://jaeger.monitoring.svc:4318

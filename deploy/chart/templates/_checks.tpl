@@ -19,8 +19,8 @@ anything. `lookup` finds nothing without a cluster, as in `helm template`.
 {{- end }}
 
 {{- with (lookup "apps/v1" "StatefulSet" $namespace $name).spec }}
-{{- if lt (int $voters.replicas) (int .replicas) }}
-{{- fail (printf "voters.replicas: going from %d to %d could remove the majority. Retire the pods first, as described in docs/guides/kubernetes.md, \"Remove voters\"" (int .replicas) (int $voters.replicas)) }}
+{{- if and (eq (int $voters.replicas) 1) (gt (int .replicas) 1) }}
+{{- fail (printf "voters.replicas: going from %d to 1 would remove the majority. Follow docs/guides/kubernetes.md, \"Remove voters\"" (int .replicas)) }}
 {{- end }}
 {{- $claim := (first .volumeClaimTemplates).spec }}
 {{- $class := $claim.storageClassName | default "" }}

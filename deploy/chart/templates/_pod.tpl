@@ -1,8 +1,7 @@
 {{- /*
 The pod of a node. Call it with (dict "root" $ "role" "voter" or "learner" "pods" the settings of that set).
 
-A pod with an empty disk can only join: `place` waits for the Secret with the join token. Only
-deploy/kubernetes.sh founds a cluster, once.
+A pod with an empty disk can only join: see place.sh. Only deploy/kubernetes.sh founds a cluster.
 */}}
 {{- define "yin.pod" }}
 {{- $root := .root }}
@@ -15,15 +14,16 @@ deploy/kubernetes.sh founds a cluster, once.
 {{- end }}
 {{- $drain := int $values.drainSeconds }}
 {{- $join := list }}
-{{- range $number := until (int $values.voters.replicas) }}
+{{- /* Every majority has one of these pods, whatever the number of pods is. */}}
+{{- range $number := until 3 }}
 {{- $join = append $join (printf "%s-%d.%s-nodes.%s.svc:7001" $name $number $name $root.Release.Namespace) }}
 {{- end }}
-{{- /* YIN_DATA is not the volume itself, whose owner is root. The advertised name stays when the pod gets another address. */}}
+{{- /* YIN_DATA is not the volume itself, whose owner is root. */}}
 {{- $env := dict
+  "TMPDIR" "/var/lib/yin/tmp"
   "YIN_DATA" "/var/lib/yin/node"
   "YIN_HTTP_LISTEN" ":8080"
   "YIN_CLUSTER_LISTEN" ":7001"
-  "YIN_CLUSTER_ADVERTISE" (printf "$(POD_NAME).%s-nodes.%s.svc:7001" $name $root.Release.Namespace)
   "YIN_JOIN" (join "," $join)
   "YIN_TOKEN_FILE" "/run/yin/join/token"
   "YIN_MAY_VOTE" (eq .role "voter")
@@ -45,12 +45,21 @@ deploy/kubernetes.sh founds a cluster, once.
 {{- range $key, $value := $values.env }}
 {{- $_ := set $env $key $value }}
 {{- end }}
+{{- if not (or $values.s3.existingSecret $values.s3.serviceAccount) }}
+{{- fail "s3.existingSecret: name a Secret with the keys access-key and secret-key. On AWS, s3.serviceAccount will do" }}
+{{- end }}
+{{- $secrets := dict }}
+{{- range $volume := list "s3" "https" "admin" "secrets" }}
+{{- with (get $values $volume | default dict).existingSecret }}
+{{- $_ := set $secrets $volume . }}
+{{- end }}
+{{- end }}
 metadata:
   # No version: a new chart with the same image must not restart the pods.
   labels: {{ include "yin.pods" . }}
   annotations:
-    # Changed settings restart the pods, one after the other.
-    checksum/config: {{ $values.config | sha256sum }}
+    # Not in a ConfigMap, whose changes would also reach the pods that a stopped rollout has not replaced.
+    yin.toml: {{ $values.config | toJson }}
 spec:
   # Otherwise Kubernetes adds variables with the names of services, such as YIN_PORT.
   enableServiceLinks: false
@@ -105,17 +114,18 @@ spec:
     - name: place
       image: {{ $image | quote }}
       imagePullPolicy: {{ $values.image.pullPolicy }}
-      command: [tini, --, bash, -euc]
-      args:
-        - |
-          if [ ! -e "$YIN_DATA/identity.json" ] && [ ! -s "$YIN_TOKEN_FILE" ]; then
-            echo "This pod has no data, and there is no Secret {{ $name }}-join with a join token."
-            echo "For a new cluster, run deploy/kubernetes.sh. It makes the Secret."
-            until [ -e "$YIN_DATA/identity.json" ] || [ -s "$YIN_TOKEN_FILE" ]; do sleep 1; done
-          fi
-          # The name of a new pod may take half a minute to lead to it.
-          host=${YIN_CLUSTER_ADVERTISE%:*}
-          until getent ahosts "$host" | grep -qwF "$POD_IP"; do sleep 1; done
+      command:
+        - tini
+        - --
+        - bash
+        - -euc
+        - {{ print ($root.Files.Get "responds.sh") ($root.Files.Get "place.sh") | quote }}
+        - place.sh
+        {{- if not (hasKey $values.env "YIN_JOIN") }}
+        {{- range $join }}
+        - {{ . | replace ":7001" ":8080" }}
+        {{- end }}
+        {{- end }}
       env: &env
         - name: POD_NAME
           valueFrom: { fieldRef: { fieldPath: metadata.name } }
@@ -134,31 +144,12 @@ spec:
         allowPrivilegeEscalation: false
         readOnlyRootFilesystem: true
         capabilities: { drop: [ALL] }
-      resources:
-        requests: { cpu: 10m, memory: 32Mi }
-        limits: { memory: 128Mi }
-      volumeMounts: &mounts
-        - name: data
-          mountPath: /var/lib/yin
-        - name: tmp
-          mountPath: /tmp
-        - name: config
-          mountPath: /etc/yin
-        # Whole folders, not `subPath`: only these get new secrets while the pod runs.
-        - name: join
-          mountPath: /run/yin/join
-        {{- if $values.s3.existingSecret }}
-        - name: s3
-          mountPath: /run/yin/s3
-        {{- end }}
-        {{- if $values.https.existingSecret }}
-        - name: https
-          mountPath: /run/yin/https
-        {{- end }}
-        {{- if $values.admin.existingSecret }}
-        - name: admin
-          mountPath: /run/yin/admin
-        {{- end }}
+      # A restore or a recovery needs as much as the node.
+      resources: &resources
+        {{- toYaml .pods.resources | nindent 8 }}
+      volumeMounts:
+        {{- include "yin.mounts" $secrets | indent 8 }}
+        - { name: hold, mountPath: /run/yin/hold }
     {{- if $values.loadBbr }}
     - name: bbr
       image: {{ $image | quote }}
@@ -174,12 +165,14 @@ spec:
     - name: yin
       image: {{ $image | quote }}
       imagePullPolicy: {{ $values.image.pullPolicy }}
-      args: [serve, --config, /etc/yin/yin.toml]
+      command: [tini, --, bash, -euc, {{ $root.Files.Get "start.sh" | quote }}]
       env: *env
       securityContext: *restricted
-      volumeMounts: *mounts
-      resources:
-        {{- toYaml .pods.resources | nindent 8 }}
+      volumeMounts:
+        {{- include "yin.mounts" $secrets | indent 8 }}
+        # Not an emptyDir, for which `kubectl drain` would want a flag.
+        - { name: data, mountPath: /tmp, subPath: tmp }
+      resources: *resources
       ports:
         - { name: http, containerPort: 8080 }
         - { name: cluster, containerPort: 7001, protocol: UDP }
@@ -207,16 +200,16 @@ spec:
       # the data, and is not restarted meanwhile.
       startupProbe:
         httpGet: { path: /readyz, port: http }
-        periodSeconds: 10
+        periodSeconds: 2
         timeoutSeconds: 5
-        failureThreshold: 8640
+        failureThreshold: 43200
       readinessProbe:
         {{- if eq $values.readyFor "reads" }}
         exec:
           command:
             - bash
             - -c
-            - {{ $root.Files.Get "ready.sh" | quote }}
+            - {{ print ($root.Files.Get "responds.sh") ($root.Files.Get "ready.sh") | quote }}
             - ready.sh
             - 127.0.0.1:8080
             {{- range $join }}
@@ -235,32 +228,36 @@ spec:
         timeoutSeconds: 10
         failureThreshold: 3
   volumes:
-    - name: tmp
-      emptyDir: {}
     - name: config
-      configMap: { name: {{ $name }} }
+      downwardAPI:
+        items: [{ path: yin.toml, fieldRef: { fieldPath: "metadata.annotations['yin.toml']" } }]
+    - name: hold
+      configMap: { name: {{ $name }}-hold, optional: true }
     - name: join
       secret:
         secretName: {{ $name }}-join
         # It is made when the cluster is founded.
         optional: true
         defaultMode: 0440
-    {{- if $values.s3.existingSecret }}
-    - name: s3
-      secret: { secretName: {{ $values.s3.existingSecret }}, defaultMode: 0440 }
-    {{- else if not $values.s3.serviceAccount }}
-    {{- fail "s3.existingSecret: name a Secret with the keys access-key and secret-key. On AWS, s3.serviceAccount will do" }}
-    {{- end }}
-    {{- with $values.https.existingSecret }}
-    - name: https
-      secret: { secretName: {{ . }}, defaultMode: 0440 }
-    {{- end }}
-    {{- with $values.admin.existingSecret }}
-    - name: admin
-      secret: { secretName: {{ . }}, defaultMode: 0440 }
+    {{- range $volume, $secret := $secrets }}
+    - name: {{ $volume }}
+      secret: { secretName: {{ $secret }}, defaultMode: 0440 }
     {{- end }}
     {{- if eq .role "learner" }}
     - name: data
       emptyDir: { sizeLimit: {{ .pods.storageLimit }} }
     {{- end }}
+{{- end }}
+
+{{- /*
+The mounts of both containers. Call it with the Secrets by the names of their volumes. Those are whole folders, not
+`subPath`: only these get new secrets while the pod runs.
+*/}}
+{{- define "yin.mounts" }}
+- { name: data, mountPath: /var/lib/yin }
+- { name: config, mountPath: /etc/yin }
+- { name: join, mountPath: /run/yin/join }
+{{- range $volume, $_ := . }}
+- { name: {{ $volume }}, mountPath: /run/yin/{{ $volume }} }
+{{- end }}
 {{- end }}
