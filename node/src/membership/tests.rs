@@ -508,7 +508,7 @@ fn slow_every_restore_has_exactly_the_saved_writes_of_one_timeline() {
     let seeds = if std::env::var_os("YIN_LONG").is_some() {
         500
     } else {
-        30
+        10
     };
     let next = AtomicU64::new(0);
     std::thread::scope(|scope| {

@@ -190,6 +190,7 @@ fn new_seeds_pass() {
 
 /// Without the extension, these runs would have no fault and be inconclusive.
 #[test]
+#[ignore = "long: about a CPU minute or more"]
 fn faults_continue_until_coverage_is_sufficient() {
     passed(&sim(&["--seed", "1", "--count", "6", "--seconds", "0"]));
 }

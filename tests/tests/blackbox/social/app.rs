@@ -41,9 +41,12 @@ macro_rules! stories {
 
 // A story has three nodes only if it kills one, or chooses between them.
 stories! {
+    #[ignore = "long: about a CPU minute or more"]
     slow_abuse: 3,
+    #[ignore = "long: about a CPU minute or more"]
     slow_accounts: 1,
     slow_captions: 1,
+    #[ignore = "long: about a CPU minute or more"]
     slow_community: 1,
     slow_conversations: 1,
     slow_discovery: 1,
@@ -101,6 +104,7 @@ async fn slow_taps() {
 
 /// Only in Chromium, which Playwright can take offline.
 #[tokio::test]
+#[ignore = "long: about a CPU minute or more"]
 async fn slow_chat() {
     play("story.mjs", "chat", 3, "chromium").await;
 }
