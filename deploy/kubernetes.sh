@@ -85,8 +85,8 @@ within_10_minutes() {
     done
 }
 
-# look_at_disk POD: sets `disk` to "empty", "data", or "new" for the data of a cluster that has not started yet (see
-# chart/place.sh). Fails while the pod cannot tell.
+# look_at_disk POD: sets `disk` to "empty", "data", "restoring", or "new" for the data of a cluster that has not started
+# yet (see chart/place.sh). Fails while the pod cannot tell.
 look_at_disk() {
     local place=".status.initContainerStatuses[?(@.name=='place')].state"
     if [ "$(field "pod/$1" "$place.terminated.exitCode")" = 0 ]; then
@@ -94,7 +94,8 @@ look_at_disk() {
     else
         # shellcheck disable=SC2016  # the pod's shell reads the variables
         [ -n "$(field "pod/$1" "$place.running.startedAt")" ] && disk=$(in_pod "$1" place bash -c '
-            if [ ! -e "$YIN_DATA/identity.json" ]; then echo empty
+            if [ -e "$YIN_DATA/restoring" ]; then echo restoring
+            elif [ ! -e "$YIN_DATA/identity.json" ] && [ ! -e "$YIN_DATA/state" ]; then echo empty
             elif [ -e "$0" ]; then echo new
             else echo data; fi' "$new")
     fi
@@ -125,7 +126,7 @@ replace_pods_if_all_are_down() {
     ready=$(field "statefulset/$name" .status.readyReplicas)
     [ "${ready:-0}" -eq 0 ] || return 0
     revision=$(field "statefulset/$name" .status.updateRevision)
-    "${kubectl[@]}" delete pods --ignore-not-found \
+    "${kubectl[@]}" delete pods --ignore-not-found --timeout 10m \
         --selector "$pods,app.kubernetes.io/component=voter,controller-revision-hash!=$revision"
 }
 
@@ -166,6 +167,7 @@ other=
 [ "$first_disk" = data ] || find_other_data
 case $first_disk in
     data) [ -n "$secret" ] || store_token ;;
+    restoring) fail "the restore in $first is not complete: wait for it, or repeat it" ;;
     new)
         [ -z "$other" ] || fail "$first has the data of a new cluster, but $other has that of another one." \
             "Delete the volume claims and pods of the cluster that you do not want, and run this command again"

@@ -94,5 +94,8 @@ mkdir "$work/yin-0"
 touch "$work/yin-0/identity.json" "$work/new"
 expect "a restore beside the former cluster: it refuses" '! start place yin yin && changes_nothing && [ -e "$work/new" ]'
 rm -r "$work/yin-2"
+touch "$work/yin-0/restoring"
+expect "an incomplete restore: it refuses" '! start place place place && changes_nothing && [ -e "$work/new" ]'
+rm "$work/yin-0/restoring"
 expect "a restore gets a new token" 'start place place place && has_token && ! grep -q ^init "$work/calls"'
 echo "  kubernetes.sh: founds a cluster once"

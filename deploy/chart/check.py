@@ -75,6 +75,7 @@ BREAKS = {
     "_checks.tpl": ("(len $longest) 52 }}", "(len $longest) 2 }}"),
     "_names.tpl": ('define "yin.labels"', 'define "yin.lables"'),
     "_pod.tpl": ("failureThreshold: 43200", "failureTreshold: 43200"),
+    "_previous.tpl": ('define "yin.previousPods"', 'define "yin.previousPod"'),
     "autoscaler.yaml": ("maxReplicas: {{", "maxReplica: {{"),
     "budget.yaml": ("maxUnavailable: 1", "maxUnavailable: [1]"),
     "ingress.yaml": ("pathType: Prefix", "path_type: Prefix"),

@@ -1,19 +1,12 @@
-# The init container: place.sh VOTER..., each as HOST:PORT. It ends when the node may start. Until then, the volume is
-# free for commands that need a stopped node, such as `yin restore`.
+# The init container: place.sh [SERVICE], with the name of the headless Service unless YIN_JOIN names other nodes. It
+# ends when the node may start. Until then, the volume is free for commands that need a stopped node.
 # shellcheck shell=bash
 
 # Exists from the moment that the volume is found empty until the node may start. If a command has filled the volume
 # meanwhile, the data is that of a new cluster, and deploy/kubernetes.sh removes this file.
 new=/var/lib/yin/new
 
-is_cluster_ready() {
-    local voter
-    for voter; do
-        if responds "$voter" /readyz; then return; fi
-    done
-    # The chart knows no voters if YIN_JOIN names others.
-    [ $# -eq 0 ]
-}
+has_files() { [ -e "$YIN_DATA/identity.json" ] || [ -e "$YIN_DATA/state" ] || [ -e "$YIN_DATA/restoring" ]; }
 
 # Prints why the node must not start yet.
 obstacle() {
@@ -21,18 +14,18 @@ obstacle() {
         echo "This pod is held for maintenance. Delete the ConfigMap that names it."
     elif [ ! -e "$new" ]; then
         return 0
-    elif [ -e "$YIN_DATA/identity.json" ] || [ -e "$YIN_DATA/restoring" ]; then
+    elif has_files; then
         echo "This pod is getting the data of a new cluster. Once that is complete, run deploy/kubernetes.sh."
     elif [ ! -s "$YIN_TOKEN_FILE" ]; then
         echo "This pod has no data and no join token. For a new cluster, run deploy/kubernetes.sh."
-    elif ! is_cluster_ready "$@"; then
+    elif [ $# -gt 0 ] && [ -z "$(ready_pods "$1")" ]; then
         echo "This pod has no data, and no voter is ready to admit it. If most volumes are lost, see docs/guides/kubernetes.md."
     fi
 }
 
 rm -rf /var/lib/yin/tmp
 mkdir /var/lib/yin/tmp
-[ -e "$YIN_DATA/identity.json" ] || touch "$new"
+has_files || touch "$new"
 reported=
 while reason=$(obstacle "$@") && [ -n "$reason" ]; do
     [ "$reason" = "$reported" ] || echo "$reason"

@@ -51,6 +51,14 @@ coredns &>dns.log &
 export DNS_PID=$!
 YIN_S3_ACCESS_KEY=test YIN_S3_SECRET_KEY=test-secret-key "$YIN" dev s3 --listen 10.0.0.1:9000 --dir s3 &>s3.log &
 
+# Unpacked once for all machines.
+printf 'version = 2\ndisabled_plugins = ["io.containerd.internal.v1.opt", "io.containerd.grpc.v1.cri"]\n' >containerd.toml
+containerd --config containerd.toml --root "$WORK/containerd" &>containerd.log &
+eventually "containerd runs" 'timeout 5 ctr version'
+ctr --namespace k8s.io images import images.tar >/dev/null
+kill $!
+wait $!
+
 exec {OUTER_NETWORK}</proc/self/ns/net
 export OUTER_NETWORK
 for number in 1 2 3 4 5; do

@@ -10,6 +10,8 @@ home=$WORK/machine-$number
 mkdir -p "$home"/{lib,log,cni,settings}
 cd "$home"
 hostname "machine-$number"
+cp --archive --link "$WORK/containerd" lib
+for database in lib/containerd/*/*.db; do cp --remove-destination "$WORK/${database#lib/}" "$database"; done
 mount --bind lib /var/lib
 mount --bind log /var/log
 # The kubelet only checks these settings, so plain files are enough.
@@ -60,6 +62,5 @@ volumePluginDir: $home/plugins
 END
 containerd --config containerd.toml &>containerd.log &
 eventually "containerd runs" 'timeout 5 ctr version'
-ctr --namespace k8s.io images import "$WORK/images.tar"
 kubelet --config kubelet.yaml --kubeconfig "$KUBECONFIG" --node-ip "10.0.0.1$number" &>kubelet.log &
 wait

@@ -35,6 +35,23 @@ upgrade() { helm upgrade --install "${release:-yin}" "$root/deploy/chart" --name
 restart_container() { k exec "yin-$1" --container yin -- bash -c 'kill 1'; }
 restarts() { k get pod "yin-$1" --output 'jsonpath={.status.containerStatuses[0].restartCount}'; }
 
+# lose NUMBER...
+lose() {
+    k delete pvc "${@/#/data-yin-}" --wait=false >/dev/null
+    k delete pod "${@/#/yin-}" --force &>/dev/null
+}
+
+# recover NUMBER: as the guide says.
+recover() {
+    k create configmap yin-hold --from-literal "yin-$1=" >/dev/null
+    k delete pod "yin-$1" >/dev/null
+    eventually "the survivor is held" "k logs yin-$1 --container place | grep held"
+    in_place "$1" recover --config /etc/yin/yin.toml --dry-run >/dev/null
+    in_place "$1" recover --config /etc/yin/yin.toml >/dev/null
+    k delete configmap yin-hold >/dev/null
+    k delete pod "yin-$1" >/dev/null
+}
+
 # fails_with TEXT COMMAND...: the text may also be in deploy.log.
 fails_with() {
     : >deploy.log

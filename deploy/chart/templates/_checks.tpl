@@ -22,6 +22,9 @@ anything. `lookup` finds nothing without a cluster, as in `helm template`.
 {{- if and (eq (int $voters.replicas) 1) (gt (int .replicas) 1) }}
 {{- fail (printf "voters.replicas: going from %d to 1 would remove the majority. Follow docs/guides/kubernetes.md, \"Remove voters\"" (int .replicas)) }}
 {{- end }}
+{{- if and (lt (int $voters.replicas) (int .replicas)) (include "yin.previousPods" $) }}
+{{- fail (printf "voters.replicas: pods of the previous chart could take the majority with them. Complete the upgrade with %d pods first" (int .replicas)) }}
+{{- end }}
 {{- $claim := (first .volumeClaimTemplates).spec }}
 {{- $class := $claim.storageClassName | default "" }}
 {{- if or (ne $claim.resources.requests.storage $voters.storage.size) (ne $class $voters.storage.className) }}

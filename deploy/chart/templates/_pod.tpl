@@ -13,11 +13,13 @@ A pod with an empty disk can only join: see place.sh. Only deploy/kubernetes.sh 
 {{- $image = printf "%s@%s" $repository . }}
 {{- end }}
 {{- $drain := int $values.drainSeconds }}
+{{- $nodes := printf "%s-nodes.%s.svc" $name $root.Release.Namespace }}
 {{- $join := list }}
-{{- /* Every majority has one of these pods, whatever the number of pods is. */}}
+{{- /* The Service also names pods that are starting, each of which costs a timeout. So the usual voters come first. */}}
 {{- range $number := until 3 }}
-{{- $join = append $join (printf "%s-%d.%s-nodes.%s.svc:7001" $name $number $name $root.Release.Namespace) }}
+{{- $join = append $join (printf "%s-%d.%s:7001" $name $number $nodes) }}
 {{- end }}
+{{- $join = append $join (print $nodes ":7001") }}
 {{- /* YIN_DATA is not the volume itself, whose owner is root. */}}
 {{- $env := dict
   "TMPDIR" "/var/lib/yin/tmp"
@@ -122,9 +124,7 @@ spec:
         - {{ print ($root.Files.Get "responds.sh") ($root.Files.Get "place.sh") | quote }}
         - place.sh
         {{- if not (hasKey $values.env "YIN_JOIN") }}
-        {{- range $join }}
-        - {{ . | replace ":7001" ":8080" }}
-        {{- end }}
+        - {{ $nodes }}
         {{- end }}
       env: &env
         - name: POD_NAME
@@ -211,10 +211,7 @@ spec:
             - -c
             - {{ print ($root.Files.Get "responds.sh") ($root.Files.Get "ready.sh") | quote }}
             - ready.sh
-            - 127.0.0.1:8080
-            {{- range $join }}
-            - {{ . | replace ":7001" ":8080" }}
-            {{- end }}
+            - {{ $nodes }}
         {{- else }}
         httpGet: { path: /readyz, port: http }
         {{- end }}

@@ -17,7 +17,7 @@ spec:
       from:
         {{- toYaml . | nindent 8 }}
       {{- end }}
-    # The readiness probe asks the voters over HTTP.
+    # The readiness probe asks the other pods over HTTP.
     - ports: [{ port: cluster, protocol: UDP }, { port: http }]
       from:
         - podSelector:

@@ -30,3 +30,4 @@ spec:
         storageClassName: {{ . }}
         {{- end }}
         resources: { requests: { storage: {{ .Values.voters.storage.size }} } }
+{{- include "yin.previousConfig" . }}

@@ -382,9 +382,14 @@ async fn warning_of_seal_key(admin: &AdminContext) -> anyhow::Result<Option<Stri
     let view = admin.scrub.source.read_local().await?.view;
     let checked = admin.directory.check_seal_key(&view);
     let advice = repair_advice(admin.directory.path());
-    Ok(checked
-        .err()
-        .map(|error| format!("{error:#}: stop the node, and {advice}")))
+    Ok(checked.err().map(|error| {
+        let cause = error.downcast_ref::<std::io::Error>();
+        if cause.is_some_and(|it| it.raw_os_error() != Some(libc::EIO)) {
+            format!("{error:#}")
+        } else {
+            format!("{error:#}: stop the node, and {advice}")
+        }
+    }))
 }
 
 /// Warns about corrupt data that was set aside. It uses disk space until an operator deletes it.

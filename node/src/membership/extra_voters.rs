@@ -16,14 +16,56 @@ pub(crate) fn apply(standing: &mut Standing, members: &MemberList, is_number_set
         let node = NodeId(member.peer.0);
         let is_draining = member.report.role == DRAINING;
         let is_silent = standing.silent.contains(&node);
-        if !is_number_set {
+        let is_leaving = is_draining || is_silent;
+        if !is_leaving && !is_number_set {
             standing.voters_wanted = VOTERS_WITH_EXTRAS;
         }
-        if is_draining || is_silent {
+        if is_leaving && standing.voters.contains(&node) {
             standing.voteless.insert(node);
         }
         if is_draining && is_silent {
             standing.lost.insert(node);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use gossip::members::{MemberView, NodeReport};
+    use raft::plan::{self, Step};
+    use transport::network::PeerId;
+
+    use super::*;
+
+    #[test]
+    fn three_voters_remain_although_gossip_has_forgotten_one_extra_voter() {
+        let ids = |last| BTreeSet::from_iter((1..=last).map(NodeId));
+        let draining = MemberView {
+            peer: PeerId(4),
+            address: ([10, 0, 0, 4], 7001).into(),
+            is_alive: true,
+            report: NodeReport {
+                is_extra_voter: true,
+                role: DRAINING.to_owned(),
+                ..NodeReport::default()
+            },
+            round_trip: None,
+        };
+        let mut standing = Standing {
+            voters: ids(5),
+            alive: ids(4),
+            silent: [NodeId(5)].into(),
+            voters_wanted: 3,
+            ..Standing::default()
+        };
+        apply(&mut standing, &[(draining.peer, draining)].into(), false);
+        for _ in 0..4 {
+            if let Some(Step::SetVoters { voters, .. }) = plan::next(&standing) {
+                standing.voters = voters;
+            }
+        }
+        assert_eq!(standing.voters, ids(3));
     }
 }

@@ -1,12 +1,6 @@
 # One volume is lost, then two, and then all. The commands are those of the guide.
 # shellcheck shell=bash disable=SC2016,SC2154  # scenario.sh sources this file, and evaluates conditions later
 
-# lose NUMBER...
-lose() {
-    k delete pvc "${@/#/data-yin-}" --wait=false >/dev/null
-    k delete pod "${@/#/yin-}" --force &>/dev/null
-}
-
 "$YIN" backup keygen --key-file backup.key &>/dev/null
 k create secret generic yin-secrets --from-file backup.key >/dev/null
 cat >>values.yaml <<'END'
@@ -33,13 +27,7 @@ in_pod 0 transfer --to "$(status_field 0 node)" >/dev/null
 lose 1 2
 eventually "the empty pods wait" 'k logs yin-1 --container place | grep "no voter is ready"'
 eventually "the status names the guide" 'status_field 0 warnings | grep kubernetes.md'
-k create configmap yin-hold --from-literal yin-0= >/dev/null
-k delete pod yin-0 >/dev/null
-eventually "the survivor is held" 'k logs yin-0 --container place | grep held'
-in_place 0 recover --config /etc/yin/yin.toml --dry-run >/dev/null
-in_place 0 recover --config /etc/yin/yin.toml >/dev/null
-k delete configmap yin-hold >/dev/null
-k delete pod yin-0 >/dev/null
+recover 0
 eventually "the cluster has recovered" 'has_ready_pods 3 && has_voters 3 && in_pod 0 status'
 writes_continue "writes continue"
 forget_failures
