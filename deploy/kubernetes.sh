@@ -184,7 +184,7 @@ case $first_disk in
         elif [ -z "$other" ]; then
             log_step "founding the cluster"
             # shellcheck disable=SC2016  # the pod's shell reads the variables
-            in_pod "$first" place bash -c 'exec yin init --data "$YIN_DATA" --zone "$YIN_ZONE" >/dev/null'
+            output=$(in_pod "$first" place bash -c 'exec yin init --data "$YIN_DATA" --zone "$YIN_ZONE"' 2>&1) || fail "$output"
             store_token
         elif [ -z "$secret" ]; then
             log_step "$first has no data, but $other has: this cluster exists. Let $first join it again:"

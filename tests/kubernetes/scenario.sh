@@ -5,6 +5,12 @@
 # shellcheck disable=SC2016  # conditions are evaluated later
 set -euo pipefail
 
+# In any other network, the test's addresses would be those of strangers.
+if [ "$(cat /sys/class/net/bridge/address 2>/dev/null)" != 02:00:00:00:00:01 ]; then
+    echo "scenario.sh runs only in the network of cluster.sh: use run.sh" >&2
+    exit 2
+fi
+
 here=$(dirname "$0")
 source "$here/wait.sh"
 root=$(realpath "$here/../..")
@@ -99,6 +105,8 @@ finish() {
         k get events --field-selector type=Warning | tail -n 20
         k logs --selector app.kubernetes.io/name=yin --all-containers --prefix --tail 10 --ignore-errors
     fi >&2
+    k delete statefulsets --all >/dev/null
+    k delete pods --all --force &>/dev/null
 }
 trap finish EXIT
 
@@ -121,6 +129,4 @@ END
 
 # shellcheck source=/dev/null
 source "$here/scenarios/$1.sh"
-k delete statefulsets --all >/dev/null
-k delete pods --all --force &>/dev/null
 echo "kubernetes: $1 passed in $SECONDS s"

@@ -1,9 +1,9 @@
 # Source this file with bash.
 # shellcheck shell=bash
 
-# eventually WHAT CONDITION: evaluates the condition until it holds, for at most five minutes.
+# eventually WHAT CONDITION: evaluates the condition until it holds, for at most three minutes.
 eventually() {
-    local end=$((SECONDS + 300))
+    local end=$((SECONDS + 180))
     until eval "$2" &>"output-$BASHPID"; do
         if [ "$SECONDS" -ge "$end" ]; then
             echo "FAILED: $1" >&2

@@ -2,16 +2,18 @@
 use gossip::members::MemberList;
 
 use crate::admin::protocol::StatusResponse;
+use crate::membership::extra_voters::was_drained;
 
-/// Gossip remembers a node for some time after it has left the cluster, but such a node needs no remedy.
+/// Omits former members, which gossip remembers for some time, and extra voters that were scaled away.
 pub(crate) fn warnings(status: &StatusResponse, members: &MemberList) -> Vec<String> {
     let down = members.values().filter(|member| !member.is_alive);
     let warnings = down.filter_map(|member| {
         let node = member.peer.0;
-        let pod = Pod::of(&member.report.cluster_name);
-        let remedy = match pod.filter(|_| status.voters.contains(&node)) {
+        let is_voter = status.voters.contains(&node);
+        let is_learner = status.learners.contains(&node) && !was_drained(&member.report);
+        let remedy = match Pod::of(&member.report.cluster_name).filter(|_| is_voter) {
             Some(pod) => pod.remedy(status.failures_left >= 0),
-            None if status.voters.contains(&node) || status.learners.contains(&node) => format!(
+            None if is_voter || is_learner => format!(
                 "restart it or, if it is permanently lost, add a node and run `yin retire {node}`"
             ),
             None => return None,

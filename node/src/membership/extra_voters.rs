@@ -2,7 +2,7 @@
 //!
 //! An orchestrator removes a fixed pair of nodes, such as the last two pods of a StatefulSet, and does not tell them
 //! whether they will return. So these *extra voters* keep their votes only while they run.
-use gossip::members::MemberList;
+use gossip::members::{MemberList, NodeReport};
 use model::id::NodeId;
 use raft::plan::Standing;
 
@@ -10,21 +10,21 @@ use crate::membership::observer::DRAINING;
 
 const VOTERS_WITH_EXTRAS: usize = 5;
 
+/// Returns whether this report is the last one of an extra voter that was stopped on purpose.
+pub(crate) fn was_drained(report: &NodeReport) -> bool {
+    report.is_extra_voter && report.role == DRAINING
+}
+
 /// Adapts `standing` to the extra voters among `members`. `is_number_set` is whether `cluster.voters` has a value.
 pub(crate) fn apply(standing: &mut Standing, members: &MemberList, is_number_set: bool) {
     for member in members.values().filter(|it| it.report.is_extra_voter) {
         let node = NodeId(member.peer.0);
-        let is_draining = member.report.role == DRAINING;
-        let is_silent = standing.silent.contains(&node);
-        let is_leaving = is_draining || is_silent;
+        let is_leaving = member.report.role == DRAINING || standing.silent.contains(&node);
         if !is_leaving && !is_number_set {
             standing.voters_wanted = VOTERS_WITH_EXTRAS;
         }
         if is_leaving && standing.voters.contains(&node) {
             standing.voteless.insert(node);
-        }
-        if is_draining && is_silent {
-            standing.lost.insert(node);
         }
     }
 }
@@ -33,7 +33,7 @@ pub(crate) fn apply(standing: &mut Standing, members: &MemberList, is_number_set
 mod tests {
     use std::collections::BTreeSet;
 
-    use gossip::members::{MemberView, NodeReport};
+    use gossip::members::MemberView;
     use raft::plan::{self, Step};
     use transport::network::PeerId;
 

@@ -9,7 +9,8 @@ config: |
   [backup]
   key_file = "/run/yin/secrets/backup.key"
 END
-backups=s3://yin/backups-$namespace
+# Short, because the development S3 server limits the length of keys.
+backups=s3://yin/b
 deploy
 start_client
 in_pod 0 config set backup.to "$backups" >/dev/null
@@ -25,7 +26,6 @@ forget_failures
 # The survivor leads, so that it has every acknowledged write.
 in_pod 0 transfer --to "$(status_field 0 node)" >/dev/null
 lose 1 2
-eventually "the empty pods wait" 'k logs yin-1 --container place | grep "no voter is ready"'
 eventually "the status names the guide" 'status_field 0 warnings | grep kubernetes.md'
 recover 0
 eventually "the cluster has recovered" 'has_ready_pods 3 && has_voters 3 && in_pod 0 status'
@@ -35,6 +35,7 @@ no_write_was_lost
 
 k delete pvc --selector app.kubernetes.io/instance=yin --wait=false >/dev/null
 k delete pod --selector app.kubernetes.io/instance=yin >/dev/null
+eventually "the empty pods wait" 'k logs yin-1 --container place | grep "no voter is ready"'
 fails_with "Restore a backup" deploy
 in_place 0 restore --from "$backups" --config /etc/yin/yin.toml >/dev/null
 deploy

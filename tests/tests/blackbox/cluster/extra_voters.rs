@@ -25,11 +25,9 @@ async fn slow_three_nodes_tolerate_a_failure_after_the_extra_voters_have_stopped
     let drain = |node: usize| cluster.nodes[node].yin(&["drain", "--force", "--wait-s", "3"]);
     tokio::join!(drain(1), drain(2));
     let is_healthy = |it: &Value| {
-        are_three(it)
-            && it["learners"] == json!([])
-            && !it["warnings"].to_string().contains("is down")
+        are_three(it) && it["voters_alive"] == 3 && !it["warnings"].to_string().contains("is down")
     };
-    status_when(&cluster.nodes[0], "three members after a drain", is_healthy).await;
+    status_when(&cluster.nodes[0], "no warning after a drain", is_healthy).await;
     cluster.kill(3);
     let works = |it: &Value| it["voters_alive"] == 2 && (it["leader"] == 1 || it["leader"] == 5);
     status_when(&cluster.nodes[0], "a leader among the rest", works).await;
