@@ -32,7 +32,7 @@ status_field() {
 has_voters() { [ "$(status_field 0 voters | wc -w)" = "$1" ] && [ "$(status_field 0 voters_changing)" = False ]; }
 has_ready_pods() { [ "$(k get pods --no-headers | awk '$2 == "1/1" && $3 == "Running"' | wc -l)" = "$1" ]; }
 # incarnations POD...: changes if one of them is replaced or restarted.
-incarnations() { k get pods "$@" --output 'jsonpath={..containerID}'; }
+incarnations() { k get pods "$@" --output 'jsonpath={.items[*].status.containerStatuses[0].containerID}'; }
 # deploy ARGUMENTS OF HELM...: the command of the guide.
 deploy() { timeout 900 "${tree:-$root}/deploy/kubernetes.sh" --namespace "$namespace" --values values.yaml "$@" &>deploy.log; }
 # upgrade ARGUMENTS OF HELM...: does not wait.
