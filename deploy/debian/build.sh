@@ -22,7 +22,8 @@ for shell in bash fish zsh; do "$yin" completion "$shell" >"$work/release/yin.$s
 deploy/notices.sh >"$work/release/THIRD-PARTY-NOTICES"
 # apt upgrades only to a higher version, and most commits keep yin's own.
 revision=$(git --git-dir=.git log -1 --format=%ct 2>/dev/null || date +%s)
-"$tools/bin/cargo-deb" --package yin --locked --no-build --no-strip --deb-revision "$revision" --output "$work/package/"
+"$tools/bin/cargo-deb" --package yin --locked --no-build --no-strip --compress-system \
+    --deb-revision "$revision" --output "$work/package/"
 rm -f yin_*.deb
 mv "$work"/package/yin_*.deb .
 ls -l yin_*.deb
