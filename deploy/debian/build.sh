@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Writes the Debian package, yin_VERSION_ARCH.deb, to the repository's root, in place of earlier ones. `make deb` runs
-# this. node/Cargo.toml lists its files. The first time, it compiles cargo-deb into $YIN_CACHE/tools.
+# Writes the Debian package to the repository's root, in place of earlier ones. `make deb` runs this. node/Cargo.toml
+# lists its files. The first time, it compiles cargo-deb into $YIN_CACHE/tools.
 #
 #   deploy/debian/build.sh YIN    packs this release binary
 set -euo pipefail

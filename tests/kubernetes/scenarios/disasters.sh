@@ -1,5 +1,5 @@
 # One volume is lost, then two, and then all. The commands are those of the guide.
-# shellcheck shell=bash disable=SC2016,SC2154  # scenario.sh sources this file, and evaluates conditions later
+# shellcheck shell=bash disable=SC2016,SC2034,SC2154  # scenario.sh sources this file, and evaluates conditions later
 
 "$YIN" backup keygen --key-file backup.key &>/dev/null
 k create secret generic yin-secrets --from-file backup.key >/dev/null

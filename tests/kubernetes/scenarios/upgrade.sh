@@ -1,5 +1,5 @@
 # The chart and the image of the previous release are upgraded, at first with a wrong value.
-# shellcheck shell=bash disable=SC2016,SC2154  # scenario.sh sources this file, and evaluates conditions later
+# shellcheck shell=bash disable=SC2016,SC2034,SC2154  # scenario.sh sources this file, and evaluates conditions later
 
 tree=$WORK/old deploy --set image.tag=old --set voters.replicas=5
 start_client
