@@ -49,7 +49,7 @@ while [ $# -gt 0 ]; do
             shift
             ;;
         -h | --help)
-            sed -n 's/^# \{0,1\}//p' "${BASH_SOURCE[0]}" | sed 1d
+            sed -n '1d; /^#/!q; s/^# \{0,1\}//p' "${BASH_SOURCE[0]}"
             exit
             ;;
         *) arguments+=("$1") ;;
@@ -108,7 +108,11 @@ find_other_data() {
     for ((number = 1; number < voters; number++)); do
         other=$name-$number
         within_10_minutes "$other" look_at_disk "$other"
-        [ "$disk" = empty ] || return 0
+        case $disk in
+            data) return ;;
+            new | restoring) fail "$other has restored data, but only $first can start a cluster. Delete the volume" \
+                "claim and the pod of $other, and restore in $first" ;;
+        esac
     done
     other=$("${kubectl[@]}" get pods --selector "$pods,app.kubernetes.io/component=learner" \
         --field-selector status.phase=Running --output 'jsonpath={.items[*].metadata.name}')
@@ -127,7 +131,7 @@ replace_pods_if_all_are_down() {
     [ "${ready:-0}" -eq 0 ] || return 0
     revision=$(field "statefulset/$name" .status.updateRevision)
     "${kubectl[@]}" delete pods --ignore-not-found --timeout 10m \
-        --selector "$pods,app.kubernetes.io/component=voter,controller-revision-hash!=$revision"
+        --selector "$pods,app.kubernetes.io/component=voter,controller-revision-hash!=$revision" --output name >/dev/null
 }
 
 # Makes the kubelets update the mounted Secrets now, and not within two minutes.
@@ -145,11 +149,11 @@ start_first() {
 is_first_ready() { in_pod "$first" yin yin status --ready &>/dev/null; }
 
 store_token() {
-    local made
+    local output made
     within_10_minutes "$first" start_first
     within_10_minutes "$first" is_first_ready
-    made=$(in_pod "$first" yin yin token "${token[@]}")
-    [[ $made == YINJOIN-* ]] || fail "the pod printed no join token. Run this command again"
+    output=$(in_pod "$first" yin yin token "${token[@]}" 2>&1) || fail "$output"
+    made=$(grep '^YINJOIN-' <<<"$output") || fail "the pod printed no join token. Run this command again"
     "${kubectl[@]}" create secret generic "$name-join" --from-file=token=/dev/stdin <<<"$made"
     refresh_secrets
 }

@@ -86,10 +86,13 @@ expect "both were lost: it refuses" '! start place yin yin && changes_nothing &&
 echo yin-learner-0 >"$work/learners"
 expect "only a learner has data: it refuses" '! start place place place && changes_nothing'
 : >"$work/learners"
+rm -f "$work/new"
 mkdir "$work/yin-2"
 touch "$work/yin-2/identity.json"
 expect "a pod with data that still waits: it refuses" '! start place place place && changes_nothing'
+touch "$work/new"
 echo former >"$work/secret"
+expect "a restore into another pod: it refuses" '! start place place place && grep -q "restore in yin-0" "$work/output"'
 mkdir "$work/yin-0"
 touch "$work/yin-0/identity.json" "$work/new"
 expect "a restore beside the former cluster: it refuses" '! start place yin yin && changes_nothing && [ -e "$work/new" ]'

@@ -17,7 +17,7 @@ obstacle() {
     elif has_files; then
         echo "This pod is getting the data of a new cluster. Once that is complete, run deploy/kubernetes.sh."
     elif [ ! -s "$YIN_TOKEN_FILE" ]; then
-        echo "This pod has no data and no join token. For a new cluster, run deploy/kubernetes.sh."
+        echo "This pod has no data and no join token. deploy/kubernetes.sh creates an empty site. To restore a backup, see docs/guides/kubernetes.md first."
     elif [ $# -gt 0 ] && [ -z "$(ready_pods "$1")" ]; then
         echo "This pod has no data, and no voter is ready to admit it. If most volumes are lost, see docs/guides/kubernetes.md."
     fi
