@@ -227,6 +227,7 @@ rocksdb: packages
 
 release-rocksdb: packages
 	@deploy/rocksdb.sh static
+	@deploy/cargo-config.sh
 
 deps: rocksdb
 

@@ -20,6 +20,7 @@ RUN --mount=type=cache,target=/cache \
     --mount=type=cache,target=/usr/local/cargo/registry \
     deploy/rocksdb.sh static \
     && export YIN_ROCKSDB=static \
+    && deploy/cargo-config.sh \
     && source deploy/env.sh \
     && cargo build --locked --release -p yin --features jemalloc --bin yin \
     && deploy/smoke-test.sh "$CARGO_TARGET_DIR/release/yin" \

@@ -58,6 +58,7 @@ build() {
     unset MAKEFLAGS MFLAGS MAKEOVERRIDES DESTDIR PREFIX
     deploy/install-deps.sh --install
     deploy/rocksdb.sh
+    deploy/cargo-config.sh
     source deploy/env.sh
     YIN_COMMIT=${YIN_COMMIT:-$(git --git-dir=.git rev-parse HEAD 2>/dev/null || true)}
     export YIN_COMMIT
