@@ -122,7 +122,10 @@ mod tests {
     #[test]
     fn only_damaged_data_gets_advice_and_no_cause_is_dropped() {
         let no_lz4 = StateOpenError::from(Fault("LZ4 is not linked".into()));
-        assert_eq!(advised(no_lz4), "opening: LZ4 is not linked");
+        assert_eq!(
+            advised(no_lz4),
+            "opening: this replica cannot read its state: LZ4 is not linked"
+        );
         let denied = advised(LogOpenError::from(io::Error::from_raw_os_error(
             libc::EACCES,
         )));
