@@ -30,11 +30,11 @@ RUN --mount=type=cache,target=/cache \
     && deploy/notices.sh >/usr/share/doc/yin/THIRD-PARTY-NOTICES
 
 FROM debian:bookworm-slim
-# ffmpeg transcodes uploads, libstdc++ is for RocksDB, and the CA certificates are for an S3 server over
-# https. tini passes signals on and collects ended processes: as the first process of a container, a
-# node that is starting would ignore a stop.
+# ffmpeg transcodes uploads, and the CA certificates are for an S3 server over https. tini passes signals
+# on and collects ended processes: as the first process of a container, a node that is starting would
+# ignore a stop.
 RUN apt-get update \
-    && apt-get install -y --no-install-recommends ca-certificates ffmpeg libstdc++6 tini \
+    && apt-get install -y --no-install-recommends ca-certificates ffmpeg tini \
     && rm -rf /var/lib/apt/lists/* \
     && groupadd --system --gid 10001 yin \
     && useradd --system --uid 10001 --gid yin --home-dir /var/lib/yin --shell /usr/sbin/nologin yin \

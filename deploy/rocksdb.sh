@@ -96,10 +96,10 @@ crate() {
 # Most of the C++ is headers. So a few large files compile in less than half the time of 300 small ones. If
 # the files of a group do not compile together, they are compiled one by one.
 GROUPS_OF_FILES=14
+export CXX=${CXX:-$(command -v clang++ || echo g++)}
 compile_static() {
     local sources began=$SECONDS
     sources=$(crate librocksdb-sys)
-    export CXX=${CXX:-$(command -v clang++ || command -v g++)}
     FLAGS="$(compiler_flags) -I$sources/rocksdb -I$sources/rocksdb/include -I$sources"
     FLAGS+=" -I$(crate lz4-sys)/liblz4/lib -I$(crate zstd-sys)/zstd/lib"
     export FLAGS sources work
@@ -142,6 +142,20 @@ add_lz4() {
     cp "$static/librocksdb.a" "$static/.librocksdb.new"
     ar rs "$static/.librocksdb.new" "$work/lz4.o" "$work/lz4hc.o"
     mv "$static/.librocksdb.new" "$static/librocksdb.a"
+}
+
+# Puts the compiler's C++ library beside the archive, where the linker finds it before the shared one. A release
+# then also runs where the distribution's library is older than that compiler, and a package can name all it needs.
+add_cxx_library() {
+    local library
+    [ ! -e "$static/libstdc++.a" ] || return 0
+    library=$("$CXX" -print-file-name=libstdc++.a)
+    if [ ! -e "$library" ]; then
+        log_step "$CXX has no libstdc++.a: install it (Fedora's package is libstdc++-static)" >&2
+        exit 1
+    fi
+    cp "$library" "$static/.libstdc++.new"
+    mv "$static/.libstdc++.new" "$static/libstdc++.a"
 }
 
 # The same flags as in the crate's own build script for Linux.
@@ -200,3 +214,4 @@ case $kind in
         ;;
 esac
 [ ! -e "$static/librocksdb.a" ] || add_lz4
+[ "$kind" != static ] || add_cxx_library
