@@ -44,7 +44,7 @@ fn voter_reason(standing: &Standing, node: NodeId) -> String {
         return "retired; will be removed once a majority of the other nodes is alive".to_owned();
     }
     if standing.voteless.contains(&node) {
-        return "configured never to vote, but no other node can replace it now".to_owned();
+        return "configured to give up its vote, but no other node can replace it now".to_owned();
     }
     if standing.lost.contains(&node) {
         return "unreachable for a long time, but no other node can replace it now".to_owned();
