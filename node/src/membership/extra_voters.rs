@@ -19,6 +19,10 @@ pub(crate) fn was_drained(report: &NodeReport) -> bool {
 pub(crate) fn apply(standing: &mut Standing, members: &MemberList, is_number_set: bool) {
     for member in members.values().filter(|it| it.report.is_extra_voter) {
         let node = NodeId(member.peer.0);
+        // Gossip remembers a removed node for a while.
+        if !standing.voters.contains(&node) && !standing.learners.contains(&node) {
+            continue;
+        }
         let is_leaving = member.report.role == DRAINING || standing.silent.contains(&node);
         if !is_leaving && !is_number_set {
             standing.voters_wanted = VOTERS_WITH_EXTRAS;
@@ -39,20 +43,44 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn three_voters_remain_although_gossip_has_forgotten_one_extra_voter() {
-        let ids = |last| BTreeSet::from_iter((1..=last).map(NodeId));
-        let draining = MemberView {
+    fn ids(last: u64) -> BTreeSet<NodeId> {
+        (1..=last).map(NodeId).collect()
+    }
+
+    /// Returns what gossip knows: node 4 is an extra voter that last reported `role`.
+    fn gossip_of_extra_voter(role: &str) -> MemberList {
+        let member = MemberView {
             peer: PeerId(4),
             address: ([10, 0, 0, 4], 7001).into(),
             is_alive: true,
             report: NodeReport {
                 is_extra_voter: true,
-                role: DRAINING.to_owned(),
+                role: role.to_owned(),
                 ..NodeReport::default()
             },
             round_trip: None,
         };
+        [(member.peer, member)].into()
+    }
+
+    #[test]
+    fn only_a_member_raises_the_number_of_voters() {
+        let wanted = |learners| {
+            let mut standing = Standing {
+                voters: ids(3),
+                learners,
+                voters_wanted: 3,
+                ..Standing::default()
+            };
+            apply(&mut standing, &gossip_of_extra_voter("learner"), false);
+            standing.voters_wanted
+        };
+        assert_eq!(wanted([NodeId(4)].into()), 5);
+        assert_eq!(wanted([NodeId(5), NodeId(6)].into()), 3);
+    }
+
+    #[test]
+    fn three_voters_remain_although_gossip_has_forgotten_one_extra_voter() {
         let mut standing = Standing {
             voters: ids(5),
             alive: ids(4),
@@ -60,7 +88,7 @@ mod tests {
             voters_wanted: 3,
             ..Standing::default()
         };
-        apply(&mut standing, &[(draining.peer, draining)].into(), false);
+        apply(&mut standing, &gossip_of_extra_voter(DRAINING), false);
         for _ in 0..4 {
             if let Some(Step::SetVoters { voters, .. }) = plan::next(&standing) {
                 standing.voters = voters;
