@@ -94,8 +94,10 @@ is_writable() {
 prefix=${prefix%/}
 [ -z "$destdir" ] || destdir=$(realpath --canonicalize-missing "$destdir")
 
-if [ -z "$destdir" ] && [[ $prefix =~ ^/usr(/local)?$ ]] && dpkg-query --search /usr/bin/yin &>/dev/null; then
-    fail "the Debian package is installed, and these files would hide it and its upgrades. Upgrade it with \`make deb\`"
+# These files would hide an installed package, and a removed one masks the unit until it is purged.
+if [ -z "$destdir" ] && [[ $prefix =~ ^/usr(/local)?$ ]] && dpkg-query --status yin &>/dev/null; then
+    fail "yin was installed as a Debian package. Upgrade that with \`make deb\`, or first run \`apt purge yin\`," \
+        "which keeps the site's data"
 fi
 
 as_root=()

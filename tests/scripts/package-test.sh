@@ -35,6 +35,9 @@ test_site() {
     install -D /bin/true /usr/local/bin/yin
     expect "it is not installed where it would be hidden" '! apt install /opt/yin.deb && grep "would hide" /opt/apt.log'
     rm /usr/local/bin/yin
+    printf '[Service]\nExecStart=/opt/yin/bin/yin up\n' >/etc/systemd/system/yin.service
+    expect "nor beside a unit for another prefix" '! apt install /opt/yin.deb && grep "hide.*: /etc/systemd" /opt/apt.log'
+    rm /etc/systemd/system/yin.service
     apt install /opt/yin.deb
     expect "it brings ffmpeg, its user and completions" 'command -v ffmpeg && id yin &&
         grep -q _yin /usr/share/{bash-completion/completions/yin,zsh/vendor-completions/_yin}'
