@@ -123,6 +123,8 @@ compile_static() {
         xargs -0 -n 1 -P "$(nproc)" bash -c 'compile_part "$1"' compile |
         while read -r part; do log_step "$part, $((SECONDS - began)) s"; done
     mkdir -p "$static"
+    # An earlier compiler may have left it.
+    rm -f "$static/libstdc++.a"
     ar crs "$static/.librocksdb.new" "$objects"/*.o
     # Renamed last, so that an incomplete archive is never used.
     mv "$static/.librocksdb.new" "$static/librocksdb.a"

@@ -91,6 +91,8 @@ jobs:
           docker buildx imagetools create "${tags[@]}" "$image-amd64" "$image-arm64"
       - name: Publish the release
         run: |
+          # GitHub would rename an asset with a pre-release's tilde.
+          find . -maxdepth 1 -name 'yin_*~*.deb' | while read -r file; do mv "$file" "${file//\~/.}"; done
           sha256sum yin-*.tar.gz yin_*.deb >SHA256SUMS
           flags=("--latest=$IS_LATEST")
           if [[ $GITHUB_REF_NAME == *-* ]]; then flags+=(--prerelease); fi
