@@ -22,8 +22,15 @@ for shell in bash fish zsh; do "$yin" completion "$shell" >"$work/release/yin.$s
 deploy/notices.sh >"$work/release/THIRD-PARTY-NOTICES"
 # apt upgrades only to a higher version, and most commits keep yin's own.
 revision=$(git --git-dir=.git log -1 --format=%ct 2>/dev/null || date +%s)
-"$tools/bin/cargo-deb" --package yin --locked --no-build --no-strip --compress-system \
+# A compiler from elsewhere may put its libgcc first, which belongs to no package.
+LD_LIBRARY_PATH=/lib/$(dpkg-architecture --query DEB_HOST_MULTIARCH) \
+    "$tools/bin/cargo-deb" --package yin --locked --no-build --no-strip --compress-system \
     --deb-revision "$revision" --output "$work/package/"
+# cargo-deb only warns, and omits all libraries. apt would then install a program that cannot start.
+if [[ $(dpkg-deb --field "$work"/package/yin_*.deb Depends) != *libc6* ]]; then
+    echo "deb: $yin needs a library that no installed package provides; see the warning above" >&2
+    exit 1
+fi
 rm -f yin_*.deb
 mv "$work"/package/yin_*.deb .
 ls -l yin_*.deb
