@@ -8,7 +8,7 @@ use std::time::SystemTime;
 use anyhow::{Context as _, Result, ensure};
 use api_common::calendar::calendar_time;
 use model::cluster::timeline::{self, Cause, StartTimeline};
-use model::cluster::{self, Identity, NodeInfo, rebootstrap};
+use model::cluster::{self, Identity, NodeInfo, rebootstrap, setting};
 use model::engine::level;
 use model::error::Fault;
 use model::federation::policy::{self, Mode};
@@ -26,6 +26,7 @@ use storage::state::{SharedView, StateStore};
 use tokio::task::block_in_place;
 use transport::identity::{Authority, CertificateRequest, SealKey};
 use transport::network::PeerId;
+use yin_data::backup_location::BackupLocation;
 use yin_data::directory::{Base64, DataDirectory, RESTORING, StoredIdentity};
 use yin_data::random;
 use yin_data::random::new_cluster_id;
@@ -138,6 +139,18 @@ impl Replayed {
              `yin config set federation.mode {mode}` after the start. Later followers on other servers are lost, and \
              later videos stay on those servers."
         )))
+    }
+
+    /// Returns the note that new backups go elsewhere than to `source`, if they do.
+    pub(crate) fn backup_note(&self, source: &BackupLocation) -> Result<Option<String>> {
+        let target = setting::stored(&self.view()?)?.remove("backup.to");
+        let target = target.and_then(|it| BackupLocation::parse(&it.value).ok());
+        Ok(target.filter(|it| it != source).map(|target| {
+            format!(
+                "New backups go to {target}, not to the location that was read. To change that, run `yin config set \
+                 backup.to LOCATION` after the start."
+            )
+        }))
     }
 
     /// Returns the timeline that continues this state, with a number above `latest_number`.

@@ -170,6 +170,7 @@ async fn from_backup(
     summary.extend(replayed.upgrade_note());
     summary.extend(secrets::describe(&replayed.view()?)?);
     summary.extend(replayed.federation_note()?);
+    summary.extend(replayed.backup_note(location)?);
     let restored = directory
         .bootstrap(replayed, &order.zone, plan.latest_number)
         .await?;

@@ -232,6 +232,22 @@ async fn slow_a_site_that_moved_to_a_bucket_keeps_its_copies_and_is_told_to_name
 }
 
 #[tokio::test]
+async fn slow_a_restore_from_moved_backups_says_where_new_ones_go() {
+    let mut site = Site::on_disk().await;
+    site.back_up_to(path(&site.backups)).await;
+    site.lose_disk().await;
+    let note = format!("New backups go to {}", path(&site.backups));
+    let in_place = site.restore(&["--dry-run"]).await.expect("rehearsed");
+    assert!(!in_place.contains(&note), "{in_place}");
+
+    let moved = site.backups.with_file_name("moved");
+    fs::rename(&site.backups, &moved).expect("moved");
+    site.backups = moved;
+    let restored = site.restore(&[]).await.expect("restored");
+    assert!(restored.contains(&note), "{restored}");
+}
+
+#[tokio::test]
 async fn slow_a_backup_without_its_local_videos_is_restored_with_a_warning_and_starts() {
     let mut site = Site::on_disk().await;
     site.admin("config set backup.with_blobs false").await;
