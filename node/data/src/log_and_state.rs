@@ -131,6 +131,10 @@ pub fn open(
     let log = match SegmentLog::open(&directory.log(), &owner, log_options) {
         Ok(log) => log,
         Err(LogOpenError::Corrupt { what }) => return Ok(OpenResult::Corrupt(what)),
+        // The system's error names no path.
+        Err(error @ LogOpenError::Io(_)) => {
+            return Err(error).context(format!("opening {}", directory.log().display()));
+        }
         Err(error) => return Err(error.into()),
     };
     let state = match RocksState::open(&directory.state(), &owner, state_options) {

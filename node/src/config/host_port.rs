@@ -111,7 +111,7 @@ pub(crate) fn with_remedy(error: &io::Error, flag: &str) -> anyhow::Error {
              container with `--sysctl net.ipv4.ip_unprivileged_port_start=0`, or"
         }
         ErrorKind::AddrInUse if is_web => {
-            "`sudo ss -ltnp` shows which program has the port. If it is a web server, keep \
+            "`sudo ss -ltnp` shows which program has the port. If a web server has port 80 or 443, keep \
              it and use `yin up --behind-proxy`. Otherwise stop it, or"
         }
         ErrorKind::AddrInUse => "`sudo ss -ltunp` shows which program has the port: stop it, or",

@@ -3,9 +3,11 @@
 //! `videos.json` records where the videos are. It names the bucket before the first object is written there, so
 //! a restart needs no S3 settings. Those that the operator names take precedence, but they can select another bucket
 //! only when the move is complete.
+use std::io;
+use std::path::Path;
 use std::sync::Arc;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use futures_util::future::{BoxFuture, join_all};
 use jobs::{Job, Progress, Spec};
 use parking_lot::Mutex;
@@ -183,13 +185,23 @@ pub fn create_directory(directory: &DataDirectory) -> Result<()> {
 
 pub fn open_blobs(directory: &DataDirectory) -> Result<LocalBlobs> {
     let path = directory.path().join(DIRECTORY);
-    LocalBlobs::open(path.clone()).with_context(|| {
-        format!(
-            "opening the videos in {0}: mount or restore that directory. If it is lost, run `mkdir -p \
-             {0}/.unfinished`; the node then copies the videos from its backup",
-            path.display()
-        )
-    })
+    LocalBlobs::open(path.clone()).map_err(|error| with_advice(&error, &path))
+}
+
+/// Explains an error from opening the videos in `path`. Only missing files need a restore.
+fn with_advice(error: &io::Error, path: &Path) -> anyhow::Error {
+    let path = path.display();
+    let failure = format!("opening the videos in {path}: {error}");
+    match error.kind() {
+        io::ErrorKind::PermissionDenied => {
+            anyhow!("{failure}. Give that directory to yin's user with `chown -R`")
+        }
+        io::ErrorKind::NotFound | io::ErrorKind::NotADirectory => anyhow!(
+            "{failure}: mount or restore that directory. If it is lost, run `mkdir -p {path}/.unfinished`; the node \
+             then copies the videos from its backup"
+        ),
+        _ => anyhow!(failure),
+    }
 }
 
 impl Destination {
@@ -361,5 +373,20 @@ impl Job for MoveVideos {
         Box::pin(async move {
             self.local.wake.notified().await;
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_missing_videos_get_the_advice_to_restore() {
+        let advice = |kind: io::ErrorKind| with_advice(&kind.into(), Path::new("v")).to_string();
+        assert!(advice(io::ErrorKind::NotFound).contains("restore"));
+        let denied = advice(io::ErrorKind::PermissionDenied);
+        assert!(denied.contains("chown"), "{denied}");
+        assert!(!denied.contains("restore"), "{denied}");
+        assert!(!advice(io::ErrorKind::ReadOnlyFilesystem).contains("restore"));
     }
 }
