@@ -344,6 +344,23 @@ async fn a_guests_signed_url_and_an_earlier_closings_avatar_end() {
 }
 
 #[tokio::test]
+async fn an_open_stream_has_urls_that_work_after_each_closing() {
+    let scene = Scene::start().await;
+    let mut events = scene.outcast.events("", "ping").await;
+    let route = format!("POST /conversations/{}/messages", scene.outcast.id());
+    for closing in 1..=2 {
+        for access in ["public", "members"] {
+            set_access(&scene.cluster, access).await;
+        }
+        let share = json!({"video_id": id(&scene.video), "text": "Look"});
+        scene.author.send(&route, share).await.is(201);
+        let event = events.until("message").await.unwrap();
+        let urls = files(&event["message"]["video"]);
+        assert_eq!(statuses(&urls).await, [200; 4], "{closing}");
+    }
+}
+
+#[tokio::test]
 async fn opening_needs_a_confirmation() {
     let (_cluster, admin, _node) = start_with_admin().await;
     let put = async |body| admin.send("PUT /admin/settings/site.access", body).await;
