@@ -39,6 +39,7 @@ mod renaming;
 mod renditions;
 mod saved;
 mod search;
+mod sessions;
 mod site;
 mod stories;
 mod timed;
