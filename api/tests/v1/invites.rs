@@ -50,6 +50,20 @@ async fn inviter_and_newcomer_follow_each_other_if_both_agree() {
 }
 
 #[tokio::test]
+async fn an_api_token_offers_a_follow_only_if_it_may_follow() {
+    let (cluster, guest) = start(1).await;
+    let host = guest.register_as(&cluster, "host", Role::Moderator).await;
+    let offer = json!({"follow": true});
+    let (bot, _) = host.api_token("host", &["moderate"]).await;
+    let rejected = bot.send("POST /invites", offer.clone()).await;
+    rejected.problem(403, "scope_missing", "");
+    bot.send("POST /invites", json!({})).await.is(201);
+
+    let (bot, _) = host.api_token("host", &["moderate", "write"]).await;
+    bot.send("POST /invites", offer).await.is(201);
+}
+
+#[tokio::test]
 async fn before_the_upgrade_only_the_offer_is_rejected() {
     let cluster = Cluster::at_level(level::PREVIOUS).await;
     let guest = Api::new(cluster.client());

@@ -87,7 +87,7 @@ impl Scene {
 }
 
 impl Api {
-    async fn api_token(&self, name: &str, scopes: &[&str]) -> (Self, Value) {
+    pub(super) async fn api_token(&self, name: &str, scopes: &[&str]) -> (Self, Value) {
         let body = json!({"name": "bot", "scopes": scopes, "password": format!("secret-{name}")});
         let created = self.send("POST /me/tokens", body).await.is(201);
         let token = created["token"].as_str().unwrap().to_owned();
