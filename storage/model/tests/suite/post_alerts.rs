@@ -12,6 +12,7 @@ use model::social::post_alert::delivery::{self, STEP_MAX, SendAlerts};
 use model::social::push::{Lane, PushBounds, PushEntry, Subject};
 use model::social::relation::Follow;
 use model::time::Timestamp;
+use model::video::schedule::PublishDue;
 use model::video::viewing::MuteWords;
 
 use crate::chat::cost::measure;
@@ -182,6 +183,32 @@ fn an_import_of_100_videos_causes_no_alert() {
     world.publish("ann", "new");
     deliver(&mut world);
     assert_eq!(alert_count(&world, fans[0]), 1);
+}
+
+#[test]
+fn a_video_that_was_scheduled_before_the_upgrade_is_announced_unless_it_is_an_import() {
+    let mut world = World::at_level(1000, level::V0_13);
+    let ann = world.register("ann");
+    let fan = world.register("fan");
+    let schedules = [
+        ("import", Some(5), INTERVAL_MS, 0),
+        ("upload", None, 3 * INTERVAL_MS, 1),
+    ];
+    for (name, created, at, _) in schedules {
+        let publish = crate::dates::dated(name, created, Some(at));
+        let reply = world.run("ann", publish.into());
+        assert!(matches!(reply, Reply::Published { .. }), "{reply:?}");
+    }
+    world.run("", level::raise(level::LATEST));
+    subscribe(&mut world, "fan", ann);
+    assert_eq!(deliver(&mut world), 0);
+
+    for (name, _, at, expected) in schedules {
+        world.now = at;
+        assert_eq!(world.run("", PublishDue {}.into()), Reply::Done);
+        deliver(&mut world);
+        assert_eq!(alert_count(&world, fan), expected, "{name}");
+    }
 }
 
 #[test]
