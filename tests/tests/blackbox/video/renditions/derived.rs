@@ -50,7 +50,7 @@ async fn last_url(url: &Value, text: &str) -> Value {
 }
 
 /// Returns the file below the cluster's directory that has these `bytes`, except in a node's cache.
-fn stored(cluster: &Cluster, bytes: &[u8]) -> PathBuf {
+pub(super) fn stored(cluster: &Cluster, bytes: &[u8]) -> PathBuf {
     let mut left = vec![cluster.dir.path().to_owned()];
     while let Some(path) = left.pop() {
         match std::fs::read_dir(&path) {
