@@ -1,11 +1,14 @@
 //! Files that are made again: with fewer bytes for a popular video, or after their loss.
 
+use model::cluster::bucket;
 use model::engine::command::{Operation, Reply};
 use model::engine::read::Read as _;
 use model::engine::sweep::RetireBlob;
 use model::engine::{key, level};
 use model::error::Rejection;
 use model::id::{NodeId, VideoId};
+use model::moderation::Subject;
+use model::moderation::action::Measure;
 use model::privacy::deletion::DeleteVideo;
 use model::time::Timestamp;
 use model::video::job::{AnnounceTranscoder, JobResult, Task};
@@ -292,4 +295,36 @@ fn a_withheld_upload_is_not_served_while_its_renditions_are_made_again() {
     let failure = JobResult::Failed("f".to_owned());
     finish(&mut world, video, Task::Backfill, failure);
     assert_eq!(world.run("", remake("avc1.medium")), REJECTED);
+}
+
+#[test]
+fn a_legal_hold_keeps_no_file_that_was_lost_and_made_again() {
+    for is_held_before in [true, false] {
+        let (mut world, video) = converted(level::LATEST);
+        let record = video::record(&world.memory, video).unwrap().unwrap();
+        let hold = crate::moderation::decide(Subject::User(record.author), Measure::LegalHold);
+        if is_held_before {
+            world.run("", hold.clone());
+        }
+        // The last two stay in the video until their jobs have finished.
+        let lost = ["avc1.small", "avc1.large", "avc1.medium", "frame"];
+        for key in lost {
+            assert_eq!(world.run("", remake(key)), Reply::Done);
+        }
+        summary(&world, video);
+        let again = Transcoded {
+            largest: Some(file("avc1.again", 1280, 300)),
+            ..Transcoded::default()
+        };
+        let again = JobResult::Transcoded(Box::new(again));
+        finish(&mut world, video, Task::Backfill, again);
+        finish_cover(&mut world, video, "again");
+        world.run("", hold);
+
+        assert_eq!(summary(&world, video).0, "again");
+        for key in lost {
+            assert!(!bucket::is_used(&world.memory, key).unwrap(), "{key}");
+        }
+        assert!(bucket::is_used(&world.memory, "poster").unwrap());
+    }
 }
