@@ -224,7 +224,8 @@ impl Stream {
     }
 
     /// Returns a recent view in which the session is still valid.
-    async fn read(&self) -> Result<Reader, ApiError> {
+    async fn read(&mut self) -> Result<Reader, ApiError> {
+        self.call.forget_access();
         let app = &self.call.app;
         let recent = Consistency::Bounded(STALENESS_MAX);
         let timeout = app.options().read_timeout();

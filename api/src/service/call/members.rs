@@ -30,6 +30,12 @@ impl Call {
         self.closed.get().map(AsRef::as_ref)
     }
 
+    /// Lets the next view decide again whether the site is closed, and supply the keys of its URLs. A call that outlasts
+    /// a closing or a rotation of the keys needs this before each view.
+    pub(crate) fn forget_access(&mut self) {
+        self.closed.take();
+    }
+
     /// Returns the URL of a user's picture.
     pub(crate) fn avatar_url(&self, profile: &Profile) -> String {
         match self.closed() {
