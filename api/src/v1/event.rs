@@ -223,14 +223,17 @@ impl Stream {
         }
     }
 
-    /// Returns a recent view in which the session is still valid.
+    /// Returns a recent view in which the session is still valid. That is a use of the session.
     async fn read(&mut self) -> Result<Reader, ApiError> {
         self.call.forget_access();
         let app = &self.call.app;
         let recent = Consistency::Bounded(STALENESS_MAX);
         let timeout = app.options().read_timeout();
         let reading = app.parts.replica.read(recent, timeout).await?;
-        model::account::token::user(&reading.view, self.caller.token)?.ok_or(Code::TokenInvalid)?;
+        let hash = self.caller.token;
+        let record = model::account::token::valid(&reading.view, hash)?;
+        let record = record.ok_or(Code::TokenInvalid)?;
+        app.used_sessions.note(&reading.view, hash, &record)?;
         Ok(Reader {
             caller: Some(self.caller),
             ..self.call.see(reading, recent)?
