@@ -1,11 +1,13 @@
 //! `/v1/invites`: invitations, which admit to a site that needs one, and can make two users follow each other.
 use api_common::http::error::{ApiError, Code, HandlerResult};
+use api_common::http::route::WRITE;
 use model::account::registration::{self, CreateInvitation, Invitation, WithdrawInvitation};
 use model::privacy::visibility::{self, Role};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::service::account::codes;
+use crate::service::call::role::check_scope;
 use crate::service::text::check_line;
 use crate::v1::call::{V1Call, created, ok};
 use crate::v1::paging::{Paging, page};
@@ -26,7 +28,7 @@ struct NewInvite {
     #[schema(max_length = 200, nullable = false)]
     note: Option<String>,
     /// You and each new user follow each other, if that user sends `follow_inviter`. A private account gets no request.
-    /// Requires the feature `invite_follows`.
+    /// Requires the feature `invite_follows`. An API token also needs the scope `write`.
     #[schema(nullable = false)]
     follow: Option<bool>,
 }
@@ -82,6 +84,11 @@ impl From<Invitation> for Invite {
 pub(super) async fn create_invite(call: V1Call) -> HandlerResult {
     let caller = call.authenticate_as(Role::Moderator).await?;
     let new: NewInvite = call.json()?;
+    let follows = new.follow.unwrap_or_default();
+    if follows {
+        // It follows and accepts followers in the caller's name.
+        check_scope(caller, WRITE)?;
+    }
     let note = new.note.unwrap_or_default().trim().to_owned();
     if !note.is_empty() {
         check_line("note", &note, 200)?;
@@ -94,7 +101,7 @@ pub(super) async fn create_invite(call: V1Call) -> HandlerResult {
         lifetime_ms: in_range("expires_in_ms", lifetime_ms, 365 * DAY_MS)?,
         note,
         is_operator: false,
-        follows: new.follow.unwrap_or_default(),
+        follows,
     };
     let written = call.write(Some(caller.token), create.into()).await?;
     let view = call.read_after(&written).await?.view;
