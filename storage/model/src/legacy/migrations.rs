@@ -92,6 +92,7 @@ pub(crate) fn run(tx: &mut Transaction<'_, impl View>, to: u32) -> Result<(), Er
         tx.totals.held = HoldFilter::of(&tx.db)?;
         crate::social::relation::approval::upgrade(tx)?;
         crate::social::comment::ranking::upgrade(tx)?;
+        crate::social::post_alert::announcement::upgrade(tx)?;
         moderation::case_index::upgrade(tx)?;
         if from != UNSET || has_users {
             backup::upgrade(tx)?;

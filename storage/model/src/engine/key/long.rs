@@ -105,7 +105,7 @@ keys! {
     0xfe60 SubscribedTo { user: UserId, author: UserId } => u64 [User, File("alerts.json"), Rule, List];
     /// The same subscription under the author, who never sees it.
     0xfe61 Subscriber { author: UserId, user: UserId } => u64 [User, Derived, Indirect, List];
-    /// A video from level 15 on that has never been visible, and so may still be announced.
+    /// A video that may still be announced: it has not been visible since its upload at level 15, or since the upgrade.
     0xfe62 Unannounced { video: VideoId } => () [Video, Temporary, Bookkeeping];
     /// The videos of an author that are being announced, oldest first; absent: none.
     0xfe63 QueuedAnnouncements { author: UserId } => Vec<Announcement> [User, Temporary, Bookkeeping, OneList];

@@ -15,6 +15,7 @@ use crate::error::Fault;
 use crate::id::{UserId, VideoId};
 use crate::privacy::visibility::{self, Audience, UserState, VideoState};
 use crate::video;
+use crate::video::dates::Origin;
 use crate::video::media::Status;
 
 /// The minimum log time between two announcements of one author that notify somebody, in milliseconds.
@@ -46,6 +47,18 @@ pub(crate) fn uploaded(
         return enqueue(tx, video, record);
     }
     tx.db.put(&key::Unannounced { video }, &());
+    Ok(())
+}
+
+/// Gives a chance to the videos from before level 15 that their schedules will publish as new ones.
+pub(crate) fn upgrade(tx: &mut Transaction<'_, impl View>) -> Result<(), Fault> {
+    let listed = tx.db.list::<key::Scheduled>((), None);
+    let videos = listed.map(|entry| entry.map(|(key, ())| key.video));
+    for video in videos.collect::<Result<Vec<_>, _>>()? {
+        if video::named(&tx.db, video)?.origin == Origin::Upload {
+            tx.db.put(&key::Unannounced { video }, &());
+        }
+    }
     Ok(())
 }
 
