@@ -285,7 +285,10 @@ impl Processor for MediaProcessor {
         threads: usize,
         percent: &'a AtomicU8,
     ) -> BoxFuture<'a, Result<Transcoded, ProcessError>> {
-        Box::pin(self.encode_largest(video, source, threads, percent))
+        Box::pin(async move {
+            remix::check_unchanged(video, source)?;
+            self.encode_largest(video, source, threads, percent).await
+        })
     }
 
     fn downscale<'a>(

@@ -11,6 +11,8 @@ use model::video::remix::{Kind, Recipe, Remix};
 use super::{MediaProcessor, ProcessError};
 
 const SOURCE_LOST: &str = "the video that this remix uses is no longer available: remove the source to keep your own part";
+const SOURCE_CHANGED: &str =
+    "the video that this remix uses has changed, because its author has kept only their own part";
 
 /// The stored file from which a source is read.
 #[derive(Debug, PartialEq, Eq)]
@@ -56,6 +58,17 @@ impl MediaProcessor {
         let made = transcoder.remix(input, &remix, target, output, progress);
         Ok(made.await?)
     }
+}
+
+/// Fails permanently if `video` is a rendered remix, and its direct `source` has lost its own sources since. The recipe
+/// would then select other pictures and sound, and the result would replace all intact renditions.
+pub(super) fn check_unchanged(video: &Video, source: Option<&Video>) -> Result<(), ProcessError> {
+    let is_rendered = video.media.as_ref().is_some_and(|it| !it.is_unavailable());
+    let indirect = video.remix_sources().get(1..);
+    if is_rendered && indirect != source.map(Video::remix_sources) {
+        return Err(ProcessError::Permanent(SOURCE_CHANGED.to_owned()));
+    }
+    Ok(())
 }
 
 /// Returns the recipe of a remix that still has its source.
