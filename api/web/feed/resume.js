@@ -29,11 +29,12 @@ export function reloadBetweenVideos(isUseful) {
   cancelReload();
   const list = shownList();
   if (!list) return;
-  let { place } = list;
+  let { place, moves } = list;
   stopWaiting = list.changes.subscribe(() => {
-    if (list.place === place) return;
-    place = list.place;
-    tryReload(list, isUseful).catch(console.warn);
+    // The place also changes when the list loses an earlier video, or restarts.
+    const isSwipe = list.place !== place && list.moves === moves;
+    ({ place, moves } = list);
+    if (isSwipe) tryReload(list, isUseful).catch(console.warn);
   });
 }
 
