@@ -4,7 +4,7 @@ import { speed } from "./speed.js";
 import { FEEDS, startingWith } from "./videos.js";
 import { reportViews } from "./views.js";
 import { account, confirmationRequest, lastWrite, linkKeys, loginRequest } from "../lib/account.js";
-import { isUploading } from "../lib/awake.js";
+import { isReloadHeld } from "../lib/holds.js";
 import { pageVisit, panel, route } from "../lib/route.js";
 import { atNode, home } from "../lib/server.js";
 import { readStored } from "../lib/store.js";
@@ -66,7 +66,7 @@ function mayReload(list) {
   const isEnlarged = document.fullscreenElement || document.pictureInPictureElement;
   const isDue = Date.now() - Number(sessionStorage.getItem(RELOADED_AT)) >= PAUSE_MS;
   const isLoginKept = readStored("account")?.id === account.value?.id;
-  if (!isWatching || isOpen || isEnlarged || !isDue || !isLoginKept || isUploading()) return false;
+  if (!isWatching || isOpen || isEnlarged || !isDue || !isLoginKept || isReloadHeld()) return false;
   // Whatever holds unsaved work cancels this event.
   return dispatchEvent(new Event("beforeunload", { cancelable: true }));
 }

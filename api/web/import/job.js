@@ -4,6 +4,7 @@ import { captionsOf, fieldsOf, headersOf, plan, withinQuotas } from "./plan.js";
 import { account, call } from "../lib/account.js";
 import { keepAwake } from "../lib/awake.js";
 import { accountStore, announce, onChanges } from "../lib/changes.js";
+import { holdReload } from "../lib/holds.js";
 import { newKey } from "../lib/keys.js";
 import { loadSite, site } from "../lib/site.js";
 import { keep, readStored } from "../lib/store.js";
@@ -183,6 +184,7 @@ function restart() {
 
 onChanges(["left"], restart);
 keepAwake(job, () => job.value.step === "sending");
+holdReload(() => job.value.step !== "choosing");
 addEventListener("beforeunload", (event) => {
   if (job.value.step === "sending") event.preventDefault();
 });

@@ -1,16 +1,9 @@
 // Keeps the screen on during uploads, because a phone suspends the page when its screen turns off.
+import { holdReload } from "./holds.js";
 
-/** @type {(() => boolean)[]} */
-const tests = [];
-
-/** Returns whether any of those uploads is running. */
-export function isUploading() {
-  return tests.some((isBusy) => isBusy());
-}
-
-/** Holds a wake lock while `isBusy()`, which is checked whenever `store` changes. */
+/** Holds a wake lock, and the app's reload, while `isBusy()`, which is checked whenever `store` changes. */
 export function keepAwake(store, isBusy) {
-  tests.push(isBusy);
+  holdReload(isBusy);
   let wakeLock = null;
   const update = () => {
     // The browser releases the lock when the page is hidden.

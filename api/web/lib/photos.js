@@ -2,6 +2,7 @@
 // That file is all that is stored, so the list of photos is read from it.
 import { AVI_TYPE, readAvi, readAviSize, writeAvi } from "./avi.js";
 import { accountStore } from "./changes.js";
+import { holdReload } from "./holds.js";
 import { site } from "./site.js";
 import { choosePhotos, removeVideo, upload } from "./uploads.js";
 import { PHOTOS_MAX, PHOTO_MS } from "./video.js";
@@ -171,3 +172,5 @@ upload.subscribe(({ source }) => {
   if (hasPhotos !== hadPhotos && !hasPhotos) stopAdding();
   hadPhotos = hasPhotos;
 });
+
+holdReload(() => adding.value.left > 0);

@@ -8,6 +8,7 @@ import { showNotice } from "./notice.js";
 import { copy } from "./share.js";
 import { account } from "../lib/account.js";
 import { accountStore, onChanges } from "../lib/changes.js";
+import { holdReload } from "../lib/holds.js";
 import { home } from "../lib/server.js";
 import { persistentStore, useStore } from "../lib/store.js";
 import { t } from "../lib/texts.js";
@@ -90,6 +91,7 @@ export function Codes({ name, codes, onDone }) {
   `;
 }
 
+holdReload(() => postponedCodes() !== null);
 onChanges(["left"], () => {
   hasUnsavedCodes.value = null;
 });
