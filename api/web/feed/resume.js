@@ -53,7 +53,9 @@ async function tryReload(list, isUseful) {
   // These throw if the browser forbids storage. The page then stays.
   sessionStorage.setItem(RELOADED_AT, `${Date.now()}`);
   save(list);
-  history.replaceState({ ...history.state, isResumed: true }, "");
+  // With `api.redirect_to_nearest`, the page could otherwise open at another origin, without the login and the drafts.
+  const state = { ...history.state, isResumed: true, search: location.search };
+  history.replaceState(state, "", `${home}?redirected${location.hash}`);
   // The viewer can move on until the new page arrives.
   addEventListener("pagehide", () => history.state?.isResumed && save(list), { once: true });
   location.reload();
@@ -96,7 +98,8 @@ function withHomeUrls(name, value) {
 }
 
 function resume() {
-  history.replaceState({ ...history.state, isResumed: false }, "");
+  const { search = "", ...state } = history.state;
+  history.replaceState({ ...state, isResumed: false }, "", home + search + location.hash);
   const saved = JSON.parse(sessionStorage.getItem(SAVED));
   sessionStorage.removeItem(SAVED);
   if (!saved || saved.owner !== account.value?.id) return;
