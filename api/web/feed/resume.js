@@ -4,6 +4,7 @@ import { speed } from "./speed.js";
 import { FEEDS, startingWith } from "./videos.js";
 import { reportViews } from "./views.js";
 import { account, confirmationRequest, lastWrite, linkKeys, loginRequest } from "../lib/account.js";
+import { onChanges } from "../lib/changes.js";
 import { isReloadHeld } from "../lib/holds.js";
 import { pageVisit, panel, route } from "../lib/route.js";
 import { atNode, home } from "../lib/server.js";
@@ -107,9 +108,20 @@ function resume() {
   shownList()?.resume(saved.page, saved.place);
 }
 
+/** A reload can be cancelled, or arrive at another route. Its feed may have private videos and link keys. */
+function forgetSaved() {
+  try {
+    sessionStorage.removeItem(SAVED);
+  } catch {
+    // A browser that forbids this has saved nothing.
+  }
+}
+
+onChanges(["left"], forgetSaved);
 lastWrite.subscribe(async (write) => {
   pendingWrites += 1;
   await Promise.allSettled([write]);
   pendingWrites -= 1;
 });
 if (history.state?.isResumed) resume();
+else forgetSaved();
