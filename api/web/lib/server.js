@@ -235,12 +235,14 @@ export function pathInSite(url) {
 }
 
 /**
- * Moves a URL from a node of this page's list to `node`, for use outside of this page. Any other stays as it is.
+ * Moves a URL from a node of this page's list to `node`, for use outside of this page. Any other stays as it is, and so
+ * does the public URL: it outlives the nodes, and people are logged in there.
  * @type {(url: string, node?: string) => string}
  */
 export function atNode(url, node = currentNode.value) {
-  const path = pathBelow([...nodes, homeAlias], url);
-  return path === undefined ? url : node + path;
+  const isPublic = pathBelow(publicUrls, url) !== undefined;
+  const path = pathBelow(isPublic ? [homeAlias] : [...nodes, homeAlias], url);
+  return path === undefined ? url : (isPublic ? home : node) + path;
 }
 
 /** @type {(bases: string[], url: string) => string | undefined} */
