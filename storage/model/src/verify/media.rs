@@ -74,6 +74,11 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         absent(audit, &key::UsedAvatar { key: key.clone() })?;
         absent(audit, &key::RetiredBlob { key })?;
     }
+    for entry in audit.view.list::<key::LostBlob>((), None) {
+        let (lost, ()) = entry?;
+        let key = lost.key.clone();
+        audit.expect_that(&lost, &key::UsedBlob { key }, "a video", |_| true)?;
+    }
     cover_frames(audit)?;
     examined(audit)?;
     optimized(audit)?;

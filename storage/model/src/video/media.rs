@@ -16,7 +16,7 @@ use crate::moderation;
 use crate::moderation::outbox::{self, Hook};
 use crate::privacy::visibility::VideoState;
 use crate::video::job::{self, Task};
-use crate::video::replaced::{self, ReplacedFile};
+use crate::video::replaced;
 use crate::video::{self, BlobRef, consent};
 
 /// The number of hash bytes in a file's [`tag`].
@@ -311,14 +311,10 @@ pub(super) fn disown(
     video: VideoId,
     old: BlobRef,
 ) -> Result<(), Fault> {
-    let key = old.key.clone();
     let tag = tag(&old);
-    tx.db.delete(&key::UsedBlob { key });
     tx.db.put(&key::FormerFile { video, tag }, &());
     let author = video::named(&tx.db, video)?.author;
-    let video = Some(video);
-    replaced::add(tx, author, ReplacedFile { video, file: old });
-    Ok(())
+    replaced::add_of_video(tx, author, video, old)
 }
 
 impl RecordCleaning {

@@ -22,7 +22,7 @@ use crate::moderation;
 use crate::privacy::visibility::VideoState;
 use crate::video::job::{self, Task};
 use crate::video::media::{self, Status};
-use crate::video::{self, BlobRef, original, replaced};
+use crate::video::{self, BlobRef, original};
 
 /// Records that the blob `key` is missing or corrupt although its source is intact, and queues the job that makes it.
 /// The video stops naming the blob at once, unless it is the cover or the only rendition with H.264.
@@ -121,10 +121,9 @@ impl RemakeFile {
                 lost.next().map(|it| it.file)
             }
         };
+        tx.db.put(&key::LostBlob { key: self.key }, &());
         if let Some(file) = dropped {
             media::detach(tx, video, file)?;
-            // Otherwise a legal hold would keep the file in use, and so lost.
-            replaced::forget_owner(tx, &self.key)?;
         }
         match task {
             Task::Backfill => {

@@ -111,6 +111,26 @@ pub(crate) fn add(tx: &mut Transaction<'_, impl View>, user: UserId, record: Rep
     }
 }
 
+/// Marks a blob that `video` no longer names as replaced. A lost one gets no owner, because a legal hold would keep it
+/// in use, and so have it reported as lost.
+pub(crate) fn add_of_video(
+    tx: &mut Transaction<'_, impl View>,
+    author: UserId,
+    video: VideoId,
+    file: BlobRef,
+) -> Result<(), Fault> {
+    let key = file.key.clone();
+    tx.db.delete(&key::UsedBlob { key: key.clone() });
+    let video = Some(video);
+    add(tx, author, ReplacedFile { video, file });
+    let lost = key::LostBlob { key };
+    if tx.has_v0_14() && tx.db.has(&lost)? {
+        tx.db.delete(&lost);
+        forget_owner(tx, &lost.key)?;
+    }
+    Ok(())
+}
+
 /// Removes the owner of a replaced blob, if it has one.
 pub(crate) fn forget_owner(tx: &mut Transaction<'_, impl View>, key: &str) -> Result<(), Fault> {
     if let Some(user) = owner(&tx.db, key)? {

@@ -290,6 +290,7 @@ const ALONE: &[&str] = &[
     "Imported",
     "IssuedTicket",
     "Journal",
+    "LostBlob",
     "NameForm",
     "NamesIndexed",
     "Optimized",

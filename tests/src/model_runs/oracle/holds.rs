@@ -18,6 +18,8 @@ pub(in super::super) struct LegalHolds {
     pub(in super::super) skipped: BTreeMap<PurgeId, UserId>,
     /// The owner of each file, unless it was replaced below level 15.
     pub(super) owners: BTreeMap<String, UserId>,
+    /// The files that were found lost. They have no owner.
+    pub(super) lost: BTreeSet<String>,
 }
 
 impl Oracle {
@@ -154,10 +156,10 @@ impl Oracle {
 
     /// Notes the owners of new files.
     pub(super) fn follow_files(&mut self) {
-        let owners = &mut self.legal.owners;
+        let LegalHolds { owners, lost, .. } = &mut self.legal;
         let replaced = &self.processing.replaced;
         let mut note = |key: &String, user| {
-            if !owners.contains_key(key) && !replaced.contains_key(key) {
+            if !owners.contains_key(key) && !replaced.contains_key(key) && !lost.contains(key) {
                 owners.insert(key.clone(), user);
             }
         };

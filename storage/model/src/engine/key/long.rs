@@ -99,6 +99,8 @@ keys! {
     0xfe5e Optimized { video: VideoId, task: Task } => Option<Rendition> [Custom, Temporary, Bookkeeping];
     /// The time in milliseconds of the frame that the author has chosen for the present cover.
     0xfe5f CoverFrame { video: VideoId } => u64 [Video, Derived, Bookkeeping];
+    /// A missing or corrupt blob that its video names until it is made again.
+    0xfe67 LostBlob { key: String } => () [Global, Temporary, Bookkeeping];
 
     // Alerts for new posts.
     /// `user` gets alerts for the posts of `author`; the value is the sequence number of the subscription.

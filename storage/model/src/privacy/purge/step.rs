@@ -31,7 +31,7 @@ use crate::social::saved::{self, Collection};
 use crate::social::{comment, favorite, relation};
 use crate::video::dates::Origin;
 use crate::video::job::{self, Task};
-use crate::video::replaced::{self, ReplacedFile};
+use crate::video::replaced;
 use crate::{moderation, video};
 
 /// The maximum number of accounts that share one scan for references.
@@ -355,10 +355,7 @@ impl<V: View> Step<'_, '_, V> {
         let video = self.id.video;
         let record = self.referenced(&key::VideoById { video })?;
         for file in record.blobs().cloned() {
-            let key = file.key.clone();
-            self.tx.db.delete(&key::UsedBlob { key });
-            let video = Some(video);
-            replaced::add(self.tx, record.author, ReplacedFile { video, file });
+            replaced::add_of_video(self.tx, record.author, video, file)?;
         }
         self.tx.db.put(&key::VideoById { video }, &record.stub());
         Ok(true)

@@ -41,8 +41,9 @@ impl Oracle {
             media.renditions.remove(at);
             processing.replaced.insert(key.to_owned(), now);
             processing.changed.push(video.id);
-            self.legal.owners.remove(key);
         }
+        self.legal.owners.remove(key);
+        self.legal.lost.insert(key.to_owned());
         if task == Task::Backfill {
             media.is_current = false;
             processing.verified.remove(&video.id);
