@@ -102,6 +102,8 @@ pub(crate) struct Core {
     /// Notified whenever the current leader reports that it has no quorum.
     pub(crate) leader_lost_quorum: Notify,
     pub(crate) is_disk_low: AtomicBool,
+    /// The highest index that a leader had committed when this node rejected its entries for lack of space.
+    pub(crate) missed_commit: AtomicU64,
     /// At the leader: so many voters are low on disk space that no write could be committed.
     pub(crate) is_quorum_low: AtomicBool,
     /// Limits the writes of clients that are in progress.
@@ -197,6 +199,7 @@ impl Core {
             unanswered_since: Mutex::default(),
             leader_breaker: LeaderBreaker::new(),
             is_disk_low: AtomicBool::default(),
+            missed_commit: AtomicU64::default(),
             is_quorum_low: AtomicBool::default(),
             proposals,
             proposal_queued: Notify::new(),
@@ -312,6 +315,11 @@ impl Core {
         self.is_disk_low.load(Ordering::Relaxed)
     }
 
+    /// Records that this node has no space for the entries of a leader that has committed up to `index`.
+    pub(crate) fn miss_commit(&self, index: u64) {
+        self.missed_commit.fetch_max(index, Ordering::Relaxed);
+    }
+
     /// Returns whether essential writes may use the disk reserve, because no other voter could take them.
     pub(crate) fn may_use_reserve(&self) -> bool {
         let is_sole_voter = self
@@ -387,6 +395,7 @@ impl Core {
             view: reading.view,
             position: Position { epoch, index },
             complete_until: self.proofs.complete_until(index),
+            is_stalled: self.is_disk_low() && index < self.missed_commit.load(Ordering::Relaxed),
         })
     }
 

@@ -62,6 +62,9 @@ pub struct Reading {
     /// The view has everything that was committed before this time of the node's boot clock. `None`: this
     /// node cannot tell yet.
     pub complete_until: Option<Duration>,
+    /// The view lacks committed entries, which this node cannot store until its disk has space. It must not be shown
+    /// to clients, because it may have what was removed since.
+    pub is_stalled: bool,
 }
 
 /// Why a write or read did not happen, or may not have.

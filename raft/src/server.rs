@@ -33,7 +33,7 @@ use crate::recovery::stale_copy;
 use crate::status;
 use crate::store::snapshot::snapshot_of;
 use crate::store::snapshot_transfer::{self, ArrivedPart, BrokenTransfer};
-use crate::types::{Entry, LogId, Payload, Vote};
+use crate::types::{Entry, LogId, Payload, Vote, index_of};
 use crate::write::{commit_index, proposer};
 
 /// All services of this crate.
@@ -286,6 +286,7 @@ impl ServiceHandler {
         if core.is_disk_low() && has_new_commands(core, &append.request.entries)? {
             // Entries that are not acknowledged do not count. Heartbeats, a new leader's first entry and
             // membership changes still pass: they are small, and reads need them.
+            core.miss_commit(index_of(append.request.leader_commit.as_ref()));
             return Err(HandlerError("the disk is nearly full".to_owned()));
         }
         let raft = running(core)?;
@@ -423,6 +424,8 @@ impl SnapshotHandler {
         check_sender(from, announced.vote.node())?;
         let core = there(&self.core)?;
         if core.is_disk_low() {
+            // A snapshot has only committed entries, and is sent to a node that lacks some.
+            core.miss_commit(core.applied.progress.applied() + 1);
             return Err(HandlerError("the disk is nearly full".to_owned()));
         }
         let _permit = core

@@ -84,6 +84,9 @@ pub(crate) async fn media(
     for consistency in [Consistency::Bounded(stale_max), Consistency::Session(None)] {
         let timeout = app.options().read_timeout();
         let reading = app.parts.replica.read(consistency, timeout).await?;
+        if reading.is_stalled {
+            return Err(Code::DiskLow.into());
+        }
         let (located, keep, generation) =
             look_up(&app, reading, &kind, &file, &uri, grant.as_ref())?;
         let request = FileRequest {

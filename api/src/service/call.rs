@@ -412,6 +412,9 @@ impl Call {
         reading: Reading,
         consistency: Consistency,
     ) -> Result<Reader, ApiError> {
+        if reading.is_stalled {
+            return Err(Code::DiskLow.into());
+        }
         self.check_access(&reading)?;
         // The client never gets a position older than its own, even if a `local` read is older.
         let sent = self

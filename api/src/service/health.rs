@@ -199,6 +199,9 @@ impl Health {
     async fn read_own_state(&self) -> Result<Option<Reading>, String> {
         let timeout = Duration::from_millis(self.timeout_ms);
         match self.replica.read(Consistency::Local, timeout).await {
+            Ok(reading) if reading.is_stalled => {
+                Err("this node lacks committed writes, because its disk is nearly full".to_owned())
+            }
             Ok(reading) => Ok(Some(reading)),
             // Already among the reasons.
             Err(Error::Stopped { .. }) => Ok(None),

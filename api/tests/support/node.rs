@@ -20,7 +20,7 @@ use model::engine::level;
 use model::id::NodeId;
 use raft::clock::{Clock, SystemClock};
 use raft::interface::{Proposal, Role, Written};
-use raft::options::Timing;
+use raft::options::{DiskProbe, DiskSpace, Timing};
 use raft::position::Position;
 use raft::replica::Replica;
 use sha2::{Digest as _, Sha256};
@@ -94,6 +94,7 @@ pub(crate) struct Node {
     pub(crate) draining: watch::Sender<bool>,
     pub(crate) has_capacity: Arc<AtomicBool>,
     pub(crate) has_bucket: Arc<AtomicBool>,
+    pub(crate) is_disk_low: Arc<AtomicBool>,
     stop: Option<oneshot::Sender<()>>,
     server: JoinHandle<std::io::Result<()>>,
 }
@@ -239,7 +240,9 @@ impl Node {
         let network = cluster.hub.join(PeerId(id));
         let log = MemoryLog::new(Syncing::AtOnce);
         let state = MemoryState::new();
-        let replica = start_replica(id, cluster.level, &network, &log, &state, clock).await;
+        let is_disk_low = Arc::<AtomicBool>::default();
+        let space = disk_probe(Arc::clone(&is_disk_low));
+        let replica = start_replica(id, cluster.level, &network, &log, &state, clock, space).await;
         let spool = tempfile::tempdir().unwrap();
         let (draining, is_draining) = watch::channel(false);
         let has_capacity = Arc::new(AtomicBool::new(true));
@@ -297,6 +300,7 @@ impl Node {
             draining,
             has_capacity,
             has_bucket,
+            is_disk_low,
             stop: Some(stop),
             server,
         }
@@ -331,6 +335,13 @@ impl Node {
     }
 }
 
+fn disk_probe(is_low: Arc<AtomicBool>) -> DiskProbe {
+    Arc::new(move || match is_low.load(Ordering::Relaxed) {
+        true => DiskSpace::Low,
+        false => DiskSpace::Sufficient,
+    })
+}
+
 async fn start_replica(
     id: u64,
     level: u32,
@@ -338,13 +349,14 @@ async fn start_replica(
     log: &MemoryLog,
     state: &MemoryState,
     clock: &Arc<dyn Clock>,
+    space: DiskProbe,
 ) -> Replica {
     let parts = raft::options::Parts {
         network: network.clone(),
         log: Arc::new(log.clone()),
         state: Arc::new(state.clone()),
         clock: Arc::clone(clock),
-        space: None,
+        space: Some(space),
         metadata: Arc::new(MemoryMetadata::default()),
         start: 1,
     };

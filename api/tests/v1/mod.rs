@@ -19,6 +19,7 @@ mod edits;
 mod export;
 mod federation;
 mod fediverse;
+mod full_disk;
 mod groups;
 mod inbox;
 mod invites;
