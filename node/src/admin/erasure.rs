@@ -70,12 +70,20 @@ fn obstacles(view: &impl View, backup_to: Option<&str>) -> Result<Vec<String>, F
     for ((location, node), oldest) in replaced::holds(view)?.0 {
         // yin deletes those itself. Their dates include outages, which do not count toward the deadline.
         let is_current = backup_to == Some(&location) && (node.is_none() || node == archiver);
-        if age_ms(oldest) >= late_ms && !is_current && late_location != Some(&location) {
-            obstacles.push(format!(
+        if age_ms(oldest) < late_ms || is_current || late_location == Some(&location) {
+            continue;
+        }
+        obstacles.push(match node.filter(|_| backup_to == Some(&location)) {
+            Some(node) => format!(
+                "node {node} has made backups in {location}, which prevent the removal of deleted files. If that \
+                 directory is not shared with the present archiver, delete them on node {node}. In any case, run \
+                 `yin backup forget --to {location}`"
+            ),
+            None => format!(
                 "old backups in {location} may contain it, and prevent the removal of deleted files: delete those \
                  backups, then run `yin backup forget --to {location}`"
-            ));
-        }
+            ),
+        });
     }
     if is_late(Place::Bucket)? {
         obstacles.push(

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::cluster::backup;
 use crate::engine::command::Reply;
 use crate::engine::key;
 use crate::engine::read::Read;
@@ -150,6 +151,12 @@ impl HoldBlobs {
         let mut holds = holds(&tx.db)?;
 
         if let Some(oldest) = self.oldest {
+            // An earlier archiver with the same oldest backup has the same directory, and would never release its hold.
+            if tx.has_v0_14() && backup::location(&tx.db)?.as_ref() == Some(&self.location) {
+                holds
+                    .0
+                    .retain(|(location, _), time| (location, *time) != (&self.location, oldest));
+            }
             holds.0.insert((self.location, self.node), oldest);
         } else {
             holds
