@@ -81,6 +81,7 @@ fn rules<V: View>() -> Vec<Rule<V>> {
         FeedOf => content::personalization, "opt-outs of personalized feeds";
         Follows => content::follow, "ended follows";
         SubscribedTo => interactions::alerts, "ended alerts for new posts";
+        NotificationSummary => interactions::notifications, "kinds of notifications that were turned off";
         Requested => content::follow_request, "ended follow requests";
         BarrierOf => content::barrier, "blocks and mutes";
         ParticipationOf => chat::participation, "cleared and muted conversations, and ended memberships of groups";

@@ -123,7 +123,8 @@ async fn copy(
     Ok(missing.first().map(|first| {
         format!(
             "{} videos and covers are missing or corrupt, also in the backups, so they may not play. After the \
-             start, `yin verify --blobs --hashes` lists them. {advice}. The first one is {first:#}",
+             start, `yin verify --blobs --hashes` lists them, and renditions and covers are made again from \
+             intact uploads. {advice}. The first one is {first:#}",
             missing.len()
         )
     }))

@@ -7,6 +7,7 @@ use crate::engine::transaction::Transaction;
 use crate::engine::view::View;
 use crate::error::{Error, Fault};
 use crate::id::{UserId, VideoId};
+use crate::social::notification::{self, Kind};
 use crate::social::saved::{self, Collection, Saved};
 use crate::social::{comment, favorite, post_alert};
 use crate::video::pin;
@@ -62,6 +63,23 @@ pub(super) fn alerts<V: View>(
     let key::SubscribedTo { user, author } = key;
     if !latest.has(&key)? && has_user(tx, latest, user)? && has_user(tx, latest, author)? {
         post_alert::unsubscribe(tx, user, author)?;
+    }
+    Ok(())
+}
+
+pub(super) fn notifications<V: View>(
+    tx: &mut Transaction<'_, V>,
+    latest: &V,
+    key: key::NotificationSummary,
+) -> Result<(), Error> {
+    let mut summary = notification::settings(&tx.db, key.user)?;
+    let mut added = notification::settings(latest, key.user)?.disabled & !summary.disabled;
+    if !tx.has_v0_14() {
+        added &= !(1 << Kind::Post as u64);
+    }
+    if added != 0 && has_user(tx, latest, key.user)? {
+        summary.disabled |= added;
+        tx.db.put(&key, &summary);
     }
     Ok(())
 }

@@ -30,6 +30,7 @@ pub fn keep_own_edits<V: View>(base: &V, own: &V, latest: &V) -> Result<Changes,
         restriction(&old.privacy, &own.privacy, &mut new.standing.privacy);
     })?;
     merge.each::<key::NameHistoryOf>(edit)?;
+    merge.each::<key::NotificationSummary>(|base, _, new| new.disabled &= !base.disabled)?;
     merge.login_methods()?;
     merge.each::<key::GroupById>(|base, own, new| edit(&base.name, &own.name, &mut new.name))?;
     merge.each::<key::CommentOn>(|base, own, new| edit(&base.text, &own.text, &mut new.text))?;

@@ -8,6 +8,7 @@ use model::id::{UserId, VideoId};
 use model::privacy::journal::{AssignedIds, Change};
 use model::privacy::visibility::{Audience, VideoState};
 use model::restore::{Comparison, keep_own_edits};
+use model::social::notification::{self, Kind, SetNotifications};
 use model::video::EditVideo;
 
 use crate::samples::blob;
@@ -114,4 +115,33 @@ fn only_the_ids_from_before_the_branch_are_shared() {
         [anna, ben].map(|user| ids.cover(Change::HistoryCleared { user })),
         [true, false]
     );
+}
+
+#[test]
+fn notifications_that_were_turned_off_stay_off_unless_the_kept_history_has_turned_them_on() {
+    let set = |world: &mut World, kind, is_on| {
+        let kinds = vec![(kind, is_on)];
+        world.run("anna", SetNotifications { kinds }.into());
+    };
+    let [mut base, mut own, mut other] = [(); 3].map(|()| site().0);
+    let anna = site().1;
+    let disabled = |world: &World| {
+        notification::settings(&world.memory, anna)
+            .unwrap()
+            .disabled
+    };
+    for world in [&mut base, &mut own, &mut other] {
+        set(world, Kind::Mention, false);
+    }
+    set(&mut own, Kind::Mention, true);
+    set(&mut other, Kind::Post, false);
+    merge(&base, &mut own, other);
+    assert_eq!(disabled(&own), 1 << Kind::Post as u64);
+
+    base.back_up();
+    set(&mut base, Kind::Post, false);
+    let latest = disabled(&base);
+    base.restore();
+    assert_eq!(disabled(&base), latest);
+    assert_eq!(base.recount().differences, []);
 }

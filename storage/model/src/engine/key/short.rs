@@ -265,7 +265,7 @@ keys! {
 
     // Notifications.
     /// The number of a user's notifications, and the kinds that are turned off; absent: none.
-    0xb0 NotificationSummary { user: UserId } => Summary [User, File("notifications.json"), Undone];
+    0xb0 NotificationSummary { user: UserId } => Summary [User, File("notifications.json"), Rule];
     /// An unread notification, by its topic.
     0xb1 UnreadNotification { user: UserId, kind: u64, video: VideoId, detail: u64 } => Notification [Custom, File("notifications.json"), Undone, List];
     /// A notification that was marked as read, latest first.
