@@ -184,7 +184,10 @@ function restart() {
 
 onChanges(["left"], restart);
 keepAwake(job, () => job.value.step === "sending");
-holdReload(() => job.value.step !== "choosing");
+holdReload(() => {
+  const { step, items } = job.value;
+  return step === "done" ? items.some((it) => !it.isDone && !it.isExcluded) : step !== "choosing";
+});
 addEventListener("beforeunload", (event) => {
   if (job.value.step === "sending") event.preventDefault();
 });

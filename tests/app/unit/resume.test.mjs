@@ -57,14 +57,15 @@ for (const kind of ["video_withdrawn 0", "users_suspended 0", "PUT users/0/block
   });
 }
 
-test("the reload waits for the plan and the report of an import", async () => {
+test("the reload waits for the plan and the failures of an import", async () => {
   start();
   for (const step of ["reading", "reviewing", "sending", "done"]) {
-    app.edit({ step });
+    app.edit({ step, items: [{ isDone: true }, {}] });
     assert.equal(await swipe(), 0, step);
   }
-  app.reset();
+  app.edit({ items: [{ isDone: true }, { isExcluded: true }] });
   assert.equal(await swipe(), 1);
+  app.reset();
 });
 
 test("the reload waits while recovery codes are only in memory", async () => {
