@@ -11,8 +11,7 @@ use model::video::remix::{Kind, Recipe, Remix};
 use super::{MediaProcessor, ProcessError};
 
 const SOURCE_LOST: &str = "the video that this remix uses is no longer available: remove the source to keep your own part";
-const SOURCE_CHANGED: &str =
-    "the video that this remix uses has changed, because its author has kept only their own part";
+const SOURCE_CHANGED: &str = "the video that this remix uses has lost its own source: remove the source to keep your own part";
 
 /// The stored file from which a source is read.
 #[derive(Debug, PartialEq, Eq)]
