@@ -20,6 +20,7 @@ use api_video::upload::sweeper::Sweeper;
 use jobs::{Job, Spec};
 use model::cluster::bucket::BlobOwner;
 use model::cluster::{backup, bucket, timeline};
+use model::video::remake::{ConfirmFile, is_lost};
 use yin_data::backup_location::BackupLocation;
 use yin_data::bucket::integrity::{UnknownFiles, insert};
 use yin_data::bucket::{MonitoredBucket, local};
@@ -254,6 +255,10 @@ impl Scrub {
     /// Serves an intact blob again. What was cached while it was corrupt is discarded first.
     async fn end_loss(&self, key: &str) -> Result<()> {
         self.discard_if_corrupt(key).await?;
+        if is_lost(&self.source.read_local().await?.view, key)? {
+            let key = key.to_owned();
+            self.source.write(ConfirmFile { key }.into()).await?;
+        }
         self.source.integrity.end_loss(key);
         Ok(())
     }

@@ -60,10 +60,26 @@ impl RemakeLost {
         {
             return Ok(false);
         }
-        // Another node may have been faster.
-        if remake::derivation(&source.read().await?.0.view, key)?.is_none() {
-            return Ok(false);
+        // The result replaces these too, and a legal hold must not keep a lost one.
+        for dependent in &derivation.dependents {
+            if self
+                .scrub
+                .check(dependent, Some(&throttle))
+                .await?
+                .is_none()
+            {
+                self.propose(dependent).await?;
+            }
         }
+        self.propose(key).await
+    }
+
+    /// Returns whether it has queued a job. Another node may have been faster.
+    async fn propose(&self, key: &str) -> Result<bool> {
+        let source = &self.scrub.source;
+        let Some(derivation) = remake::derivation(&source.read().await?.0.view, key)? else {
+            return Ok(false);
+        };
         let command = RemakeFile {
             key: key.to_owned(),
         };

@@ -334,6 +334,7 @@ commands! {
     170 GiveConsent in video::consent: Ordinary [since V0_13],
     173 ConfirmRenditions in video::original: Essential [since V0_13],
     192 RemakeFile in video::remake: Ordinary [since V0_14],
+    202 ConfirmFile in video::remake: Essential [since V0_14],
 
     // Groups, reactions, and muted and cleared conversations.
     177 MuteConversation in social::participation: Essential [since V0_13],

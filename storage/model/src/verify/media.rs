@@ -74,16 +74,21 @@ pub(super) fn recount<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
         absent(audit, &key::UsedAvatar { key: key.clone() })?;
         absent(audit, &key::RetiredBlob { key })?;
     }
-    for entry in audit.view.list::<key::LostBlob>((), None) {
-        let (lost, ()) = entry?;
-        let key = lost.key.clone();
-        audit.expect_that(&lost, &key::UsedBlob { key }, "a video", |_| true)?;
-    }
+    lost_blobs(audit)?;
     cover_frames(audit)?;
     examined(audit)?;
     optimized(audit)?;
     verified(audit)?;
     captions(audit)
+}
+
+fn lost_blobs<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {
+    for entry in audit.view.list::<key::LostBlob>((), None) {
+        let (lost, ()) = entry?;
+        let key = lost.key.clone();
+        audit.expect_that(&lost, &key::UsedBlob { key }, "a video", |_| true)?;
+    }
+    Ok(())
 }
 
 fn cover_frames<V: View>(audit: &mut Audit<'_, V>) -> Result<(), Fault> {

@@ -33,12 +33,25 @@ pub struct RemakeFile {
     pub key: String,
 }
 
+/// Records that the blob `key` is intact again, so that a legal hold keeps it once it is replaced.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ConfirmFile {
+    pub key: String,
+}
+
 /// How a file is made.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Derivation {
     pub video: VideoId,
     pub task: Task,
     pub source: BlobRef,
+    /// The keys of the other files that the result replaces.
+    pub dependents: Vec<String>,
+}
+
+/// Returns whether a video names the blob `key` although [`RemakeFile`] has recorded its loss.
+pub fn is_lost(view: &impl View, key: &str) -> Result<bool, Fault> {
+    view.has(&key::LostBlob { key: key.into() })
 }
 
 /// Returns how the blob `key` can be made again. Returns `None` if it has no source, or if its job has failed.
@@ -55,7 +68,17 @@ pub fn derivation(view: &impl View, key: &str) -> Result<Option<Derivation>, Fau
         video,
         task,
         source: source.clone(),
+        dependents: dependents(&record, task),
     }))
+}
+
+fn dependents(record: &Video, task: Task) -> Vec<String> {
+    let files = match (task, &record.media) {
+        (Task::Cover, Some(media)) => Vec::from_iter(&media.thumbnail),
+        (Task::Backfill, Some(media)) => media.renditions[1..].iter().map(|it| &it.file).collect(),
+        _ => Vec::new(),
+    };
+    files.into_iter().map(|it| it.key.clone()).collect()
 }
 
 fn source_of<'a>(record: &'a Video, key: &str) -> Option<(Task, &'a BlobRef)> {
@@ -145,6 +168,15 @@ impl RemakeFile {
         tx.db.put(&key::VideoById { video }, &record);
         moderation::track(tx, video, &record)?;
         tx.emit(Event::VideoEdited { video });
+        Ok(Reply::Done)
+    }
+}
+
+impl ConfirmFile {
+    pub(crate) fn apply(self, tx: &mut Transaction<'_, impl View>) -> RuleResult {
+        if is_lost(&tx.db, &self.key)? {
+            tx.db.delete(&key::LostBlob { key: self.key });
+        }
         Ok(Reply::Done)
     }
 }

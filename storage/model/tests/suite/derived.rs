@@ -14,7 +14,7 @@ use model::time::Timestamp;
 use model::video::job::{AnnounceTranscoder, JobResult, Task};
 use model::video::ladder::Transcoded;
 use model::video::media::{ChooseCover, Rendition};
-use model::video::remake::{self, RemakeFile};
+use model::video::remake::{self, ConfirmFile, RemakeFile};
 use model::video::viewing::CountViews;
 use model::video::{self, popular};
 
@@ -30,11 +30,17 @@ pub(crate) fn remake(key: &str) -> Operation {
     RemakeFile { key }.into()
 }
 
+pub(crate) fn confirm_file(key: &str) -> Operation {
+    let key = key.to_owned();
+    ConfirmFile { key }.into()
+}
+
 pub(crate) fn records(out: &mut String) {
     crate::formats::line(out, "Option<Rendition>", &Some(rendition("avc1")));
 }
 
-/// Leaves a popular video of `author` with a chosen cover. Its renditions are verified, and its jobs have kept no file.
+/// Leaves a popular video of `author` whose chosen cover is lost. Its renditions are verified, and its jobs have kept no
+/// file.
 pub(crate) fn add_data(world: &mut World, author: &str) {
     let video = crate::original::add_data(world, author);
     watch(world, video);
@@ -44,6 +50,7 @@ pub(crate) fn add_data(world: &mut World, author: &str) {
     let time_ms = 700;
     world.run(author, ChooseCover { video, time_ms }.into());
     finish_cover(world, video, "chosen frame");
+    assert_eq!(world.run("", remake("chosen frame")), Reply::Done);
 }
 
 fn finish_cover(world: &mut World, video: VideoId, key: &str) {
@@ -327,4 +334,17 @@ fn a_legal_hold_keeps_no_file_that_was_lost_and_made_again() {
         }
         assert!(bucket::is_used(&world.memory, "poster").unwrap());
     }
+}
+
+#[test]
+fn a_legal_hold_keeps_a_lost_file_that_was_put_back() {
+    let (mut world, video) = converted(level::LATEST);
+    let record = video::record(&world.memory, video).unwrap().unwrap();
+    let hold = crate::moderation::decide(Subject::User(record.author), Measure::LegalHold);
+    for operation in [remake("frame"), confirm_file("frame"), hold] {
+        world.run("", operation);
+    }
+    finish_cover(&mut world, video, "again");
+    summary(&world, video);
+    assert!(bucket::is_used(&world.memory, "frame").unwrap());
 }

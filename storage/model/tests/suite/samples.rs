@@ -250,6 +250,7 @@ pub(crate) fn operations() -> Vec<Operation> {
     operations.extend(crate::post_alerts::operations());
     operations.extend(crate::site::follow_operations());
     operations.extend(crate::recall::operations());
+    operations.push(crate::derived::confirm_file("r"));
     operations
 }
 

@@ -75,6 +75,10 @@ impl Oracle {
             }
             Operation::ConfirmRenditions(it) => self.confirm_renditions(it.video, now, time),
             Operation::RemakeFile(it) => self.remake(&it.key, now),
+            Operation::ConfirmFile(it) => {
+                self.legal.lost.remove(&it.key);
+                Ok(())
+            }
             Operation::AnnounceTranscoder(it) => {
                 let until = if it.is_available {
                     time + 3 * MINUTE_MS

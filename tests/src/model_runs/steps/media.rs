@@ -19,7 +19,7 @@ use model::video::job::{
 use model::video::ladder::{QueueJobs, Transcoded};
 use model::video::media::{ChooseCover, Need, Properties, RecordCleaning};
 use model::video::original::ConfirmRenditions;
-use model::video::remake::RemakeFile;
+use model::video::remake::{ConfirmFile, RemakeFile};
 use model::video::replaced::HoldBlobs;
 use model::video::{EditVideo, Publish};
 
@@ -210,7 +210,10 @@ fn remake_operation(rng: &mut Rng, oracle: &Oracle, other: BlobRef) -> Operation
     let videos = videos.filter(|it| it.derived_files().count() >= files_min);
     let keys = Vec::from_iter(videos.flat_map(|it| it.derived_files()).cloned());
     let key = rng.choose(&keys).cloned().unwrap_or(other.key);
-    RemakeFile { key }.into()
+    match rng.index(5) {
+        0 => ConfirmFile { key }.into(),
+        _ => RemakeFile { key }.into(),
+    }
 }
 
 /// Mostly takes the next step towards the release of an original, because all of them rarely happen by chance.

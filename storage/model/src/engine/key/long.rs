@@ -99,8 +99,6 @@ keys! {
     0xfe5e Optimized { video: VideoId, task: Task } => Option<Rendition> [Custom, Temporary, Bookkeeping];
     /// The time in milliseconds of the frame that the author has chosen for the present cover.
     0xfe5f CoverFrame { video: VideoId } => u64 [Video, Derived, Bookkeeping];
-    /// A missing or corrupt blob that its video names until it is made again.
-    0xfe67 LostBlob { key: String } => () [Global, Temporary, Bookkeeping];
 
     // Alerts for new posts.
     /// `user` gets alerts for the posts of `author`; the value is the sequence number of the subscription.
@@ -117,6 +115,10 @@ keys! {
     0xfe65 AlertPushQueue {} => PushBounds [Global, Temporary, Bookkeeping];
     /// An alert that is pushed if it stays unread, oldest first.
     0xfe66 QueuedAlertPush { number: u64 } => PushEntry [Global, Temporary, Bookkeeping];
+
+    // Files that are made again.
+    /// A missing or corrupt blob that its video names until it is made again.
+    0xfe67 LostBlob { key: String } => () [Global, Temporary, Bookkeeping];
 
     // The ranking of comments.
     /// A top-level comment that has likes, most liked first, and its author.

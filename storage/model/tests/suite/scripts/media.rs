@@ -53,6 +53,7 @@ pub(super) fn operation(
         "give_consent" => GiveConsent { video }.into(),
         "confirm_renditions" => ConfirmRenditions { video }.into(),
         "remake_file" => crate::derived::remake(args.option("file")?),
+        "confirm_file" => crate::derived::confirm_file(args.option("file")?),
         "announce_transcoder" => AnnounceTranscoder {
             node,
             is_available: args.word(0) == "yes",

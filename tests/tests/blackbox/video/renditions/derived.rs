@@ -11,7 +11,8 @@ use serde_json::{Value, json};
 use tests::cluster::Cluster;
 
 use super::{
-    admin, assert_nothing_is_missing, contains, download, feed, publish, until_all_jobs_finish,
+    admin, assert_nothing_is_missing, contains, download, feed, publish, unfinished,
+    until_all_jobs_finish, until_backlog,
 };
 use crate::video::playback::run;
 
@@ -211,5 +212,43 @@ async fn slow_lost_files_are_made_again_only_from_an_intact_source() {
     assert_eq!(widths(&video), [320, 240]);
     assert!(contains(&download(&video["play_url"]).await, "avc1"));
     assert_nothing_is_missing(node).await;
+    cluster.verify().await;
+}
+
+#[tokio::test]
+async fn slow_a_legal_hold_keeps_the_files_that_are_put_back_and_no_lost_ones() {
+    let Some((mut cluster, video, _)) = converted().await else {
+        return;
+    };
+    let hold = ["user", "legal-hold", "anna", "--reason", "order"];
+    admin(&cluster.nodes[0], &hold).await.expect("a hold");
+    for url in [&video["cover_url"], &video["thumbnail_url"]] {
+        std::fs::remove_file(stored(&cluster, &download(url).await)).expect("deleted");
+    }
+    until_nothing_is_missing(&cluster.nodes[0]).await;
+
+    let cover = download(&feed(&cluster.nodes[0]).await[0]["cover_url"]).await;
+    let path = stored(&cluster, &cover);
+    cluster.stop(0).await;
+    std::fs::remove_file(&path).expect("deleted");
+    cluster.nodes[0].extra = words(&["--media-jobs-max", "0"]);
+    cluster.run(0);
+    let node = &cluster.nodes[0];
+    node.ready().await;
+    let report = admin(node, &["verify", "--blobs", "--hashes"]).await;
+    report.expect_err("the cover is missing");
+    until_backlog(node, "a job", |it| unfinished(it) > 0).await;
+    std::fs::write(&path, cover).expect("put back");
+    until_the_bucket_is_complete(node).await;
+
+    cluster.stop(0).await;
+    cluster.nodes[0].extra.clear();
+    cluster.run(0);
+    let node = &cluster.nodes[0];
+    node.ready().await;
+    until_all_jobs_finish(node).await;
+    let kept = admin(node, &["show", "hold", "--name", "anna"]).await;
+    let name = path.file_name().expect("a name").to_string_lossy();
+    assert!(kept.expect("a list").to_string().contains(&*name));
     cluster.verify().await;
 }
