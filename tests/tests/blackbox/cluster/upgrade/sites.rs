@@ -47,6 +47,7 @@ sites! {
     v0_12: "site-0.12.0", 13, [slow_opens, slow_is_repaired, slow_is_restored];
     v0_9_upgraded: "site-0.9.0-0.12.0", 13, [slow_is_repaired, slow_is_restored];
     v0_13: "site-0.13.0", 14, [slow_opens, slow_is_repaired, slow_is_restored];
+    v0_14: "site-0.14.0", 15, [slow_opens, slow_is_repaired, slow_is_restored];
 }
 
 #[test]

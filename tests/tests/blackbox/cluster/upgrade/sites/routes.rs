@@ -2,6 +2,7 @@
 use harness::client::{Login, expect_response};
 use harness::cluster::Node;
 use model::engine::key;
+use model::engine::level::V0_14;
 use serde_json::Value;
 
 use super::records::{self, list, read};
@@ -33,6 +34,9 @@ pub(super) async fn slow_opens(fixture: &str) {
     let user = check(&site, &node).await;
     if level >= Some(FEDERATION_LEVEL) {
         an_old_opt_in_is_no_consent_to_search(&node).await;
+    }
+    if level >= Some(V0_14.into()) {
+        a_subscriber_has_her_alert(&node).await;
     }
     let video = comment(&node, &user, "After the upgrade").await;
     node.process.take().expect("it runs").kill();
@@ -109,4 +113,15 @@ async fn an_old_opt_in_is_no_consent_to_search(node: &Node) {
     let actor: Value = response.await.expect("sent").json().await.expect("JSON");
     assert_eq!(actor["name"], "Ben");
     assert_eq!([&actor["discoverable"], &actor["indexable"]], [false; 2]);
+}
+
+async fn a_subscriber_has_her_alert(node: &Node) {
+    let client = node.client();
+    let fay = records::log_in(&client, "fay", "correct horse").await;
+    let (_, page) = client
+        .v1(&fay.token, "GET /notifications", Value::Null)
+        .await;
+    let alert = list(&page["items"]).iter().find(|it| it["kind"] == "post");
+    let video = &alert.expect("an alert")["video"];
+    assert_eq!(video["title"], "Announced", "{page}");
 }
