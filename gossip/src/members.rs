@@ -33,6 +33,8 @@ pub struct NodeReport {
     pub is_voteless: bool,
     /// This node is configured to vote in addition to the usual three, while it runs.
     pub is_extra_voter: bool,
+    /// Whether it serves no reads, because it has no space for committed writes.
+    pub lacks_writes: bool,
     /// Whether it stores no videos, because its bucket may not be the site's.
     pub lacks_bucket: bool,
     /// A digest of the keys of the corrupt files that it knows; 0 if there are none.
@@ -85,6 +87,7 @@ impl NodeReport {
             ("is_disk_stalled", self.is_disk_stalled.to_string()),
             ("is_voteless", self.is_voteless.to_string()),
             ("is_extra_voter", self.is_extra_voter.to_string()),
+            ("lacks_writes", self.lacks_writes.to_string()),
             ("lacks_bucket", self.lacks_bucket.to_string()),
             ("corrupt_files", self.corrupt_files.to_string()),
             ("transcoding_problem", cut(&self.transcoding_problem)),
@@ -112,6 +115,7 @@ impl NodeReport {
             is_disk_stalled: get("is_disk_stalled") == Some("true"),
             is_voteless: get("is_voteless") == Some("true"),
             is_extra_voter: get("is_extra_voter") == Some("true"),
+            lacks_writes: get("lacks_writes") == Some("true"),
             lacks_bucket: get("lacks_bucket") == Some("true"),
             corrupt_files: number(get("corrupt_files")),
             transcoding_problem: text("transcoding_problem"),
@@ -206,6 +210,7 @@ mod tests {
             disk_free_bytes: 1 << 40,
             is_voteless: true,
             is_extra_voter: true,
+            lacks_writes: true,
             lacks_bucket: true,
             corrupt_files: 9,
             transcoding_problem: "no ffmpeg".into(),

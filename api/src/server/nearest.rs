@@ -70,7 +70,7 @@ pub(crate) async fn nearest(State(app): State<App>, request: Request) -> Handler
     let replica = &app.parts.replica;
     let timeout = replica.optional_wait(timeout);
     let recent = replica.read(Consistency::Bounded(STALENESS_MAX), timeout);
-    let cut_off = recent.await.is_err();
+    let cut_off = !recent.await.is_ok_and(|it| !it.is_stalled);
     let edge = &app.parts.edge;
     let me = app.parts.node;
     let place = ClientLocation::of(&head.extensions, &call.origin);

@@ -43,6 +43,8 @@ async fn a_node_that_cannot_store_a_deletion_stops_serving_the_video() {
     guest.call(&route).await.problem(503, "disk_low", "");
     // The app can then move to another node.
     assert_eq!(guest.client.get("/").await.status, 200);
+    let nearest = guest.client.get("/edge/nearest").await.json();
+    assert_eq!(nearest["cut_off"], true);
 
     full.is_disk_low.store(false, Ordering::Relaxed);
     becomes([404, 404, 404, 200]).await;

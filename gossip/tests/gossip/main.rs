@@ -122,6 +122,7 @@ fn report(applied: u64) -> NodeReport {
     NodeReport {
         is_voteless: false,
         is_extra_voter: false,
+        lacks_writes: false,
         lacks_bucket: false,
         corrupt_files: 0,
         transcoding_problem: String::new(),

@@ -252,7 +252,7 @@ fn edge_node(member: &MemberView) -> EdgeNode {
         zone: report.zone.clone(),
         availability: match report.role.as_str() {
             _ if !member.is_alive => Availability::Gone,
-            "leader" | "voter" | "learner" => Availability::Serving,
+            "leader" | "voter" | "learner" if !report.lacks_writes => Availability::Serving,
             _ => Availability::Unready,
         },
         applied: report.applied,
@@ -272,6 +272,10 @@ mod tests {
     use crate::membership::observer::{DRAINING, role_name};
 
     fn availability(role: &str, is_alive: bool) -> Availability {
+        availability_of(role, is_alive, false)
+    }
+
+    fn availability_of(role: &str, is_alive: bool, lacks_writes: bool) -> Availability {
         let member = MemberView {
             peer: PeerId(2),
             address: ([10, 0, 0, 2], 7001).into(),
@@ -279,6 +283,7 @@ mod tests {
             report: NodeReport {
                 http_url: "https://two.example/".to_owned(),
                 role: role.to_owned(),
+                lacks_writes,
                 ..NodeReport::default()
             },
             round_trip: None,
@@ -295,6 +300,8 @@ mod tests {
             let role = role_name(role, false);
             assert_eq!(availability(role, true), Availability::Serving, "{role}");
             assert_eq!(availability(role, false), Availability::Gone, "{role}");
+            let stalled = availability_of(role, true, true);
+            assert_eq!(stalled, Availability::Unready, "{role}");
         }
         for role in [role_name(Role::Outside, false), DRAINING, ""] {
             assert_eq!(availability(role, true), Availability::Unready, "{role}");

@@ -6,6 +6,7 @@ use std::time::Duration;
 use api::edge::nodes::UrlSource;
 use gossip::members::NodeReport;
 use jobs::{Job, Spec};
+use raft::interface::Consistency;
 use raft::replica::Replica;
 use storage::free_space::Reserve;
 use tokio::sync::watch;
@@ -55,9 +56,18 @@ impl GossipReporter {
                 age = 0;
             }
             let load = meter.measure(&self.load);
-            self.gossip
-                .report(self.node_report(round_trips.clone(), load));
-            std::future::ready(Ok(()))
+            let mut report = self.node_report(round_trips.clone(), load);
+            let replica = self.replica.clone();
+            let gossip = self.gossip.clone();
+            async move {
+                if report.lacks_writes {
+                    // After a restart, such a node has no view at all.
+                    let reading = replica.read(Consistency::Local, Duration::ZERO).await;
+                    report.lacks_writes = !reading.is_ok_and(|it| !it.is_stalled);
+                }
+                gossip.report(report);
+                Ok(())
+            }
         })
     }
 
@@ -79,6 +89,8 @@ impl GossipReporter {
             is_disk_stalled: self.replica.disk().stall().is_some(),
             is_voteless: self.is_voteless,
             is_extra_voter: self.is_extra_voter,
+            // The job refines this.
+            lacks_writes: status.is_disk_low,
             lacks_bucket: self.integrity.lacks_bucket(),
             corrupt_files: self.integrity.digest_of_corrupt(),
             transcoding_problem: self.transcoding_problem.clone(),
