@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use model::engine::level;
 use model::time::{self, Timestamp};
 use model::video::replaced::{self, HoldBlobs};
 use raft::interface::Consistency;
@@ -124,7 +125,14 @@ pub(crate) async fn hold_blobs(
     let location = location.to_string();
     let holds = replaced::holds(&view)?.0;
     let is_change = match oldest {
-        Some(oldest) => holds.get(&(location.clone(), node)) != Some(&oldest),
+        Some(oldest) => {
+            // The command merges the holds of a shared directory, which the previous release kept apart.
+            let is_same =
+                |((held, _), time): (&(String, _), _)| (held, time) == (&location, &oldest);
+            let is_shared = holds.iter().filter(|it| is_same(*it)).count() > 1;
+            holds.get(&(location.clone(), node)) != Some(&oldest)
+                || (is_shared && level::of(&view)? >= level::V0_14)
+        }
         None => {
             is_local
                 && !catalog.backups.is_empty()

@@ -255,11 +255,12 @@ impl Scrub {
     /// Serves an intact blob again. What was cached while it was corrupt is discarded first.
     async fn end_loss(&self, key: &str) -> Result<()> {
         self.discard_if_corrupt(key).await?;
+        // First, so that the file is served even without a quorum.
+        self.source.integrity.end_loss(key);
         if is_lost(&self.source.read_local().await?.view, key)? {
             let key = key.to_owned();
             self.source.write(ConfirmFile { key }.into()).await?;
         }
-        self.source.integrity.end_loss(key);
         Ok(())
     }
 
