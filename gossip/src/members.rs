@@ -73,7 +73,7 @@ pub(crate) fn slowdown(nodes: usize) -> u32 {
 /// because nodes of other releases read them, too.
 impl NodeReport {
     /// Returns the keys and values for gossip. Texts longer than [`TEXT_BYTES_MAX`] are cut.
-    pub(crate) fn keys(&self) -> [(&'static str, String); 17] {
+    pub(crate) fn keys(&self) -> [(&'static str, String); 18] {
         [
             ("http_url", cut(&self.http_url)),
             ("http_url_source", cut(&self.http_url_source)),
