@@ -65,7 +65,8 @@ fn violations(earlier: &Memory, latest: &Memory) -> Result<Vec<String>, Error> {
     let before = before?;
     let now = now?;
     let last = last?;
-    for (grant, text) in &now {
+    let reissued = reissued(earlier, latest)?;
+    for (grant, text) in now.iter().filter(|it| !reissued.iter().any(|token| it.0.contains(token))) {
         let found = last.range((grant.clone(), String::new())..).next();
         let is_kept = found.is_some_and(|it| it.0 == *grant && it.1.contains(text));
         broken.extend((!is_kept).then(|| format!("revived: {grant} {text}")));
@@ -74,6 +75,18 @@ fn violations(earlier: &Memory, latest: &Memory) -> Result<Vec<String>, Error> {
     let lost = before.intersection(&last).filter(|it| !now.contains(it) && !it.0.contains("sees"));
     broken.extend(lost.map(|it| format!("lost: {it:?}")));
     Ok(broken)
+}
+
+/// Describes the sessions that have ended, and whose token a later login has got again. Histories do that to provoke
+/// collisions, but real tokens are random.
+fn reissued(earlier: &Memory, latest: &Memory) -> Result<Vec<String>, Error> {
+    let mut sessions = Vec::new();
+    for (start, old) in all::<key::SessionStart>(earlier) {
+        if latest.read(&start)?.is_some_and(|it| it != old) {
+            sessions.push(format!("{:?}", key::Session { token: start.token }));
+        }
+    }
+    Ok(sessions)
 }
 
 /// Returns what `state` grants to guests and to `users`, who have the share links of `earlier`.
