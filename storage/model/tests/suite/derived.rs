@@ -2,7 +2,9 @@
 
 use model::cluster::bucket;
 use model::engine::command::{Operation, Reply};
+use model::engine::key::Key as _;
 use model::engine::read::Read as _;
+use model::engine::record::Record as _;
 use model::engine::sweep::RetireBlob;
 use model::engine::{key, level};
 use model::error::Rejection;
@@ -50,7 +52,10 @@ pub(crate) fn add_data(world: &mut World, author: &str) {
     let time_ms = 700;
     world.run(author, ChooseCover { video, time_ms }.into());
     finish_cover(world, video, "chosen frame");
-    assert_eq!(world.run("", remake("chosen frame")), Reply::Done);
+    // Without its job, which is stored only once, and so could go missing unnoticed.
+    let key = "chosen frame".to_owned();
+    let lost = (key::LostBlob { key }.encode(), Some(().encode()));
+    world.memory.commit([lost].into());
 }
 
 fn finish_cover(world: &mut World, video: VideoId, key: &str) {
